@@ -9,6 +9,7 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 
 option(CAIRN_FUZZ "Build the libFuzzer targets (needs clang 19)" OFF)
+option(CAIRN_UNITY "Compile several files of a folder at once" ON)
 option(CAIRN_SANITIZE "Sanitizers: '', 'address' (with undefined) or 'thread'" "")
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)

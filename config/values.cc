@@ -5,17 +5,12 @@
 #include <charconv>
 #include <map>
 
+#include "base/ascii.h"
 #include "config/sources.h"
 #include "config/text.h"
 
 namespace cairn::config {
 namespace {
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return out;
-}
 
 constexpr std::string_view kWholeOnly = "only whole numbers are taken; write it in a smaller unit";
 
@@ -92,7 +87,7 @@ Result<void> set_key(NodeConfig& config, std::string_view name, const std::strin
     return invalid(origin,
                    "`" + std::string(key.name) + "` is '" + shown + "'" + why + "; allowed: " + std::string(key.range));
   };
-  const std::string small = lower(value);
+  const std::string small = ascii_lower(value);
   switch (key.kind) {
     case KeyKind::kSecret: key.text(config, value); break;
     case KeyKind::kText:
@@ -151,7 +146,7 @@ Result<uint64_t> parse_bytes(std::string_view text) {
   static const std::map<std::string, unsigned, std::less<>> kShifts = {
       {"", 0},     {"b", 0},  {"k", 10},  {"kb", 10},  {"kib", 10}, {"m", 20},  {"mb", 20},
       {"mib", 20}, {"g", 30}, {"gb", 30}, {"gib", 30}, {"t", 40},   {"tb", 40}, {"tib", 40}};
-  const auto shift = kShifts.find(lower(unit));
+  const auto shift = kShifts.find(ascii_lower(unit));
   if (shift == kShifts.end()) {
     return Error{ErrorCode::kInvalidArgument, "unknown unit '" + visible(unit) + "'; known are KiB, MiB, GiB and TiB"};
   }

@@ -19,7 +19,7 @@ bool is_group(std::string_view name) {
 
 constexpr const char* kNeedsQuotes = ", which means something in YAML: put the value in quotes";
 
-std::string quoted(std::string_view name) { return "`" + visible(name) + "`"; }
+std::string in_quotes(std::string_view name) { return "`" + visible(name) + "`"; }
 
 // What is wrong with a line that the parser stumbled over, or that misled it. Empty: nothing that we know.
 std::string mistake_in(const std::string& line) {
@@ -146,7 +146,7 @@ class File {
             !why.empty()) {
           return invalid(line(at), "the line " + why);
         }
-        return invalid(where, quoted(name) + " is a group: its keys go below it, indented, each as `key: value`");
+        return invalid(where, in_quotes(name) + " is a group: its keys go below it, indented, each as `key: value`");
       }
     }
     return {};
@@ -155,29 +155,30 @@ class File {
   Result<void> take(const KeySpec& key, const YAML::Node& value, int at) {
     const std::string name(key.name), where = line(at);
     // The file is read first, so whatever has an origin has it from the file.
-    if (config_.origins[name] != kDefault) return invalid(where, quoted(name) + " stands here for the second time");
+    if (config_.origins[name] != kDefault) return invalid(where, in_quotes(name) + " stands here for the second time");
     if (value.IsSequence() && key.several) {
       std::string all;
       for (const YAML::Node& item : value) {
-        if (!item.IsScalar()) return invalid(where, quoted(name) + " has an item that is no plain text");
+        if (!item.IsScalar()) return invalid(where, in_quotes(name) + " has an item that is no plain text");
         all += (all.empty() ? "" : ", ") + item.Scalar();
       }
       return set_key(config_, name, all, where);
     }
     if (!value.IsScalar()) return no_scalar(key, value, at);
-    for (const std::string& what : doubts_about(value, at)) doubt(config_, invalid(where, quoted(name) + " " + what));
+    for (const std::string& what : doubts_about(value, at))
+      doubt(config_, invalid(where, in_quotes(name) + " " + what));
     return set_key(config_, name, value.Scalar(), where);
   }
 
   Error no_scalar(const KeySpec& key, const YAML::Node& value, int at) const {
     const char sign = value_sign(at);
     if (sign == '{' || sign == '[' || sign == '&') {
-      return invalid(line(at), quoted(key.name) + " begins with " + sign + kNeedsQuotes);
+      return invalid(line(at), in_quotes(key.name) + " begins with " + sign + kNeedsQuotes);
     }
     const char* why = value.IsMap()        ? " is one value, and has no keys below it"
                       : value.IsSequence() ? " is a list here, but takes one value"
                                            : " has no value; take the line away for the default";
-    return invalid(line(at), quoted(key.name) + why + "; allowed: " + std::string(key.range));
+    return invalid(line(at), in_quotes(key.name) + why + "; allowed: " + std::string(key.range));
   }
 
   // Why the text is probably not what its author sees.

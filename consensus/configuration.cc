@@ -6,7 +6,7 @@
 
 namespace cairn::consensus {
 namespace {
-constexpr uint8_t kVersion = 1;
+constexpr uint8_t kConfigurationVersion = 1;
 constexpr size_t kMembersMax = 1000;
 
 const Member* find_in(const std::vector<Member>& members, NodeId node) {
@@ -65,7 +65,7 @@ std::vector<Member> Configuration::members() const {
 
 std::string Configuration::encode() const {
   std::string out;
-  put_u8(out, kVersion);
+  put_u8(out, kConfigurationVersion);
   encode_members(out, voters);
   encode_members(out, outgoing);
   encode_members(out, learners);
@@ -74,7 +74,7 @@ std::string Configuration::encode() const {
 
 std::optional<Configuration> Configuration::decode(std::string_view bytes) {
   Decoder in(bytes);
-  if (in.u8() != kVersion) return std::nullopt;
+  if (in.u8() != kConfigurationVersion) return std::nullopt;
   Configuration configuration;
   configuration.voters = decode_members(in);
   configuration.outgoing = decode_members(in);

@@ -19,6 +19,7 @@ if(shell_sources AND NOT CAIRN_FUZZ)
     BOOST_ASIO_NO_DEPRECATED BOOST_ASIO_DISABLE_BOOST_DATE_TIME)
   target_link_libraries(cairn_server_shell PUBLIC cairn_server_core cairn_config spdlog::spdlog fmt::fmt
     nlohmann_json::nlohmann_json PkgConfig::URING CLI11::CLI11 yaml-cpp OpenSSL::Crypto Threads::Threads)
+  cairn_unity(cairn_server_shell)
   add_executable(cairnd main.cc)
   target_link_libraries(cairnd PRIVATE cairn_server_shell)
   if(JEMALLOC_FOUND AND NOT CAIRN_SANITIZE)

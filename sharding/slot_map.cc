@@ -8,7 +8,7 @@
 namespace cairn::sharding {
 namespace {
 
-constexpr uint8_t kVersion = 1;
+constexpr uint8_t kSlotMapVersion = 1;
 constexpr size_t kOwnerBytesMin = 4;
 
 bool has(const std::vector<NodeId>& nodes, NodeId node) {
@@ -31,7 +31,7 @@ const SlotOwner* SlotMap::find(uint32_t slot) const {
 }
 
 void encode(std::string& out, const SlotMap& map) {
-  put_u8(out, kVersion);
+  put_u8(out, kSlotMapVersion);
   put_varint(out, map.version);
   put_varint(out, map.owners.size());
   for (const SlotOwner& owner : map.owners) {
@@ -44,7 +44,7 @@ void encode(std::string& out, const SlotMap& map) {
 
 std::optional<SlotMap> decode_slot_map(std::string_view bytes) {
   Decoder in(bytes);
-  if (in.u8() != kVersion) return std::nullopt;
+  if (in.u8() != kSlotMapVersion) return std::nullopt;
   SlotMap map;
   map.version = in.varint();
   const uint64_t count = in.varint();

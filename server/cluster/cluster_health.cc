@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-using Node = HealthView::Node;
+using ViewedNode = HealthView::Node;
 using Copy = HealthReport::Copy;
 
 constexpr Duration kHeardElsewhere = 2 * kSecond;  // then a leader that hears a node is believed
@@ -17,13 +17,13 @@ constexpr size_t kNamesMax = 3;
 
 struct Claim {
   const HealthReport::Group* group = nullptr;
-  const Node* leader = nullptr;
+  const ViewedNode* leader = nullptr;
 };
 
 class Summary {
  public:
   explicit Summary(const HealthView& view) : view_(view), claims_(view.ranges.size()) {
-    for (const Node& node : view.nodes) {
+    for (const ViewedNode& node : view.nodes) {
       if (reports(node)) take_claims(node);
     }
     for (size_t i = 0; i < view.ranges.size(); ++i) judge(view.ranges[i], claims_[i]);
@@ -40,17 +40,19 @@ class Summary {
 
  private:
   // Its newest report holds.
-  bool reports(const Node& node) const { return node.report != nullptr && view_.now <= node.reported_at + kReportGood; }
-  const Node* find(NodeId id) const {
-    const auto found = std::ranges::find(view_.nodes, id, &Node::id);
+  bool reports(const ViewedNode& node) const {
+    return node.report != nullptr && view_.now <= node.reported_at + kReportGood;
+  }
+  const ViewedNode* find(NodeId id) const {
+    const auto found = std::ranges::find(view_.nodes, id, &ViewedNode::id);
     return found == view_.nodes.end() ? nullptr : &*found;
   }
   bool reachable(NodeId id) const {
-    const Node* node = find(id);
+    const ViewedNode* node = find(id);
     return node != nullptr && (id == view_.self || node->reachable);
   }
 
-  void take_claims(const Node& node) {
+  void take_claims(const ViewedNode& node) {
     for (const HealthReport::Group& group : node.report->led) {
       for (const RangeId range : group.ranges) {
         const auto at = std::ranges::lower_bound(view_.ranges, range, {}, &HealthView::Range::id);
@@ -64,7 +66,7 @@ class Summary {
   bool is_led(const HealthView::Range& range, const Claim& claim) const {
     if (claim.leader != nullptr || view_.now < view_.settled_at) return true;
     if (range.leader.value != 0) return reachable(range.leader);
-    const Node* hint = find(range.hint);
+    const ViewedNode* hint = find(range.hint);
     return hint != nullptr && reachable(hint->id) && !reports(*hint);  // of a build that sends no reports
   }
 
@@ -82,11 +84,11 @@ class Summary {
   }
 
   Fitness fitness(RangeId range, const Copy& copy, const Claim& claim) const {
-    const Node* node = find(copy.node);
+    const ViewedNode* node = find(copy.node);
     if (node == nullptr) return Fitness::kAway;
     if (!reachable(copy.node)) {
       // Its leader may hear it though this node does not.
-      const Node* leader = claim.leader;
+      const ViewedNode* leader = claim.leader;
       if (leader == nullptr || leader == node || leader->id == view_.self || !leader->reachable) return Fitness::kAway;
       if (leader->reported_at < node->changed_at + kHeardElsewhere) return Fitness::kAway;
     }
@@ -139,8 +141,10 @@ class Summary {
   void tell(const char* name, std::string text, std::string hint, bool error = false) {
     out_.messages.push_back({name, error, std::move(text), std::move(hint)});
   }
-  static std::string name_of(const Node& node) { return fmt::format("node {} ({})", node.id.value, node.address); }
-  static std::string names_of(const std::vector<const Node*>& nodes) {
+  static std::string name_of(const ViewedNode& node) {
+    return fmt::format("node {} ({})", node.id.value, node.address);
+  }
+  static std::string names_of(const std::vector<const ViewedNode*>& nodes) {
     std::string text;
     for (size_t i = 0; i < nodes.size() && i < kNamesMax; ++i) {
       const bool last = i + 1 == nodes.size();
@@ -150,9 +154,9 @@ class Summary {
     return text;
   }
   template <class Predicate>
-  std::vector<const Node*> nodes_that(Predicate predicate) const {
-    std::vector<const Node*> found;
-    for (const Node& node : view_.nodes) {
+  std::vector<const ViewedNode*> nodes_that(Predicate predicate) const {
+    std::vector<const ViewedNode*> found;
+    for (const ViewedNode& node : view_.nodes) {
       if (predicate(node)) found.push_back(&node);
     }
     return found;
@@ -163,8 +167,8 @@ class Summary {
   }
 
   void tell_ranges() {
-    const auto silent = nodes_that([&](const Node& node) { return !reachable(node.id); });
-    const auto full = nodes_that([&](const Node& node) { return reports(node) && !node.report->has_room; });
+    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id); });
+    const auto full = nodes_that([&](const ViewedNode& node) { return reports(node) && !node.report->has_room; });
     std::string hint;
     if (!silent.empty()) hint = "Start " + names_of(silent) + " again, or look at the network.";
     if (out_.leaderless > 0) {
@@ -181,12 +185,12 @@ class Summary {
   }
 
   void tell_nodes() {
-    const auto silent = nodes_that([&](const Node& node) { return !reachable(node.id); });
+    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id); });
     if (!silent.empty()) {
       tell("node_unreachable", fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do"),
            "Start it again, or look at the network between it and this node.");
     }
-    for (const Node& node : view_.nodes) {
+    for (const ViewedNode& node : view_.nodes) {
       if (!reports(node) || !reachable(node.id)) continue;
       if (!node.report->has_room) {
         tell("disk_full", name_of(node) + " has no disk space left: it takes no writes",
@@ -213,7 +217,7 @@ class Summary {
 
   void tell_lags() {
     std::map<NodeId, HealthReport::Lag> worst;
-    for (const Node& node : view_.nodes) {
+    for (const ViewedNode& node : view_.nodes) {
       if (!reports(node)) continue;
       for (const HealthReport::Lag& lag : node.report->lags) {
         HealthReport::Lag& known = worst[lag.node];
@@ -221,7 +225,7 @@ class Summary {
       }
     }
     for (const auto& [id, lag] : worst) {
-      const Node* node = find(id);
+      const ViewedNode* node = find(id);
       if (node == nullptr || !reachable(id)) continue;
       tell("replica_lags",
            fmt::format("copies on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
@@ -234,7 +238,7 @@ class Summary {
   void tell_next_failure() {
     if (out_.short_of_copies == 0 || out_.decisive.empty()) return;
     const auto worst = std::ranges::max_element(out_.decisive, {}, [](const auto& entry) { return entry.second; });
-    const Node* node = find(worst->first);
+    const ViewedNode* node = find(worst->first);
     if (node == nullptr) return;
     tell("next_failure", fmt::format("if {} fails too, {} take no writes", name_of(*node), ranges_text(worst->second)),
          "Do not stop it before the rest is mended.");
@@ -242,8 +246,8 @@ class Summary {
 
   // Against the clock in the middle, so that one wrong clock is told as one by every node.
   void tell_clocks() {
-    std::vector<std::pair<int64_t, const Node*>> clocks;
-    for (const Node& node : view_.nodes) {
+    std::vector<std::pair<int64_t, const ViewedNode*>> clocks;
+    for (const ViewedNode& node : view_.nodes) {
       if (node.id == view_.self) clocks.emplace_back(0, &node);
       if (node.id != view_.self && node.clock_ms && node.reachable) clocks.emplace_back(*node.clock_ms, &node);
     }

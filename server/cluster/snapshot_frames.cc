@@ -5,13 +5,13 @@
 namespace cairn::server {
 namespace {
 
-void put_position(std::string& out, const storage::AppliedPosition& p) {
+void put_wire_position(std::string& out, const storage::AppliedPosition& p) {
   put_varint(out, p.index.value);
   put_varint(out, p.term.value);
   put_varint(out, p.time_ms);
   put_varint(out, p.version_counter);
 }
-storage::AppliedPosition get_position(Decoder& in) {
+storage::AppliedPosition get_wire_position(Decoder& in) {
   storage::AppliedPosition p;
   p.index = in.number<LogIndexTag>();
   p.term = in.number<TermTag>();
@@ -28,7 +28,7 @@ std::string SnapshotBeginFrame::encode() const {
   put_varint(out, from.value);
   put_varint(out, to.value);
   put_varint(out, term.value);
-  put_position(out, position);
+  put_wire_position(out, position);
   put_bytes(out, configuration);
   put_bytes(out, manifest);
   put_varint(out, files.size());
@@ -48,7 +48,7 @@ std::optional<SnapshotBeginFrame> SnapshotBeginFrame::decode(std::string_view fr
   f.from = in.number<ReplicaIdTag>();
   f.to = in.number<ReplicaIdTag>();
   f.term = in.number<TermTag>();
-  f.position = get_position(in);
+  f.position = get_wire_position(in);
   f.configuration = in.bytes();
   f.manifest = in.bytes();
   for (uint64_t n = count(in); n > 0 && in.ok(); --n) {

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/ascii.h"
 #include "base/assert.h"
 
 namespace cairn::server {
@@ -16,12 +17,6 @@ constexpr std::string_view kOneOf = "oneof";
 constexpr std::string_view kBlock = "block";
 constexpr auto kTypes = std::to_array<std::pair<std::string_view, std::string_view>>(
     {{"int", "integer"}, {"double", "double"}, {"time", "unix-time"}, {"pattern", "pattern"}, {"key", kKey}});
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  std::transform(out.begin(), out.end(), out.begin(), [](char c) { return c >= 'A' && c <= 'Z' ? c + 32 : c; });
-  return out;
-}
 
 class ArgumentParser {
  public:
@@ -81,7 +76,7 @@ class ArgumentParser {
         first = word();
       } else {
         out.type = kToken;
-        out.name = lower(first);
+        out.name = ascii_lower(first);
         return since(std::move(out));
       }
     }

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/ascii.h"
 #include "server/commands/argument_docs.h"
 #include "server/commands/glob.h"
 #include "server/commands/key_access.h"
@@ -64,14 +65,6 @@ constexpr std::pair<std::string_view, std::string_view> kClusterRefusals[] = {
     {"SET-CONFIG-EPOCH", kSlotsAreAssigned},
     {"SETSLOT", kSlotsAreAssigned},
 };
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + 32);
-  }
-  return out;
-}
 
 template <size_t N>
 void write_bits(RespWriter& reply, uint32_t bits, const std::array<Named, N>& names) {
@@ -171,7 +164,7 @@ std::vector<const SubcommandSpec*> subcommands_of(const CommandSpec& spec) {
 
 void write_info(RespWriter& reply, const CommandSpec& spec) {
   reply.array(10);
-  reply.bulk(lower(spec.name));
+  reply.bulk(ascii_lower(spec.name));
   reply.integer(spec.arity);
   write_bits(reply, spec.flags, kFlagNames);
   write_key_positions(reply, key_positions(spec));
@@ -215,7 +208,7 @@ void write_subcommand_docs(RespWriter& reply, const CommandSpec& spec, const Sub
 }
 
 void write_command_docs(RespWriter& reply, const CommandSpec& spec) {
-  reply.bulk(lower(spec.name));
+  reply.bulk(ascii_lower(spec.name));
   const auto subs = subcommands_of(spec);
   write_docs(reply, spec, spec.group, subs.empty() ? 0 : 1);
   if (subs.empty()) return;
@@ -275,7 +268,7 @@ void answer_list(Argv argv, RespWriter& reply) {
   if (!kind.empty() && !by_pattern && !by_category && !equals_ignoring_case(kind, "MODULE")) {
     return reply.error(kSyntaxError);
   }
-  const std::string category = "@" + lower(pattern);
+  const std::string category = "@" + ascii_lower(pattern);
   std::vector<std::string> names;
   const auto add = [&](std::string name, uint32_t categories) {
     const bool in_category = std::ranges::any_of(kCategoryNames, [&](const Named& named) {
@@ -286,7 +279,7 @@ void answer_list(Argv argv, RespWriter& reply) {
     }
   };
   for (const CommandSpec& spec : command_table()) {
-    add(lower(spec.name), spec.categories);
+    add(ascii_lower(spec.name), spec.categories);
     for (const SubcommandSpec* sub : subcommands_of(spec)) add(full_name(spec, sub), sub->categories);
   }
   reply.set(names.size());
@@ -359,10 +352,10 @@ std::vector<std::string_view> acl_categories() {
 
 std::optional<std::vector<std::string>> commands_of_category(std::string_view category) {
   for (const auto& [bit, name] : kCategoryNames) {
-    if (lower(category) != name.substr(1)) continue;
+    if (ascii_lower(category) != name.substr(1)) continue;
     std::vector<std::string> out;
     for (const CommandSpec& spec : command_table()) {
-      if (spec.categories & bit) out.push_back(lower(spec.name));
+      if (spec.categories & bit) out.push_back(ascii_lower(spec.name));
       for (const SubcommandSpec* sub : subcommands_of(spec)) {
         if (sub->categories & bit) out.push_back(full_name(spec, sub));
       }
@@ -373,8 +366,8 @@ std::optional<std::vector<std::string>> commands_of_category(std::string_view ca
 }
 
 std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand) {
-  std::string name = lower(spec.name);
-  if (subcommand != nullptr) name += "|" + lower(subcommand->name);
+  std::string name = ascii_lower(spec.name);
+  if (subcommand != nullptr) name += "|" + ascii_lower(subcommand->name);
   return name;
 }
 

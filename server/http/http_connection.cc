@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cctype>
 
+#include "base/ascii.h"
+
 namespace cairn::server {
 
 namespace asio = boost::asio;
@@ -92,7 +94,7 @@ void HttpConnection::read_body() {
     });
   };
   const auto& request = parser_->get();
-  if (parser_->is_done() || lower(request[http::field::expect]) != "100-continue") return rest();
+  if (parser_->is_done() || ascii_lower(request[http::field::expect]) != "100-continue") return rest();
   static constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
   asio::async_write(stream_, asio::buffer(kContinue.data(), kContinue.size()),
                     [self = shared_from_this(), rest](beast::error_code error, size_t) {

@@ -5,14 +5,10 @@
 #include <algorithm>
 #include <cctype>
 
+#include "base/ascii.h"
+
 namespace cairn::server {
 namespace {
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  std::transform(out.begin(), out.end(), out.begin(), [](unsigned char c) { return std::tolower(c); });
-  return out;
-}
 
 bool is_ip(const std::string& host) {
   unsigned char space[sizeof(in6_addr)];
@@ -25,14 +21,14 @@ std::string host_of(std::string_view text) {
   if (text.starts_with('[')) {
     const size_t end = text.find(']');
     if (end == std::string_view::npos) return "";
-    return lower(text.substr(1, end - 1));
+    return ascii_lower(text.substr(1, end - 1));
   }
   const size_t colon = text.find(':');
   if (colon != std::string_view::npos) {
     const std::string_view port = text.substr(colon + 1);
     if (!std::all_of(port.begin(), port.end(), [](unsigned char c) { return std::isdigit(c) != 0; })) return "";
   }
-  return lower(text.substr(0, colon));
+  return ascii_lower(text.substr(0, colon));
 }
 
 bool equal_in_constant_time(std::string_view given, std::string_view secret) {
@@ -48,7 +44,7 @@ bool equal_in_constant_time(std::string_view given, std::string_view secret) {
 bool HttpGuard::known_host(const std::string& host) const {
   if (host == "localhost" || is_ip(host)) return true;
   return std::any_of(options_.hosts.begin(), options_.hosts.end(),
-                     [&](const std::string& known) { return lower(known) == host; });
+                     [&](const std::string& known) { return ascii_lower(known) == host; });
 }
 
 std::optional<Problem> HttpGuard::refuse(const AdminRequest& request, bool open) const {
@@ -71,7 +67,7 @@ std::optional<Problem> HttpGuard::refuse(const AdminRequest& request, bool open)
   if (open || options_.token.empty()) return std::nullopt;
   constexpr std::string_view kScheme = "bearer ";
   const std::string* authorization = request.header("authorization");
-  if (authorization != nullptr && lower(authorization->substr(0, kScheme.size())) == kScheme &&
+  if (authorization != nullptr && ascii_lower(authorization->substr(0, kScheme.size())) == kScheme &&
       equal_in_constant_time(std::string_view(*authorization).substr(kScheme.size()), options_.token)) {
     return std::nullopt;
   }

@@ -3,18 +3,14 @@
 #include <algorithm>
 #include <cctype>
 
+#include "base/ascii.h"
+
 namespace cairn::server {
 namespace {
 
 // Several of these would mean different things to different readers of the request.
 constexpr std::string_view kSingle[] = {"host", "origin", "authorization", "content-type", "content-length"};
 }  // namespace
-
-std::string lower(boost::beast::string_view text) {
-  std::string out(text);
-  std::transform(out.begin(), out.end(), out.begin(), [](unsigned char c) { return std::tolower(c); });
-  return out;
-}
 
 bool is_printable(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return static_cast<unsigned char>(c) >= ' ' && c != 127; });
@@ -24,7 +20,7 @@ std::optional<Problem> take_request(const HttpParser::value_type& request, Admin
   out.method = std::string(request.method_string());
   out.target = std::string(request.target());
   for (const auto& field : request) {
-    std::string name = lower(field.name_string());
+    std::string name = ascii_lower(field.name_string());
     if (!is_printable(std::string(field.value()))) {
       return Problem{.status = 400, .detail = "control characters in the header", .field = name};
     }

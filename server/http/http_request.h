@@ -19,7 +19,6 @@ inline void set_limits(HttpParser& parser) {
   parser.header_limit(kHttpHeaderBytesMax);
   parser.body_limit(kHttpBodyBytesMax);
 }
-std::string lower(boost::beast::string_view text);
 // No control characters: such a value of a header stays on its line.
 bool is_printable(std::string_view text);
 // A whole request that the parser took. The problem, if it is not one that may go on.

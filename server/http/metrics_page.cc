@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "base/ascii.h"
 #include "base/version.h"
 #include "server/cluster/footprint.h"
 #include "server/http/admin_api.h"
@@ -17,12 +18,6 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kRangesByName = 64;  // with more replicas than these on the node, no metric names a range
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-  return out;
-}
 
 void add_node(MetricsText& page, const AdminSources& s) {
   const Node& node = *s.node;
@@ -101,7 +96,7 @@ void add_commands(MetricsText& page, const CommandStats& stats) {
   for (size_t i = 0; i < table.size(); ++i) {
     const CommandStats::Entry& entry = stats.by_command[i];
     if (entry.calls.get() == 0 && entry.rejected.get() == 0) continue;
-    const std::string labels = fmt::format("command=\"{}\"", lower(table[i].name));
+    const std::string labels = fmt::format("command=\"{}\"", ascii_lower(table[i].name));
     page.counter("cairn_resp_calls_total", "Commands of clients of this node, by name.", entry.calls, labels);
     page.counter("cairn_resp_rejected_calls_total", "Of wrong arity, or not allowed.", entry.rejected, labels);
     page.counter("cairn_resp_failed_calls_total", "Answered with an error.", entry.failed, labels);

@@ -15,12 +15,12 @@ using config::KeySpec;
 using config::NodeConfig;
 
 enum class Form : uint8_t { kNumber, kMemory, kSeconds, kMilliseconds, kMicroseconds, kYesNo, kPassword, kLogLevel };
-struct Parameter {
+struct RedisParameter {
   std::string_view name;
   std::string_view key;
   Form form;
 };
-constexpr Parameter kParameters[] = {
+constexpr RedisParameter kParameters[] = {
     {"client-query-buffer-limit", "client.query_buffer_bytes", Form::kMemory},
     {"latency-monitor-threshold", "latency.threshold", Form::kMilliseconds},
     {"latency-tracking", "latency.tracking", Form::kYesNo},
@@ -44,9 +44,9 @@ uint64_t unit(Form form) {
 // Of slowlog.slower_than: nothing is logged, -1 in Redis.
 constexpr bool kept_for_never(Form form) { return form == Form::kMicroseconds; }
 
-Error invalid(std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; }
+Error bad_parameter(std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; }
 
-std::string value_of(const NodeConfig& config, const Parameter& parameter) {
+std::string value_of(const NodeConfig& config, const RedisParameter& parameter) {
   const KeySpec& key = *config::find_key(parameter.key);
   switch (parameter.form) {
     case Form::kPassword: return config::shown_value(config, key);
@@ -80,21 +80,21 @@ bool parse_memory(std::string_view text, uint64_t& bytes) {
   return false;
 }
 
-Result<std::string> number_for(const KeySpec& key, const Parameter& parameter, const std::string& value) {
+Result<std::string> number_for(const KeySpec& key, const RedisParameter& parameter, const std::string& value) {
   const uint64_t scale = unit(parameter.form);
   const auto between = [&](std::string_view low) {
-    return invalid("argument must be between " + std::string(low) + " and " + std::to_string(key.high / scale) +
-                   " inclusive");
+    return bad_parameter("argument must be between " + std::string(low) + " and " + std::to_string(key.high / scale) +
+                         " inclusive");
   };
   const std::string low = kept_for_never(parameter.form) ? "-1" : std::to_string(key.low / scale);
   uint64_t number = 0;
   if (parameter.form == Form::kMemory) {
-    if (!parse_memory(value, number)) return invalid("argument must be a memory value");
+    if (!parse_memory(value, number)) return bad_parameter("argument must be a memory value");
   } else {
     int64_t parsed = 0;
     const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), parsed);
     if (error != std::errc{} || end != value.data() + value.size()) {
-      return invalid("argument couldn't be parsed into an integer");
+      return bad_parameter("argument couldn't be parsed into an integer");
     }
     if (parsed == -1 && kept_for_never(parameter.form)) {
       number = key.high / scale;
@@ -117,18 +117,18 @@ Result<Pairs> output_limit(const std::string& value) {
   std::vector<std::string> words;
   for (std::string word; in >> word;) words.push_back(word);
   if (words.empty() || words.size() % 4 != 0) {
-    return invalid("Wrong number of arguments in buffer limit configuration.");
+    return bad_parameter("Wrong number of arguments in buffer limit configuration.");
   }
   Pairs out;
   for (size_t i = 0; i < words.size(); i += 4) {
     if (!equals_ignoring_case(words[i], "NORMAL")) {
-      return invalid("Invalid client class specified in buffer limit configuration.");
+      return bad_parameter("Invalid client class specified in buffer limit configuration.");
     }
     uint64_t hard = 0, soft = 0, seconds = 0;
     const auto [end, error] = std::from_chars(words[i + 3].data(), words[i + 3].data() + words[i + 3].size(), seconds);
     if (!parse_memory(words[i + 1], hard) || !parse_memory(words[i + 2], soft) || error != std::errc{} ||
         *end != '\0') {
-      return invalid("Error in hard, soft or soft_seconds setting in buffer limit configuration.");
+      return bad_parameter("Error in hard, soft or soft_seconds setting in buffer limit configuration.");
     }
     out = {{"client.output_hard_bytes", std::to_string(hard)},
            {"client.output_soft_bytes", std::to_string(soft)},
@@ -141,7 +141,7 @@ Result<Pairs> output_limit(const std::string& value) {
 
 std::map<std::string, std::string> redis_parameters(const NodeConfig& config) {
   std::map<std::string, std::string> out = default_config_parameters();
-  for (const Parameter& parameter : kParameters) out[std::string(parameter.name)] = value_of(config, parameter);
+  for (const RedisParameter& parameter : kParameters) out[std::string(parameter.name)] = value_of(config, parameter);
   out[std::string(kOutputLimit)] = "normal " + std::to_string(config.client_output_hard_bytes) + " " +
                                    std::to_string(config.client_output_soft_bytes) + " " +
                                    std::to_string(config.client_output_soft_time / kSecond);
@@ -157,21 +157,21 @@ std::map<std::string, std::string> redis_parameters(const NodeConfig& config) {
 
 Result<Pairs> changes_of(const NodeConfig& config, std::string_view name, const std::string& value) {
   if (name == kOutputLimit) return output_limit(value);
-  for (const Parameter& parameter : kParameters) {
+  for (const RedisParameter& parameter : kParameters) {
     if (parameter.name != name) continue;
     const std::string key(parameter.key);
     switch (parameter.form) {
       case Form::kPassword: return Pairs{{key, value}};
       case Form::kYesNo:
         if (!equals_ignoring_case(value, "YES") && !equals_ignoring_case(value, "NO")) {
-          return invalid("argument must be 'yes' or 'no'");
+          return bad_parameter("argument must be 'yes' or 'no'");
         }
         return Pairs{{key, equals_ignoring_case(value, "YES") ? "true" : "false"}};
       case Form::kLogLevel:
         for (const auto& [redis, ours] : kLogLevels) {
           if (redis == value) return Pairs{{key, std::string(ours)}};
         }
-        return invalid("argument(s) must be one of the following: debug, verbose, notice, warning");
+        return bad_parameter("argument(s) must be one of the following: debug, verbose, notice, warning");
       default: {
         auto number = number_for(*config::find_key(parameter.key), parameter, value);
         if (!number) return number.error();
@@ -183,7 +183,7 @@ Result<Pairs> changes_of(const NodeConfig& config, std::string_view name, const 
   const auto fixed = all.find(std::string(name));
   if (fixed == all.end()) return Error{ErrorCode::kNotFound, "no such parameter"};
   if (fixed->second == value) return Pairs{};  // already so
-  return invalid("can't set immutable config");
+  return bad_parameter("can't set immutable config");
 }
 
 }  // namespace cairn::server

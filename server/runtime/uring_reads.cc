@@ -6,14 +6,9 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "server/runtime/uring_result.h"
 
 namespace cairn::server {
-namespace {
-// The kernel did not attempt the read: it is done another way. Anything else is the device's answer.
-bool not_attempted(int result) {
-  return result == -EAGAIN || result == -EINTR || result == -ECANCELED || result == -EOPNOTSUPP || result == -EINVAL;
-}
-}  // namespace
 
 std::unique_ptr<UringReads> UringReads::create(Executor& loop, storage::AsyncReader& otherwise) {
   auto reads = std::unique_ptr<UringReads>(new UringReads(loop, otherwise));

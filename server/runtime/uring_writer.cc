@@ -5,17 +5,11 @@
 #include <string>
 
 #include "base/assert.h"
+#include "server/runtime/uring_result.h"
 
 namespace cairn::server {
 
 namespace asio = boost::asio;
-
-namespace {
-// The kernel did not attempt the write: it is done the ordinary way. Anything else is the device's answer, and final.
-bool not_attempted(int result) {
-  return result == -EAGAIN || result == -EINTR || result == -ECANCELED || result == -EOPNOTSUPP || result == -EINVAL;
-}
-}  // namespace
 
 std::unique_ptr<UringDurableWriter> UringDurableWriter::create(EventLoop& loop, Duration wait) {
   auto writer = std::unique_ptr<UringDurableWriter>(new UringDurableWriter(loop, wait));

@@ -10,7 +10,6 @@
 namespace cairn::server {
 namespace {
 
-constexpr std::string_view kDefaultUser = "default";
 constexpr std::string_view kNoTracking =
     "ERR client side caching is not supported by this server; connect without CLIENT TRACKING";
 
@@ -207,7 +206,7 @@ void unblock(const OwnCall& call) {
   call.reply.integer(0);
 }
 
-constexpr OwnCommand kAnswers[] = {
+constexpr OwnCommand kClientAnswers[] = {
     {"CLIENT CACHING", caching},
     {"CLIENT GETNAME", getname},
     {"CLIENT GETREDIR", [](const OwnCall& c) { c.reply.integer(-1); }},
@@ -229,7 +228,7 @@ constexpr OwnCommand kAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> client_answers() { return kAnswers; }
+std::span<const OwnCommand> client_answers() { return kClientAnswers; }
 
 std::string Session::client_line() const {
   const Instant now = sink_.now();

@@ -60,7 +60,7 @@ void rewrite(const OwnCall& call) {
   call.reply.ok();
 }
 
-constexpr OwnCommand kAnswers[] = {
+constexpr OwnCommand kConfigAnswers[] = {
     {"CONFIG GET", get},
     {"CONFIG RESETSTAT", resetstat},
     {"CONFIG REWRITE", rewrite},
@@ -69,6 +69,6 @@ constexpr OwnCommand kAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> config_answers() { return kAnswers; }
+std::span<const OwnCommand> config_answers() { return kConfigAnswers; }
 
 }  // namespace cairn::server

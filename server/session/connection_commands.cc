@@ -14,8 +14,6 @@
 namespace cairn::server {
 namespace {
 
-constexpr std::string_view kDefaultUser = "default";
-
 // Takes the same time wherever the two differ, whatever their lengths.
 bool same_secret(std::string_view a, std::string_view b) {
   std::array<unsigned char, SHA256_DIGEST_LENGTH> hash_a, hash_b;
@@ -164,7 +162,7 @@ void unwatch(const OwnCall& call) {
   call.reply.ok();
 }
 
-constexpr OwnCommand kAnswers[] = {
+constexpr OwnCommand kConnectionAnswers[] = {
     {"ASKING", asking}, {"AUTH", auth},         {"ECHO", [](const OwnCall& c) { c.reply.bulk(c.argv[1]); }},
     {"HELLO", hello},   {"PING", ping},         {"QUIT", quit},
     {"RESET", reset},   {"READONLY", readonly}, {"READWRITE", readwrite},
@@ -173,7 +171,7 @@ constexpr OwnCommand kAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> connection_answers() { return kAnswers; }
+std::span<const OwnCommand> connection_answers() { return kConnectionAnswers; }
 
 bool set_client_name(const OwnCall& call, std::string_view name) {
   if (!printable(name)) {

@@ -46,7 +46,7 @@ void time(const OwnCall& call) {
   }
 }
 
-constexpr OwnCommand kAnswers[] = {
+constexpr OwnCommand kNodeAnswers[] = {
     {"ACL", [](const OwnCall& c) { answer_acl(c.subcommand_name(), c.argv, !c.sink.requirepass().empty(), c.reply); }},
     {"CLUSTER", cluster},
     {"COMMAND", [](const OwnCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
@@ -61,6 +61,6 @@ constexpr OwnCommand kAnswers[] = {
 
 }  // namespace
 
-std::span<const OwnCommand> node_answers() { return kAnswers; }
+std::span<const OwnCommand> node_answers() { return kNodeAnswers; }
 
 }  // namespace cairn::server

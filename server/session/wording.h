@@ -10,6 +10,8 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view kDefaultUser = "default";
+
 inline bool printable(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return c >= '!' && c <= '~'; });
 }

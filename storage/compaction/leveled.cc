@@ -194,16 +194,16 @@ class Leveled final : public CompactionStrategy {
   LeveledOptions options_;
 };
 
-Error bad(const char* what) { return {ErrorCode::kInvalidArgument, std::string("leveled: ") + what}; }
+Error bad_leveled(const char* what) { return {ErrorCode::kInvalidArgument, std::string("leveled: ") + what}; }
 
 }  // namespace
 
 Result<void> LeveledOptions::validate() const {
-  if (level0_runs < 1) return bad("level0_runs must be at least 1");
-  if (max_threshold < level0_runs) return bad("max_threshold must not be below level0_runs");
-  if (fan_out < 2) return bad("fan_out must be at least 2");
-  if (table_bytes_max < (1u << 10)) return bad("table_bytes_max must be at least 1 KiB");
-  if (base_bytes < table_bytes_max) return bad("base_bytes must not be below table_bytes_max");
+  if (level0_runs < 1) return bad_leveled("level0_runs must be at least 1");
+  if (max_threshold < level0_runs) return bad_leveled("max_threshold must not be below level0_runs");
+  if (fan_out < 2) return bad_leveled("fan_out must be at least 2");
+  if (table_bytes_max < (1u << 10)) return bad_leveled("table_bytes_max must be at least 1 KiB");
+  if (base_bytes < table_bytes_max) return bad_leveled("base_bytes must not be below table_bytes_max");
   return {};
 }
 

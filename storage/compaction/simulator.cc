@@ -7,7 +7,7 @@
 namespace cairn::storage {
 namespace {
 
-constexpr std::array<std::string_view, 5> kNames{"uniform", "zipf", "insert", "delete", "ttl"};
+constexpr std::array<std::string_view, 5> kWorkloadNames{"uniform", "zipf", "insert", "delete", "ttl"};
 constexpr uint64_t kRunStep = 1u << 16;  // as tablets number their runs
 constexpr int kReadsPerFlush = 8;
 
@@ -20,7 +20,7 @@ uint32_t shuffled(uint32_t n) {
 
 }  // namespace
 
-std::string_view to_string(Workload workload) { return kNames[static_cast<size_t>(workload)]; }
+std::string_view to_string(Workload workload) { return kWorkloadNames[static_cast<size_t>(workload)]; }
 
 std::string simulated_key(uint32_t key) {
   std::string text(8, '0');

@@ -116,17 +116,18 @@ class SizeTiered final : public CompactionStrategy {
   std::string_view name_;
 };
 
-Error bad(const char* what) { return {ErrorCode::kInvalidArgument, std::string("size_tiered: ") + what}; }
+Error bad_tiered(const char* what) { return {ErrorCode::kInvalidArgument, std::string("size_tiered: ") + what}; }
 
 }  // namespace
 
 Result<void> SizeTieredOptions::validate() const {
-  if (min_threshold < 2) return bad("min_threshold must be at least 2");
-  if (max_threshold < min_threshold) return bad("max_threshold must not be below min_threshold");
-  if (!(bucket_low > 0 && bucket_low < 1)) return bad("bucket_low must be above 0 and below 1");
-  if (!(bucket_high > 1)) return bad("bucket_high must be above 1");
-  if (table_bytes_max < (1u << 10)) return bad("table_bytes_max must be at least 1 KiB");
-  if (space_goal != 0 && !(space_goal > 1 && space_goal <= 2)) return bad("space_goal must be above 1 and at most 2");
+  if (min_threshold < 2) return bad_tiered("min_threshold must be at least 2");
+  if (max_threshold < min_threshold) return bad_tiered("max_threshold must not be below min_threshold");
+  if (!(bucket_low > 0 && bucket_low < 1)) return bad_tiered("bucket_low must be above 0 and below 1");
+  if (!(bucket_high > 1)) return bad_tiered("bucket_high must be above 1");
+  if (table_bytes_max < (1u << 10)) return bad_tiered("table_bytes_max must be at least 1 KiB");
+  if (space_goal != 0 && !(space_goal > 1 && space_goal <= 2))
+    return bad_tiered("space_goal must be above 1 and at most 2");
   return {};
 }
 

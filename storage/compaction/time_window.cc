@@ -103,17 +103,17 @@ class TimeWindow final : public CompactionStrategy {
   TimeWindowOptions options_;
 };
 
-Error bad(const char* what) { return {ErrorCode::kInvalidArgument, std::string("time_window: ") + what}; }
+Error bad_time_window(const char* what) { return {ErrorCode::kInvalidArgument, std::string("time_window: ") + what}; }
 
 }  // namespace
 
 Result<void> TimeWindowOptions::validate() const {
-  if (window_ms < 1) return bad("window_ms must be at least 1");
-  if (open_runs_max < 2) return bad("open_runs_max must be at least 2");
-  if (min_threshold < 2) return bad("min_threshold must be at least 2");
-  if (max_threshold < min_threshold) return bad("max_threshold must not be below min_threshold");
-  if (!(late_share > 0)) return bad("late_share must be above 0");
-  if (table_bytes_max < (1u << 10)) return bad("table_bytes_max must be at least 1 KiB");
+  if (window_ms < 1) return bad_time_window("window_ms must be at least 1");
+  if (open_runs_max < 2) return bad_time_window("open_runs_max must be at least 2");
+  if (min_threshold < 2) return bad_time_window("min_threshold must be at least 2");
+  if (max_threshold < min_threshold) return bad_time_window("max_threshold must not be below min_threshold");
+  if (!(late_share > 0)) return bad_time_window("late_share must be above 0");
+  if (table_bytes_max < (1u << 10)) return bad_time_window("table_bytes_max must be at least 1 KiB");
   return {};
 }
 

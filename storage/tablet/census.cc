@@ -9,8 +9,8 @@
 
 namespace cairn::storage {
 namespace {
-constexpr size_t kSliceRows = 1024;
-constexpr uint64_t kSliceBytes = 256u << 10;
+constexpr size_t kCensusSliceRows = 1024;
+constexpr uint64_t kCensusSliceBytes = 256u << 10;
 constexpr Duration kLookAfter = 200 * kMillisecond;  // after the first row that has to be looked up
 constexpr size_t kKeysMax = 4u << 20;                // bytes that wait for one lookup
 constexpr size_t kLookupsMax = 4;                    // of one tablet: what more they cost is better spent on a scan
@@ -35,7 +35,7 @@ class RowLookup {
 
   bool step() {  // true while more remains
     Decoder in(std::string_view(keys).substr(next_));
-    for (size_t rows = 0; rows < kSliceRows && !in.at_end() && !failed; ++rows) look_up(in.bytes());
+    for (size_t rows = 0; rows < kCensusSliceRows && !in.at_end() && !failed; ++rows) look_up(in.bytes());
     next_ = keys.size() - in.rest().size();
     return next_ < keys.size() && !failed;
   }
@@ -78,7 +78,8 @@ class RowScan {
       cursor_ = merge_view(view_, source_);
       at_ = cursor_->seek({});
     }
-    for (size_t n = 0; n < kSliceRows && at_ == CursorState::kRow && source_.bytes_read() - bytes < kSliceBytes; ++n) {
+    for (size_t n = 0;
+         n < kCensusSliceRows && at_ == CursorState::kRow && source_.bytes_read() - bytes < kCensusSliceBytes; ++n) {
       take(cursor_->row());
       at_ = cursor_->next();
     }

@@ -7,7 +7,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kSliceBytes = 256u << 10;
+constexpr uint64_t kIngestSliceBytes = 256u << 10;
 
 Error refused(const std::string& path, std::string_view why) {
   return {ErrorCode::kInvalidArgument, path + " " + std::string(why)};
@@ -64,7 +64,7 @@ Result<void> IngestJob::check_order(const Block& block) {
 
 // Every checksum, the order of the keys, the number of rows: damage must not come in.
 Result<bool> IngestJob::verify() {
-  for (uint64_t bytes = 0; next_block_ < outside_->blocks() && bytes < kSliceBytes; ++next_block_) {
+  for (uint64_t bytes = 0; next_block_ < outside_->blocks() && bytes < kIngestSliceBytes; ++next_block_) {
     CAIRN_TRY(const auto block, outside_->read_block(next_block_, false, ahead_));
     CAIRN_TRY_VOID(check_order(*block));
     bytes += block->bytes();

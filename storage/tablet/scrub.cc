@@ -7,7 +7,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr int kAttempts = 5;  // of reading a slice
+constexpr int kReadAttempts = 5;  // of reading a slice
 constexpr Duration kRetryDelay = kSecond;
 constexpr Duration kBurst = 50 * kMillisecond;  // of the rate, that a pause may have saved up
 }  // namespace
@@ -93,7 +93,7 @@ void Scrubber::slice_done(const std::shared_ptr<TableScrub>& scrub, const Result
 // it is the file system that does not answer.
 void Scrubber::failed(const std::shared_ptr<TableScrub>& scrub, Error error) {
   if (error.code == ErrorCode::kIoError) {
-    if (++attempts_ < kAttempts) return after(kRetryDelay, [this, scrub] { submit(scrub); });
+    if (++attempts_ < kReadAttempts) return after(kRetryDelay, [this, scrub] { submit(scrub); });
     if (scrub->opened()) error = {ErrorCode::kCorruption, "unreadable: " + error.message};
   }
   attempts_ = 0;

@@ -58,4 +58,10 @@ struct SessionHarness {
   }
 };
 
+inline size_t rows_of(const SessionHarness& h) { return h.sink.rows.rows().size(); }
+
+inline void fill_hash(SessionHarness& h, const std::string& key, int fields) {
+  for (int i = 0; i < fields; ++i) h({"HSET", key, "f" + std::to_string(i), "v" + std::to_string(i)});
+}
+
 }  // namespace cairn::test

@@ -11,13 +11,13 @@
 namespace cairn::server {
 namespace {
 
-struct Options {
+struct LcsOptions {
   bool length = false, positions = false, with_lengths = false;
   int64_t length_min = 0;
 };
 
 // False: an error was written.
-bool parse_options(EvalContext& ctx, Argv argv, Options& options) {
+bool parse_lcs_options(EvalContext& ctx, Argv argv, LcsOptions& options) {
   for (size_t i = 3; i < argv.size(); ++i) {
     if (equals_ignoring_case(argv[i], "IDX")) {
       options.positions = true;
@@ -130,7 +130,7 @@ void write_positions(RespWriter& reply, size_t start, size_t length) {
   reply.integer(static_cast<int64_t>(start + length - 1));
 }
 
-void write_matches(RespWriter& reply, std::vector<Match> matches, const Options& options, uint32_t longest) {
+void write_matches(RespWriter& reply, std::vector<Match> matches, const LcsOptions& options, uint32_t longest) {
   std::erase_if(matches, [&](const Match& match) { return static_cast<int64_t>(match.length) < options.length_min; });
   reply.map(2);
   reply.bulk("matches");
@@ -177,8 +177,8 @@ Answered load_again(EvalContext& ctx, std::string_view user_key, std::string_vie
 EvalStatus evaluate_lcs(EvalContext& ctx, Argv argv) {
   size_t sizes[2] = {};
   if (const Answered answered = load_sizes(ctx, argv, sizes)) return *answered;
-  Options options;
-  if (!parse_options(ctx, argv, options)) return EvalStatus::kDone;
+  LcsOptions options;
+  if (!parse_lcs_options(ctx, argv, options)) return EvalStatus::kDone;
   if (!Table::fits(sizes[0], sizes[1])) {
     return fail(ctx, "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }

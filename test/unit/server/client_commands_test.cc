@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "server/commands/commands_page.h"
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn;
@@ -14,7 +15,6 @@ using cairn::test::request;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kOk = "+OK\r\n";
 std::string err(const std::string& text) { return "-ERR " + text + "\r\n"; }
 
 // A second connection of the same node.

@@ -12,11 +12,11 @@ namespace {
 constexpr CopyState kWhole = CopyState::kWhole;
 
 // Node 1 looks at 6 ranges and the system's own, on nodes 1 to `count`, which lead them in turn.
-struct Cluster {
+struct ReportedCluster {
   std::map<NodeId, HealthReport> reports;
   HealthView view;
 
-  explicit Cluster(uint64_t count = 3) {
+  explicit ReportedCluster(uint64_t count = 3) {
     view.now = 100 * kSecond;
     view.self = {1};
     view.copies = 3;
@@ -78,18 +78,18 @@ const HealthMessage* find(const HealthSummary& summary, const std::string& name)
 }  // namespace
 
 TEST_CASE("three whole nodes may lose any one, a single one none, and neither has a message about that") {
-  const HealthSummary three = Cluster().look();
+  const HealthSummary three = ReportedCluster().look();
   CHECK(three.messages.empty());
   CHECK(three.survives_a_loss());
   CHECK(three.ranges == 7);
-  const HealthSummary one = Cluster(1).look();
+  const HealthSummary one = ReportedCluster(1).look();
   CHECK(one.messages.empty());
   CHECK_FALSE(one.survives_a_loss());
   CHECK(one.decisive == std::map<NodeId, size_t>{{{1}, 7}});
 }
 
 TEST_CASE("ranges with one copy are short of copies, however many nodes there are") {
-  Cluster c;
+  ReportedCluster c;
   c.set_copies({{{1}, kWhole}});
   const HealthSummary summary = c.look();
   CHECK_FALSE(summary.survives_a_loss());
@@ -103,7 +103,7 @@ TEST_CASE("ranges with one copy are short of copies, however many nodes there ar
 }
 
 TEST_CASE("a node that is down has a name, and the next failure costs writes") {
-  Cluster c;
+  ReportedCluster c;
   c.lose(2, 500 * kMillisecond);
   HealthSummary summary = c.look();
   CHECK(summary.leaderless == 0);  // an election may be under way
@@ -121,7 +121,7 @@ TEST_CASE("a node that is down has a name, and the next failure costs writes") {
 }
 
 TEST_CASE("with two of three nodes down the cluster is failing at once") {
-  Cluster c;
+  ReportedCluster c;
   c.lose(2, 900 * kMillisecond);
   c.lose(3, 900 * kMillisecond);
   const HealthSummary summary = c.look();
@@ -133,7 +133,7 @@ TEST_CASE("with two of three nodes down the cluster is failing at once") {
 }
 
 TEST_CASE("damaged, lagging and full copies do not count") {
-  Cluster c;
+  ReportedCluster c;
   SECTION("damaged") {
     c.reports[{3}].unwell.push_back({CopyState::kDamaged, {{4}}});
     const HealthSummary summary = c.look();
@@ -162,7 +162,7 @@ TEST_CASE("damaged, lagging and full copies do not count") {
 }
 
 TEST_CASE("one full disk and another node down: writes are refused, and the message says what to do") {
-  Cluster c;
+  ReportedCluster c;
   c.reports[{2}].has_room = false;
   c.lose(3, 10 * kSecond);
   for (auto& range : c.view.ranges) range.leader = {1};
@@ -177,7 +177,7 @@ TEST_CASE("one full disk and another node down: writes are refused, and the mess
 }
 
 TEST_CASE("nodes of a build that sends no reports are judged by what is known here") {
-  Cluster c;
+  ReportedCluster c;
   c.reports.erase({2});
   c.reports.erase({3});
   CHECK(c.look().messages.empty());
@@ -189,7 +189,7 @@ TEST_CASE("nodes of a build that sends no reports are judged by what is known he
 }
 
 TEST_CASE("a leader that hears a node is believed where this node does not") {
-  Cluster c;
+  ReportedCluster c;
   HealthView::Node& third = c.view.nodes[2];
   third.reachable = false;
   third.changed_at = c.view.now - 10 * kSecond;
@@ -204,7 +204,7 @@ TEST_CASE("a leader that hears a node is believed where this node does not") {
 }
 
 TEST_CASE("copies of a node that has just come back do not count until their leaders have looked at them") {
-  Cluster c;
+  ReportedCluster c;
   HealthView::Node& third = c.view.nodes[2];
   third.changed_at = c.view.now;
   for (auto& node : c.view.nodes) node.reported_at = c.view.now - kSecond;
@@ -217,7 +217,7 @@ TEST_CASE("copies of a node that has just come back do not count until their lea
 }
 
 TEST_CASE("the one clock that is wrong is named, by every node") {
-  Cluster c;
+  ReportedCluster c;
   c.view.nodes[1].clock_ms = 30'000;
   c.view.nodes[2].clock_ms = -20;
   REQUIRE(find(c.look(), "clock_differs"));

@@ -4,6 +4,7 @@
 #include "server/commands/row_format.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn;
@@ -12,17 +13,8 @@ using cairn::test::bulk;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kOk = "+OK\r\n";
-constexpr const char* kNil = "$-1\r\n";
-constexpr const char* kSyntax = "-ERR syntax error\r\n";
-constexpr const char* kNotInteger = "-ERR value is not an integer or out of range\r\n";
 constexpr const char* kWrong = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
 
-size_t rows_of(const SessionHarness& h) { return h.sink.rows.rows().size(); }
-
-void fill_hash(SessionHarness& h, const std::string& key, int fields) {
-  for (int i = 0; i < fields; ++i) h({"HSET", key, "f" + std::to_string(i), "v" + std::to_string(i)});
-}
 }  // namespace
 
 TEST_CASE("SET with its options") {

@@ -61,7 +61,7 @@ void answer(Forwarding& forwarding, const std::string& frame, ForwardReplyFrame 
   reply.request = ForwardFrame::decode(frame)->request;
   forwarding.on_reply({2}, reply);
 }
-const ForwardReplyFrame kOk{0, ForwardReplyFrame::Status::kReply, {}, "+ok"};
+const ForwardReplyFrame kOkFrame{0, ForwardReplyFrame::Status::kReply, {}, "+ok"};
 const ForwardReplyFrame kRefused{0, ForwardReplyFrame::Status::kRefused, {}, {}};
 
 }  // namespace
@@ -103,9 +103,9 @@ TEST_CASE("a late answer to a former life of the node is for nobody") {
   add(former, "a", 1);
   add(now, "b", 2);
   REQUIRE(host.frames.size() == 2);
-  answer(now, host.frames[0], kOk);
+  answer(now, host.frames[0], kOkFrame);
   CHECK(host.delivered.empty());
-  answer(now, host.frames[1], kOk);
+  answer(now, host.frames[1], kOkFrame);
   CHECK(host.delivered == std::vector<std::string>{"2 +ok"});
 }
 
@@ -226,7 +226,7 @@ TEST_CASE("long commands have time as long as their leader answers one after ano
     host.clock += 25 * kSecond;
     forwarding.pump_all();
     if (host.delivered.size() != request - 1) break;
-    answer(forwarding, host.frames[request - 1], kOk);
+    answer(forwarding, host.frames[request - 1], kOkFrame);
   }
   // Not for ever: after 326.8 s (5 minutes and what one has by itself) there is none.
   CHECK(host.clock == (1 + 14 * 25) * kSecond);
@@ -256,7 +256,7 @@ TEST_CASE("what a leader never answers is answered by this node, unless others h
   add_write(forwarding, "b", 2);
   add(forwarding, "c", 3);
   host.clock += 8 * kSecond;
-  answer(forwarding, host.frames[2], kOk);
+  answer(forwarding, host.frames[2], kOkFrame);
   host.delivered.clear();
   host.clock += 9 * kSecond;
   forwarding.pump_all();
@@ -264,7 +264,7 @@ TEST_CASE("what a leader never answers is answered by this node, unless others h
   host.clock += kSecond;
   forwarding.pump_all();
   CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN", "2 -INDETERMINATE"});
-  answer(forwarding, host.frames[0], kOk);  // too late
+  answer(forwarding, host.frames[0], kOkFrame);  // too late
   CHECK(host.delivered.size() == 2);
   CHECK(forwarding.waiting() == 0);
 }
@@ -285,7 +285,7 @@ TEST_CASE("what waits for a leader is not run once its client has closed the con
   add_write(forwarding, "d", 4);
   REQUIRE(host.frames.size() == 2);
   CHECK(host.withdrawn == std::vector<std::string>{"2 7 closed", "2 7 closed"});
-  answer(forwarding, host.frames[0], kOk);
+  answer(forwarding, host.frames[0], kOkFrame);
   answer(forwarding, host.frames[1], kRefused);
   CHECK(host.delivered == std::vector<std::string>{"1 -ERR", "2 -ERR", "3 +ok", "4 -ERR"});
   CHECK(forwarding.waiting() == 0);
@@ -303,9 +303,9 @@ TEST_CASE("what is behind a command under way goes on when the client closes its
   forwarding.client_closed(7);
   CHECK(host.withdrawn == std::vector<std::string>{"2 7 closed"});
   CHECK(host.delivered.empty());
-  answer(forwarding, host.frames[0], kOk);
+  answer(forwarding, host.frames[0], kOkFrame);
   REQUIRE(host.frames.size() == 2);
-  answer(forwarding, host.frames[1], kOk);
+  answer(forwarding, host.frames[1], kOkFrame);
   CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok"});
   CHECK(forwarding.waiting() == 0);
 }
@@ -392,7 +392,7 @@ TEST_CASE("refusals of a stream that has ended do not count for the next one") {
     forwarding.pump_all();
     REQUIRE_FALSE(refused.refused(target(), kRange));
   }
-  answer(forwarding, host.frames.back(), kOk);
+  answer(forwarding, host.frames.back(), kOkFrame);
   REQUIRE_FALSE(forwarding.busy(7, kRange));
   add(forwarding, "b", 2);
   REQUIRE(host.frames.size() == 5);

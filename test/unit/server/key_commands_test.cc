@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn::server;
@@ -10,15 +11,6 @@ using cairn::test::bulk;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kOk = "+OK\r\n";
-constexpr const char* kNil = "$-1\r\n";
-constexpr const char* kNotInteger = "-ERR value is not an integer or out of range\r\n";
-
-size_t rows_of(const SessionHarness& h) { return h.sink.rows.rows().size(); }
-
-void fill_hash(SessionHarness& h, const std::string& key, int fields) {
-  for (int i = 0; i < fields; ++i) h({"HSET", key, "f" + std::to_string(i), "v" + std::to_string(i)});
-}
 
 // The bulk strings of a flat array.
 std::vector<std::string> texts(const std::string& reply) {

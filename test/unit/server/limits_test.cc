@@ -35,7 +35,7 @@ struct OneNode {
   std::string operator()(const std::vector<std::string>& argv) { return send(request(argv), 1); }
 };
 
-std::vector<std::string> repeated(std::vector<std::string> argv, const std::string& argument, size_t times) {
+std::vector<std::string> with_repeated(std::vector<std::string> argv, const std::string& argument, size_t times) {
   argv.insert(argv.end(), times, argument);
   return argv;
 }
@@ -47,8 +47,8 @@ TEST_CASE("a reply above its limit is refused before it is built, and the comman
   const std::string large(32 << 20, 'x');
   REQUIRE(one({"SET", "k", large}) == "+OK\r\n");
   REQUIRE(one({"HSET", "h", "f", large}) == ":1\r\n");
-  CHECK(one(repeated({"MGET"}, "k", 10'000)) == kTooLong);
-  CHECK(one(repeated({"HMGET", "h"}, "f", 10'000)) == kTooLong);
+  CHECK(one(with_repeated({"MGET"}, "k", 10'000)) == kTooLong);
+  CHECK(one(with_repeated({"HMGET", "h"}, "f", 10'000)) == kTooLong);
   CHECK(one({"HRANDFIELD", "h", "-100000", "WITHVALUES"}) == kTooLong);
 
   const std::string ok = "+OK\r\n", queued = "+QUEUED\r\n";
@@ -61,13 +61,13 @@ TEST_CASE("a reply above its limit is refused before it is built, and the comman
   CHECK(one.send(input + request({"EXEC"}), expected.size() + kTooLong.size()) == expected + kTooLong);
   CHECK(one({"EXISTS", "other"}) == ":0\r\n");
   // Also where one of its commands is refused by itself.
-  CHECK(one.send(request({"MULTI"}) + request({"SET", "other", "1"}) + request(repeated({"MGET"}, "k", 100)) +
+  CHECK(one.send(request({"MULTI"}) + request({"SET", "other", "1"}) + request(with_repeated({"MGET"}, "k", 100)) +
                      request({"EXEC"}),
                  ok.size() + 2 * queued.size() + kTooLong.size()) == ok + queued + queued + kTooLong);
   CHECK(one({"EXISTS", "other"}) == ":0\r\n");
 
   // As many operands as one likes: the result is one of them.
-  CHECK(one(repeated({"BITOP", "OR", "k2"}, "k", 10'000)) == ":33554432\r\n");
+  CHECK(one(with_repeated({"BITOP", "OR", "k2"}, "k", 10'000)) == ":33554432\r\n");
   CHECK(one({"GETRANGE", "k2", "0", "3"}) == bulk("xxxx"));
 }
 

@@ -7,6 +7,7 @@
 #include "sharding/key_encoding.h"
 #include "storage/tablet.h"
 #include "test/support/node_harness.h"
+#include "test/support/replies.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -68,7 +69,6 @@ std::string text(size_t bytes, char first = 'a') {
   for (size_t i = 0; i < bytes; ++i) out.push_back(static_cast<char>(first + i % 23));
   return out;
 }
-const std::string kOk = "+OK\r\n";
 }  // namespace
 
 TEST_CASE("a long string is a string like any other") {

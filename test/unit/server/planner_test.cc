@@ -8,13 +8,13 @@ using namespace cairn::server;
 namespace {
 
 // A cluster as the leader of group 0, node 1, sees it. What the planner writes is applied at once.
-struct Cluster {
+struct PlannedCluster {
   Directory directory;
   consensus::Status group0;
   PlannerFacts facts;
   Planner planner;
 
-  Cluster() {
+  PlannedCluster() {
     facts.self = NodeId{1};
     facts.now = kSecond;
     facts.directory = &directory;
@@ -75,7 +75,7 @@ struct Cluster {
 }  // namespace
 
 TEST_CASE("only a node that was told to creates a cluster") {
-  Cluster c;
+  PlannedCluster c;
   CHECK(c.idle());
   c.found(1, 4);
   CHECK(std::get<SystemRows>(c.next()).rows.size() == 2);
@@ -84,7 +84,7 @@ TEST_CASE("only a node that was told to creates a cluster") {
 }
 
 TEST_CASE("a member learns first, and votes once it has caught up and is reached") {
-  Cluster c;
+  PlannedCluster c;
   c.found(3, 6);
   (void)c.next();
   c.join(2);
@@ -104,7 +104,7 @@ TEST_CASE("a member learns first, and votes once it has caught up and is reached
 }
 
 TEST_CASE("the ranges are created once, when the first nodes are there and vote") {
-  Cluster c;
+  PlannedCluster c;
   c.found(3, 6);
   (void)c.next();
   c.join(2);
@@ -126,7 +126,7 @@ TEST_CASE("the ranges are created once, when the first nodes are there and vote"
 }
 
 TEST_CASE("slots of a node that is away, leaves or has a full disk are advertised elsewhere until it is back") {
-  Cluster c;
+  PlannedCluster c;
   c.complete();
   PlannedNode& node = c.facts.nodes[NodeId{2}];
   SECTION("away") { node.reachable = false; }

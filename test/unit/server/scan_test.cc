@@ -7,6 +7,7 @@
 #include "server/resp/reply_parser.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn;
@@ -15,7 +16,6 @@ using cairn::test::bulk;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kSyntax = "-ERR syntax error\r\n";
 constexpr const char* kEmpty = "*2\r\n$1\r\n0\r\n*0\r\n";
 
 struct Page {

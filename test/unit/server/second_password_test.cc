@@ -11,7 +11,7 @@ using cairn::test::request;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kWrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
+constexpr const char* kWrongPassword = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
 }
 
 TEST_CASE("a second password is as good as the first, until it is taken away") {
@@ -22,12 +22,12 @@ TEST_CASE("a second password is as good as the first, until it is taken away") {
     CHECK(h({"HELLO", "2", "AUTH", "default", word}).starts_with("*14"));
     CHECK(h({"RESET"}) == "+RESET\r\n");
   }
-  CHECK(h({"AUTH", "other", "second"}) == kWrong);
-  CHECK(h({"AUTH", "firstsecond"}) == kWrong);
-  CHECK(h({"AUTH", ""}) == kWrong);
+  CHECK(h({"AUTH", "other", "second"}) == kWrongPassword);
+  CHECK(h({"AUTH", "firstsecond"}) == kWrongPassword);
+  CHECK(h({"AUTH", ""}) == kWrongPassword);
   h.sink.hub().settings.second_password.clear();
-  CHECK(h({"AUTH", "second"}) == kWrong);
-  CHECK(h({"AUTH", ""}) == kWrong);
+  CHECK(h({"AUTH", "second"}) == kWrongPassword);
+  CHECK(h({"AUTH", ""}) == kWrongPassword);
 }
 
 TEST_CASE("a second password opens a connection while the node loads") {

@@ -4,6 +4,7 @@
 #include "base/random.h"
 #include "server/resp/reply_limit.h"
 #include "server/resp/reply_parser.h"
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn;
@@ -13,7 +14,6 @@ using cairn::test::request;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kOk = "+OK\r\n";
 constexpr const char* kNoAuthText = "-NOAUTH Authentication required.\r\n";
 constexpr const char* kHelloNoAuth =
     "-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> "

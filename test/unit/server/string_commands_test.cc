@@ -3,6 +3,7 @@
 
 #include "base/random.h"
 #include "server/commands/arguments.h"
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn::server;
@@ -10,10 +11,6 @@ using cairn::test::bulk;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kOk = "+OK\r\n";
-constexpr const char* kNil = "$-1\r\n";
-constexpr const char* kSyntax = "-ERR syntax error\r\n";
-constexpr const char* kNotInteger = "-ERR value is not an integer or out of range\r\n";
 constexpr const char* kBadOffset = "-ERR bit offset is not an integer or out of range\r\n";
 constexpr const char* kCrossSlot = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
 

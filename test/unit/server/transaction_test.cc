@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/commands/transaction.h"
+#include "test/support/replies.h"
 #include "test/support/session_harness.h"
 
 using namespace cairn;
@@ -11,15 +12,14 @@ using cairn::test::request;
 using cairn::test::SessionHarness;
 
 namespace {
-constexpr const char* kOk = "+OK\r\n";
 constexpr const char* kQueued = "+QUEUED\r\n";
 constexpr const char* kAborted = "-EXECABORT Transaction discarded because of previous errors.\r\n";
 constexpr const char* kCross = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
 constexpr const char* kNull = "*-1\r\n";
 
 // Another connection of the same database.
-struct Other {
-  explicit Other(SessionHarness& h) : session(43, h.sink, SessionOptions{}) {}
+struct OtherClient {
+  explicit OtherClient(SessionHarness& h) : session(43, h.sink, SessionOptions{}) {}
   std::string operator()(const std::vector<std::string>& argv) {
     session.on_input(request(argv));
     return session.output().take();
@@ -159,7 +159,7 @@ TEST_CASE("the connection's own commands run when EXEC does") {
 
 TEST_CASE("EXEC does nothing if a watched key was written") {
   SessionHarness h;
-  Other other(h);
+  OtherClient other(h);
   h.sink.rows.cold = GENERATE(false, true);
   const auto attempt = [&](const std::vector<std::string>& between) {
     h({"DEL", "a"});
@@ -216,7 +216,7 @@ TEST_CASE("EXEC does nothing if a watched key was written") {
 
 TEST_CASE("the fields of a large hash are part of the watched key") {
   SessionHarness h;
-  Other other(h);
+  OtherClient other(h);
   for (int i = 0; i < 200; ++i) h({"HSET", "h", "f" + std::to_string(i), "v"});
   for (const std::vector<std::string>& change :
        std::vector<std::vector<std::string>>{{"HSET", "h", "f7", "w"}, {"HDEL", "h", "f7"}, {"DEL", "h"}}) {

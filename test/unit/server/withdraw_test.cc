@@ -21,7 +21,7 @@ void little_memory(NodeOptions& options) {
   options.log.first_segment_bytes = 32 << 20;
 }
 // Writes through `writer` until one has to wait. The number of the key that waits.
-int fill(NodeCluster& c, Session& writer) {
+int fill_memory(NodeCluster& c, Session& writer) {
   const std::string value(4096, 'x');
   for (int i = 0; i < 1000; ++i) {
     if (c.ask(writer, {"SET", "{f}" + std::to_string(i), value}, 50 * kMillisecond).empty()) return i;
@@ -40,7 +40,7 @@ TEST_CASE("writes that wait for memory are not run once their client has closed 
   HarnessNode& near = forwarded ? other : leader;
   Session& writer = c.client(leader);
   c.h.background_hangs = true;
-  fill(c, writer);
+  fill_memory(c, writer);
 
   Session &leaves = c.client(near), &breaks = c.client(near), &stays = c.client(near);
   leaves.on_input(request({"SET", "{f}a", "old"}) + request({"APPEND", "{f}a", "er"}) + request({"GET", "{f}b"}));
@@ -94,7 +94,7 @@ TEST_CASE("where the followers take nothing, every command is answered in time")
   if (&leader != c.nodes[0]) return;  // its own memory would be full first
   Session &writer = c.client(leader), &reader = c.client(leader), &far = c.client(*c.nodes[1]);
   c.h.background_hangs = true;
-  const int stuck = fill(c, writer);
+  const int stuck = fill_memory(c, writer);
   reader.on_input(request({"GET", "{f}" + std::to_string(stuck)}));
   far.on_input(request({"SET", "{f}far", "1"}));
   c.h.run_for(5500 * kMillisecond);

@@ -13,7 +13,7 @@ using nlohmann::json;
 
 namespace {
 
-struct Fixture {
+struct AdminLiveFixture {
   test::NodeHarness nodes;
   test::HarnessNode* node = nullptr;
   RealClock clock;
@@ -23,7 +23,7 @@ struct Fixture {
   AdminSources sources;
   std::unique_ptr<AdminApi> api;
 
-  explicit Fixture(LiveSources live = {}) {
+  explicit AdminLiveFixture(LiveSources live = {}) {
     NodeOptions options = test::NodeHarness::options("one");
     options.bootstrap = true;
     node = &nodes.start(options);
@@ -59,7 +59,7 @@ std::string header(const AdminReply& reply, std::string_view name) {
 }  // namespace
 
 TEST_CASE("a route that the node does not offer is not there, and not described") {
-  Fixture f;
+  AdminLiveFixture f;
   CHECK(f.ask("PATCH", "/v1/config", {{"log.level", "info"}}).status == 405);
   CHECK(f.ask("GET", "/v1/node/slow-commands").status == 404);
   const json described = json::parse(f.ask("GET", "/v1/openapi.json").body);
@@ -73,7 +73,7 @@ TEST_CASE("a route that the node does not offer is not there, and not described"
 TEST_CASE("PATCH of the configuration: all or none, guarded by If-Match") {
   LiveSources live;
   LiveConfig::Changes seen;
-  Fixture* fixture = nullptr;
+  AdminLiveFixture* fixture = nullptr;
   live.apply_config = [&](const LiveConfig::Changes& changes) -> Result<std::vector<ConfigChange>> {
     seen = changes;
     for (const auto& [key, value] : changes) {
@@ -82,7 +82,7 @@ TEST_CASE("PATCH of the configuration: all or none, guarded by If-Match") {
     fixture->config.log_level = "debug";
     return std::vector<ConfigChange>{{"log.level", "info", "debug"}};
   };
-  Fixture f(live);
+  AdminLiveFixture f(live);
   fixture = &f;
   const std::string tag = header(f.ask("GET", "/v1/config"), "ETag");
   REQUIRE(tag.size() == 10);
@@ -116,7 +116,7 @@ TEST_CASE("slow commands: any bytes are shown as text") {
   add({"GET"}, {0, 1, 2, {}, "", ""});
   add({"SET", std::string_view("a\0\xff\\", 4)}, {0, 1700000000, 12345, {}, "127.0.0.1:5", "me"});
   live.slow_log = &log;
-  Fixture f(live);
+  AdminLiveFixture f(live);
   const AdminReply reply = f.ask("GET", "/v1/node/slow-commands");
   REQUIRE(reply.status == 200);
   const json list = json::parse(reply.body);

@@ -13,7 +13,7 @@ using namespace cairn::server;
 
 namespace {
 
-struct Fixture {
+struct LiveConfigFixture {
   std::string path =
       (std::filesystem::temp_directory_path() / ("cairn-live-" + std::to_string(::getpid()) + ".yaml")).string();
   config::LoadRequest request{path, {{"runtime.spin", "0"}}, {}};
@@ -21,7 +21,7 @@ struct Fixture {
   int applications = 0;
   std::unique_ptr<LiveConfig> live;
 
-  Fixture() {
+  LiveConfigFixture() {
     write("data_dir: /d\nclient:\n  max: 50  # few\n");
     auto loaded = config::load(request);
     REQUIRE(loaded);
@@ -30,7 +30,7 @@ struct Fixture {
       ++applications;
     });
   }
-  ~Fixture() { std::filesystem::remove(path); }
+  ~LiveConfigFixture() { std::filesystem::remove(path); }
   void write(const std::string& text) { std::ofstream(path) << text; }
   std::string read() const {
     std::stringstream text;
@@ -51,7 +51,7 @@ std::string related(const std::string& name, const std::string& why) {
 }  // namespace
 
 TEST_CASE("CONFIG SET by Redis' names, with its words for what is wrong") {
-  Fixture f;
+  LiveConfigFixture f;
   CHECK(f.set({{"foo", "1"}}) == "Unknown option or number of arguments for CONFIG SET - 'foo'");
   CHECK(f.set({{"maxclients", "abc"}}) == related("maxclients", "argument couldn't be parsed into an integer"));
   CHECK(f.set({{"maxclients", "0"}}) == related("maxclients", "argument must be between 1 and 1000000 inclusive"));
@@ -89,7 +89,7 @@ TEST_CASE("CONFIG SET by Redis' names, with its words for what is wrong") {
 }
 
 TEST_CASE("changes are applied all or not at all") {
-  Fixture f;
+  LiveConfigFixture f;
   CHECK(f.set({{"maxclients", "60"}, {"timeout", "x"}}) != "OK");
   CHECK(f.get("maxclients") == "50");
   CHECK(f.applications == 0);
@@ -113,7 +113,7 @@ TEST_CASE("changes are applied all or not at all") {
 }
 
 TEST_CASE("reloading: the file holds, what needs a restart is named, a wrong file changes nothing") {
-  Fixture f;
+  LiveConfigFixture f;
   REQUIRE(f.live->apply_config({{"client.max", "60"}, {"slowlog.max_len", "7"}}));
   f.write("data_dir: /other\nclient:\n  max: 70\nruntime:\n  spin: 10us\n");
   const auto done = f.live->reload();
@@ -133,7 +133,7 @@ TEST_CASE("reloading: the file holds, what needs a restart is named, a wrong fil
 }
 
 TEST_CASE("reloading: what is probably not meant is refused, unless the node has started with it") {
-  Fixture f;
+  LiveConfigFixture f;
   const std::string folder = f.path + ".d", text = "data_dir: " + folder + "\npeer.secret: \u201Cold\u201D\n";
   std::filesystem::create_directory(folder);
   std::ofstream(folder + "/IDENTITY") << "a node has run here";
@@ -153,7 +153,7 @@ TEST_CASE("reloading: what is probably not meant is refused, unless the node has
 }
 
 TEST_CASE("CONFIG REWRITE writes what was changed, and only what reads back") {
-  Fixture f;
+  LiveConfigFixture f;
   CHECK(f.set({{"maxclients", "60"}, {"timeout", "5"}}) == "OK");
   REQUIRE(f.live->rewrite());
   CHECK(f.read() == "data_dir: /d\nclient:\n  idle_timeout: 5s\n  max: 60  # few\n");

@@ -15,7 +15,7 @@ using Endpoint = NameLookup::Endpoint;
 
 Endpoint endpoint(uint16_t port) { return {boost::asio::ip::make_address("127.0.0.1"), port}; }
 
-struct Fixture {
+struct NameLookupFixture {
   // The name server answers what the test puts into `answers`, one after another.
   struct Server {
     std::promise<Result<Endpoint>> answers[3];
@@ -38,7 +38,7 @@ struct Fixture {
 }  // namespace
 
 TEST_CASE("numbers are answered at once, while a name server is silent") {
-  Fixture f;
+  NameLookupFixture f;
   f.find("node-2:7379");
   f.find("[::1]:7379");
   REQUIRE(f.found.size() == 1);
@@ -49,7 +49,7 @@ TEST_CASE("numbers are answered at once, while a name server is silent") {
 }
 
 TEST_CASE("a name that was found before is reached while the name server is silent") {
-  Fixture f;
+  NameLookupFixture f;
   f.server->answers[0].set_value(endpoint(1));
   f.find("node-2:7379");
   f.run_until(1);

@@ -11,7 +11,7 @@ using namespace cairn;
 using namespace cairn::server;
 
 namespace {
-struct Events final : TransportEvents {
+struct SecretEvents final : TransportEvents {
   void on_frame(const PeerIdentity&, Channel, SharedBytes frame) override { frames.emplace_back(frame.view()); }
   void on_disconnected(NodeId, Channel, bool) override {}
   void on_unsent(NodeId, Channel) override { ++unsent; }
@@ -41,15 +41,15 @@ struct Peer {
     return [this](boost::asio::ip::tcp::socket s, const PeerHello& hello) { transport.adopt(std::move(s), hello); };
   }
   std::vector<std::string> lines;
-  Events events;
+  SecretEvents events;
   PeerSecrets secrets;
   PeerTransport transport;
   PeerListener listener;
   std::string address;
 };
 
-struct Pair {
-  Pair(PeerSecrets a, PeerSecrets b) : first(loop, {1}, std::move(a)), second(loop, {2}, std::move(b)) {
+struct PeerPair {
+  PeerPair(PeerSecrets a, PeerSecrets b) : first(loop, {1}, std::move(a)), second(loop, {2}, std::move(b)) {
     first.transport.set_address({2}, second.address);
     second.transport.set_address({1}, first.address);
   }
@@ -84,14 +84,14 @@ struct Pair {
 
 TEST_CASE("nodes talk in every step of a change of their secret") {
   const std::string a = "old", b = "new";
-  SECTION("one accepts the new one, the other does not know it") { Pair({a, b}, a).talk(Channel::kData); }
-  SECTION("one offers the new one, the other does not know it") { Pair({b, a}, a).talk(Channel::kData); }
-  SECTION("one has only the new one, the other still offers the old one") { Pair(b, {a, b}).talk(Channel::kData); }
-  SECTION("both offer another one") { Pair({a, b}, {b, a}).talk(Channel::kLink); }
+  SECTION("one accepts the new one, the other does not know it") { PeerPair({a, b}, a).talk(Channel::kData); }
+  SECTION("one offers the new one, the other does not know it") { PeerPair({b, a}, a).talk(Channel::kData); }
+  SECTION("one has only the new one, the other still offers the old one") { PeerPair(b, {a, b}).talk(Channel::kData); }
+  SECTION("both offer another one") { PeerPair({a, b}, {b, a}).talk(Channel::kLink); }
 }
 
 TEST_CASE("a change of the secret holds for connections from then on") {
-  Pair pair("old", "new");
+  PeerPair pair("old", "new");
   std::string refused;
   pair.first.transport.call(pair.second.address, "hello",
                             [&](const auto& answer) { refused = answer.error().message; });

@@ -20,9 +20,9 @@ struct Events final : TransportEvents {
 };
 
 // Two nodes on one loop.
-struct Fixture {
+struct PeerTransportFixture {
   static constexpr NodeId kHere{1}, kThere{2};
-  Fixture() {
+  PeerTransportFixture() {
     // An address that was free a moment ago.
     boost::asio::ip::tcp::acceptor probe(loop.context());
     REQUIRE(listen_on(probe, "127.0.0.1:0").has_value());
@@ -54,33 +54,33 @@ struct Fixture {
 }  // namespace
 
 TEST_CASE("data frames for a node that nobody can reach are dropped, and that is told") {
-  Fixture f;
-  f.here.send(Fixture::kThere, Channel::kData, "lost");
+  PeerTransportFixture f;
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "lost");
   f.run_until([&] { return f.at_here.unsent > 0; });
   // Between two attempts nothing is lost without a word either.
-  f.here.send(Fixture::kThere, Channel::kData, "queued");
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "queued");
   const int told = f.at_here.unsent;
-  CHECK(f.here.queued_bytes(Fixture::kThere, Channel::kData) > 0);
+  CHECK(f.here.queued_bytes(PeerTransportFixture::kThere, Channel::kData) > 0);
   f.run_until([&] { return f.at_here.unsent > told; });
-  CHECK(f.here.queued_bytes(Fixture::kThere, Channel::kData) == 0);
+  CHECK(f.here.queued_bytes(PeerTransportFixture::kThere, Channel::kData) == 0);
 }
 
 TEST_CASE("data frames wait for the next attempt to connect") {
-  Fixture f;
-  f.here.send(Fixture::kThere, Channel::kData, "lost");
+  PeerTransportFixture f;
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "lost");
   f.run_until([&] { return f.at_here.unsent > 0; });
   REQUIRE(f.listener.listen(f.address).has_value());
-  f.listener.set_identity(f.cluster, {Fixture::kThere, {1}});
-  f.here.send(Fixture::kThere, Channel::kData, "arrives");
+  f.listener.set_identity(f.cluster, {PeerTransportFixture::kThere, {1}});
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "arrives");
   f.run_until([&] { return !f.at_there.frames.empty(); });
   CHECK(f.at_there.frames == std::vector<std::string>{"arrives"});
 }
 
 TEST_CASE("more than may wait for a connection is dropped as a whole, and that is told once") {
-  Fixture f;
+  PeerTransportFixture f;
   const std::string large(1 << 20, 'x');
-  for (int i = 0; i < 20; ++i) f.here.send(Fixture::kThere, Channel::kData, large);
+  for (int i = 0; i < 20; ++i) f.here.send(PeerTransportFixture::kThere, Channel::kData, large);
   f.run_until([&] { return f.at_here.unsent > 0; });
-  CHECK(f.here.queued_bytes(Fixture::kThere, Channel::kData) == 0);
+  CHECK(f.here.queued_bytes(PeerTransportFixture::kThere, Channel::kData) == 0);
   CHECK(f.here.metrics().dropped.get() > 0);
 }

@@ -16,7 +16,7 @@ std::string framed(std::string_view payload) {
   return out;
 }
 // A header whose own checksum is right.
-std::string header(uint32_t length, uint32_t crc) {
+std::string frame_header(uint32_t length, uint32_t crc) {
   std::string out;
   put_u32(out, length);
   put_u32(out, crc);
@@ -60,7 +60,7 @@ TEST_CASE("a frame above the bound of its channel is refused before it is waited
   FrameReader reader(100);
   reader.add(framed(std::string(100, 'a')));
   CHECK(reader.next());
-  reader.add(header(101, 0));
+  reader.add(frame_header(101, 0));
   CHECK_FALSE(reader.next());
   CHECK(reader.error() == "a frame of 101 bytes, above the channel's 100");
 }
@@ -71,7 +71,7 @@ TEST_CASE("errors of frames say what was wrong") {
   CHECK_FALSE(in_header.next());
   CHECK(in_header.error() == "damaged frame header");
   FrameReader in_payload;
-  in_payload.add(header(3, 7) + "abc");
+  in_payload.add(frame_header(3, 7) + "abc");
   CHECK_FALSE(in_payload.next());
   CHECK(in_payload.error() == "damaged frame of 3 bytes");
 }

@@ -27,8 +27,8 @@ struct Pair {
   int ends[2];
 };
 
-struct Fixture {
-  Fixture() { REQUIRE(readiness.open().has_value()); }
+struct ReadinessFixture {
+  ReadinessFixture() { REQUIRE(readiness.open().has_value()); }
   // What has been reported since the last call.
   std::vector<Readiness::Event> reports() {
     context.restart();
@@ -42,7 +42,7 @@ struct Fixture {
 }  // namespace
 
 TEST_CASE("a new socket is reported with what it is ready for already") {
-  Fixture f;
+  ReadinessFixture f;
   Pair idle, waiting;
   REQUIRE(::send(waiting.ends[1], "x", 1, 0) == 1);
   REQUIRE(f.readiness.add(idle.ends[0], 7).has_value());
@@ -58,7 +58,7 @@ TEST_CASE("a new socket is reported with what it is ready for already") {
 }
 
 TEST_CASE("input is reported when it arrives, not for as long as it lies there") {
-  Fixture f;
+  ReadinessFixture f;
   Pair pair;
   REQUIRE(f.readiness.add(pair.ends[0], 1).has_value());
   f.reports();
@@ -72,7 +72,7 @@ TEST_CASE("input is reported when it arrives, not for as long as it lies there")
 }
 
 TEST_CASE("room in a full socket, and the end of a stream, are reported") {
-  Fixture f;
+  ReadinessFixture f;
   Pair pair;
   REQUIRE(f.readiness.add(pair.ends[0], 1).has_value());
   f.reports();
@@ -93,7 +93,7 @@ TEST_CASE("room in a full socket, and the end of a stream, are reported") {
 }
 
 TEST_CASE("a closed descriptor is not reported any more") {
-  Fixture f;
+  ReadinessFixture f;
   Pair pair;
   REQUIRE(f.readiness.add(pair.ends[0], 1).has_value());
   f.reports();

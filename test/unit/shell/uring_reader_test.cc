@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kFileBytes = 3 << 20;
 
-struct Fixture {
+struct UringReaderFixture {
   TempFile temp{kFileBytes};
   std::unique_ptr<storage::FileSystem> fs = storage::make_real_file_system();
   std::unique_ptr<storage::File> file = fs->open(temp.path, storage::OpenMode::kRead).value();
@@ -70,12 +70,12 @@ class OddFile final : public storage::File {
 }  // namespace
 
 TEST_CASE("reads on threads bring what is in the file") {
-  Fixture f;
+  UringReaderFixture f;
   f.check(f.threads, 200);
 }
 
 TEST_CASE("reads through io_uring bring what is in the file, more of them than the ring holds too") {
-  Fixture f;
+  UringReaderFixture f;
   const auto reader = UringReader::create(f.loop, f.threads);
   if (!reader) {
     WARN("this kernel has or allows no io_uring");
@@ -85,7 +85,7 @@ TEST_CASE("reads through io_uring bring what is in the file, more of them than t
 }
 
 TEST_CASE("files that io_uring cannot read are read on threads, and an error of the device is an error") {
-  Fixture f;
+  UringReaderFixture f;
   const auto reader = UringReader::create(f.loop, f.threads);
   if (!reader) return;
   OddFile plain(-1), closed(1'000'000);
@@ -109,7 +109,7 @@ TEST_CASE("files that io_uring cannot read are read on threads, and an error of 
 }
 
 TEST_CASE("a reader that ends while reads are under way waits for them and runs nothing") {
-  Fixture f;
+  UringReaderFixture f;
   auto reader = UringReader::create(f.loop, f.threads);
   if (!reader) return;
   auto held = std::make_shared<int>(0);

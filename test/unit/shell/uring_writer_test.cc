@@ -15,13 +15,13 @@ using namespace cairn::server;
 namespace {
 constexpr size_t kBlock = 4096;
 
-struct TempFile {
-  TempFile() : path("/tmp/cairn-uring-XXXXXX") {
+struct WrittenFile {
+  WrittenFile() : path("/tmp/cairn-uring-XXXXXX") {
     const int fd = ::mkstemp(path.data());
     REQUIRE(::ftruncate(fd, 16 * kBlock) == 0);
     ::close(fd);
   }
-  ~TempFile() { ::unlink(path.c_str()); }
+  ~WrittenFile() { ::unlink(path.c_str()); }
   std::string path;
 };
 
@@ -65,7 +65,7 @@ class BrokenFile final : public storage::File {
   int fd_;
 };
 
-struct Fixture {
+struct UringWriterFixture {
   RealClock clock;
   EventLoop loop{clock};
   // The result of one write, waited for on the loop.
@@ -84,13 +84,13 @@ struct Fixture {
 
 TEST_CASE("what io_uring reports as written is in the file, waited for or not") {
   const Duration wait = GENERATE(Duration{0}, kMillisecond);
-  Fixture f;
+  UringWriterFixture f;
   const auto writer = UringDurableWriter::create(f.loop, wait);
   if (!writer) {
     WARN("this kernel has or allows no io_uring");
     return;
   }
-  TempFile temp;
+  WrittenFile temp;
   const auto fs = storage::make_real_file_system();
   const auto file = fs->open(temp.path, storage::OpenMode::kLog).value();
   REQUIRE(file->durable_descriptor() >= 0);
@@ -115,10 +115,10 @@ TEST_CASE("what io_uring reports as written is in the file, waited for or not") 
 }
 
 TEST_CASE("a write that io_uring refuses is an error, and is not tried again") {
-  Fixture f;
+  UringWriterFixture f;
   const auto writer = UringDurableWriter::create(f.loop, 0);
   if (!writer) return;
-  TempFile temp;
+  WrittenFile temp;
   const int fd = ::open(temp.path.c_str(), O_RDONLY | O_CLOEXEC);
   BrokenFile file(fd);
   const Block a('a');
@@ -130,7 +130,7 @@ TEST_CASE("a write that io_uring refuses is an error, and is not tried again") {
 }
 
 TEST_CASE("a file without a descriptor is written in the ordinary way") {
-  Fixture f;
+  UringWriterFixture f;
   const auto writer = UringDurableWriter::create(f.loop, 0);
   if (!writer) return;
   BrokenFile file(-1);
@@ -140,10 +140,10 @@ TEST_CASE("a file without a descriptor is written in the ordinary way") {
 }
 
 TEST_CASE("a writer that ends while a write is under way waits for it") {
-  Fixture f;
+  UringWriterFixture f;
   auto writer = UringDurableWriter::create(f.loop, 0);
   if (!writer) return;
-  TempFile temp;
+  WrittenFile temp;
   const auto fs = storage::make_real_file_system();
   const auto file = fs->open(temp.path, storage::OpenMode::kLog).value();
   const Block a('a');

@@ -11,7 +11,7 @@ namespace cairn::storage {
 namespace {
 
 // Half of it repeats the other half.
-std::string value_of(size_t bytes) {
+std::string cached_value(size_t bytes) {
   SeededRandom random(bytes);
   std::string value(bytes, '\0');
   for (size_t i = 0; i < bytes; ++i)
@@ -21,14 +21,14 @@ std::string value_of(size_t bytes) {
 
 std::shared_ptr<const Block> block_of(size_t bytes) {
   BlockBuilder builder;
-  const std::string value = value_of(bytes);
+  const std::string value = cached_value(bytes);
   builder.add({"key", value, OpKind::kPut, 1, 1}, hash64("key"));
   auto block = Block::parse(builder.finish(), "test");
   return *block;
 }
 
-struct Fixture {
-  explicit Fixture(uint64_t blocks) : cache(blocks * kBlock) {}
+struct CacheFixture {
+  explicit CacheFixture(uint64_t blocks) : cache(blocks * kBlock) {}
   static constexpr uint64_t kBlock = 1600;  // a little more than one takes
   BlockCache cache;
   std::shared_ptr<TableBlocks> table = std::make_shared<TableBlocks>(10'000);
@@ -83,19 +83,19 @@ struct Fixture {
 }  // namespace
 
 TEST_CASE("the cache holds what fits and no more") {
-  Fixture f(100);
+  CacheFixture f(100);
   for (uint32_t i = 0; i < 1000; ++i) f.use(i, BlockUse::kScan);
   uint64_t held = 0;
   for (uint32_t i = 0; i < 1000; ++i) held += f.has(i);
-  CHECK(f.cache.bytes() <= 100 * Fixture::kBlock);
+  CHECK(f.cache.bytes() <= 100 * CacheFixture::kBlock);
   CHECK(held >= 80);
   CHECK(f.cache.evictions() == 1000 - held);
-  f.cache.insert(f.table, 5000, block_of(101 * Fixture::kBlock), BlockUse::kPoint);
+  f.cache.insert(f.table, 5000, block_of(101 * CacheFixture::kBlock), BlockUse::kPoint);
   CHECK(!f.has(5000));
 }
 
 TEST_CASE("a full cache takes of point reads what comes back, and nothing that is read once") {
-  Fixture f(100);
+  CacheFixture f(100);
   for (uint32_t i = 0; i < 3000; ++i) f.use(i);
   CHECK(!f.has(2900));
   f.use(2950);
@@ -110,7 +110,7 @@ TEST_CASE("a full cache takes of point reads what comes back, and nothing that i
 }
 
 TEST_CASE("a block that is used again survives a stream of others, and a scan displaces nothing that is used") {
-  Fixture f(100);
+  CacheFixture f(100);
   for (uint32_t i = 0; i < 50; ++i) f.use(i);
   for (uint32_t i = 0; i < 50; ++i) REQUIRE(f.use(i));
   for (uint32_t i = 1000; i < 2000; ++i) f.use(i, BlockUse::kScan);
@@ -119,7 +119,7 @@ TEST_CASE("a block that is used again survives a stream of others, and a scan di
 }
 
 TEST_CASE("what comes back soon after it left is kept in the main queue") {
-  Fixture f(100);
+  CacheFixture f(100);
   for (uint32_t i = 0; i < 80; ++i) f.use(i);
   for (uint32_t i = 0; i < 80; ++i) f.use(i);     // they will move on
   for (uint32_t i = 200; i < 600; ++i) f.use(i);  // pushes them there
@@ -132,23 +132,23 @@ TEST_CASE("what comes back soon after it left is kept in the main queue") {
 }
 
 TEST_CASE("blocks of a table that is forgotten go, those that are held stay alive") {
-  Fixture f(100);
+  CacheFixture f(100);
   f.use(1);
   f.use(2);
   const auto held = f.cache.find(*f.table, 1, BlockUse::kPoint)->shared_from_this();
   f.forget(f.table);
   CHECK(f.cache.bytes() == 0);
   CHECK(!f.has(1));
-  CHECK(held->value(0) == value_of(1000));
+  CHECK(held->value(0) == cached_value(1000));
   f.use(3);
   f.table.reset();  // the table is closed, its block is not asked for any more
   auto other = std::make_shared<TableBlocks>(1000);
   for (uint32_t i = 0; i < 1000; ++i) f.cache.insert(other, i, block_of(1000), BlockUse::kPoint);
-  CHECK(f.cache.bytes() <= 100 * Fixture::kBlock);
+  CHECK(f.cache.bytes() <= 100 * CacheFixture::kBlock);
 }
 
 TEST_CASE("a block that is offered although it is there stays, and passing by does not let go of it") {
-  Fixture f(2);
+  CacheFixture f(2);
   f.use(1, BlockUse::kScan);
   f.use(2, BlockUse::kScan);
   const uint64_t bytes = f.cache.bytes();
@@ -162,7 +162,7 @@ TEST_CASE("a block that is offered although it is there stays, and passing by do
 }
 
 TEST_CASE("popular blocks are found more often than by the least recently used rule's share") {
-  Fixture f(100);
+  CacheFixture f(100);
   SeededRandom random(1);
   uint64_t hits = 0, all = 0;
   for (int i = 0; i < 50'000; ++i) {
@@ -175,18 +175,18 @@ TEST_CASE("popular blocks are found more often than by the least recently used r
 }
 
 TEST_CASE("a full cache packs what it has before it gives anything up, and holds half as many again") {
-  Fixture f(200);
+  CacheFixture f(200);
   uint32_t unpacked = 0;
   while (!f.cache.full()) f.use(unpacked++);
   CHECK(f.cache.packed_bytes() > 0);
   for (uint32_t i = unpacked; i < 2000; ++i) f.use(i);
-  CHECK(f.cache.bytes() <= 200 * Fixture::kBlock);
+  CHECK(f.cache.bytes() <= 200 * CacheFixture::kBlock);
   CHECK(f.cache.unpacked_bytes() * 20 < f.cache.packed_bytes());
   CHECK(f.count(BlockForm::kPacked, 2000) * 2 > 3 * unpacked);
 }
 
 TEST_CASE("what is used far more often than what goes is unpacked, and packed again when it is not any more") {
-  Fixture f(200);
+  CacheFixture f(200);
   SeededRandom random(3);
   // Half of the uses are of ten blocks, the others of twice as many as there is room for.
   const auto run = [&](uint32_t first) {
@@ -196,16 +196,16 @@ TEST_CASE("what is used far more often than what goes is unpacked, and packed ag
   };
   run(0);
   for (uint32_t i = 0; i < 10; ++i) CHECK(f.form(i) == BlockForm::kUnpacked);
-  CHECK(f.cache.unpacked_bytes() < 30 * Fixture::kBlock);
+  CHECK(f.cache.unpacked_bytes() < 30 * CacheFixture::kBlock);
   run(50);
   for (uint32_t i = 0; i < 10; ++i) CHECK(f.form(i) != BlockForm::kUnpacked);
   for (uint32_t i = 50; i < 60; ++i) CHECK(f.form(i) == BlockForm::kUnpacked);
-  CHECK(f.cache.bytes() <= 200 * Fixture::kBlock);
+  CHECK(f.cache.bytes() <= 200 * CacheFixture::kBlock);
 }
 
 TEST_CASE("blocks that are used alike stay packed, whether all of them fit or not") {
   for (const uint64_t blocks : {180u, 250u, 600u}) {
-    Fixture f(200);
+    CacheFixture f(200);
     SeededRandom random(4);
     for (int i = 0; i < 20'000; ++i) f.use(static_cast<uint32_t>(i) % 2000);  // all have been seen
     for (int i = 0; i < 100'000; ++i) f.use(static_cast<uint32_t>(random.below(blocks)));
@@ -220,7 +220,7 @@ TEST_CASE("blocks that are used alike stay packed, whether all of them fit or no
 
 TEST_CASE("packed blocks give back what was put in, compressed or not, after any order of calls") {
   for (const bool compress : {true, false}) {
-    Fixture f(60);
+    CacheFixture f(60);
     f.compress = compress;
     auto other = std::make_shared<TableBlocks>(500);
     SeededRandom random(5);
@@ -237,7 +237,7 @@ TEST_CASE("packed blocks give back what was put in, compressed or not, after any
         other = std::make_shared<TableBlocks>(500);
       }
       if (i % 7000 == 6999) f.forget(f.table);
-      REQUIRE(f.cache.bytes() <= 60 * Fixture::kBlock);
+      REQUIRE(f.cache.bytes() <= 60 * CacheFixture::kBlock);
       const Block* const whole = f.cache.find(*f.table, ordinal, BlockUse::kScan);
       if (whole != nullptr) REQUIRE(whole->value(0) == f.block->value(0));
       if (const PackedBlock* packed = f.cache.find_packed(*f.table, ordinal, BlockUse::kScan)) {

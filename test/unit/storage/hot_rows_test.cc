@@ -12,13 +12,15 @@ namespace {
 
 using test::TabletFixture;
 
-std::string key(uint64_t i) { return "key" + std::to_string(i); }
+std::string hot_key(uint64_t i) { return "key" + std::to_string(i); }
 
-struct Rows {
-  explicit Rows(uint64_t bytes) : hot(bytes) {}
+struct CachedRows {
+  explicit CachedRows(uint64_t bytes) : hot(bytes) {}
   HotRows hot;
-  bool has(uint64_t life, uint64_t i) { return hot.find(life, key(i), hash64(key(i))).pin != nullptr; }
-  void offer(uint64_t life, uint64_t i, std::string_view value) { hot.offer(life, key(i), hash64(key(i)), value); }
+  bool has(uint64_t life, uint64_t i) { return hot.find(life, hot_key(i), hash64(hot_key(i))).pin != nullptr; }
+  void offer(uint64_t life, uint64_t i, std::string_view value) {
+    hot.offer(life, hot_key(i), hash64(hot_key(i)), value);
+  }
 };
 
 // A tablet beside a map, and reads that come back to the same few keys.
@@ -31,7 +33,8 @@ struct Model : TabletFixture {
   }
   ~Model() { store.reset(); }
   std::string some_key() {
-    return std::string(1, static_cast<char>('a' + random.below(3))) + key(random.below(random.chance(0.7) ? 5 : 60));
+    return std::string(1, static_cast<char>('a' + random.below(3))) +
+           hot_key(random.below(random.chance(0.7) ? 5 : 60));
   }
   void write() {
     WriteBatch batch;
@@ -68,24 +71,24 @@ struct Model : TabletFixture {
 }  // namespace
 
 TEST_CASE("a row is kept from its second offer on, for the life that it was offered for") {
-  Rows rows(64 << 10);
+  CachedRows rows(64 << 10);
   const uint64_t life = rows.hot.new_life(), next = rows.hot.new_life();
   REQUIRE(life != next);
   rows.offer(life, 1, "one");
   CHECK(!rows.has(life, 1));
   rows.offer(life, 1, "one");
   REQUIRE(rows.has(life, 1));
-  CHECK(rows.hot.find(life, key(1), hash64(key(1))).value == "one");
+  CHECK(rows.hot.find(life, hot_key(1), hash64(hot_key(1))).value == "one");
   CHECK(!rows.has(next, 1));
   CHECK(!rows.has(life, 2));
   rows.offer(life, 2, "");
   rows.offer(life, 2, "");
   REQUIRE(rows.has(life, 2));
-  CHECK(rows.hot.find(life, key(2), hash64(key(2))).value.empty());
+  CHECK(rows.hot.find(life, hot_key(2), hash64(hot_key(2))).value.empty());
 }
 
 TEST_CASE("without memory for them no rows are kept, and large ones never") {
-  Rows none(0), some(64 << 10);
+  CachedRows none(0), some(64 << 10);
   for (int i = 0; i < 3; ++i) {
     none.offer(1, 1, "one");
     some.offer(1, 1, std::string(HotRows::kRowBytesMax, 'x'));
@@ -98,7 +101,7 @@ TEST_CASE("without memory for them no rows are kept, and large ones never") {
 TEST_CASE("kept rows stay within their bytes, and what was handed out outlives them") {
   SeededRandom random(4);
   for (const uint64_t bytes : {1 << 10, 16 << 10, 256 << 10}) {
-    Rows rows(bytes);
+    CachedRows rows(bytes);
     HotRows::Found held;
     std::string expected;
     uint64_t kept = 0;
@@ -111,7 +114,7 @@ TEST_CASE("kept rows stay within their bytes, and what was handed out outlives t
       if (!rows.has(1, i)) continue;
       ++kept;
       if (held.pin) continue;
-      held = rows.hot.find(1, key(i), hash64(key(i)));
+      held = rows.hot.find(1, hot_key(i), hash64(hot_key(i)));
       expected = value;
     }
     REQUIRE(held.pin);
@@ -121,7 +124,7 @@ TEST_CASE("kept rows stay within their bytes, and what was handed out outlives t
 }
 
 TEST_CASE("rows that are asked for survive a stream of others that are offered twice") {
-  Rows rows(64 << 10);
+  CachedRows rows(64 << 10);
   for (uint64_t i = 0; i < 20; ++i) {
     rows.offer(1, i, "value");
     rows.offer(1, i, "value");

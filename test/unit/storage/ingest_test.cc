@@ -14,7 +14,7 @@ namespace {
 using Rows = std::map<std::string, std::string>;
 using Changes = std::map<std::string, std::optional<std::string>>;  // nullopt: a deletion
 
-std::string key(uint64_t i) { return "key" + std::to_string(1000 + i); }
+std::string ingest_key(uint64_t i) { return "key" + std::to_string(1000 + i); }
 
 struct Ingesting : TabletFixture {
   uint64_t index = 0, files = 0;
@@ -79,8 +79,8 @@ struct Ingesting : TabletFixture {
   void check() {
     CHECK(everything(tablet()) == model);
     for (uint64_t i = 0; i < 60; ++i) {
-      const auto it = model.find(key(i));
-      REQUIRE(read(tablet(), key(i)) == (it == model.end() ? std::nullopt : std::optional(it->second)));
+      const auto it = model.find(ingest_key(i));
+      REQUIRE(read(tablet(), ingest_key(i)) == (it == model.end() ? std::nullopt : std::optional(it->second)));
     }
   }
 };
@@ -89,22 +89,22 @@ struct Ingesting : TabletFixture {
 
 TEST_CASE("rows of files that are taken in are newer than all before and older than all after") {
   Ingesting f(GENERATE(StrategyKind::kStcs, StrategyKind::kLcs, StrategyKind::kTwcs, StrategyKind::kIcs));
-  for (uint64_t i = 0; i < 40; ++i) f.put_row(key(i), "old");
+  for (uint64_t i = 0; i < 40; ++i) f.put_row(ingest_key(i), "old");
   f.flush();
-  for (uint64_t i = 20; i < 30; ++i) f.put_row(key(i), "in memory");
-  f.ingest_changes(
-      {{{key(5), "new"}, {key(25), "new"}, {key(28), std::nullopt}}, {{key(35), "new"}, {key(50), "new"}}});
+  for (uint64_t i = 20; i < 30; ++i) f.put_row(ingest_key(i), "in memory");
+  f.ingest_changes({{{ingest_key(5), "new"}, {ingest_key(25), "new"}, {ingest_key(28), std::nullopt}},
+                    {{ingest_key(35), "new"}, {ingest_key(50), "new"}}});
   f.check();
   CHECK(f.tablet()->applied() == at(f.index));
   CHECK(f.tablet()->flushed() == at(f.index));
-  f.put_row(key(25), "newest");
-  f.remove_row(key(35));
+  f.put_row(ingest_key(25), "newest");
+  f.remove_row(ingest_key(35));
   f.check();
   WriteBatch batch;
   SECTION("after a restart, with what was not flushed applied again") {
     f.reopen();
-    put(f.tablet(), f.index - 1, key(25), "newest");
-    remove(f.tablet(), f.index, key(35));
+    put(f.tablet(), f.index - 1, ingest_key(25), "newest");
+    remove(f.tablet(), f.index, ingest_key(35));
     f.check();
   }
   SECTION("through compactions") {
@@ -139,7 +139,7 @@ TEST_CASE("rows of files that are taken in are newer than all before and older t
   }
   SECTION("in both halves of a split") {
     std::optional<Result<void>> done;
-    f.store->split({1}, key(26), {2}, {3}, [&](Result<void> r) { done = std::move(r); });
+    f.store->split({1}, ingest_key(26), {2}, {3}, [&](Result<void> r) { done = std::move(r); });
     f.machine.settle();
     REQUIRE((done && *done));
     REQUIRE(f.open());
@@ -151,12 +151,12 @@ TEST_CASE("rows of files that are taken in are newer than all before and older t
 
 TEST_CASE("deletions before files that are taken in do not reach into them") {
   Ingesting f;
-  for (uint64_t i = 0; i < 10; ++i) f.put_row(key(i), "old");
+  for (uint64_t i = 0; i < 10; ++i) f.put_row(ingest_key(i), "old");
   WriteBatch batch;
   batch.remove_prefix("key");
   REQUIRE(f.tablet()->apply(at(++f.index), batch.bytes()));
   f.model.clear();
-  f.ingest_changes({{{key(3), "new"}}});
+  f.ingest_changes({{{ingest_key(3), "new"}}});
   f.check();
   f.reopen();
   f.check();
@@ -166,9 +166,9 @@ TEST_CASE("deletions before files that are taken in do not reach into them") {
 
 TEST_CASE("files that cannot be taken in leave everything as it was") {
   Ingesting f;
-  f.put_row(key(1), "there");
+  f.put_row(ingest_key(1), "there");
   f.flush();
-  const std::string good = f.build({{key(1), "new"}, {key(9), "new"}});
+  const std::string good = f.build({{ingest_key(1), "new"}, {ingest_key(9), "new"}});
   const auto refused = [&](std::vector<std::string> paths, ErrorCode code) {
     const auto result = f.ingest(std::move(paths), f.index + 1);
     REQUIRE_FALSE(result);
@@ -179,7 +179,7 @@ TEST_CASE("files that cannot be taken in leave everything as it was") {
     CHECK_FALSE(f.tablet()->stats().corrupt);
     CHECK(f.corruptions.empty());
   };
-  SECTION("they overlap") { refused({good, f.build({{key(5), "x"}})}, ErrorCode::kInvalidArgument); }
+  SECTION("they overlap") { refused({good, f.build({{ingest_key(5), "x"}})}, ErrorCode::kInvalidArgument); }
   SECTION("one is missing") { refused({good, "/outside/none"}, ErrorCode::kNotFound); }
   SECTION("one is no table") {
     REQUIRE(write_file_atomic(f.fs, "/outside/text", "not a table"));
@@ -190,7 +190,8 @@ TEST_CASE("files that cannot be taken in leave everything as it was") {
     for (uint64_t bit = 3; bit < bytes * 8; bit += 61) {
       REQUIRE(f.fs.flip_bit(good, bit));
       const auto result = f.ingest({good}, f.index + 1);
-      if (result) ++f.index, f.model[key(1)] = f.model[key(9)] = "new";  // it was a bit that means nothing
+      if (result)
+        ++f.index, f.model[ingest_key(1)] = f.model[ingest_key(9)] = "new";  // it was a bit that means nothing
       f.check();
       REQUIRE(f.fs.flip_bit(good, bit));
     }
@@ -202,10 +203,10 @@ TEST_CASE("files that cannot be taken in leave everything as it was") {
     refused({good}, ErrorCode::kNoSpace);
     f.faulty.set_policy({});
     REQUIRE(f.ingest({good}, ++f.index));
-    f.model[key(1)] = f.model[key(9)] = "new";
+    f.model[ingest_key(1)] = f.model[ingest_key(9)] = "new";
     f.check();
   }
-  f.put_row(key(2), "goes on");
+  f.put_row(ingest_key(2), "goes on");
   f.flush();
   f.check();
 }
@@ -213,15 +214,15 @@ TEST_CASE("files that cannot be taken in leave everything as it was") {
 TEST_CASE("a fetch that is under way while files are taken in answers with their rows") {
   Ingesting f;
   f.fs.set_cold(true);
-  for (uint64_t i = 0; i < 40; ++i) f.put_row(key(i), "old");
+  for (uint64_t i = 0; i < 40; ++i) f.put_row(ingest_key(i), "old");
   f.flush();  // the memtable is empty, and stays the same
-  const std::string path = f.build({{key(5), "new"}, {key(6), std::nullopt}});
+  const std::string path = f.build({{ingest_key(5), "new"}, {ingest_key(6), std::nullopt}});
   std::optional<Result<void>> taken;
   f.tablet()->ingest(at(++f.index), {path}, [&](Result<void> r) { taken = std::move(r); });
   while (!taken && f.machine.background.run_one()) {
   }
   FetchRequest request;
-  request.rows = {key(5), key(6)};
+  request.rows = {ingest_key(5), ingest_key(6)};
   request.prefixes.resize(1);
   std::optional<Result<FetchResult>> answer;
   f.tablet()->fetch(std::move(request), [&](Result<FetchResult> r) {
@@ -233,8 +234,8 @@ TEST_CASE("a fetch that is under way while files are taken in answers with their
   REQUIRE_FALSE(taken);
   f.machine.settle();
   REQUIRE((taken && *taken && answer && *answer));
-  f.model[key(5)] = "new";
-  f.model.erase(key(6));
+  f.model[ingest_key(5)] = "new";
+  f.model.erase(ingest_key(6));
   CHECK((*answer)->rows == std::vector<std::optional<std::string>>{"new", std::nullopt});
   const auto& rows = (*answer)->prefixes[0];
   CHECK(Rows(rows.begin(), rows.end()) == f.model);
@@ -254,8 +255,8 @@ TEST_CASE("a file to be taken in has ascending keys, and some") {
 
 TEST_CASE("files are taken in once, not before the log is durable, and with nothing applied meanwhile") {
   Ingesting f;
-  f.put_row(key(1), "there");
-  const std::string path = f.build({{key(1), "new"}});
+  f.put_row(ingest_key(1), "there");
+  const std::string path = f.build({{ingest_key(1), "new"}});
   f.log_always_durable = false;
   std::optional<Result<void>> done;
   f.tablet()->ingest(at(++f.index), {path}, [&](Result<void> r) { done = std::move(r); });
@@ -271,12 +272,12 @@ TEST_CASE("files are taken in once, not before the log is durable, and with noth
   f.log_reaches({f.index});
   f.machine.settle();
   REQUIRE((done && *done));
-  f.model[key(1)] = "new";
+  f.model[ingest_key(1)] = "new";
   f.check();
   CHECK(f.ingest({path}, f.index));  // replay
   CHECK(f.tablet()->tables().size() <= 2);
   f.log_always_durable = true;
-  f.put_row(key(1), "newest");
+  f.put_row(ingest_key(1), "newest");
   f.check();
   SECTION("a tablet that is dropped meanwhile") {
     std::optional<Result<void>> late;
@@ -304,7 +305,7 @@ TEST_CASE("files taken in at random, among all else, with strategies and restart
         for (uint64_t i = 0, n = 1 + random.below(30); i < n; ++i) {
           const uint64_t at = random.below(60);
           auto& part = parts[at * parts.size() / 60];
-          part[key(at)] = random.chance(0.8) ? std::optional("file" + std::to_string(step)) : std::nullopt;
+          part[ingest_key(at)] = random.chance(0.8) ? std::optional("file" + std::to_string(step)) : std::nullopt;
         }
         std::erase_if(parts, [](const Changes& part) { return part.empty(); });
         f.ingest_changes(parts);
@@ -314,20 +315,20 @@ TEST_CASE("files taken in at random, among all else, with strategies and restart
       case 3: f.tablet()->set_strategy(kStrategyKinds[random.below(std::size(kStrategyKinds))]); break;
       case 4: f.compact(); break;
       case 5: {
-        const std::string prefix = key(k).substr(0, 6);
+        const std::string prefix = ingest_key(k).substr(0, 6);
         WriteBatch batch;
         batch.remove_prefix(prefix);
         REQUIRE(f.tablet()->apply(at(++f.index), batch.bytes()));
         std::erase_if(f.model, [&](const auto& row) { return row.first.starts_with(prefix); });
         break;
       }
-      case 6: f.remove_row(key(k)); break;
+      case 6: f.remove_row(ingest_key(k)); break;
       case 7:
         if (random.chance(0.7)) break;
         f.flush();
         f.reopen();
         break;
-      default: f.put_row(key(k), std::string(random.below(300), 'p') + std::to_string(step));
+      default: f.put_row(ingest_key(k), std::string(random.below(300), 'p') + std::to_string(step));
     }
     if (step % 25 == 0) f.check();
   }

@@ -14,10 +14,10 @@ namespace {
 const std::string kPath = "/1.sst";
 const std::string kKey = "row/107";
 
-std::string value_of(int i) { return "value of " + std::to_string(i) + std::string(20, '.'); }
+std::string packed_value(int i) { return "value of " + std::to_string(i) + std::string(20, '.'); }
 
 // A table of one block, and a cache that is full of others: so it takes blocks as they are stored.
-struct Fixture {
+struct PackedFixture {
   MemoryFileSystem fs;
   std::shared_ptr<Sstable> table;
   BlockCache cache{64 << 10};
@@ -27,11 +27,11 @@ struct Fixture {
   TabletStoreMetrics metrics;
   CachedSource source{cache, files, reader, metrics};
 
-  explicit Fixture(Compression compression) {
+  explicit PackedFixture(Compression compression) {
     auto writer = SstableWriter::create(fs, kPath, 1, {.block_bytes = 64 << 10, .compression = compression});
     REQUIRE(writer);
     for (int i = 100; i < 116; ++i) {
-      const std::string value = value_of(i);
+      const std::string value = packed_value(i);
       REQUIRE((*writer)->add({"row/" + std::to_string(i), value, OpKind::kPut, static_cast<uint64_t>(i), 1}));
     }
     REQUIRE((*writer)->finish(5, 0));
@@ -57,7 +57,7 @@ struct Fixture {
   }
   // Point reads until the cache has the block as it is stored.
   void pack() {
-    for (int i = 0; i < 4 && !holds(BlockForm::kPacked); ++i) REQUIRE(get() == value_of(107));
+    for (int i = 0; i < 4 && !holds(BlockForm::kPacked); ++i) REQUIRE(get() == packed_value(107));
     REQUIRE(holds(BlockForm::kPacked));
   }
 };
@@ -66,7 +66,7 @@ struct Fixture {
 
 TEST_CASE("a stored block of which any bit has changed on the device is neither served nor kept") {
   const Compression compression = GENERATE(Compression::kNone, Compression::kLz4, Compression::kZstd);
-  Fixture f(compression);
+  PackedFixture f(compression);
   f.pack();
   const BlockHandle handle = f.table->handle(0);
   std::string stored(handle.size, '\0');
@@ -86,13 +86,13 @@ TEST_CASE("a stored block of which any bit has changed on the device is neither 
     REQUIRE((!loaded && loaded.error().code == ErrorCode::kCorruption));
     REQUIRE(f.fs.flip_bit(kPath, bit));
   }
-  CHECK(f.get() == value_of(107));
+  CHECK(f.get() == packed_value(107));
 }
 
 // Hits are not checked again: memory is trusted, but never so that reading it could go wrong.
 TEST_CASE("a packed block of which any bit has changed in the cache unpacks to a block or to an error, and then goes") {
   const Compression compression = GENERATE(Compression::kNone, Compression::kLz4, Compression::kZstd);
-  Fixture f(compression);
+  PackedFixture f(compression);
   uint64_t bits = 0, refused = 0;
   f.pack();
   const uint64_t all = f.cache.find_packed(*f.table->cached(), 0, BlockUse::kScan)->payload_bytes * 8ull;
@@ -111,7 +111,7 @@ TEST_CASE("a packed block of which any bit has changed in the cache unpacks to a
     } else {
       ++refused;
       REQUIRE(unpacked.error().code == ErrorCode::kCorruption);
-      REQUIRE(f.get() == value_of(107));  // read again
+      REQUIRE(f.get() == packed_value(107));  // read again
     }
     f.cache.forget(*f.table->cached(), 0);
   }

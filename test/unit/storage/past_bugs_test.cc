@@ -15,15 +15,15 @@ using test::failing;
 using test::put;
 using test::remove;
 using test::TabletFixture;
-using Rows = std::map<std::string, std::string>;
+using ExpectedRows = std::map<std::string, std::string>;
 
-std::string key_of(uint64_t n) { return "key" + std::to_string(10'000 + n); }
+std::string numbered_key(uint64_t n) { return "key" + std::to_string(10'000 + n); }
 
 // Rows [first, last] with values that nothing compresses away; the entry's index is the value's begin.
-void fill(Tablet* tablet, uint64_t& index, uint64_t first, uint64_t last, size_t bytes = 100) {
+void fill_rows(Tablet* tablet, uint64_t& index, uint64_t first, uint64_t last, size_t bytes = 100) {
   for (uint64_t n = first; n <= last; ++n) {
     ++index;
-    put(tablet, index, key_of(n), std::to_string(index) + std::string(bytes, 'x'));
+    put(tablet, index, numbered_key(n), std::to_string(index) + std::string(bytes, 'x'));
   }
 }
 void flush(TabletFixture& f, Tablet* tablet) {
@@ -56,10 +56,10 @@ TEST_CASE(
   REQUIRE(f.open());
   Tablet* tablet = f.tablet();
   uint64_t index = 0;
-  Rows model;
+  ExpectedRows model;
   for (int round = 0; round < 60; ++round) {
     for (int n = 0; n < 40; ++n) {
-      const std::string key = key_of(f.machine.random.below(300));
+      const std::string key = numbered_key(f.machine.random.below(300));
       WriteBatch batch;
       if (f.machine.random.chance(0.1)) {
         const std::string prefix = key.substr(0, key.size() - 1);
@@ -83,11 +83,11 @@ TEST_CASE("bugs 3, 4: whichever names survive while the manifest is rolled over,
     TabletFixture f(seed);
     REQUIRE(f.open());
     uint64_t index = 0;
-    fill(f.tablet(1), index, 1, 20);
+    fill_rows(f.tablet(1), index, 1, 20);
     flush(f, f.tablet(1));
-    fill(f.tablet(2), index, 1, 20);
+    fill_rows(f.tablet(2), index, 1, 20);
     flush(f, f.tablet(2));
-    const Rows one = f.everything(f.tablet(1)), two = f.everything(f.tablet(2));
+    const ExpectedRows one = f.everything(f.tablet(1)), two = f.everything(f.tablet(2));
     // Opening writes a manifest anew and switches to it; the power goes at one of its calls.
     uint64_t calls = 0;
     const uint64_t last = f.machine.random.between(1, 14);
@@ -114,10 +114,10 @@ TEST_CASE("bug 5: after a tablet was dropped, names of files are made durable as
   TabletFixture f;
   REQUIRE(f.open());
   uint64_t index = 0;
-  fill(f.tablet(1), index, 1, 20);
+  fill_rows(f.tablet(1), index, 1, 20);
   flush(f, f.tablet(1));
   const uint64_t before_flush = f.faulty.calls(FileOp::kSyncDir);
-  fill(f.tablet(1), index, 1, 20);
+  fill_rows(f.tablet(1), index, 1, 20);
   flush(f, f.tablet(1));
   const uint64_t of_a_flush = f.faulty.calls(FileOp::kSyncDir) - before_flush;
   REQUIRE(of_a_flush >= 1);
@@ -125,10 +125,10 @@ TEST_CASE("bug 5: after a tablet was dropped, names of files are made durable as
   REQUIRE(f.store->drop({2}));
   f.machine.settle();
   const uint64_t after_drop = f.faulty.calls(FileOp::kSyncDir);
-  fill(f.tablet(1), index, 1, 20);
+  fill_rows(f.tablet(1), index, 1, 20);
   flush(f, f.tablet(1));
   CHECK(f.faulty.calls(FileOp::kSyncDir) - after_drop >= of_a_flush);
-  const Rows rows = f.everything(f.tablet(1));
+  const ExpectedRows rows = f.everything(f.tablet(1));
   f.fs.crash(f.machine.random, {.keep_data = 0, .keep_directory = 0});
   REQUIRE(f.open());
   CHECK(f.everything(f.tablet(1)) == rows);
@@ -140,28 +140,28 @@ TEST_CASE("bugs 6, 26: an installed snapshot is all a tablet has, whatever memta
     TabletFixture f(seed);
     REQUIRE(f.open());
     uint64_t index = 0;
-    fill(f.tablet(1), index, 1, 50);
-    remove(f.tablet(1), ++index, key_of(7));
+    fill_rows(f.tablet(1), index, 1, 50);
+    remove(f.tablet(1), ++index, numbered_key(7));
     std::optional<Checkpoint> made;
     f.tablet(1)->checkpoint([&](Result<Checkpoint> c) { made = std::move(*c); });
     f.machine.settle();
     REQUIRE(made);
-    const Rows rows = f.everything(f.tablet(1));
+    const ExpectedRows rows = f.everything(f.tablet(1));
     uint64_t other = 0;
     for (int round = 0; round < 4; ++round) {
-      fill(f.tablet(2), other, 5, 60);
+      fill_rows(f.tablet(2), other, 5, 60);
       f.tablet(2)->flush();
       for (uint64_t n = f.machine.random.below(30); n > 0; --n) f.machine.step();
     }
-    fill(f.tablet(2), other, 7, 9);  // still in memory
+    fill_rows(f.tablet(2), other, 7, 9);  // still in memory
     std::optional<Result<void>> installed;
     f.store->install({2}, made->dir, made->manifest, made->position, [&](Result<void> r) { installed = std::move(r); });
     f.machine.settle();
     REQUIRE((installed && *installed));
     CHECK(f.everything(f.tablet(2)) == rows);
-    fill(f.tablet(2), index, 100, 120);
+    fill_rows(f.tablet(2), index, 100, 120);
     flush(f, f.tablet(2));
-    CHECK(f.read(f.tablet(2), key_of(7)) == std::nullopt);
+    CHECK(f.read(f.tablet(2), numbered_key(7)) == std::nullopt);
     CHECK(f.everything(f.tablet(2)).size() == rows.size() + 21);
   }
 }
@@ -173,9 +173,9 @@ TEST_CASE("bug 8: a read that fails anywhere in a compaction ends it, and no key
     REQUIRE(f.open());
     Tablet* tablet = f.tablet();
     uint64_t index = 0;
-    fill(tablet, index, 1, 200);
+    fill_rows(tablet, index, 1, 200);
     flush(f, tablet);
-    fill(tablet, index, 1, 200);
+    fill_rows(tablet, index, 1, 200);
     tablet->flush();
     uint64_t reads = 0;
     bool failed = false;
@@ -221,12 +221,12 @@ TEST_CASE("bugs 11, 12, 13: a checkpoint beside writes and flushes holds just wh
     f.options.memtable_bytes = 2'000;
     REQUIRE(f.open());
     Tablet* tablet = f.tablet();
-    std::vector<Rows> states{{}};
+    std::vector<ExpectedRows> states{{}};
     std::vector<Checkpoint> made;
     uint64_t index = 0;
     for (int n = 0; n < 300; ++n) {
       states.push_back(states.back());
-      const std::string key = key_of(f.machine.random.below(20));
+      const std::string key = numbered_key(f.machine.random.below(20));
       if (f.machine.random.chance(0.3)) {
         remove(tablet, ++index, key);
         states.back().erase(key);
@@ -262,11 +262,11 @@ TEST_CASE("bug 16: the number of a file is never used again, so no cached block 
   uint64_t index = 0;
   for (int life = 0; life < 8; ++life) {
     const std::string value = std::to_string(life) + std::string(300, 'v');
-    for (uint64_t n = 1; n <= 50; ++n) put(f.tablet(), ++index, key_of(n), value);
+    for (uint64_t n = 1; n <= 50; ++n) put(f.tablet(), ++index, numbered_key(n), value);
     flush(f, f.tablet());
     const std::vector<std::string> names = *f.fs.list("/data/sst");
     for (const auto& name : names) CHECK((seen.insert(name).second || life == 0));
-    for (uint64_t n = 1; n <= 50; ++n) CHECK(f.read(f.tablet(), key_of(n)) == value);
+    for (uint64_t n = 1; n <= 50; ++n) CHECK(f.read(f.tablet(), numbered_key(n)) == value);
     REQUIRE(f.store->drop({1}));
     f.machine.settle();
     if (life % 3 == 2) {
@@ -286,21 +286,21 @@ TEST_CASE("bugs 17, 18: a deleted prefix that spans several output tables hides 
     REQUIRE(f.open());
     Tablet* tablet = f.tablet();
     uint64_t index = 0;
-    fill(tablet, index, 1, 400);
+    fill_rows(tablet, index, 1, 400);
     flush(f, tablet);
     WriteBatch batch;
     batch.remove_prefix("key10");  // all of them
     REQUIRE(tablet->apply(at(++index), batch.bytes()));
-    fill(tablet, index, 100, 140);  // newer, within the prefix
+    fill_rows(tablet, index, 100, 140);  // newer, within the prefix
     flush(f, tablet);
     for (int round = 0; round < 8; ++round) {
-      fill(tablet, index, 150 + round, 190 + round);
+      fill_rows(tablet, index, 150 + round, 190 + round);
       flush(f, tablet);
       INFO(to_string(kind) << " round " << round);
       CHECK(f.everything(tablet).size() == 41 + 41 + static_cast<size_t>(round));
-      CHECK(f.read(tablet, key_of(99)) == std::nullopt);
-      CHECK(f.read(tablet, key_of(399)) == std::nullopt);
-      CHECK(f.read(tablet, key_of(100)) != std::nullopt);
+      CHECK(f.read(tablet, numbered_key(99)) == std::nullopt);
+      CHECK(f.read(tablet, numbered_key(399)) == std::nullopt);
+      CHECK(f.read(tablet, numbered_key(100)) != std::nullopt);
     }
   }
 }
@@ -316,7 +316,7 @@ TEST_CASE("bug 20: a read error in the middle of a scan is the scan's error, nev
       Tablet* tablet = f.tablet();
       uint64_t index = 0;
       for (int round = 0; round < 3; ++round) {
-        fill(tablet, index, 1, 150);
+        fill_rows(tablet, index, 1, 150);
         flush(f, tablet);
       }
       uint64_t reads = 0;
@@ -350,13 +350,13 @@ TEST_CASE("bug 25: a deletion that a compaction has dropped stays done when olde
   };
   for (uint64_t n = 1; n <= 50; ++n) {
     WriteBatch batch;
-    batch.put(key_of(n), std::string(100, 'x'));
+    batch.put(numbered_key(n), std::string(100, 'x'));
     apply(batch);
   }
   flush(f, tablet);
   for (uint64_t n = 1; n <= 50; ++n) {
     WriteBatch batch;
-    batch.remove(key_of(n));
+    batch.remove(numbered_key(n));
     apply(batch);
   }
   flush(f, tablet);
@@ -390,15 +390,15 @@ TEST_CASE("bugs 28, 35: what a compaction leaves behind is gone, whether it succ
       REQUIRE(f.open());
       Tablet* tablet = f.tablet();
       uint64_t index = 0;
-      Rows model;
+      ExpectedRows model;
       for (int round = 0; round < 12; ++round) {
         for (uint64_t n = 1; n <= 30; ++n) {
           if ((n + static_cast<uint64_t>(round)) % 3 == 0) {
-            remove(tablet, ++index, key_of(n));
-            model.erase(key_of(n));
+            remove(tablet, ++index, numbered_key(n));
+            model.erase(numbered_key(n));
           } else {
-            put(tablet, ++index, key_of(n), std::string(150, 'x'));
-            model[key_of(n)] = std::string(150, 'x');
+            put(tablet, ++index, numbered_key(n), std::string(150, 'x'));
+            model[numbered_key(n)] = std::string(150, 'x');
           }
         }
         // A compaction may fail at a write of its output or at its sync; a flush tries again.
@@ -416,8 +416,8 @@ TEST_CASE("bugs 28, 35: what a compaction leaves behind is gone, whether it succ
         CHECK(f.fs.list("/data/sst")->size() == tablet->stats().sstables);
       }
       // The process ends in the middle of one.
-      fill(tablet, index, 200, 260);
-      for (uint64_t n = 200; n <= 260; ++n) model[key_of(n)] = "";
+      fill_rows(tablet, index, 200, 260);
+      for (uint64_t n = 200; n <= 260; ++n) model[numbered_key(n)] = "";
       tablet->flush();
       while (tablet->flushed().index.value < index) REQUIRE(f.machine.step());
       for (uint64_t n = f.machine.random.below(20); n > 0; --n) f.machine.step();
@@ -426,7 +426,7 @@ TEST_CASE("bugs 28, 35: what a compaction leaves behind is gone, whether it succ
       REQUIRE(f.store->collect_garbage());
       f.machine.settle();
       CHECK(f.fs.list("/data/sst")->size() == f.tablet()->stats().sstables);
-      const Rows rows = f.everything(f.tablet());
+      const ExpectedRows rows = f.everything(f.tablet());
       CHECK(std::ranges::equal(rows | std::views::keys, model | std::views::keys));
     }
   }
@@ -439,16 +439,16 @@ TEST_CASE("bug 29: a read that began before a compaction ends with the tables it
   REQUIRE(f.open());
   Tablet* tablet = f.tablet();
   uint64_t index = 0;
-  fill(tablet, index, 1, 200);
+  fill_rows(tablet, index, 1, 200);
   flush(f, tablet);
   std::optional<Result<FetchResult>> answer;
   FetchRequest request;
-  request.rows = {key_of(5), key_of(150)};
+  request.rows = {numbered_key(5), numbered_key(150)};
   tablet->fetch(std::move(request), [&](Result<FetchResult> r) { answer = std::move(r); });
   // Everything it needs is replaced meanwhile, and its version is the only one that still has the old files.
-  fill(tablet, index, 1, 200);
+  fill_rows(tablet, index, 1, 200);
   tablet->flush();
-  fill(tablet, index, 1, 200);
+  fill_rows(tablet, index, 1, 200);
   tablet->flush();
   f.machine.settle();
   REQUIRE((answer && *answer));
@@ -513,14 +513,14 @@ TEST_CASE("bug 37: a value that was found stays what it is while others displace
   REQUIRE(f.open());
   Tablet* tablet = f.tablet();
   uint64_t index = 0;
-  fill(tablet, index, 1, 300);
+  fill_rows(tablet, index, 1, 300);
   flush(f, tablet);
-  const std::string expected = *f.read(tablet, key_of(3));
-  const Lookup found = tablet->get(key_of(3));
+  const std::string expected = *f.read(tablet, numbered_key(3));
+  const Lookup found = tablet->get(numbered_key(3));
   REQUIRE(found.state == Lookup::State::kFound);
   REQUIRE(found.pin != nullptr);
-  for (uint64_t n = 4; n <= 300; ++n) REQUIRE(f.read(tablet, key_of(n)).has_value());
-  fill(tablet, index, 1, 300);
+  for (uint64_t n = 4; n <= 300; ++n) REQUIRE(f.read(tablet, numbered_key(n)).has_value());
+  fill_rows(tablet, index, 1, 300);
   flush(f, tablet);
   CHECK(found.value == expected);
 }
@@ -533,7 +533,7 @@ TEST_CASE("bug 38: memory that writers wait for is always some flush's to give b
   std::map<uint64_t, uint64_t> index;
   const auto write = [&](uint64_t range, size_t bytes) {
     const uint64_t at = ++index[range];
-    put(f.tablet(range), at, key_of(at), std::string(bytes, 'v'));
+    put(f.tablet(range), at, numbered_key(at), std::string(bytes, 'v'));
   };
   // Much in few tablets, little in very many, and one value above all limits.
   for (uint64_t range = 1; range <= 3; ++range) {
@@ -547,7 +547,7 @@ TEST_CASE("bug 38: memory that writers wait for is always some flush's to give b
   }
   f.machine.settle();
   CHECK(f.store->memtable_bytes() <= 2 * f.options.memtable_budget_bytes);
-  CHECK(f.read(f.tablet(5), key_of(1)).has_value());
+  CHECK(f.read(f.tablet(5), numbered_key(1)).has_value());
 }
 
 }  // namespace cairn::storage

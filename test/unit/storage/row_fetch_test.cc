@@ -41,13 +41,13 @@ class HeldReader final : public AsyncReader {
   size_t most_ = 0;
 };
 
-struct Fixture : TabletFixture {
-  explicit Fixture(uint64_t seed = 1) : TabletFixture(seed), random(seed), held(random) {
+struct FetchFixture : TabletFixture {
+  explicit FetchFixture(uint64_t seed = 1) : TabletFixture(seed), random(seed), held(random) {
     reader = &held;
     fs.set_cold(true);
     options.block_cache_bytes = 4 << 10;
   }
-  ~Fixture() { store.reset(); }
+  ~FetchFixture() { store.reset(); }
   void fill(Tablet* tablet, uint64_t rows) {
     for (uint64_t i = 1; i <= rows; ++i) put(tablet, i, key(i), "value" + std::to_string(i) + std::string(50, '.'));
     tablet->flush();
@@ -73,7 +73,7 @@ struct Fixture : TabletFixture {
 }  // namespace
 
 TEST_CASE("the blocks of all rows that are missing are asked for at once, and each of them once") {
-  Fixture f;
+  FetchFixture f;
   REQUIRE(f.open());
   f.fill(f.tablet(), 1000);
   FetchRequest request = f.rows(1, 50, 20);
@@ -96,7 +96,7 @@ TEST_CASE("the blocks of all rows that are missing are asked for at once, and ea
 
 TEST_CASE("an answer is as of the moment it is given, whatever happened while blocks were read") {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
-    Fixture f(seed);
+    FetchFixture f(seed);
     f.options.memtable_bytes = 8 << 10;
     REQUIRE(f.open());
     Tablet* tablet = f.tablet();
@@ -105,7 +105,7 @@ TEST_CASE("an answer is as of the moment it is given, whatever happened while bl
     std::vector<std::string> asked;
     const auto write = [&] {
       WriteBatch batch;
-      const std::string key = Fixture::key(f.random.below(400));
+      const std::string key = FetchFixture::key(f.random.below(400));
       const std::string value = std::to_string(index) + std::string(f.random.below(120), '-');
       const uint64_t what = f.random.below(100);
       if (what < 80) {
@@ -126,7 +126,7 @@ TEST_CASE("an answer is as of the moment it is given, whatever happened while bl
     for (int i = 0; i < 500; ++i) write();
     for (int i = 0; i < 4000; ++i) {
       if (asked.empty()) {
-        for (uint64_t n = 1 + f.random.below(20); n > 0; --n) asked.push_back(Fixture::key(f.random.below(400)));
+        for (uint64_t n = 1 + f.random.below(20); n > 0; --n) asked.push_back(FetchFixture::key(f.random.below(400)));
         FetchRequest request;
         request.rows = asked;
         tablet->fetch(std::move(request), [&](Result<FetchResult> result) {
@@ -153,7 +153,7 @@ TEST_CASE("an answer is as of the moment it is given, whatever happened while bl
 }
 
 TEST_CASE("a read that fails fails the fetch only, damage is the tablet's, and a tablet that goes says so") {
-  Fixture f;
+  FetchFixture f;
   REQUIRE(f.open());
   f.fill(f.tablet(), 300);
   const auto read_all = [&] {
@@ -194,7 +194,7 @@ TEST_CASE("a read that fails fails the fetch only, damage is the tablet's, and a
 }
 
 TEST_CASE("a store that ends while blocks are read leaves nobody to answer, and nothing behind") {
-  Fixture f;
+  FetchFixture f;
   REQUIRE(f.open());
   f.fill(f.tablet(), 300);
   f.ask(f.tablet(), f.rows(1, 20, 10));

@@ -16,7 +16,7 @@ using test::TabletFixture;
 using State = ScrubStatus::State;
 
 // Some SSTables of one tablet, that no compaction touches.
-void fill(TabletFixture& f, uint64_t range = 1, int tables = 3) {
+void fill_tables(TabletFixture& f, uint64_t range = 1, int tables = 3) {
   f.options.compression = Compression::kNone;
   f.options.memtable_bytes = 1 << 20;
   f.options.strategy = StrategyKind::kStcs;
@@ -47,7 +47,7 @@ void run_out(TabletFixture& f) {
 
 TEST_CASE("a scrub reads every byte of every SSTable, from the device, and finds nothing wrong with sound ones") {
   TabletFixture f;
-  fill(f);
+  fill_tables(f);
   CHECK(f.store->scrub_status().state == State::kNever);
   const uint64_t misses = f.store->metrics().cache_misses.get();
   std::map<std::string, uint64_t> direct;
@@ -74,7 +74,7 @@ TEST_CASE("a scrub reads every byte of every SSTable, from the device, and finds
 
 TEST_CASE("no bit of an SSTable can flip without a scrub telling it, and the tablet stops serving") {
   TabletFixture probe;
-  fill(probe, 1, 1);
+  fill_tables(probe, 1, 1);
   const uint64_t bits = probe.tablet()->tables()[0].bytes * 8;
   SeededRandom random(7);
   for (int round = 0; round < 60; ++round) {
@@ -82,7 +82,7 @@ TEST_CASE("no bit of an SSTable can flip without a scrub telling it, and the tab
     const uint64_t bit = round < 20 ? bits - 1 - random.below(64 * 8) : random.below(bits);
     INFO("bit " << bit << " of " << bits);
     TabletFixture f;
-    fill(f, 1, 2);
+    fill_tables(f, 1, 2);
     const SstableInfo damaged = f.tablet()->tables()[1];
     REQUIRE(f.fs.flip_bit(file_of(damaged), std::min(bit, damaged.bytes * 8 - 1)));
     REQUIRE(f.store->scrub({{1}}));
@@ -104,7 +104,7 @@ TEST_CASE("no bit of an SSTable can flip without a scrub telling it, and the tab
 
 TEST_CASE("damage of one tablet leaves the others alone") {
   TabletFixture f;
-  fill(f);
+  fill_tables(f);
   put(f.tablet(2), 1, "k", "v");
   f.tablet(2)->flush();
   f.machine.settle();
@@ -144,7 +144,7 @@ TEST_CASE("a scrub keeps to its rate, which may change while it runs") {
 
 TEST_CASE("a scrub that is cancelled or loses its tablet stops") {
   TabletFixture f;
-  fill(f);
+  fill_tables(f);
   REQUIRE(f.store->scrub({{1}}));
   SECTION("cancelled") {
     for (int i = 0; i < 4; ++i) f.machine.step();
@@ -181,7 +181,7 @@ TEST_CASE("a scrub that is cancelled or loses its tablet stops") {
 
 TEST_CASE("what a device does not give back for seconds is damage; what cannot be opened is not judged") {
   TabletFixture f;
-  fill(f);
+  fill_tables(f);
   const std::string path = file_of(f.tablet()->tables()[1]);
   int failures = 0;
   bool damage = false;
@@ -214,7 +214,7 @@ TEST_CASE("what a device does not give back for seconds is damage; what cannot b
 
 TEST_CASE("a block that only memory has damaged is read from the device again") {
   TabletFixture f;
-  fill(f);
+  fill_tables(f);
   const std::string path = file_of(f.tablet()->tables()[0]);
   int reads = 0;
   f.faulty.set_policy({.after_read = [&](const std::string& p, uint64_t, std::span<char> data, size_t& got) {

@@ -23,9 +23,9 @@ bool share_a_key(const SstableInfo& a, const SstableInfo& b, const SstableInfo& 
   return true;
 }
 
-class Tables {
+class ModelTables {
  public:
-  explicit Tables(uint64_t seed) : random_(seed) {
+  explicit ModelTables(uint64_t seed) : random_(seed) {
     uint64_t run = 0;
     for (uint64_t n = random_.between(1, 14); n > 0; --n) add_run(run += random_.between(1, 3));
     sort();
@@ -134,7 +134,8 @@ class Tables {
 };
 
 // Throws nothing away: after the plan every key shows the version that it showed before.
-void check_plan(const Tables& tables, const std::vector<uint64_t>& busy, const CompactionPlan& plan, uint64_t now_ms) {
+void check_plan(const ModelTables& tables, const std::vector<uint64_t>& busy, const CompactionPlan& plan,
+                uint64_t now_ms) {
   INFO(plan.strategy << ": " << plan.reason);
   REQUIRE(!plan.inputs.empty());
   const std::set<uint64_t> ids(plan.inputs.begin(), plan.inputs.end());
@@ -178,7 +179,7 @@ TEST_CASE(
     "to an end") {
   for (uint64_t seed = 1; seed <= 1500; ++seed) {
     INFO("seed " << seed);
-    Tables tables(seed);
+    ModelTables tables(seed);
     Random& random = tables.random();
     CompactionOptions options;
     options.tombstones.interval_ms = random.below(2000);

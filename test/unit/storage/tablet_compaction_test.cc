@@ -10,15 +10,12 @@ namespace cairn::storage {
 namespace {
 
 using test::at;
+using test::put;
 using test::TabletFixture;
 
 std::string dies_at(uint64_t ms, const std::string& rest = "") {
   std::string digits = std::to_string(ms);
   return std::string(20 - digits.size(), '0') + digits + rest;
-}
-
-void put(Tablet* tablet, uint64_t index, const std::string& key, const std::string& value) {
-  test::put(tablet, index, key, value);
 }
 
 uint64_t current_features(TabletFixture& f) {

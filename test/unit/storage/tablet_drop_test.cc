@@ -11,7 +11,7 @@ using namespace cairn::storage::test;
 
 namespace {
 
-std::string key(uint64_t i) { return "key" + std::to_string(1000 + i); }
+std::string drop_key(uint64_t i) { return "key" + std::to_string(1000 + i); }
 
 struct Going : TabletFixture {
   uint64_t index = 0;
@@ -22,7 +22,7 @@ struct Going : TabletFixture {
     REQUIRE(fs.create_dirs("/outside"));
   }
   void put_rows() {
-    for (uint64_t i = 0; i < 20; ++i) put(tablet(), ++index, key(i), std::string(100, 'v'));
+    for (uint64_t i = 0; i < 20; ++i) put(tablet(), ++index, drop_key(i), std::string(100, 'v'));
   }
   // The third table makes a compaction begin; with `ingestion` a file is taken in instead.
   void begin(bool ingestion) {
@@ -35,7 +35,7 @@ struct Going : TabletFixture {
     if (!ingestion) return tablet()->flush();
     auto file = IngestFile::create(fs, "/outside/1", {});
     REQUIRE(file);
-    REQUIRE((*file)->put(key(3), "taken in"));
+    REQUIRE((*file)->put(drop_key(3), "taken in"));
     REQUIRE((*file)->finish());
     tablet()->ingest(at(++index), {"/outside/1"}, [](const Result<void>&) {});
   }
@@ -238,12 +238,12 @@ TEST_CASE("what is being split or merged is neither dropped, nor created, nor re
     f.tablet()->flush();
     f.machine.settle();
     const auto done = [&f](Result<void> r) { f.done = std::move(r); };
-    f.store->split({1}, key(10), {1}, {5}, done);
+    f.store->split({1}, drop_key(10), {1}, {5}, done);
     if (!merges) return;
     f.machine.settle();
     REQUIRE((f.done && *f.done));
     f.done.reset();
-    f.store->merge({1}, {5}, key(10), {1}, done);
+    f.store->merge({1}, {5}, drop_key(10), {1}, done);
   };
   at_any_moment(begin, [&](Going& f, const auto& go_on) {
     go_on();
