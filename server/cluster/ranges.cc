@@ -164,8 +164,8 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   Replica::Options options = node_.options_.replica;
   // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
   if (range.id == kSystemRange) options.applied_whole_max = ~uint64_t{0};
-  auto replica = std::make_unique<Replica>(static_cast<ReplicaHost&>(node_), range.id, id, node_.identity_.node,
-                                           encoded(range), std::move(core), tablet, options);
+  auto replica = std::make_unique<Replica>(static_cast<ReplicaHost&>(node_), range.id, id, encoded(range),
+                                           std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
   added.step(consensus::TimeReached{});
   return added;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -27,6 +28,9 @@ struct ReplyTarget {
   uint64_t sequence = 0;  // kPeer: the session over there
   uint64_t epoch = 0;     // kPeer: of its stream
 };
+
+// Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
+using ClosedClients = std::map<std::pair<NodeId, uint64_t>, bool>;
 
 // Views: valid while the caller's bytes are.
 struct CommandCall {

@@ -23,19 +23,18 @@ sharding::RangeDescriptor decoded(std::string_view descriptor) {
 }
 }  // namespace
 
-Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, NodeId self, std::string descriptor,
+Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string descriptor,
                  std::unique_ptr<consensus::ReplicatedLog> core, storage::Tablet& tablet, const Options& options)
     : host_(host),
       range_(range),
       id_(id),
-      self_(self),
       descriptor_(std::move(descriptor)),
       bounds_(decoded(descriptor_)),
       tablet_(tablet),
       log_(host, static_cast<LogDriverOwner&>(*this), range, id, std::move(core)),
       options_(options),
-      committed_(tablet),
-      queues_(options.arguments_here_max / 8),
+      evaluator_(tablet, bounds_, options_, [&host] { return host.random(); }),
+      queues_(options, host.metrics().waiting_bytes),
       alive_(std::make_shared<bool>(true)) {
   clock_.followed(tablet.applied().time_ms, host_.now());
 }
@@ -85,7 +84,7 @@ void Replica::core_changed() {
     leading_ = true;
     leading_term_ = core().term();
     ++leadership_;
-    counter_loaded_ = false;
+    evaluator_leads_ = false;
     leads_from_ = {};  // of an earlier leadership: its entries may never have been committed
     host_.metrics().leader_changes.add_owned();
   }
@@ -95,10 +94,7 @@ void Replica::core_changed() {
 void Replica::lose_leadership() {
   leading_ = false;
   ++leadership_;
-  ++data_epoch_;
-  overlay_.drop();
-  watched_.clear();
-  batch_.reset();
+  evaluator_.end_leadership();
   auto tasks = std::exchange(after_batch_, {});
   round_ = 0;
   done_round_ = last_round_;
@@ -127,8 +123,8 @@ void Replica::lose_leadership() {
   for (auto& [round, replies] : rounds_) {
     for (ParkedReply& parked : replies) sort_out(parked);
   }
-  for (auto& [id, waiting] : waiting_) {
-    if (!waiting->proposed) again.emplace_back(waiting->order, std::move(waiting->command));
+  for (auto& [id, waiting] : queues_.take_all()) {
+    if (!waiting.proposed) again.emplace_back(waiting.order, std::move(waiting.command));
   }
   std::vector<ParkedReply> committed;
   for (UnappliedBatch& batch : unapplied_batches_) {
@@ -140,18 +136,12 @@ void Replica::lose_leadership() {
   batch_replies_.clear();
   batch_commands_.clear();
   rounds_.clear();
-  waiting_.clear();
-  queues_.clear();
   detached_ready_.clear();
-  held_.clear();
-  behind_.clear();
   fetches_waiting_.clear();
   page_fetches_ = 0;
-  ready_.clear();
   chunking_.clear();
   chunks_done_.clear();
   chunks_pending_ = 0;
-  count_waiting(-static_cast<int64_t>(waiting_bytes_));
 
   for (ParkedReply& parked : committed) release(parked);
   for (const ReplyTarget& target : unknown) {
@@ -169,10 +159,10 @@ void Replica::abandon() {
 }
 
 void Replica::propose_batch() {
-  if (batch_.empty()) return;
+  if (evaluator_.batch().empty()) return;
   // It goes with what is evaluated next once enough is committed; meanwhile writes wait.
-  if (core().may_propose() && !core().has_room(batch_.bytes().size())) return;
-  if (!propose(batch_.take(), batch_replies_)) proposal_refused();
+  if (core().may_propose() && !core().has_room(evaluator_.batch().bytes().size())) return;
+  if (!propose(evaluator_.take_batch(), batch_replies_)) proposal_refused();
 }
 
 // Certainly not in the log. Later evaluations of this turn saw these effects: they must go as well, so leadership of
@@ -183,8 +173,7 @@ void Replica::proposal_refused() {
 }
 
 bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
-  // The header was reserved when the batch began.
-  std::memcpy(payload.data(), &version_counter_, sizeof version_counter_);
+  evaluator_.fill_header(payload);
   consensus::Propose propose;
   propose.proposal.type = consensus::EntryType::kData;
   propose.proposal.time_ms = turn_ms_;
@@ -196,7 +185,7 @@ bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
   pending.bytes = propose.proposal.payload.size();
   const auto result = log_.propose(pending.proposed_at, propose);
   if (!result || !result->accepted) return false;
-  pending.number = batch_number_++;
+  pending.number = evaluator_.proposed();
   pending.index = result->index;
   pending.replies = std::exchange(replies, {});
   batch_commands_.clear();
@@ -210,15 +199,15 @@ bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
 
 void Replica::end_turn(bool gather) {
   if (!detached_ready_.empty()) propose_detached();
-  if (!behind_.empty()) resume_behind();
-  if (!held_.empty() && host_.admits_writes(*this) && host_.has_memory_for_large()) resume_held();
+  if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
+  if (queues_.held(WaitsFor::kMemory) > 0 && host_.admits_writes(*this) && host_.has_memory_for_large()) resume_held();
   if (!chunking_.empty() || !chunks_done_.empty()) serve_chunks();
   if (leading_ && !gather) propose_batch();
   if (round_ != 0 && leading_) {
     const uint64_t round = std::exchange(round_, 0);
     step(consensus::Read{round});
   }
-  if (batch_.empty()) {
+  if (evaluator_.batch().empty()) {
     turn_ms_ = 0;
   } else {
     turn_over_ = true;
@@ -270,92 +259,11 @@ RangeStatus Replica::status() const {
 
 std::string Replica::waiting_text() const {
   size_t fetching = 0;
-  for (const auto& [id, waiting] : waiting_) fetching += waiting->fetching ? 1 : 0;
+  for (const auto& [id, waiting] : queues_.all()) fetching += waiting.waits_for == WaitsFor::kRows ? 1 : 0;
   return fmt::format(
       "range {}: leads {} batch {} done {} pending {} rounds {} (asked {}, done {}) rows {} (fetching {})",
-      range_.value, leads(), batch_number_, done_batch_, pending_.size(), rounds_.size(), last_round_, done_round_,
-      waiting_.size(), fetching);
-}
-
-std::string ReadIndex::encode() const {
-  std::string out;
-  put_varint(out, index.value);
-  put_varint(out, time_ms);
-  return out;
-}
-
-std::optional<ReadIndex> ReadIndex::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  ReadIndex read;
-  read.index = in.number<LogIndexTag>();
-  read.time_ms = in.varint();
-  if (!in.ok() || !in.at_end()) return std::nullopt;
-  return read;
-}
-
-std::string RangeStatus::encode() const {
-  std::string out;
-  put_u8(out, 1);
-  put_u8(out, static_cast<uint8_t>(consensus.role));
-  put_u8(out, leading ? 1 : 0);
-  put_u8(out, consensus.suspect ? 1 : 0);
-  put_varint(out, consensus.term.value);
-  put_varint(out, consensus.leader.value);
-  put_varint(out, consensus.commit.value);
-  put_varint(out, tablet.applied.index.value);
-  put_varint(out, consensus.first_index.value);
-  put_varint(out, consensus.last_index.value);
-  put_bytes(out, consensus.configuration.encode());
-  put_varint(out, consensus.peers.size());
-  for (const auto& peer : consensus.peers) {
-    put_varint(out, peer.member.node.value);
-    put_varint(out, peer.match.value);
-    put_u8(out, peer.snapshotting ? 1 : 0);
-  }
-  put_varint(out, tablet.flushed.index.value);
-  put_varint(out, tablet.sstables);
-  put_varint(out, tablet.sstable_bytes);
-  put_varint(out, tablet.memtable_bytes);
-  put_u8(out, tablet.corrupt ? 1 : 0);
-  put_bytes(out, tablet.corruption);
-  return out;
-}
-
-std::optional<RangeStatus> RangeStatus::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  RangeStatus s;
-  if (in.u8() != 1) return std::nullopt;
-  const uint8_t role = in.u8();
-  if (role > static_cast<uint8_t>(consensus::Role::kLeader)) return std::nullopt;
-  s.consensus.role = static_cast<consensus::Role>(role);
-  s.leading = in.u8() != 0;
-  s.consensus.suspect = in.u8() != 0;
-  s.consensus.term = in.number<TermTag>();
-  s.consensus.leader = in.number<NodeIdTag>();
-  s.consensus.commit = in.number<LogIndexTag>();
-  s.tablet.applied.index = in.number<LogIndexTag>();
-  s.consensus.applied = s.tablet.applied.index;
-  s.consensus.first_index = in.number<LogIndexTag>();
-  s.consensus.last_index = in.number<LogIndexTag>();
-  auto configuration = consensus::Configuration::decode(in.bytes());
-  if (!configuration) return std::nullopt;
-  s.consensus.configuration = std::move(*configuration);
-  const uint64_t peers = in.varint();
-  for (uint64_t i = 0; i < peers && in.ok(); ++i) {
-    consensus::PeerStatus peer;
-    peer.member.node = in.number<NodeIdTag>();
-    peer.match = in.number<LogIndexTag>();
-    peer.snapshotting = in.u8() != 0;
-    s.consensus.peers.push_back(peer);
-  }
-  s.tablet.flushed.index = in.number<LogIndexTag>();
-  s.tablet.sstables = in.varint();
-  s.tablet.sstable_bytes = in.varint();
-  s.tablet.memtable_bytes = in.varint();
-  s.tablet.corrupt = in.u8() != 0;
-  s.tablet.corruption = in.bytes();
-  if (!in.ok()) return std::nullopt;
-  return s;
+      range_.value, leads(), evaluator_.batch_number(), done_batch_, pending_.size(), rounds_.size(), last_round_,
+      done_round_, queues_.all().size(), fetching);
 }
 
 }  // namespace cairn::server

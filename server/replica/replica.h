@@ -1,12 +1,10 @@
-// One replica of one range: consensus core, tablet, and, while it leads, evaluation of commands
-// (docs/architecture.md follows a write and a read through it).
+// One replica of one range. It joins three parts: CommandQueues says which command runs, the Evaluator turns it into
+// effects, and the LogDriver replicates them. The replica keeps each reply until it may leave.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -16,26 +14,20 @@
 
 #include "base/executor.h"
 #include "base/metrics.h"
-#include "base/random.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "consensus/replicated_log.h"
-#include "server/commands/row_view.h"
 #include "server/replica/batch_commands.h"
 #include "server/replica/command_call.h"
-#include "server/replica/committed_rows.h"
-#include "server/replica/detached_command.h"
+#include "server/replica/command_queues.h"
+#include "server/replica/evaluator.h"
 #include "server/replica/internal_commands.h"
-#include "server/replica/key_queues.h"
 #include "server/replica/log_driver.h"
-#include "server/replica/overlay.h"
 #include "server/replica/range_clock.h"
 #include "server/replica/replica_host.h"
 #include "server/replica/replica_options.h"
-#include "server/replica/watch_table.h"
 #include "sharding/range_descriptor.h"
 #include "storage/log/shared_log.h"
-#include "storage/rows/write_batch.h"
 #include "storage/tablet/stats.h"
 #include "storage/tablet/write_pacer.h"
 
@@ -48,11 +40,11 @@ namespace cairn::server {
 inline constexpr std::string_view kBusy = "BUSY too many commands wait for the disk";
 
 // Thread safety: on the range loop.
-class Replica final : private RowView, private LogDriverOwner {
+class Replica final : private LogDriverOwner {
  public:
   using Options = ReplicaOptions;
 
-  Replica(ReplicaHost& host, RangeId range, ReplicaId id, NodeId self, std::string descriptor,
+  Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string descriptor,
           std::unique_ptr<consensus::ReplicatedLog> core, storage::Tablet& tablet, const Options& options);
   ~Replica() override;
 
@@ -89,7 +81,7 @@ class Replica final : private RowView, private LogDriverOwner {
   }
   // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
   void end_turn(bool gather);
-  bool has_unproposed() const { return leading_ && !batch_.empty(); }
+  bool has_unproposed() const { return leading_ && !evaluator_.batch().empty(); }
   // Everything below `position` of the shared log is durable.
   void log_durable(LogPosition position);
   uint64_t pending_bytes() const { return pending_bytes_; }  // of effects proposed and not committed
@@ -173,126 +165,58 @@ class Replica final : private RowView, private LogDriverOwner {
     LogIndex index;
     std::vector<ParkedReply> replies;  // after_applied
   };
-  // A string or the value of an element, on its way in chunks.
-  struct LongString {
-    std::string key_prefix;
-    uint64_t owner = 0;  // 0: a string
-    std::string bytes;
-    uint64_t version = kChunksToCome;
-    uint64_t proposed = 0;  // bytes
-    bool used = false;      // by the last evaluation
-    bool complete() const { return proposed == bytes.size(); }
-    std::string rows_prefix() const;
-  };
-  // The version that an evaluation gave to a new collection whose elements are on their way.
-  struct NewOwner {
-    std::string key_prefix;
-    uint64_t version = 0;
-    bool used = false;  // by the last evaluation
-  };
-  // A command whose rows are being fetched, whose long strings are on their way, or that waits for one that shares a
-  // key, or a write that waits for memory.
-  struct Waiting {
-    uint64_t id = 0;
-    uint64_t order = 0;
-    OwnedCommand command;
-    std::shared_ptr<DetachedCommand> detached;  // evaluated in the background
-    bool proposed = false;                      // and its effects are in the log
-    bool evaluate_here = false;                 // the background could not
-    bool fetching = false;
-    bool held = false;      // in held_ or behind_
-    bool chunking = false;  // in chunking_, or what it has proposed last is not committed
-    std::vector<LongString> chunked;
-    std::vector<NewOwner> owners;
-    uint64_t chunked_bytes = 0;  // of `chunked`; part of waiting_bytes_
-    uint64_t data_epoch = 0;
-    uint64_t seed = 0;  // of its random numbers: the same in every evaluation
-    FetchedRows fetched;
-    LongString* find_chunked(std::string_view key_prefix, uint64_t owner, std::string_view head, std::string_view tail);
-  };
-
-  // RowView (replica_rows.cc)
-  RowResult get(std::string_view row_key) override;
-  RowState scan(std::string_view prefix,
-                const std::function<bool(std::string_view key, std::string_view value)>& visit) override;
-  RowState page(const storage::RowPage& page,
-                const std::function<bool(std::string_view key, std::string_view value)>& visit, PageEnd& end) override;
-  const PageRows* committed_page(const storage::RowPage& page, PageRows& memory);
-  uint32_t slots_end() const override { return bounds_.last_slot + 1; }
-  void put(std::string_view row_key, std::string_view value) override;
-  void remove(std::string_view row_key) override;
-  void remove_prefix(std::string_view prefix) override;
-  void clear_all() override;
-  // Versions are given to exploded collections only, so without one there has never been any in this range.
-  bool may_be_exploded(std::string_view) override { return version_counter_ != 0; }
-  Effects written() const override { return {batch_.bytes().size() + chunked_bytes_, batch_.count()}; }
-  uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
-  ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
-                             std::string_view tail) override;
-  uint64_t next_owner(std::string_view key_prefix) override;
-  Moment watch(std::string_view key_prefix) override;
-  bool changed_since(std::string_view key_prefix, const Moment& moment) override;
-  uint64_t next_version() override { return ++version_counter_; }
-  uint64_t now_ms() const override { return turn_ms_; }
-  uint64_t random() override;
 
   // Evaluation (replica_evaluate.cc)
   void begin_turn();
-  void begin_batch();
-  bool evaluate(const CommandCall& call, RespWriter& reply, Waiting* waiting);
-  void note_changes(std::string_view operations);
-  bool settle(const CommandCall& call, RespWriter& reply, size_t reply_start, bool effects, uint64_t order);
+  bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
+  bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order, uint64_t seen_batch);
   void park(ParkedReply parked, uint64_t wait_batch);
   void count_keys(const CommandCall& call);
-  Waiting* enqueue(const CommandCall& call);
-  void start_fetch(Waiting& waiting);
+  void after_batch(uint64_t batch, Task task);
+  uint64_t newest_batch() const;  // the newest one with effects, proposed or not; 0 = all applied
+
+  // Commands that wait (replica_waiting.cc)
+  WaitingCommand* enqueue(const CommandCall& call);
+  void start_fetch(WaitingCommand& waiting);
   void fetch(uint64_t id, storage::FetchRequest request);
   void fetch_done(uint64_t id, std::vector<std::string> row_keys, const std::vector<storage::RowPage>& pages,
                   Result<storage::FetchResult> result);
-  void fetch_failed(Waiting& waiting, const Error& error);
+  void fetch_failed(WaitingCommand& waiting, const Error& error);
   void run_waiting(uint64_t id);
   void run_ready();
-  void run_one(uint64_t id);
+  void run_one(WaitingCommand& waiting);
   void go_on_later();
-  void hold(Waiting& waiting);
-  void count_waiting(int64_t bytes);
   bool can_store() const { return host_.has_room() && writable() && !copies_full_; }
   std::string_view no_room_error() const;  // while it cannot
-  void refuse_for_room(const Waiting& waiting);
+  void refuse_for_room(WaitingCommand& waiting);
   // A write that takes memory, and there is none; or a large one while others are on their way.
   bool must_hold(const CommandCall& call);
-  // More is proposed and not committed than the log takes beside another batch: writes wait in behind_.
+  // More is proposed and not committed than the log takes beside another batch: writes wait.
   bool log_is_full() const {
-    return !detached_ready_.empty() || !core().has_room(batch_.bytes().size() + options_.batch_bytes_max);
+    return !detached_ready_.empty() || !core().has_room(evaluator_.batch().bytes().size() + options_.batch_bytes_max);
   }
-  void hold_behind(Waiting& waiting);
   void resume_behind();
-  void finish_waiting(uint64_t id);
-  void after_batch(uint64_t batch, Task task);
-  uint64_t newest_batch() const;  // the newest one with effects, proposed or not; 0 = all committed
+  void finish_waiting(WaitingCommand& waiting);
+  void answer_waiting(WaitingCommand& waiting, std::string_view reply);
 
   // Commands with many arguments (replica_detached.cc)
   bool is_detached(const CommandCall& call) const;
-  void detach(Waiting& waiting);
-  void start_detached(Waiting& waiting);
-  void evaluate_detached(Waiting& waiting);
-  void detached_evaluated(Waiting& waiting);
-  void fetch_detached(Waiting& waiting);
+  void detach(WaitingCommand& waiting);
+  void start_detached(WaitingCommand& waiting);
+  void evaluate_detached(WaitingCommand& waiting);
+  void detached_evaluated(WaitingCommand& waiting);
+  void fetch_detached(WaitingCommand& waiting);
   void propose_detached();
-  bool propose_detached(Waiting& waiting);
-  void finish_detached(Waiting& waiting);
+  bool propose_detached(WaitingCommand& waiting);
   // `task` runs with the waiting command, if there still is one.
-  std::move_only_function<void()> with_waiting(uint64_t id, void (Replica::*task)(Waiting&));
+  std::move_only_function<void()> with_waiting(uint64_t id, void (Replica::*task)(WaitingCommand&));
 
   // Long strings (replica_chunks.cc)
-  void begin_chunks(Waiting* waiting);
-  void start_chunks(Waiting& waiting);
+  void start_chunks(WaitingCommand& waiting);
   void serve_chunks();
-  void propose_chunks(Waiting& waiting);
-  void discard_chunks(Waiting& waiting);
-  void note_chunks(std::string_view operations);
-  void note_put(std::string_view row_key, std::string_view value);
-  void remove_open_chunks();
+  void propose_chunks(WaitingCommand& waiting);
+  void discard_chunks(WaitingCommand& waiting);
 
   // Commit (replica.cc, replica_apply.cc)
   void propose_batch();
@@ -310,7 +234,6 @@ class Replica final : private RowView, private LogDriverOwner {
   void apply_later();
   void apply_some();
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
-  void forget_applied(uint64_t batch, std::string_view operations);
   void batch_committed(PendingBatch& batch);
   void batch_applied(uint64_t batch, std::vector<ParkedReply> replies);
   void release(ParkedReply& parked);
@@ -319,7 +242,6 @@ class Replica final : private RowView, private LogDriverOwner {
   ReplicaHost& host_;
   const RangeId range_;
   const ReplicaId id_;
-  const NodeId self_;
   const std::string descriptor_;
   const sharding::RangeDescriptor bounds_;  // what `descriptor_` says
   storage::Tablet& tablet_;
@@ -340,22 +262,19 @@ class Replica final : private RowView, private LogDriverOwner {
   Term leading_term_;
   uint64_t leadership_ = 0;  // counts times of leading; stale callbacks are recognised by it
   LogIndex leads_from_;      // entries whose effects are no longer known in advance end here
-  Overlay overlay_;
-  storage::WriteBatch batch_;  // of this turn; 8 bytes of header first
-  uint64_t batch_number_ = 1;  // of batch_
-  uint64_t done_batch_ = 0;    // newest committed batch
+  Evaluator evaluator_;
+  bool evaluator_leads_ = false;  // it has begun this leadership
+  uint64_t done_batch_ = 0;       // newest committed batch
   uint64_t applied_batch_ = 0;
-  uint64_t version_counter_ = 0;
-  bool counter_loaded_ = false;
   uint64_t turn_ms_ = 0;    // evaluation time of this turn; 0 = no evaluation yet
-  bool turn_over_ = false;  // turn_ms_ is that of an earlier turn, whose effects are still in batch_
+  bool turn_over_ = false;  // turn_ms_ is that of an earlier turn, whose effects are still in the open batch
   RangeClock clock_;
   bool keeps_log_ = false;
   bool copies_full_ = false;
   std::deque<PendingBatch> pending_;
   size_t pending_bytes_ = 0;
   std::deque<UnappliedBatch> unapplied_batches_;
-  std::vector<ParkedReply> batch_replies_;     // wait for batch_
+  std::vector<ParkedReply> batch_replies_;     // wait for the open batch
   BatchCommands batch_commands_;               // of these
   size_t last_replies_ = 0;                    // of the batch before: about as many will come
   std::multimap<uint64_t, Task> after_batch_;  // run once that batch is applied
@@ -370,31 +289,11 @@ class Replica final : private RowView, private LogDriverOwner {
   std::deque<uint64_t> chunking_;      // ids of waiting commands whose strings are being proposed, one after another
   std::vector<uint64_t> chunks_done_;  // those whose strings are committed
   uint64_t chunks_pending_ = 0;        // bytes proposed and not committed
-  // Versions with chunk rows that no meta or element row names yet, and what those begin with.
-  std::map<uint64_t, std::string> open_chunks_;
-
-  // Evaluation in progress
-  Waiting* evaluated_ = nullptr;           // null: of a command that does not wait
-  std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not there yet
-  std::vector<NewOwner> given_owners_;     // to collections that it makes
-  uint64_t chunked_bytes_ = 0;             // of long strings that it writes
-  uint64_t seed_ = 0;                      // of its random numbers; 0: it has drawn none
-  std::optional<SeededRandom> random_;
-  uint64_t seen_batch_ = 0;  // newest pending batch whose effects it saw
-  CommittedRows committed_;
+  OpenChunks open_chunks_;
 
   std::vector<std::string> due_keys_;  // meta rows, for expire_due()
-  WatchTable watched_;
-  uint64_t evaluation_ = 0;  // number of the present one
-  uint64_t data_epoch_ = 1;  // raised by CLEAR
-  uint64_t next_waiting_ = 1;
-  uint64_t waiting_bytes_ = 0;
-  std::map<uint64_t, std::unique_ptr<Waiting>> waiting_;
-  KeyQueues queues_;                     // of waiting_
-  std::deque<uint64_t> detached_ready_;  // ids of those that are to be proposed
-  std::vector<uint64_t> held_;           // ids of writes that wait for memory, in order of arrival
-  std::deque<uint64_t> behind_;          // those that wait for the log
-  std::deque<uint64_t> ready_;           // ids of waiting commands that may be able to run now
+  CommandQueues queues_;
+  std::deque<uint64_t> detached_ready_;  // ids of commands whose effects are to be proposed
   bool running_ready_ = false;
   size_t page_fetches_ = 0;                                                 // under way
   std::deque<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;  // for their end, by waiting command

@@ -11,8 +11,6 @@
 
 namespace cairn::server {
 namespace {
-// A data entry's payload: the version counter after it, then the operations.
-constexpr size_t kBatchHeader = 8;
 
 // The first operations of an entry that may be applied apart from the others; `count`: at most so many, then what there
 // were. Everything behind a CLEAR belongs together with it.
@@ -104,12 +102,12 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
     host_.replica_failed(*this, applied.error());
     return true;
   }
-  if (part.size() >= options_.chunk_bytes || !open_chunks_.empty()) note_chunks(part);
+  if (part.size() >= options_.chunk_bytes || !open_chunks_.prefixes().empty()) open_chunks_.applied(part);
   if (range_.value == 0 && !part.empty()) host_.applied(*this, part);
   const bool waited = !unapplied_batches_.empty() && unapplied_batches_.front().index == entry.index;
   const bool own = leading_ && !pending_.empty() && pending_.front().index == entry.index;
   const uint64_t batch = waited ? unapplied_batches_.front().number : own ? pending_.front().number : 0;
-  if (batch != 0) forget_applied(batch, part);
+  if (batch != 0) evaluator_.applied(batch, part);
   if (!last) {
     operations_left -= std::min(operations_left, count);
     parts_applied_ += count;
@@ -130,21 +128,6 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
     batch_applied(done.number, {});
   }
   return true;
-}
-
-// The tablet has what the overlay had.
-void Replica::forget_applied(uint64_t batch, std::string_view operations) {
-  if (overlay_.empty()) return;
-  storage::BatchReader reader(operations);
-  storage::Op op;
-  auto next = overlay_.end();
-  while (reader.next(op)) {
-    if (op.kind == storage::OpKind::kClear) {
-      overlay_.committed_clear(batch);
-    } else if (op.kind != storage::OpKind::kPrefixDelete) {
-      next = overlay_.committed(batch, op.key, next);
-    }
-  }
 }
 
 void Replica::batch_committed(PendingBatch& batch) {

@@ -44,9 +44,6 @@ struct ReplicaMetrics {
   uint64_t waiting_bytes = 0;         // of all commands that wait in replicas; on the range loop only
 };
 
-// Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
-using ClosedClients = std::map<std::pair<NodeId, uint64_t>, bool>;
-
 // All calls on the range loop.
 class ReplicaHost {
  public:

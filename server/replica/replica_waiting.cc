@@ -4,7 +4,6 @@
 #include "base/plant.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
-#include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
 namespace {
@@ -23,28 +22,17 @@ constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
 }  // namespace
 
-Replica::Waiting* Replica::enqueue(const CommandCall& call) {
-  auto waiting = std::make_unique<Waiting>();
-  waiting->command = OwnedCommand(call);
-  if (waiting_bytes_ + waiting->command.size() > options_.waiting_bytes_max) return nullptr;
-  count_waiting(static_cast<int64_t>(waiting->command.size()));
-  waiting->id = next_waiting_++;
+WaitingCommand* Replica::enqueue(const CommandCall& call) {
+  WaitingCommand* waiting = queues_.add(call);
+  if (waiting == nullptr) return nullptr;
   waiting->order = next_order_++;
-  waiting->data_epoch = data_epoch_;
-  queues_.add(waiting->id, call);
-  Waiting* raw = waiting.get();
-  waiting_.emplace(raw->id, std::move(waiting));
-  return raw;
+  waiting->data_epoch = evaluator_.data_epoch();
+  return waiting;
 }
 
-void Replica::count_waiting(int64_t bytes) {
-  waiting_bytes_ += static_cast<uint64_t>(bytes);
-  host_.metrics().waiting_bytes += static_cast<uint64_t>(bytes);
-}
-
-void Replica::start_fetch(Waiting& waiting) {
-  waiting.fetching = true;
-  storage::FetchRequest request = committed_.take_missing();
+void Replica::start_fetch(WaitingCommand& waiting) {
+  waiting.waits_for = WaitsFor::kRows;
+  storage::FetchRequest request = evaluator_.take_missing(waiting.state);
   // A prefix is read as of now: effects on it that are still pending would be neither in the overlay nor in what was
   // read.
   const uint64_t barrier = request.prefixes.empty() ? 0 : newest_batch();
@@ -78,30 +66,25 @@ void Replica::fetch(uint64_t id, storage::FetchRequest request) {
 
 void Replica::fetch_done(uint64_t id, std::vector<std::string> row_keys, const std::vector<storage::RowPage>& pages,
                          Result<storage::FetchResult> result) {
-  const auto found = waiting_.find(id);
-  if (found == waiting_.end()) return;
-  Waiting& waiting = *found->second;
-  waiting.fetching = false;
-  if (!result) return fetch_failed(waiting, result.error());
-  waiting.fetched.add(std::move(row_keys), pages, std::move(*result));
-  if (waiting.fetched.too_large()) {
-    host_.deliver(waiting.command.target(), kTooMuchFetched);
-    return finish_waiting(id);
-  }
+  WaitingCommand* waiting = queues_.find(id);
+  if (waiting == nullptr) return;
+  waiting->waits_for = WaitsFor::kNothing;
+  if (!result) return fetch_failed(*waiting, result.error());
+  waiting->state.fetched.add(std::move(row_keys), pages, std::move(*result));
+  if (waiting->state.fetched.too_large()) return answer_waiting(*waiting, kTooMuchFetched);
   run_waiting(id);
 }
 
-void Replica::fetch_failed(Waiting& waiting, const Error& error) {
+void Replica::fetch_failed(WaitingCommand& waiting, const Error& error) {
   // Whose files are damaged leads no longer, a moment from now: lose_leadership() has the command run elsewhere.
   const bool damage = error.code == ErrorCode::kCorruption;
   if (damage && core().configuration().voters.size() > 1) return;
-  host_.deliver(waiting.command.target(), "-ERR reading the key from disk failed: " + to_string(error) + "\r\n");
-  finish_waiting(waiting.id);
+  answer_waiting(waiting, "-ERR reading the key from disk failed: " + to_string(error) + "\r\n");
 }
 
 // Runs the command, unless something is missing that it waits for.
 void Replica::run_waiting(uint64_t id) {
-  ready_.push_back(id);
+  queues_.make_ready(id);
   run_ready();
 }
 
@@ -111,14 +94,12 @@ void Replica::run_ready() {
   if (running_ready_ || later_) return;
   running_ready_ = true;
   const Instant began = host_.now();
-  for (size_t run = 0; !ready_.empty(); ++run) {
+  for (size_t run = 0; queues_.any_ready(); ++run) {
     if (run == kCommandsAtOnce || host_.now() - began > kSliceMax) {
       go_on_later();
       break;
     }
-    const uint64_t id = ready_.front();
-    ready_.pop_front();
-    run_one(id);
+    if (WaitingCommand* waiting = queues_.take_ready()) run_one(*waiting);
   }
   running_ready_ = false;
 }
@@ -133,49 +114,37 @@ void Replica::go_on_later() {
   });
 }
 
-void Replica::run_one(uint64_t id) {
-  const auto found = waiting_.find(id);
-  if (found == waiting_.end() || found->second->fetching || found->second->held || found->second->chunking ||
-      !queues_.is_next(id)) {
-    return;
-  }
-  Waiting& waiting = *found->second;
+void Replica::run_one(WaitingCommand& waiting) {
   if (!leads()) {  // stepping down or handing over: whoever leads next runs it
     std::vector<std::string_view> argv;
     const OwnedCommand command = std::move(waiting.command);
-    finish_waiting(id);
+    finish_waiting(waiting);
     host_.redispatch(command.call(argv), range_);
     return;
   }
   begin_turn();
-  if (waiting.data_epoch != data_epoch_) {
-    if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.fetched.clear();
+  if (waiting.data_epoch != evaluator_.data_epoch()) {
+    if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.fetched.clear();
     if (!CAIRN_PLANTED("chunks-survive-clear")) discard_chunks(waiting);
-    waiting.data_epoch = data_epoch_;
+    waiting.data_epoch = evaluator_.data_epoch();
   }
   // They broke off while this replica could not propose, as during a transfer that failed.
-  const bool broken_off = std::ranges::any_of(waiting.chunked, [](const LongString& t) { return !t.complete(); });
+  const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
   if (broken_off) discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
-  if ((call.spec->flags & kWrite) != 0 && log_is_full()) return hold_behind(waiting);
+  if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
   // One whose long strings are written already only has to name them.
-  const bool hold_back = waiting.chunked.empty() ? must_hold(call) : !host_.admits_writes(*this);
-  if (hold_back) return hold(waiting);
+  const bool hold_back = waiting.state.chunked.empty() ? must_hold(call) : !host_.admits_writes(*this);
+  if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
   if (!waiting.evaluate_here && is_detached(call)) return detach(waiting);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   const uint64_t leadership = leadership_;
   const bool replied = evaluate(call, reply, &waiting);
   if (leadership != leadership_) return;
-  if (!replied && (waiting.fetching || waiting.chunking)) return;
-  if (replied) host_.deliver(call.target, bytes);
-  finish_waiting(id);
-}
-
-void Replica::hold(Waiting& waiting) {
-  waiting.held = true;
-  held_.push_back(waiting.id);
+  if (replied) return answer_waiting(waiting, bytes);
+  if (waiting.waits_for == WaitsFor::kNothing) finish_waiting(waiting);
 }
 
 std::string_view Replica::no_room_error() const {
@@ -183,9 +152,8 @@ std::string_view Replica::no_room_error() const {
   return tablet_.writable() ? kCopiesFull : kCannotWrite;
 }
 
-void Replica::refuse_for_room(const Waiting& waiting) {
-  host_.deliver(waiting.command.target(), "-" + std::string(no_room_error()) + "\r\n");
-  finish_waiting(waiting.id);
+void Replica::refuse_for_room(WaitingCommand& waiting) {
+  answer_waiting(waiting, "-" + std::string(no_room_error()) + "\r\n");
 }
 
 bool Replica::must_hold(const CommandCall& call) {
@@ -197,58 +165,45 @@ bool Replica::must_hold(const CommandCall& call) {
 }
 
 void Replica::resume_held() {
-  const std::vector<uint64_t> held = std::exchange(held_, {});
-  for (auto at = held.begin(); at != held.end(); ++at) {
+  // A large write may be held again at once. It keeps its place before the writes that were not tried.
+  for (size_t left = queues_.held(WaitsFor::kMemory); left > 0 && queues_.held(WaitsFor::kMemory) > 0; --left) {
     if (can_store() && !host_.admits_writes(*this)) {
-      held_.insert(held_.end(), at, held.end());
+      queues_.rotate_held(left);
       break;
     }
-    const uint64_t id = *at;
-    const auto found = waiting_.find(id);
-    if (found == waiting_.end()) continue;
-    found->second->held = false;
+    WaitingCommand* waiting = queues_.release(WaitsFor::kMemory);
+    if (waiting == nullptr) continue;
     if (can_store()) {
-      run_waiting(id);
+      run_waiting(waiting->id);
     } else {
-      refuse_for_room(*found->second);
+      refuse_for_room(*waiting);
     }
   }
   if (!chunking_.empty()) host_.touch(*this);
 }
 
-void Replica::hold_behind(Waiting& waiting) {
-  waiting.held = true;
-  behind_.push_back(waiting.id);
-}
-
 // Some of what was proposed is committed: writes go on until the log is full again.
 void Replica::resume_behind() {
   const Instant began = host_.now();
-  while (!behind_.empty() && !log_is_full() && !later_) {
+  while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
     if (host_.now() - began > kSliceMax) return go_on_later();
-    const uint64_t id = behind_.front();
-    behind_.pop_front();
-    const auto found = waiting_.find(id);
-    if (found == waiting_.end()) continue;
-    found->second->held = false;
-    run_waiting(id);
+    if (const WaitingCommand* waiting = queues_.release(WaitsFor::kLog)) run_waiting(waiting->id);
   }
 }
 
-void Replica::finish_waiting(uint64_t id) {
-  const auto found = waiting_.find(id);
-  if (found == waiting_.end()) return;
-  const std::unique_ptr<Waiting> waiting = std::move(found->second);
-  waiting_.erase(found);
-  count_waiting(-static_cast<int64_t>(waiting->command.size()));
-  discard_chunks(*waiting);
-  // Whoever is next for one of the keys may be able to run.
-  std::vector<uint64_t> next;
-  queues_.remove(id, next);
-  ready_.insert(ready_.end(), next.begin(), next.end());
-  if (waiting->detached) {  // as many rows as it has arguments may be freed
-    host_.run_in_background([detached = std::move(waiting->detached)]() mutable { detached.reset(); }, [] {});
+void Replica::answer_waiting(WaitingCommand& waiting, std::string_view reply) {
+  const uint64_t id = waiting.id;
+  host_.deliver(ReplyTarget(waiting.command.target()), reply);
+  // The receiver may have run a command that ended the leadership.
+  if (WaitingCommand* answered = queues_.find(id)) finish_waiting(*answered);
+}
+
+void Replica::finish_waiting(WaitingCommand& waiting) {
+  discard_chunks(waiting);
+  if (waiting.detached) {  // as many rows as it has arguments may be freed
+    host_.run_in_background([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
   }
+  queues_.remove(waiting);
   run_ready();
 }
 

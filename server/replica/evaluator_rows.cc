@@ -2,11 +2,22 @@
 #include <algorithm>
 
 #include "base/plant.h"
-#include "server/replica/replica.h"
+#include "server/replica/evaluator.h"
 
 namespace cairn::server {
+namespace {
+LongString* find_chunked(std::vector<LongString>& chunked, std::string_view key_prefix, uint64_t owner,
+                         std::string_view head, std::string_view tail) {
+  const auto found = std::find_if(chunked.begin(), chunked.end(), [&](const LongString& text) {
+    return !text.used && text.owner == owner && text.bytes.size() == head.size() + tail.size() &&
+           text.key_prefix == key_prefix && text.bytes.starts_with(head) && text.bytes.ends_with(tail);
+  });
+  return found == chunked.end() ? nullptr : &*found;
+}
 
-RowResult Replica::get(std::string_view row_key) {
+}  // namespace
+
+RowResult Evaluator::get(std::string_view row_key) {
   if (CAIRN_PLANTED("fetched-row-survives-clear") && committed_.fetched() != nullptr) {
     if (const auto* row = committed_.fetched()->row(row_key); row != nullptr && *row) {
       return {RowState::kFound, **row};
@@ -24,8 +35,7 @@ RowResult Replica::get(std::string_view row_key) {
   return committed_.get(row_key);
 }
 
-RowState Replica::scan(std::string_view prefix,
-                       const std::function<bool(std::string_view key, std::string_view value)>& visit) {
+RowState Evaluator::scan(std::string_view prefix, const Visit& visit) {
   PageEnd end;
   storage::RowPage all;
   all.prefix = prefix;
@@ -33,12 +43,11 @@ RowState Replica::scan(std::string_view prefix,
 }
 
 // Committed rows of the page: from memory, else as they were fetched. Null: to be fetched.
-const PageRows* Replica::committed_page(const storage::RowPage& page, PageRows& memory) {
+const PageRows* Evaluator::committed_page(const storage::RowPage& page, PageRows& memory) {
   return overlay_.clear_batch() != 0 ? &memory : committed_.page(page, memory);
 }
 
-RowState Replica::page(const storage::RowPage& page,
-                       const std::function<bool(std::string_view key, std::string_view value)>& visit, PageEnd& end) {
+RowState Evaluator::page(const storage::RowPage& page, const Visit& visit, PageEnd& end) {
   if (overlay_.clear_batch() == 0 && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
   seen_batch_ = std::max(seen_batch_, newest_batch());
   PageRows memory;
@@ -79,41 +88,71 @@ RowState Replica::page(const storage::RowPage& page,
 }
 
 // A term has one leader, one process, so what other processes wrote in it cannot be missing here.
-RowView::Moment Replica::watch(std::string_view key_prefix) {
+RowView::Moment Evaluator::watch(std::string_view key_prefix) {
   watched_.watch(key_prefix, evaluation_);
-  return {range_.value, leading_term_.value, leadership_, evaluation_};
+  return {bounds_.id.value, term_.value, leadership_, evaluation_};
 }
 
-bool Replica::changed_since(std::string_view key_prefix, const Moment& moment) {
+bool Evaluator::changed_since(std::string_view key_prefix, const Moment& moment) {
   if (CAIRN_PLANTED("watch-ignored")) return false;
-  const bool here =
-      moment.range == range_.value && moment.term == leading_term_.value && moment.leadership == leadership_;
+  const bool here = moment.range == bounds_.id.value && moment.term == term_.value && moment.leadership == leadership_;
   if (here && !watched_.changed_since(key_prefix, moment.number)) return false;
   seen_batch_ = std::max(seen_batch_, newest_batch());  // the change may be pending
   return true;
 }
 
-uint64_t Replica::random() {
+uint64_t Evaluator::random() {
   if (!random_) {
-    if (seed_ == 0) seed_ = host_.random() | 1;
+    if (seed_ == 0) seed_ = seeds_() | 1;
     random_.emplace(seed_);
   }
   return random_->next();
 }
 
-void Replica::put(std::string_view row_key, std::string_view value) {
+void Evaluator::put(std::string_view row_key, std::string_view value) {
   batch_.put(row_key, value);
   overlay_.write(batch_number_, row_key, value, false);
 }
-void Replica::remove(std::string_view row_key) {
+void Evaluator::remove(std::string_view row_key) {
   batch_.remove(row_key);
   overlay_.write(batch_number_, row_key, {}, true);
 }
-void Replica::remove_prefix(std::string_view prefix) { batch_.remove_prefix(prefix); }
-void Replica::clear_all() {
+void Evaluator::remove_prefix(std::string_view prefix) { batch_.remove_prefix(prefix); }
+void Evaluator::clear_all() {
   batch_.clear_all();
   overlay_.clear_all(batch_number_);
   ++data_epoch_;
+}
+
+ChunksWritten Evaluator::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                                      std::string_view tail) {
+  const size_t size = head.size() + tail.size();
+  chunked_bytes_ += size;
+  LongString* known = state_ == nullptr ? nullptr : find_chunked(state_->chunked, key_prefix, owner, head, tail);
+  if (known != nullptr) {
+    known->used = true;
+    return {known->version, options_.chunk_bytes};
+  }
+  LongString text;
+  text.key_prefix = key_prefix;
+  text.owner = owner;
+  text.bytes.reserve(size);
+  text.bytes.append(head);
+  text.bytes.append(tail);
+  wanted_chunks_.push_back(std::move(text));
+  return {kChunksToCome, options_.chunk_bytes};
+}
+
+uint64_t Evaluator::next_owner(std::string_view key_prefix) {
+  if (state_ != nullptr) {
+    for (NewOwner& owner : state_->owners) {
+      if (owner.used || owner.key_prefix != key_prefix) continue;
+      owner.used = true;
+      return owner.version;
+    }
+  }
+  given_owners_.push_back({std::string(key_prefix), next_version()});
+  return given_owners_.back().version;
 }
 
 }  // namespace cairn::server

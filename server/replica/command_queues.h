@@ -1,0 +1,93 @@
+// The commands that wait in a replica: what each one waits for, and which one runs next. Pure.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "server/replica/command_call.h"
+#include "server/replica/evaluation_state.h"
+#include "server/replica/key_queues.h"
+#include "server/replica/replica_options.h"
+
+namespace cairn::server {
+
+class DetachedCommand;
+
+// Apart from these, a command waits for every earlier command that shares a key with it.
+enum class WaitsFor : uint8_t {
+  kNothing,
+  kRows,    // from the disk, or for its evaluation in the background
+  kMemory,  // flushes lag
+  kLog,     // too much is proposed and not committed
+  kChunks,  // its long strings are on their way into the log
+};
+
+struct WaitingCommand {
+  uint64_t id = 0;
+  uint64_t order = 0;  // of arrival, among all commands of the replica
+  OwnedCommand command;
+  WaitsFor waits_for = WaitsFor::kNothing;
+  EvaluationState state;
+  uint64_t data_epoch = 0;                        // of `state`; see Evaluator::data_epoch()
+  std::shared_ptr<DetachedCommand> detached;      // its evaluation in the background
+  bool proposed = false;                          // the effects of that evaluation are in the log
+  bool evaluate_here = false;                     // the background could not evaluate it
+  uint64_t command_bytes = 0, chunked_bytes = 0;  // what CommandQueues has counted for it
+};
+
+// Ids are never used again. Lists of ids may name commands that have left.
+class CommandQueues {
+ public:
+  using Commands = std::map<uint64_t, WaitingCommand>;
+
+  // The queues count their bytes in `shard_bytes` too, which outlives them.
+  CommandQueues(const ReplicaOptions& options, uint64_t& shard_bytes)
+      : bytes_max_(options.waiting_bytes_max), shard_bytes_(shard_bytes), keys_(options.arguments_here_max / 8) {}
+
+  // Does a waiting command share a key with this one?
+  bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.conflicts(call); }
+  // Null: too many bytes wait already.
+  WaitingCommand* add(const CommandCall& call);
+  WaitingCommand* find(uint64_t id);  // null: it has left
+  const Commands& all() const { return commands_; }
+  void set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes);
+  // The commands that were behind it become ready.
+  void remove(WaitingCommand& waiting);
+  Commands take_all();
+
+  // Ready commands may be able to run.
+  void make_ready(uint64_t id) { ready_.push_back(id); }
+  bool any_ready() const { return !ready_.empty(); }
+  // Takes the first ready command. Null: it has left, or it still waits for something. Requires any_ready().
+  WaitingCommand* take_ready();
+
+  // Writes wait for memory and for the log in the order of these calls. `reason`: kMemory or kLog.
+  void hold(WaitingCommand& waiting, WaitsFor reason);
+  size_t held(WaitsFor reason) const { return (reason == WaitsFor::kMemory ? for_memory_ : for_log_).size(); }
+  // Ends the wait of the first one. Null: it has left. Requires held(reason) > 0.
+  WaitingCommand* release(WaitsFor reason);
+  // Moves the first `count` writes that wait for memory behind the others.
+  void rotate_held(size_t count);
+
+  // The commands that must not run because their clients have closed, in the order of arrival. If the client only
+  // closed its side, these are the held commands and those behind one. If it is gone, all that have written nothing.
+  std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
+  void forget_removed();  // held() counts them until then
+
+ private:
+  std::deque<uint64_t>& line(WaitsFor reason) { return reason == WaitsFor::kMemory ? for_memory_ : for_log_; }
+  void recount(uint64_t before, uint64_t after);
+
+  const uint64_t bytes_max_;
+  uint64_t bytes_ = 0;
+  uint64_t& shard_bytes_;
+  uint64_t next_id_ = 1;
+  Commands commands_;
+  KeyQueues keys_;
+  std::deque<uint64_t> ready_, for_memory_, for_log_;
+};
+
+}  // namespace cairn::server

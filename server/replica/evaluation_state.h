@@ -1,0 +1,19 @@
+// What a command keeps from one evaluation to the next.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "server/replica/committed_rows.h"
+#include "server/replica/long_strings.h"
+
+namespace cairn::server {
+
+struct EvaluationState {
+  FetchedRows fetched;
+  std::vector<LongString> chunked;
+  std::vector<NewOwner> owners;
+  uint64_t seed = 0;  // every evaluation draws the same random numbers; 0: none was drawn
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,134 @@
+#include "server/replica/evaluator.h"
+
+#include <cstring>
+#include <utility>
+
+#include "base/codec.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server {
+
+void Evaluator::begin_leadership(Term term, uint64_t leadership, uint64_t version_counter) {
+  term_ = term;
+  leadership_ = leadership;
+  version_counter_ = version_counter;
+}
+
+void Evaluator::end_leadership() {
+  ++data_epoch_;
+  overlay_.drop();
+  watched_.clear();
+  batch_.reset();
+  proposed_batch_ = 0;
+}
+
+storage::WriteBatch& Evaluator::open_batch() {
+  if (batch_.bytes().empty()) put_u64(batch_.mutable_bytes(), 0);  // for fill_header()
+  return batch_;
+}
+
+void Evaluator::fill_header(std::string& payload) const {
+  std::memcpy(payload.data(), &version_counter_, kBatchHeader);
+}
+
+void Evaluator::begin(EvaluationState* state) {
+  state_ = state;
+  overlay_.begin();
+  committed_.begin(state != nullptr ? &state->fetched : nullptr);
+  wanted_chunks_.clear();
+  given_owners_.clear();
+  chunked_bytes_ = seen_batch_ = seed_ = 0;
+  random_.reset();
+  if (state == nullptr) return;
+  seed_ = state->seed;
+  for (LongString& text : state->chunked) text.used = false;
+  for (NewOwner& owner : state->owners) owner.used = false;
+}
+
+Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
+  const auto mark = open_batch().mark();
+  const uint64_t counter = version_counter_;
+  const size_t reply_start = reply.size();
+  now_ms_ = now_ms;
+  begin(state);
+  Evaluation result;
+  EvalContext context{*this, reply, call.place.keyspace, call.place.slot, &result.lookups, asks_for_keys(*call.spec)};
+  const EvalStatus status = call.spec->evaluate(context, call.argv);
+  committed_.end();
+  drop_kept();
+  state_ = nullptr;
+  result.seen_batch = seen_batch_;
+  const bool chunks = !wanted_chunks_.empty();
+  if (status == EvalStatus::kDone && !chunks) {
+    result.effect_bytes = batch_.bytes().size() - mark.bytes;
+    if (!watched_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
+    return result;
+  }
+  batch_.rollback(mark);
+  overlay_.rollback();
+  result.lookups = {};
+  if (!chunks) version_counter_ = counter;  // otherwise a new collection keeps its version
+  if (status == EvalStatus::kRefused) return result;
+  reply.rollback(reply_start);
+  result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
+  return result;
+}
+
+storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
+  state.seed = seed_;
+  return committed_.take_missing();
+}
+
+uint64_t Evaluator::take_chunks(EvaluationState& state) {
+  state.seed = seed_;
+  uint64_t bytes = 0;
+  for (LongString& text : std::exchange(wanted_chunks_, {})) {
+    text.version = next_version();
+    bytes += text.bytes.size();
+    state.chunked.push_back(std::move(text));
+  }
+  for (NewOwner& owner : std::exchange(given_owners_, {})) state.owners.push_back(std::move(owner));
+  return bytes;
+}
+
+bool Evaluator::write(const std::function<void(RowView&)>& effects) {
+  const uint32_t before = open_batch().count();
+  overlay_.begin();
+  effects(*this);
+  return batch_.count() != before;
+}
+
+void Evaluator::note_detached(std::string_view operations, uint64_t last_version) {
+  version_counter_ = std::max(version_counter_, last_version);
+  ++evaluation_;
+  if (!watched_.empty()) note_changes(operations);
+}
+
+// The watched keys among those that this evaluation has written.
+void Evaluator::note_changes(std::string_view operations) {
+  storage::BatchReader written(operations);
+  storage::Op op;
+  while (written.next(op)) {
+    if (op.kind == storage::OpKind::kClear) {
+      watched_.all_changed(evaluation_);
+    } else {
+      watched_.changed(sharding::key_prefix_of(op.key), evaluation_);
+    }
+  }
+}
+
+void Evaluator::applied(uint64_t batch, std::string_view operations) {
+  if (overlay_.empty()) return;
+  storage::BatchReader reader(operations);
+  storage::Op op;
+  auto next = overlay_.end();
+  while (reader.next(op)) {
+    if (op.kind == storage::OpKind::kClear) {
+      overlay_.committed_clear(batch);
+    } else if (op.kind != storage::OpKind::kPrefixDelete) {
+      next = overlay_.committed(batch, op.key, next);
+    }
+  }
+}
+
+}  // namespace cairn::server
