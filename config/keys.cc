@@ -1,4 +1,6 @@
 // The configuration keys, one row each: name, kind, what is allowed, what for, where it is kept, bounds.
+#include <algorithm>
+
 #include "config/node_config.h"
 
 namespace cairn::config {
@@ -11,6 +13,22 @@ using C = NodeConfig;
   [](C& c, std::string v) { c.member = std::move(v); }, nullptr, [](const C& c) { return c.member; }, nullptr
 #define NUMBER(member) \
   nullptr, [](C& c, uint64_t v) { c.member = v; }, nullptr, [](const C& c) { return static_cast<uint64_t>(c.member); }
+// The text is one of the key's choices before it is parsed.
+#define CHOICE(member, parse, name)                                                                                  \
+  [](C& c, std::string v) { c.member = parse(v); }, nullptr, [](const C& c) { return std::string(name(c.member)); }, \
+      nullptr
+
+constexpr std::string_view kRedirectNames[] = {"auto", "always", "never"};  // in the order of RedirectMode
+RedirectMode parse_redirect(std::string_view name) {
+  return static_cast<RedirectMode>(std::ranges::find(kRedirectNames, name) - kRedirectNames);
+}
+std::string_view redirect_name(RedirectMode mode) { return kRedirectNames[static_cast<size_t>(mode)]; }
+bool parse_whole(std::string_view sharding) { return sharding == "whole"; }
+std::string_view sharding_name(bool whole) { return whole ? "whole" : "hash"; }
+
+constexpr Duration kSlowlogOff = 24 * 3600 * kSecond;
+void set_slowlog_time(C& c, Duration time) { c.sessions.slowlog_slower_than = time == kSlowlogOff ? kNever : time; }
+Duration slowlog_time(const C& c) { return std::min<Duration>(c.sessions.slowlog_slower_than, kSlowlogOff); }
 
 constexpr KeySpec kKeys[] = {
     {"admin.advertise", KeyKind::kAddress, "HOST:PORT",
@@ -24,29 +42,29 @@ constexpr KeySpec kKeys[] = {
     {"client.advertise", KeyKind::kAddress, "HOST:PORT",
      "client address given out in CLUSTER SLOTS and MOVED; default: client.listen", TEXT(client_advertise)},
     {"client.idle_timeout", KeyKind::kDuration, "[0, 1000h]",
-     "a client that sends nothing for so long is disconnected; 0: never", NUMBER(client_idle_timeout), 0,
+     "a client that sends nothing for so long is disconnected; 0: never", NUMBER(connections.idle_timeout), 0,
      1000 * 3600 * kSecond, kReload},
     {"client.listen", KeyKind::kAddress, "HOST:PORT", "where Redis clients connect", TEXT(client_listen)},
     {"client.login_timeout", KeyKind::kDuration, "[0, 1h]",
      "with requirepass: a client that has not authenticated after so long is disconnected; 0: never",
-     NUMBER(client_login_timeout), 0, 3600 * kSecond, kReload},
+     NUMBER(connections.login_timeout), 0, 3600 * kSecond, kReload},
     {"client.max", KeyKind::kCount, "[1, 1000000]", "client connections; more are refused with an error",
-     NUMBER(client_max), 1, 1'000'000, kReload},
+     NUMBER(connections.clients_max), 1, 1'000'000, kReload},
     {"client.output_hard_bytes", KeyKind::kBytes, "[0, 64GiB]",
-     "a client with more unsent replies is disconnected; 0: no limit", NUMBER(client_output_hard_bytes), 0, 64ull << 30,
+     "a client with more unsent replies is disconnected; 0: no limit", NUMBER(connections.output_hard), 0, 64ull << 30,
      kReload},
     {"client.output_soft_bytes", KeyKind::kBytes, "[0, 64GiB]",
      "as client.output_hard_bytes, if it lasts for client.output_soft_time and the client took less than this "
      "meanwhile",
-     NUMBER(client_output_soft_bytes), 0, 64ull << 30, kReload},
+     NUMBER(connections.output_soft), 0, 64ull << 30, kReload},
     {"client.output_soft_time", KeyKind::kDuration, "[1s, 1h]", "see client.output_soft_bytes",
-     NUMBER(client_output_soft_time), kSecond, 3600 * kSecond, kReload},
+     NUMBER(connections.output_soft_time), kSecond, 3600 * kSecond, kReload},
     {"client.query_buffer_bytes", KeyKind::kBytes, "[1MiB, 4GiB]",
-     "a client whose command needs more before it is complete is disconnected", NUMBER(client_query_buffer_bytes),
+     "a client whose command needs more before it is complete is disconnected", NUMBER(sessions.query_buffer_max),
      1u << 20, 4ull << 30, kReload},
     {"client.tcp_keepalive", KeyKind::kDuration, "[0, 24h]",
      "silence after which a client's host is probed, for connections made from then on; 0: never",
-     NUMBER(client_tcp_keepalive), 0, 24 * 3600 * kSecond, kReload},
+     NUMBER(connections.keepalive), 0, 24 * 3600 * kSecond, kReload},
     {"cluster.follower_reads", KeyKind::kChoice, "linearizable | bounded",
      "what followers answer to connections that sent READONLY; bounded: at most cluster.follower_staleness old",
      TEXT(cluster_follower_reads)},
@@ -54,27 +72,28 @@ constexpr KeySpec kKeys[] = {
      "with bounded: how long a follower answers by what its leader has said", NUMBER(cluster_follower_staleness),
      kMillisecond, 3600 * kSecond},
     {"cluster.ranges", KeyKind::kCount, "[1, 16384]",
-     "ranges of the default keyspace; used once, when the cluster is created", NUMBER(cluster_ranges), 1, 16384},
+     "ranges of the default keyspace; used once, when the cluster is created", NUMBER(node.ranges), 1, 16384},
     {"cluster.redirect", KeyKind::kChoice, "auto | always | never",
-     "who is sent MOVED: clients that asked for the slot map, everybody, nobody", TEXT(cluster_redirect), 0, 0,
-     kReload},
+     "who is sent MOVED: clients that asked for the slot map, everybody, nobody",
+     CHOICE(node.redirect, parse_redirect, redirect_name), 0, 0, kReload},
     {"cluster.replication_factor", KeyKind::kCount, "[1, 7]",
      "replicas of a range, at most the nodes there are; used once, when the cluster is created",
-     NUMBER(cluster_replication_factor), 1, 7},
+     NUMBER(node.replication_factor), 1, 7},
     {"cluster.sharding", KeyKind::kChoice, "hash | whole",
-     "whole: one range, any command on any keys; used once, when the cluster is created", TEXT(cluster_sharding)},
+     "whole: one range, any command on any keys; used once, when the cluster is created",
+     CHOICE(node.whole, parse_whole, sharding_name)},
     {"cluster.wait_for_leader", KeyKind::kDuration, "[0, 1h]",
-     "how long a command that was certainly not applied waits for a leader", NUMBER(cluster_wait_for_leader), 0,
+     "how long a command that was certainly not applied waits for a leader", NUMBER(node.wait_for_leader), 0,
      3600 * kSecond, kReload},
     {"data_dir", KeyKind::kText, "a directory", "where this node keeps its data; required", TEXT(data_dir)},
     {"insecure", KeyKind::kBool, "true | false", "allows a binding beyond loopback without requirepass and peer.secret",
      NUMBER(insecure), 0, 1},
     {"latency.threshold", KeyKind::kDuration, "[0, 1h]",
-     "commands that take so long are noted by the latency monitor (LATENCY LATEST); 0: none", NUMBER(latency_threshold),
-     0, 3600 * kSecond, kReload},
+     "commands that take so long are noted by the latency monitor (LATENCY LATEST); 0: none",
+     NUMBER(sessions.latency_threshold), 0, 3600 * kSecond, kReload},
     {"latency.tracking", KeyKind::kBool, "true | false",
-     "keeps histograms of the times of commands (LATENCY HISTOGRAM, INFO latencystats)", NUMBER(latency_tracking), 0, 1,
-     kReload},
+     "keeps histograms of the times of commands (LATENCY HISTOGRAM, INFO latencystats)",
+     NUMBER(sessions.latency_tracking), 0, 1, kReload},
     {"limits.command_bytes", KeyKind::kBytes, "[64KiB, 64MiB]",
      "largest command; a larger one is answered with an error", NUMBER(limits_command_bytes), 64u << 10, 64u << 20,
      kReload},
@@ -95,9 +114,10 @@ constexpr KeySpec kKeys[] = {
      TEXT(peer_secret), 0, 0, kReload},
     {"peer.secret_second", KeyKind::kSecret, "text", "another one that is accepted, while peer.secret is changed",
      TEXT(peer_secret_second), 0, 0, kReload},
-    {"requirepass", KeyKind::kSecret, "text", "password of Redis clients (AUTH)", TEXT(requirepass), 0, 0, kReload},
+    {"requirepass", KeyKind::kSecret, "text", "password of Redis clients (AUTH)", TEXT(node.requirepass), 0, 0,
+     kReload},
     {"requirepass_second", KeyKind::kSecret, "text", "another one that is accepted, while requirepass is changed",
-     TEXT(requirepass_second), 0, 0, kReload},
+     TEXT(sessions.second_password), 0, 0, kReload},
     {"runtime.background_headroom_percent", KeyKind::kCount, "[0, 90]",
      "of the processors, that compactions leave idle while commands are served", NUMBER(runtime_background_headroom), 0,
      90},
@@ -109,49 +129,51 @@ constexpr KeySpec kKeys[] = {
     {"runtime.spin", KeyKind::kDuration, "[0, 1ms]", "how long an idle event loop looks for work before it blocks",
      NUMBER(runtime_spin), 0, kMillisecond, kReload},
     {"slowlog.max_len", KeyKind::kCount, "[0, 100000]", "commands that the slow log keeps (SLOWLOG GET)",
-     NUMBER(slowlog_max_len), 0, 100'000, kReload},
+     NUMBER(sessions.slowlog_max_len), 0, 100'000, kReload},
     {"slowlog.slower_than", KeyKind::kDuration, "[0, 24h]",
-     "commands that take so long, without the wait for their commit, enter the slow log; 24h: none",
-     NUMBER(slowlog_slower_than), 0, 24 * 3600 * kSecond, kReload},
+     "commands that take so long, without the wait for their commit, enter the slow log; 24h: none", nullptr,
+     set_slowlog_time, nullptr, slowlog_time, 0, kSlowlogOff, kReload},
     {"storage.block_cache_bytes", KeyKind::kBytes, "[1MiB, 1TiB]", "memory for blocks read from SSTables",
-     NUMBER(storage_block_cache_bytes), 1u << 20, 1ull << 40},
+     NUMBER(node.store.block_cache_bytes), 1u << 20, 1ull << 40},
     {"storage.compaction_strategy", KeyKind::kChoice, "stcs | lcs | twcs | ics",
      "how sorted runs are merged: size-tiered, leveled, by time windows, incremental",
-     TEXT(storage_compaction_strategy), 0, 0, kReload},
+     CHOICE(node.store.strategy, *storage::parse_strategy_kind, storage::to_string), 0, 0, kReload},
     {"storage.compression", KeyKind::kChoice, "none | lz4 | zstd",
-     "of SSTables; zstd: the oldest run of each range, and LZ4 above it", TEXT(storage_compression), 0, 0, kReload},
+     "of SSTables; zstd: the oldest run of each range, and LZ4 above it",
+     CHOICE(node.store.compression, *storage::parse_compression, storage::to_string), 0, 0, kReload},
     {"storage.delete_bytes_per_second", KeyKind::kBytes, "[0, 64GiB]",
      "of SSTables that nobody needs any more, unlinked at most while there is space; 0: at once",
-     NUMBER(storage_delete_bytes_per_second), 0, 64ull << 30, kReload},
+     NUMBER(node.store.delete_bytes_per_second), 0, 64ull << 30, kReload},
     {"storage.hot_row_bytes", KeyKind::kBytes, "[0, 1TiB]",
-     "memory for single rows that are read often; 0: none are kept", NUMBER(storage_hot_row_bytes), 0, 1ull << 40},
+     "memory for single rows that are read often; 0: none are kept", NUMBER(node.store.hot_row_bytes), 0, 1ull << 40},
     {"storage.io_bytes_per_second_max", KeyKind::kBytes, "[1MiB, 64GiB]",
      "read and written by compactions at most while reads from the device are waited for; without these there is no "
      "limit",
-     NUMBER(storage_io_bytes_per_second_max), 1u << 20, 64ull << 30},
+     NUMBER(node.store.io.rate_max), 1u << 20, 64ull << 30},
     {"storage.io_bytes_per_second_min", KeyKind::kBytes, "[1MiB, 64GiB]",
      "what they may read and write even then, however slow such reads are; at most storage.io_bytes_per_second_max",
-     NUMBER(storage_io_bytes_per_second_min), 1u << 20, 64ull << 30},
+     NUMBER(node.store.io.rate_min), 1u << 20, 64ull << 30},
     {"storage.io_read_target", KeyKind::kDuration, "[10us, 10s]",
      "a read that is waited for should take at most so long; more of them, and compactions slow down",
-     NUMBER(storage_io_read_target), 10 * kMicrosecond, 10 * kSecond},
+     NUMBER(node.store.io.target), 10 * kMicrosecond, 10 * kSecond},
     {"storage.log_budget_bytes", KeyKind::kBytes, "[32MiB, 1TiB]",
-     "log size above which tablets that keep old segments are flushed", NUMBER(storage_log_budget_bytes), 32u << 20,
+     "log size above which tablets that keep old segments are flushed", NUMBER(node.log_budget_bytes), 32u << 20,
      1ull << 40},
     {"storage.memtable_budget_bytes", KeyKind::kBytes, "[1MiB, 1TiB]",
-     "memory for the memtables of all ranges together", NUMBER(storage_memtable_budget_bytes), 1u << 20, 1ull << 40},
+     "memory for the memtables of all ranges together", NUMBER(node.store.memtable_budget_bytes), 1u << 20, 1ull << 40},
     {"storage.memtable_bytes", KeyKind::kBytes, "[64KiB, 4GiB]", "size at which a range's memtable is flushed",
-     NUMBER(storage_memtable_bytes), 64u << 10, 4ull << 30},
+     NUMBER(node.store.memtable_bytes), 64u << 10, 4ull << 30},
     {"storage.reserve_bytes", KeyKind::kBytes, "[0, 1TiB]",
      "disk space kept back at most for when the disk is full: as much as the data take, and no more than a "
      "hundredth of what is free; 0: none",
-     NUMBER(storage_reserve_bytes), 0, 1ull << 40},
+     NUMBER(node.reserve_bytes), 0, 1ull << 40},
     {"storage.scrub_bytes_per_second", KeyKind::kBytes, "[64KiB, 64GiB]", "read from SSTables at most by a scrub",
-     NUMBER(storage_scrub_bytes_per_second), 64u << 10, 64ull << 30, kReload},
+     NUMBER(node.store.scrub_bytes_per_second), 64u << 10, 64ull << 30, kReload},
     {"storage.scrub_interval", KeyKind::kDuration, "[0, 8760h]",
      "a scrub of all SSTables begins so long after the end of the one before, restarts included; 0: only on request",
-     NUMBER(storage_scrub_interval), 0, 8760 * 3600 * kSecond, kReload},
+     NUMBER(node.scrub_interval), 0, 8760 * 3600 * kSecond, kReload},
 };
+#undef CHOICE
 #undef TEXT
 #undef NUMBER
 

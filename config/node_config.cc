@@ -47,7 +47,7 @@ Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
                                                                  {"peer.listen", &config.peer_listen},
                                                                  {"admin.listen", &config.admin_listen}};
   for (const auto& [key, address] : bindings) {
-    if (!is_loopback(*address) && (config.requirepass.empty() || config.peer_secret.empty())) {
+    if (!is_loopback(*address) && (config.node.requirepass.empty() || config.peer_secret.empty())) {
       return beyond(key, *address, "`requirepass` and `peer.secret`");
     }
   }
@@ -128,13 +128,13 @@ Result<void> validate(const NodeConfig& config) {
     return invalid(origin("admin.token"), "`admin.token` is too short; allowed: 16 characters or more");
   }
   const std::pair<std::string_view, bool> alone[] = {
-      {"requirepass", config.requirepass.empty() && !config.requirepass_second.empty()},
+      {"requirepass", config.node.requirepass.empty() && !config.sessions.second_password.empty()},
       {"peer.secret", config.peer_secret.empty() && !config.peer_secret_second.empty()}};
   for (const auto& [key, missing] : alone) {
     const std::string second = std::string(key) + "_second";
     if (missing) return invalid(origin(second), "`" + second + "` is set, but not `" + std::string(key) + "`");
   }
-  if (config.storage_io_bytes_per_second_min > config.storage_io_bytes_per_second_max) {
+  if (config.node.store.io.rate_min > config.node.store.io.rate_max) {
     // Named by where it was set: the other one may be the default.
     const bool by_max = origin("storage.io_bytes_per_second_min") == kDefault;
     const char* key = by_max ? "storage.io_bytes_per_second_max" : "storage.io_bytes_per_second_min";

@@ -10,6 +10,8 @@
 
 #include "base/result.h"
 #include "base/types.h"
+#include "config/settings/clients.h"
+#include "config/settings/node.h"
 
 namespace cairn::config {
 
@@ -17,17 +19,13 @@ namespace cairn::config {
 inline constexpr std::string_view kRuntime = "runtime", kOwnAddress = "an address of this machine";
 
 struct NodeConfig {
+  NodeSettings node;
+  ConnectionSettings connections;
+  SharedSettings sessions;
+
   std::string data_dir;
   std::string client_listen = "127.0.0.1:6379";
   std::string client_advertise;  // empty: as listen
-  uint64_t client_max = 10'000;
-  Duration client_idle_timeout = 0;
-  Duration client_login_timeout = 60 * kSecond;
-  uint64_t client_output_hard_bytes = 512ull << 20;  // more than one reply may take, twice
-  uint64_t client_output_soft_bytes = 320ull << 20;  // a slow reader of one reply stays below
-  Duration client_output_soft_time = 60 * kSecond;
-  uint64_t client_query_buffer_bytes = 64ull << 20;
-  Duration client_tcp_keepalive = 300 * kSecond;
   std::string peer_listen = "127.0.0.1:7379";
   std::string peer_advertise;
   std::string peer_secret;
@@ -36,39 +34,14 @@ struct NodeConfig {
   std::string admin_advertise;
   std::string admin_token;
   std::string admin_hosts;
-  std::string requirepass;
-  std::string requirepass_second;
   bool insecure = false;
-  std::string cluster_redirect = "auto";
   std::string cluster_follower_reads = "linearizable";
   Duration cluster_follower_staleness = kSecond;
-  Duration cluster_wait_for_leader = 5 * kSecond;
-  std::string cluster_sharding = "hash";
-  uint64_t cluster_ranges = 16;
-  uint64_t cluster_replication_factor = 3;
   std::string log_level = "info";
   std::string log_file;  // empty: standard error
   std::string log_writer = "uring";
-  uint64_t storage_memtable_bytes = 64ull << 20;
-  uint64_t storage_memtable_budget_bytes = 256ull << 20;
-  uint64_t storage_block_cache_bytes = 64ull << 20;
-  uint64_t storage_hot_row_bytes = 4ull << 20;
-  uint64_t storage_io_bytes_per_second_max = 1ull << 30;
-  uint64_t storage_io_bytes_per_second_min = 16ull << 20;
-  Duration storage_io_read_target = 5 * kMillisecond;
-  std::string storage_compaction_strategy = "ics";
-  std::string storage_compression = "lz4";
-  uint64_t storage_log_budget_bytes = 512ull << 20;
-  uint64_t storage_scrub_bytes_per_second = 32ull << 20;
-  uint64_t storage_delete_bytes_per_second = 512ull << 20;
-  Duration storage_scrub_interval = 168 * 3600 * kSecond;
-  uint64_t storage_reserve_bytes = 256ull << 20;
-  Duration latency_threshold = 0;
-  bool latency_tracking = true;
-  uint64_t slowlog_max_len = 128;
-  Duration slowlog_slower_than = 10 * kMillisecond;
-  uint64_t limits_command_bytes = 40ull << 20;
-  uint64_t limits_value_max = 32ull << 20;
+  uint64_t limits_command_bytes = kDefaultCommandBytesMax;
+  uint64_t limits_value_max = kDefaultValueBytesMax;
   Duration runtime_spin = 50 * kMicrosecond;
   uint64_t runtime_background_threads = 2;
   uint64_t runtime_background_headroom = 12;  // percent

@@ -128,7 +128,7 @@ std::optional<Failure> Demo::resume() {
   nodes_ = 1;
   while (fs::exists(file(nodes_ + 1))) ++nodes_;
   port_ = port_of(first->client_listen);
-  sharding_ = first->cluster_sharding;
+  sharding_ = first->node.whole ? "whole" : "hash";
   const auto differs = [&](const char* what, const auto& asked, const auto& is) -> std::optional<Failure> {
     if (!asked || *asked == is) return std::nullopt;
     return Failure{.text = fmt::format("{} holds a demo made with --{} {}, not {}", dir_.string(), what, is, *asked)};

@@ -65,7 +65,7 @@ std::string route_table() {
   const SlowLog slow_log;
   AdminSources sources;
   sources.range_executor = sources.admin_executor = &executor;
-  sources.live.apply_config = [](const LiveConfig::Changes&) { return std::vector<ConfigChange>{}; };
+  sources.live.apply_config = [](const ConfigValues&) { return std::vector<ConfigChange>{}; };
   sources.live.slow_log = &slow_log;
   const AdminApi api(sources, GuardOptions{});
   std::string table = "| operation | parameters | does |\n| --- | --- | --- |\n";

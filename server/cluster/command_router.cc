@@ -7,7 +7,8 @@
 #include <algorithm>
 
 #include "base/checksum.h"
-#include "server/cluster/node.h"
+#include "server/cluster/address.h"
+#include "server/cluster/shard.h"
 #include "server/commands/expire_due.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
@@ -21,18 +22,19 @@ constexpr std::string_view kShuttingDown = "-CLUSTERDOWN the node is shutting do
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
 }  // namespace
 
-CommandRouter::CommandRouter(Node& node)
-    : node_(node),
-      forwarding_(static_cast<ForwardingHost&>(*this), node.options().wait_for_leader),
-      follower_reads_(static_cast<FollowerReadsHost&>(*this), node.options().follower_staleness),
-      hub_(node.options().parameters),
-      large_commands_(node.options().large_commands_bytes,
+CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
+    : shard_(shard),
+      node_(node),
+      forwarding_(static_cast<ForwardingHost&>(*this), node.options.wait_for_leader),
+      follower_reads_(static_cast<FollowerReadsHost&>(*this), node.options.follower_staleness),
+      hub_(node.options.parameters),
+      large_commands_(node.options.large_commands_bytes,
                       [this](uint64_t session, size_t bytes) { room_granted(session, bytes); }) {
-  hub_.output_ready = node_.env_.session_output;
+  hub_.output_ready = shard_.env_.session_output;
   hub_.cluster_client_met = [this](std::string_view host, std::string_view library) {
     tell_cluster_client(host, library);
   };
-  hub_.run_after = [this](Duration delay, Task task) { node_.run_after(delay, std::move(task)); };
+  hub_.run_after = [this](Duration delay, Task task) { shard_.run_after(delay, std::move(task)); };
 }
 
 void CommandRouter::tick(Instant now) {
@@ -45,7 +47,7 @@ void CommandRouter::tick(Instant now) {
 void CommandRouter::withdraw_closed() {
   while (!withdrawn_.empty()) {
     const ClosedClients clients = std::exchange(withdrawn_, {});
-    for (const auto& [range, replica] : node_.ranges_.all()) replica->withdraw(clients);
+    for (const auto& [range, replica] : shard_.ranges_.all()) replica->withdraw(clients);
   }
 }
 
@@ -60,33 +62,53 @@ void CommandRouter::fail_own_calls() {
 
 // ---- what the node is asked ----
 
-bool CommandRouter::whole() const { return node_.directory_.cluster() && node_.directory_.cluster()->whole; }
+bool CommandRouter::whole() const { return node_.directory.whole(); }
 
-RedirectMode CommandRouter::redirect_mode() const { return node_.options_.redirect; }
+RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 
-std::string_view CommandRouter::requirepass() const { return node_.options_.requirepass; }
+std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
 
-Instant CommandRouter::now() const { return node_.now(); }
+Instant CommandRouter::now() const { return shard_.now(); }
 
-uint64_t CommandRouter::wall_us() const { return node_.env_.clock->wall_ms() * 1000; }
+uint64_t CommandRouter::wall_us() const { return shard_.env_.clock->wall_ms() * 1000; }
 
-uint64_t CommandRouter::random() { return node_.env_.random->next(); }
+uint64_t CommandRouter::random() { return shard_.env_.random->next(); }
 
-Replica* CommandRouter::find_replica(RangeId range) { return node_.ranges_.find(range); }
+Replica* CommandRouter::find_replica(RangeId range) { return shard_.ranges_.find(range); }
 
-void CommandRouter::run_later(Task task) { node_.run_later(std::move(task)); }
+void CommandRouter::run_later(Task task) { shard_.run_later(std::move(task)); }
 
 bool CommandRouter::crowded() const {
-  return node_.metrics_.replica.waiting_bytes > node_.options_.replica.waiting_bytes_max / 2;
+  return shard_.metrics_.replica.waiting_bytes > node_.options.replica.waiting_bytes_max / 2;
 }
 
-bool CommandRouter::has_replica(KeyPlace place) const { return node_.ranges_.at(place) != nullptr; }
+bool CommandRouter::has_replica(KeyPlace place) const { return shard_.ranges_.at(place) != nullptr; }
 
 bool CommandRouter::ranges_known() const {
-  return node_.directory_loaded_ && node_.ranges_.knows({}) && node_.directory_.range_map().covers({});
+  return node_.directory_loaded && shard_.ranges_.knows({}) && node_.directory.range_map().covers({});
 }
 
+bool CommandRouter::advertised_here(KeyPlace place, std::string* moved_to) const {
+  const NodeId owner = node_.directory.owner(node_.directory.range_map().find(place));
+  if (owner == node_.identity.node || owner.value == 0) return true;
+  const auto record = node_.directory.nodes().find(owner);
+  // Nowhere to send the client: serve by forwarding.
+  if (record == node_.directory.nodes().end() || record->second.addresses.client.empty()) return true;
+  if (moved_to != nullptr) {
+    // An IPv6 address without brackets: clients take what is behind the last colon for the port.
+    const auto [host, port] = split_address(record->second.addresses.client);
+    *moved_to = host + ":" + std::to_string(port);
+  }
+  return false;
+}
+
+Topology CommandRouter::topology() const { return shard_.host_.topology(); }
+
+InfoSections CommandRouter::info_sections() const { return shard_.host_.info_sections(); }
+
 // ---- clients ----
+
+uint64_t CommandRouter::new_session_id() { return shard_.host_.new_session_id(); }
 
 void CommandRouter::remove_session(uint64_t id) {
   hub_.remove(id);
@@ -108,11 +130,11 @@ void CommandRouter::withdraw(NodeId node, uint64_t session, bool gone) {
 
 // What waited all that time finds no leader in time either.
 void CommandRouter::end_stalls() {
-  const Duration limit = std::max(node_.options_.wait_for_leader, kStallMin);
-  for (const auto& [range, replica] : node_.ranges_.all()) {
+  const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
+  for (const auto& [range, replica] : shard_.ranges_.all()) {
     if (!replica->stalled(limit)) continue;
-    node_.note(LogLevel::kWarn, fmt::format("range {}: nothing was committed for {} ms: its commands are given up",
-                                            range.value, limit / kMillisecond));
+    shard_.note(LogLevel::kWarn, fmt::format("range {}: nothing was committed for {} ms: its commands are given up",
+                                             range.value, limit / kMillisecond));
     redispatch_by_ = now();
     replica->give_up_pending();
     redispatch_by_ = kNever;
@@ -123,7 +145,7 @@ void CommandRouter::room_granted(uint64_t session, size_t bytes) {
   Session* found = hub_.find(session);
   if (found == nullptr) return;
   found->room_granted(bytes);
-  node_.env_.session_output(session);  // its owner reads on
+  shard_.env_.session_output(session);  // its owner reads on
 }
 
 // ---- replies ----
@@ -134,7 +156,7 @@ void CommandRouter::deliver(const ReplyTarget& target, std::string_view reply) {
       Session* session = hub_.find(target.id);
       if (session == nullptr) return;  // the client is gone
       session->deliver(target.sequence, reply);
-      node_.env_.session_output(target.id);
+      shard_.env_.session_output(target.id);
       return;
     }
     case ReplyTarget::Kind::kPeer: return reply_to_peer(target, reply);
@@ -192,13 +214,13 @@ bool CommandRouter::run_here(Replica& replica, const CommandCall& call, RespWrit
 
 void CommandRouter::forward(const CommandCall& call, RangeId range, Instant since) {
   if (hub_.find(call.target.id) == nullptr) return;
-  forwarding_.add(call.target.id, range, call, since + node_.options_.wait_for_leader);
+  forwarding_.add(call.target.id, range, call, since + node_.options.wait_for_leader);
 }
 
 NodeId CommandRouter::leader_of(RangeId range) {
   const auto takes_commands = [this](NodeId node) {
-    return node.value != 0 && node != node_.identity_.node && !node_.leaving_.closing(node) &&
-           node_.relay_.hop_to(node).value != 0;
+    return node.value != 0 && node != node_.identity.node && !node_.leaving.closing(node) &&
+           shard_.relay_.hop_to(node).value != 0;
   };
   const auto hint = leader_hints_.find(range);
   if (const Replica* replica = find_replica(range)) {
@@ -213,19 +235,19 @@ NodeId CommandRouter::leader_of(RangeId range) {
     return {};
   }
   if (hint != leader_hints_.end() && takes_commands(hint->second)) return hint->second;
-  if (const NodeId owner = node_.directory_.owner(range); takes_commands(owner)) return owner;
-  const auto found = node_.directory_.ranges().find(range);
-  if (found == node_.directory_.ranges().end()) return {};
+  if (const NodeId owner = node_.directory.owner(range); takes_commands(owner)) return owner;
+  const auto found = node_.directory.ranges().find(range);
+  if (found == node_.directory.ranges().end()) return {};
   for (const auto& [node, replica] : found->second.members) {
     if (takes_commands(node)) return node;
   }
   return {};
 }
 
-NodeId CommandRouter::hop_to(NodeId to) { return node_.relay_.hop_to(to); }
+NodeId CommandRouter::hop_to(NodeId to) { return shard_.relay_.hop_to(to); }
 
 void CommandRouter::learn_leader(RangeId range, NodeId leader) {
-  if (leader.value != 0 && leader != node_.identity_.node) {
+  if (leader.value != 0 && leader != node_.identity.node) {
     leader_hints_[range] = leader;
   } else {
     leader_hints_.erase(range);
@@ -235,7 +257,7 @@ void CommandRouter::learn_leader(RangeId range, NodeId leader) {
 void CommandRouter::pump_later(Duration delay) {
   if (pump_armed_ || forwarding_.waiting() == 0) return;
   pump_armed_ = true;
-  node_.run_after(delay, [this] {
+  shard_.run_after(delay, [this] {
     pump_armed_ = false;
     forwarding_.pump_all();
   });
@@ -252,20 +274,20 @@ bool CommandRouter::dispatch(uint64_t session, RangeId range, const CommandCall&
 }
 
 bool CommandRouter::leads_here(KeyPlace place) const {
-  const Replica* replica = node_.ranges_.at(place);
+  const Replica* replica = shard_.ranges_.at(place);
   return replica != nullptr && replica->leads();
 }
 
 RangeId CommandRouter::range_at(KeyPlace place) const {
-  if (!node_.ranges_.knows(place.keyspace)) return {};
-  const Replica* replica = node_.ranges_.at(place);
-  return replica != nullptr ? replica->range() : node_.directory_.range_map().find(place);
+  if (!shard_.ranges_.knows(place.keyspace)) return {};
+  const Replica* replica = shard_.ranges_.at(place);
+  return replica != nullptr ? replica->range() : node_.directory.range_map().find(place);
 }
 
 void CommandRouter::expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) {
   expected_.clear();
   for (size_t i = 0; i < keys.size(); ++i) {
-    Replica* replica = node_.ranges_.at({keyspace, slots[i]});
+    Replica* replica = shard_.ranges_.at({keyspace, slots[i]});
     if (replica == nullptr) continue;
     expected_key_.clear();
     sharding::append_meta_key(expected_key_, keyspace, slots[i], keys[i]);
@@ -283,19 +305,20 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
                          static_cast<uint8_t>(proto),
                          {ReplyTarget::Kind::kSession, {}, where.session, where.sequence},
                          &hub_.long_command};
-  metrics_.commands.add_owned();
+  shard_.metrics_.commands.add_owned();
   if (forwarding_.unrouted(where.session)) {
     forwarding_.add_unrouted(where.session, call);
     return false;
   }
-  Replica* replica = node_.ranges_.at(place);
+  const Execution execution = execution_of(node_.directory.protocol(place.keyspace), call);
+  Replica* replica = shard_.ranges_.at(place);
   const bool reading = replica != nullptr && follower_reads_.busy(where.session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(where.session, replica->range())) {
-    metrics_.commands_local.add_owned();
+    shard_.metrics_.commands_local.add_owned();
     return run_here(*replica, call, reply);
   }
   if (replica != nullptr) {
-    const auto taken = follower_reads_.offer(call, replica->range(), reply);
+    const auto taken = follower_reads_.offer(call, execution, replica->range(), reply);
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
   if (const RangeId range = range_at(place); range.value != 0) {
@@ -326,7 +349,7 @@ bool CommandRouter::read_only(uint64_t session) const {
 }
 
 void CommandRouter::leader_changed(const Replica& replica) {
-  if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity_.node;
+  if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
   if (replica.core().leader().value != 0) leader_hints_[replica.range()] = replica.core().leader();
   pump_later(0);
 }

@@ -29,15 +29,11 @@ class Tablet;
 
 namespace cairn::server {
 
-class Node;
+class Shard;
+struct NodeState;
 class Replica;
 class Session;
 struct RangeStatus;
-
-struct RouterMetrics {
-  Counter commands;        // of this node's connections that reached a range
-  Counter commands_local;  // of them answered by a replica here
-};
 
 // Thread safety: on the range loop.
 class CommandRouter final : public CommandSink,
@@ -45,12 +41,12 @@ class CommandRouter final : public CommandSink,
                             private FollowerReadsHost,
                             private KeyspaceWalkHost {
  public:
-  explicit CommandRouter(Node& node);
+  CommandRouter(Shard& shard, const NodeState& node);
 
   // Connections of this node. The session outlives its registration.
   void add_session(Session& session) { hub_.add(session); }
   void remove_session(uint64_t id);
-  uint64_t new_session_id() { return next_session_++; }
+  uint64_t new_session_id();
 
   // ---- for the node's parts ----
   void begin_life(Incarnation incarnation) { forwarding_.begin_life(incarnation); }  // before the first command
@@ -60,8 +56,6 @@ class CommandRouter final : public CommandSink,
   FollowerReads& follower_reads() { return follower_reads_; }
   const FollowerReads& follower_reads() const { return follower_reads_; }
   const Forwarding& forwarding() const { return forwarding_; }
-  const LargeCommands& large_commands() const { return large_commands_; }
-  const RouterMetrics& metrics() const { return metrics_; }
   void set_wait_for_leader(Duration wait) { forwarding_.set_wait_for_leader(wait); }
   void fail_all();        // shutdown: clients
   void fail_own_calls();  // and what the node itself has asked
@@ -94,8 +88,6 @@ class CommandRouter final : public CommandSink,
   uint64_t add_callback(std::function<void(std::string_view)> done);
   // Status of a range as its leader confirms it; nullopt: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
-  // Writes one row outside the users' keys into every range through this node. "" = all acknowledged, else why not.
-  void probe(std::function<void(std::string)> done);
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) override;
@@ -177,7 +169,8 @@ class CommandRouter final : public CommandSink,
   void reply_to_peer(const ReplyTarget& target, std::string_view reply);
   void send_long_replies();
 
-  Node& node_;
+  Shard& shard_;
+  const NodeState& node_;
   Forwarding forwarding_;
   FollowerReads follower_reads_;
   RefusedStreams refused_;
@@ -196,11 +189,9 @@ class CommandRouter final : public CommandSink,
   std::string expected_key_;
 
   SessionHub hub_;
-  uint64_t next_session_ = 1;
   LargeCommands large_commands_;
   std::map<uint64_t, std::function<void(std::string_view)>> callbacks_;
   uint64_t next_callback_ = 1;
-  RouterMetrics metrics_;
 };
 
 }  // namespace cairn::server

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "server/cluster/command_router.h"
-#include "server/cluster/node.h"
+#include "server/cluster/shard.h"
 #include "server/commands/generic/scan.h"
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
@@ -31,7 +31,7 @@ bool CommandRouter::scan_at_once(Argv argv, uint64_t session, RespWriter& reply)
   (void)parse_scan_cursor(argv[1], cursor);
   const auto slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
   const KeyPlace place{{}, slot};
-  Replica* replica = node_.ranges_.at(place);
+  Replica* replica = shard_.ranges_.at(place);
   const CommandCall call{&kScanAtOnceCommand,
                          argv,
                          place,
@@ -62,17 +62,17 @@ bool CommandRouter::asks_for_share(const CommandCall& call) const {
 
 KeyspaceWalk::Slots CommandRouter::advertised_slots() const {
   KeyspaceWalk::Slots slots;
-  for (const auto& [id, range] : node_.directory_.ranges()) {
-    if (node_.directory_.owner(id) == node_.identity_.node) slots.emplace_back(range.first_slot, range.last_slot);
+  for (const auto& [id, range] : node_.directory.ranges()) {
+    if (node_.directory.owner(id) == node_.identity.node) slots.emplace_back(range.first_slot, range.last_slot);
   }
   std::sort(slots.begin(), slots.end());
   return slots;
 }
 
 void CommandRouter::tell_cluster_client(std::string_view host, std::string_view library) {
-  for (const auto& [id, record] : node_.directory_.nodes()) {
-    if (id != node_.identity_.node && node_.peer(id).reachable)
-      node_.send_data(id, ClusterClientFrame{host, library}.encode(), false);
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (id != node_.identity.node && node_.peer(id).reachable)
+      shard_.send_data(id, ClusterClientFrame{host, library}.encode(), false);
   }
 }
 
@@ -107,8 +107,8 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   };
   std::vector<RangeId> ranges;
   const bool share = asks_for_share(call);
-  for (const auto& [id, range] : node_.directory_.ranges()) {
-    if (!share || node_.directory_.owner(id) == node_.identity_.node) ranges.push_back(id);
+  for (const auto& [id, range] : node_.directory.ranges()) {
+    if (!share || node_.directory.owner(id) == node_.identity.node) ranges.push_back(id);
   }
   gather->left = ranges.size();
   if (ranges.empty()) return run_later(finish);
@@ -131,7 +131,7 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
     RespWriter reply(bytes, call.proto);
     if (dispatch(call.target.id, range, part, reply, deadline)) {
       // Never inside this call: the session expects the reply later.
-      node_.env_.loop->post([this, alive = node_.alive_, callback, bytes] {
+      shard_.env_.loop->post([this, alive = shard_.alive_, callback, bytes] {
         if (*alive) deliver({ReplyTarget::Kind::kCallback, {}, callback, 0}, bytes);
       });
     }
@@ -168,24 +168,6 @@ void CommandRouter::confirmed_status(RangeId range, std::function<void(std::opti
 
 void CommandRouter::ask_read_index(RangeId range, std::function<void(std::string_view)> done) {
   ask_leader(kReadIndexCommand, range, std::move(done));
-}
-
-void CommandRouter::probe(std::function<void(std::string)> done) {
-  struct Gather {
-    size_t left = 1;
-    std::string error;
-  };
-  auto gather = std::make_shared<Gather>();
-  const auto arrived = [gather, done](std::string_view reply) {
-    if (reply != "+OK\r\n" && gather->error.empty()) gather->error = reply;
-    if (--gather->left == 0) done(gather->error);
-  };
-  const std::string value = std::to_string(node_.identity_.node.value);
-  for (const auto& [range, descriptor] : node_.directory_.ranges()) {
-    ++gather->left;
-    ask_leader(kProbeCommand, range, arrived, value);
-  }
-  arrived("+OK\r\n");
 }
 
 }  // namespace cairn::server

@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "server/cluster/command_router.h"
-#include "server/cluster/node.h"
+#include "server/cluster/shard.h"
 #include "server/replica/replica.h"
 #include "server/resp/reply_limit.h"
 
@@ -39,7 +39,7 @@ void CommandRouter::on_frame(const PeerIdentity& from, const SharedBytes& frame)
 
 void CommandRouter::on_unsent(NodeId peer, Channel channel) {
   forget_told(peer, channel);
-  if (!node_.stopped_) forwarding_.peer_unsent(peer, channel == Channel::kLarge);
+  if (!shard_.stopped_) forwarding_.peer_unsent(peer, channel == Channel::kLarge);
 }
 
 void CommandRouter::on_disconnected(NodeId peer, Channel channel) {
@@ -62,14 +62,14 @@ void CommandRouter::forget_told(NodeId hop, Channel channel) {
 // Large replies must not pile up for a peer faster than it takes them.
 void CommandRouter::on_forward(const PeerIdentity& from, const SharedBytes& bytes) {
   const auto deferred = deferred_forwards_.find(from.node);
-  const NodeId back = node_.relay_.hop_back(from.node);
+  const NodeId back = shard_.relay_.hop_back(from.node);
   const uint64_t queued =
-      node_.env_.data->queued_bytes(back, Channel::kData) + node_.env_.data->queued_bytes(back, Channel::kLarge);
+      shard_.env_.data->queued_bytes(back, Channel::kData) + shard_.env_.data->queued_bytes(back, Channel::kLarge);
   const bool room = queued <= kReplyQueueMax && long_replies_.bytes() <= kReplyBytesMax;
   if (deferred == deferred_forwards_.end() && room) return run_forward(from, bytes);
   deferred_forwards_[from.node].emplace_back(from, bytes);
   if (std::exchange(deferred_armed_, true)) return;
-  node_.run_after(kReplyQueueLook, [this] { run_deferred_forwards(); });
+  shard_.run_after(kReplyQueueLook, [this] { run_deferred_forwards(); });
 }
 
 void CommandRouter::run_deferred_forwards() {
@@ -151,29 +151,29 @@ void CommandRouter::reply_to_peer(const ReplyTarget& target, std::string_view re
 // What the connections have room for now, and the rest as they take it.
 void CommandRouter::send_long_replies() {
   long_replies_.send_next(
-      [this](NodeId to) { return node_.env_.data->queued_bytes(node_.relay_.hop_back(to), Channel::kLarge); },
+      [this](NodeId to) { return shard_.env_.data->queued_bytes(shard_.relay_.hop_back(to), Channel::kLarge); },
       [this](NodeId to, std::string frame) {
-        node_.relay_.send(to, node_.relay_.hop_back(to), std::move(frame), true);
+        shard_.relay_.send(to, shard_.relay_.hop_back(to), std::move(frame), true);
       });
   long_replies_armed_ = !long_replies_.empty();
   if (!long_replies_armed_) return;
-  node_.run_after(kLongReplyLook, [this] { send_long_replies(); });
+  shard_.run_after(kLongReplyLook, [this] { send_long_replies(); });
 }
 
 void CommandRouter::send_forward(const ForwardWay& way, std::string frame) {
   if (told_.insert(way).second) {
-    node_.relay_.send(way.to, way.hop, UnderstandsFrame{UnderstandsFrame::kAll}.encode(), way.large);
+    shard_.relay_.send(way.to, way.hop, UnderstandsFrame{UnderstandsFrame::kAll}.encode(), way.large);
   }
-  node_.relay_.send(way.to, way.hop, std::move(frame), way.large);
+  shard_.relay_.send(way.to, way.hop, std::move(frame), way.large);
 }
 
 void CommandRouter::send_withdraw(const ForwardWay& way, uint64_t session, bool gone) {
-  node_.relay_.send(way.to, way.hop, WithdrawFrame{session, gone}.encode(), way.large);
+  shard_.relay_.send(way.to, way.hop, WithdrawFrame{session, gone}.encode(), way.large);
 }
 
 void CommandRouter::send_reply(NodeId to, std::string frame) {
   const bool large = frame.size() > kLargeFrameBytes;
-  node_.relay_.send(to, node_.relay_.hop_back(to), std::move(frame), large);
+  shard_.relay_.send(to, shard_.relay_.hop_back(to), std::move(frame), large);
 }
 
 bool CommandRouter::understands(NodeId node, uint64_t feature) const {

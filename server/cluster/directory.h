@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/types.h"
+#include "consensus/protocol.h"
 #include "server/cluster/peer_frames.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
@@ -71,6 +72,9 @@ class Directory {
   const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
   const sharding::SlotMap& slot_map() const { return slot_map_; }
+  bool whole() const { return cluster_ && cluster_->whole; }
+  // No row records a protocol: every keyspace has Raft.
+  consensus::Protocol protocol(KeyspaceId /*keyspace*/) const { return consensus::Protocol::kRaft; }
   const KeyspaceRecord& keyspace() const { return keyspace_; }
 
   const NodeRecord* node_by_uuid(std::string_view uuid) const;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/plant.h"
-#include "server/commands/transaction.h"
 #include "server/replica/committed_rows.h"
 #include "server/replica/follower_view.h"
 #include "server/replica/replica.h"
@@ -15,11 +14,6 @@ namespace {
 constexpr Duration kLagMax = 200 * kMillisecond;  // a replica further behind than this leaves its reads to the leader
 constexpr uint32_t kFetchesMax = 4;               // writes to the key may make each one ask for other rows
 
-// Internal commands need what only the leader has, but for transactions that read and watch nothing.
-bool any_replica_can(const CommandCall& call) {
-  if (call.spec == &kExecReadingCommand) return call.argv.size() > 2 && call.argv[1].empty();
-  return (call.spec->flags & kReadOnly) != 0 && call.spec->evaluate != nullptr && call.spec->name.front() != '\x01';
-}
 }  // namespace
 
 struct FollowerReads::Read {
@@ -33,12 +27,13 @@ struct FollowerReads::Read {
   FetchedRows fetched;
 };
 
-FollowerReads::Taken FollowerReads::offer(const CommandCall& call, RangeId range, RespWriter& reply) {
+FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution execution, RangeId range,
+                                          RespWriter& reply) {
   const Key key{call.target.id, range};
   const auto stream = streams_.find(key);
   const bool wait = stream != streams_.end() && !stream->second.behind.empty();
   Replica* replica = host_.find_replica(range);
-  const bool possible = replica != nullptr && replica->may_follow() && any_replica_can(call) &&
+  const bool possible = replica != nullptr && replica->may_follow() && execution == Execution::kOnAnyReplica &&
                         host_.read_only(call.target.id) && !host_.forwarding_busy(call.target.id, range);
   if (wait || (stream != streams_.end() && !possible)) {
     stream->second.behind.emplace_back(call, host_.now());

@@ -15,6 +15,7 @@
 
 #include "base/metrics.h"
 #include "base/types.h"
+#include "server/cluster/execution.h"
 #include "server/replica/command_call.h"
 #include "server/replica/read_index.h"
 
@@ -68,7 +69,7 @@ class FollowerReads {
     kReplied,  // into `reply`
   };
   // A command of a connection of this node, whose range is led elsewhere, or for which the connection is busy().
-  Taken offer(const CommandCall& call, RangeId range, RespWriter& reply);
+  Taken offer(const CommandCall& call, Execution execution, RangeId range, RespWriter& reply);
 
   // Reads were taken that no leader has been asked for yet.
   bool gathering() const { return !gathered_.empty(); }

@@ -15,17 +15,20 @@ uint64_t log_memory(const consensus::ReplicatedLog& log) {
 }
 }  // namespace
 
-Footprint footprint(const Node& node, const storage::StoreGauges& gauges) {
+Footprint footprint(const Node& node) {
   Footprint f;
-  f.tables = node.store().amplification().total_bytes;
-  f.unfinished = gauges.temp_bytes;
-  f.log = node.log().metrics().file_bytes.get();
-  f.log_live = node.log().metrics().live_bytes.get();
+  for (const auto& shard : node.shards()) {
+    const storage::StoreGauges gauges = shard->store().gauges();
+    f.tables += shard->store().amplification().total_bytes;
+    f.unfinished += gauges.temp_bytes;
+    f.log += shard->log().metrics().file_bytes.get();
+    f.log_live += shard->log().metrics().live_bytes.get();
+    f.memtables += shard->store().memtable_bytes();
+    f.block_cache += gauges.cache_packed_bytes + gauges.cache_unpacked_bytes;
+    for (const auto& [id, session] : shard->router().hub().sessions()) f.connections += session->memory_bytes();
+  }
   f.reserve = node.reserve_bytes();
-  f.memtables = node.store().memtable_bytes();
-  f.block_cache = gauges.cache_packed_bytes + gauges.cache_unpacked_bytes;
   for (const auto& [id, replica] : node.replicas()) f.log_entries += log_memory(replica->core());
-  for (const auto& [id, session] : node.router().hub().sessions()) f.connections += session->memory_bytes();
   return f;
 }
 

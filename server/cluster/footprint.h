@@ -3,10 +3,6 @@
 
 #include <cstdint>
 
-namespace cairn::storage {
-struct StoreGauges;
-}  // namespace cairn::storage
-
 namespace cairn::server {
 
 class Node;
@@ -28,7 +24,7 @@ struct Footprint {
   uint64_t memory() const { return memtables + block_cache + log_entries + connections; }
 };
 
-// On the range loop. `gauges`: of the node, as they are now.
-Footprint footprint(const Node& node, const storage::StoreGauges& gauges);
+// On the range loop.
+Footprint footprint(const Node& node);
 
 }  // namespace cairn::server

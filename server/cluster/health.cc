@@ -20,10 +20,11 @@ constexpr Duration kRoomSettles = 6 * kSecond;  // longer than a tablet waits be
 }  // namespace
 
 void Health::tick(Instant now) {
-  if (node_.identity_.node.value == 0) return;
+  if (node_.state_.identity.node.value == 0) return;
   watch_nodes(now);
-  if (!node_.snapshots_->may_receive) {
-    node_.snapshots_->may_receive = [this](NodeId node) { return node_.peer(node).reachable && has_room(node); };
+  for (const auto& shard : node_.shards()) {
+    if (shard->snapshots().may_receive) continue;
+    shard->snapshots().may_receive = [this](NodeId node) { return node_.peer(node).reachable && has_room(node); };
   }
   look_for_room(now);
   if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) survey_.emplace();
@@ -34,14 +35,14 @@ void Health::tick(Instant now) {
 
 // The others shall know at once who leads, and where they can hand leadership to.
 bool Health::changed() const {
-  return own_.has_room == full_ || own_.log_full == node_.log_->has_room() || own_.draining != node_.draining_ ||
+  return own_.has_room == full_ || own_.log_full == node_.logs_have_room() || own_.draining != node_.state_.draining ||
          own_leaderships_ != leaderships();
 }
 
 // Differs once this node leads other ranges, one has got or lost a copy, or a node has come or gone.
 uint64_t Health::leaderships() const {
   uint64_t sum = hearings_;
-  for (const auto& [id, replica] : node_.ranges_.all()) {
+  for (const auto& [id, replica] : node_.replicas_) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
     sum += (id.value + 1) * (replica->core().configuration().voters.size() + 1) * 0x9E3779B97F4A7C15ull;
   }
@@ -55,9 +56,9 @@ void Health::look_for_room(Instant now) {
 }
 
 void Health::watch_nodes(Instant now) {
-  for (const auto& [id, record] : node_.directory_.nodes()) {
+  for (const auto& [id, record] : node_.state_.directory.nodes()) {
     const consensus::PeerLiveness& peer = node_.peer(id);
-    const Heard heard{id == node_.identity_.node || peer.reachable, peer.incarnation};
+    const Heard heard{id == node_.state_.identity.node || peer.reachable, peer.incarnation};
     const auto [at, fresh] = heard_.try_emplace(id, heard, now);
     if (!fresh && at->second.first != heard) {
       at->second = {heard, now};
@@ -65,8 +66,8 @@ void Health::watch_nodes(Instant now) {
       summary_.reset();
     }
   }
-  if (settled_at_ == 0 || known_ranges_ != node_.directory_.ranges().size()) {
-    known_ranges_ = node_.directory_.ranges().size();
+  if (settled_at_ == 0 || known_ranges_ != node_.state_.directory.ranges().size()) {
+    known_ranges_ = node_.state_.directory.ranges().size();
     settled_at_ = now + kReportGood;
   }
 }
@@ -74,10 +75,9 @@ void Health::watch_nodes(Instant now) {
 // ---- the own report ----
 
 void Health::look_on(Instant now) {
-  auto at = node_.ranges_.all().lower_bound(survey_->next);
-  for (size_t seen = 0; at != node_.ranges_.all().end() && seen < kReplicasATick; ++at, ++seen)
-    look_at(*at->second, now);
-  if (at == node_.ranges_.all().end()) return send(now);
+  auto at = node_.replicas_.lower_bound(survey_->next);
+  for (size_t seen = 0; at != node_.replicas_.end() && seen < kReplicasATick; ++at, ++seen) look_at(*at->second, now);
+  if (at == node_.replicas_.end()) return send(now);
   survey_->next = at->first;
 }
 
@@ -125,8 +125,8 @@ CopyState Health::look_at_copy(const Replica& replica, NodeId node, LogIndex mat
 void Health::send(Instant now) {
   HealthReport report;
   report.has_room = !full_;
-  report.log_full = !node_.log_->has_room();
-  report.draining = node_.draining_;
+  report.log_full = !node_.logs_have_room();
+  report.draining = node_.state_.draining;
   report.wall_ms = node_.env_.clock->wall_ms();
   report.facts = own_facts_;
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
@@ -140,8 +140,8 @@ void Health::send(Instant now) {
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();
-  for (const auto& [id, record] : node_.directory_.nodes()) {
-    if (id != node_.identity_.node && node_.peer(id).reachable) node_.send_data(id, frame, false);
+  for (const auto& [id, record] : node_.state_.directory.nodes()) {
+    if (id != node_.state_.identity.node && node_.peer(id).reachable) node_.send(id, frame);
   }
 }
 
@@ -181,7 +181,7 @@ std::optional<int64_t> Health::clock_ms(NodeId node) const {
 }
 
 bool Health::has_room(NodeId node) const {
-  if (node == node_.identity_.node) return !full_;
+  if (node == node_.state_.identity.node) return !full_;
   const Peer* peer = fresh(node);
   return peer == nullptr || peer->report.has_room;  // a build that says nothing may have some
 }
@@ -201,7 +201,7 @@ void Health::hand_away(Instant now) {
   if (!full_ && away_at_.empty() && own_.unwell.empty()) return;
   if (full_ && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
-  for (const auto& [id, replica] : node_.ranges_.all()) {
+  for (const auto& [id, replica] : node_.replicas_) {
     if (!replica->leads() || (!full_ && replica->writable())) continue;
     const auto tried = away_at_.find(id);
     if (tried != away_at_.end() && now < tried->second) {
@@ -214,12 +214,11 @@ void Health::hand_away(Instant now) {
     for (const consensus::PeerStatus& peer : status.peers) {
       const NodeId node = peer.member.node;
       if (!peer.voter || peer.snapshotting || !node_.peer(node).reachable || !takes_leadership(node, id)) continue;
-      if (peer.match.value + node_.options_.raft.transfer_lag_max < status.last_index.value) continue;
+      if (peer.match.value + node_.state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       if (best == nullptr || peer.match > best->match) best = &peer;
     }
     if (best == nullptr) continue;
-    node_.metrics_.handovers.add_owned();
-    replica->step(consensus::Transfer{best->member.node});
+    node_.shard_of(id).hand_over(*replica, best->member.node);
   }
   away_at_ = std::move(again);
 }
@@ -232,11 +231,11 @@ void Health::refuse_writes() {
   }
   if (full.empty() && !refusing_) return;
   refusing_ = !full.empty();
-  for (const auto& [id, replica] : node_.ranges_.all()) {
+  for (const auto& [id, replica] : node_.replicas_) {
     size_t reachable = 0, with_room = 0;
     const auto& voters = replica->core().configuration().voters;
     for (const consensus::Member& voter : voters) {
-      const bool self = voter.node == node_.identity_.node;
+      const bool self = voter.node == node_.state_.identity.node;
       if (!self && !node_.peer(voter.node).reachable) continue;
       ++reachable;
       with_room += std::ranges::find(full, voter.node) == full.end() ? 1 : 0;
@@ -250,7 +249,7 @@ void Health::refuse_writes() {
 bool Health::others_suffice(const Replica& replica) const {
   const auto& voters = replica.core().configuration().voters;
   const auto reachable = static_cast<size_t>(std::ranges::count_if(voters, [&](const consensus::Member& voter) {
-    return voter.node == node_.identity_.node || node_.peer(voter.node).reachable;
+    return voter.node == node_.state_.identity.node || node_.peer(voter.node).reachable;
   }));
   return reachable > voters.size() / 2 + 1;
 }
@@ -266,11 +265,12 @@ bool Health::keeps_back(RangeId range, NodeId to, const consensus::Message& mess
 
 // A quarter of a segment is left then. It is kept for what no majority can do without, and the last of it for votes.
 bool Health::takes(const Replica& replica, const consensus::AppendRequest& append) const {
-  if (node_.log_->has_room()) return true;
+  const storage::SharedLog& log = node_.shard_of(replica.range()).log();
+  if (log.has_room()) return true;
   if (others_suffice(replica)) return false;
   uint64_t bytes = kRoomForVotes;
   for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
-  return bytes <= node_.log_->room_bytes();
+  return bytes <= log.room_bytes();
 }
 
 // ---- the whole ----
@@ -278,9 +278,9 @@ bool Health::takes(const Replica& replica, const consensus::AppendRequest& appen
 HealthView Health::view() const {
   HealthView view;
   view.now = node_.now();
-  view.self = node_.identity_.node;
+  view.self = node_.state_.identity.node;
   view.settled_at = settled_at_;
-  const Directory& directory = node_.directory_;
+  const Directory& directory = node_.state_.directory;
   view.copies = directory.cluster() ? directory.cluster()->replication_factor : 1;
   for (const auto& [id, record] : directory.nodes()) {
     HealthView::Node& node = view.nodes.emplace_back();
@@ -301,20 +301,21 @@ HealthView Health::view() const {
   const auto add = [&](RangeId id) -> HealthView::Range& {
     HealthView::Range& range = view.ranges.emplace_back();
     range.id = id;
-    const auto replica = node_.ranges_.all().find(id);
-    if (replica != node_.ranges_.all().end()) {
+    const auto replica = node_.replicas_.find(id);
+    if (replica != node_.replicas_.end()) {
       range.leader = replica->second->core().leader();
       for (const auto& member : replica->second->core().configuration().voters) range.members.push_back(member.node);
     }
     return range;
   };
-  if (node_.ranges_.all().contains(kSystemRange)) add(kSystemRange);
+  if (node_.replicas_.contains(kSystemRange)) add(kSystemRange);
+  const std::map<RangeId, NodeId> leaders = node_.leaders();
   for (const auto& [id, descriptor] : directory.ranges()) {
     HealthView::Range& range = add(id);
     if (!range.members.empty()) continue;
     for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
-    const auto hint = node_.router_.leaders().find(id);
-    range.hint = hint != node_.router_.leaders().end() ? hint->second : directory.owner(id);
+    const auto hint = leaders.find(id);
+    range.hint = hint != leaders.end() ? hint->second : directory.owner(id);
   }
   return view;
 }

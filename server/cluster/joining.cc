@@ -14,31 +14,31 @@ constexpr Duration kAnnouncePause = 200 * kMillisecond;
 }
 
 Result<void> Joining::load() {
-  const Identity& identity = node_.identity_;
-  if (identity.outlived.value != 0) return outlived_error(node_.options_.data_dir, identity);
-  CAIRN_TRY(peers_, load_peers(*node_.env_.fs, node_.options_.data_dir));
-  node_.directory_.set_own_cluster(identity.cluster);
+  const Identity& identity = node_.state_.identity;
+  if (identity.outlived.value != 0) return outlived_error(node_.state_.options.data_dir, identity);
+  CAIRN_TRY(peers_, load_peers(*node_.env_.fs, node_.state_.options.data_dir));
+  node_.state_.directory.set_own_cluster(identity.cluster);
   life_ = std::max<uint64_t>(1, node_.env_.random->next());
   return {};
 }
 
 Result<void> Joining::bootstrap() {
-  node_.identity_.node = {1};
-  node_.identity_.cluster.clear();
+  node_.state_.identity.node = {1};
+  node_.state_.identity.cluster.clear();
   for (int i = 0; i < 2; ++i) {
     const uint64_t word = node_.env_.random->next();
-    node_.identity_.cluster.append(reinterpret_cast<const char*>(&word), sizeof word);
+    node_.state_.identity.cluster.append(reinterpret_cast<const char*>(&word), sizeof word);
   }
-  mark_cluster_id(node_.identity_.cluster);
-  node_.note(LogLevel::kInfo, fmt::format("cluster {} created", to_hex(node_.identity_.cluster)));
+  mark_cluster_id(node_.state_.identity.cluster);
+  node_.note(LogLevel::kInfo, fmt::format("cluster {} created", to_hex(node_.state_.identity.cluster)));
   return take_part();
 }
 
 void Joining::ask(size_t attempt) {
   JoinFrame join;
-  join.uuid = node_.identity_.uuid;
-  join.addresses = node_.options_.addresses;
-  const std::string& address = node_.options_.join[attempt % node_.options_.join.size()];
+  join.uuid = node_.state_.identity.uuid;
+  join.addresses = node_.state_.options.addresses;
+  const std::string& address = node_.state_.options.join[attempt % node_.state_.options.join.size()];
   node_.env_.data->call(address, join.encode(), [this, alive = node_.alive_, attempt](Result<std::string> reply) {
     if (*alive && !node_.stopped_) answered(std::move(reply), attempt);
   });
@@ -55,9 +55,9 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
   const auto answer = JoinReplyFrame::decode(*reply);
   if (!answer) return again("a malformed answer");
   if (answer->status == JoinReplyFrame::Status::kAskOther) {
-    if (!answer->detail.empty() && std::find(node_.options_.join.begin(), node_.options_.join.end(), answer->detail) ==
-                                       node_.options_.join.end()) {
-      node_.options_.join.push_back(answer->detail);
+    if (!answer->detail.empty() && std::find(node_.state_.options.join.begin(), node_.state_.options.join.end(),
+                                             answer->detail) == node_.state_.options.join.end()) {
+      node_.state_.options.join.push_back(answer->detail);
     }
     return again("asked a node that does not lead the system range");
   }
@@ -66,8 +66,8 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
     return;
   }
   addresses_accepted_ = true;
-  node_.identity_.node = answer->node;
-  node_.identity_.cluster = answer->cluster;
+  node_.state_.identity.node = answer->node;
+  node_.state_.identity.cluster = answer->cluster;
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) hint(id).address = address;
   }
@@ -76,16 +76,16 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
     node_.env_.fatal(adopted.error());
     return;
   }
-  node_.note(LogLevel::kInfo,
-             fmt::format("joined cluster {} as node {}", to_hex(node_.identity_.cluster), node_.identity_.node.value));
+  node_.note(LogLevel::kInfo, fmt::format("joined cluster {} as node {}", to_hex(node_.state_.identity.cluster),
+                                          node_.state_.identity.node.value));
 }
 
 // From here on the others hear of this life.
 Result<void> Joining::take_part() {
   taking_part_ = true;
-  const std::string& address = node_.options_.addresses.peer;
-  if (std::exchange(node_.identity_.address, address) != address || node_.fresh_) {
-    CAIRN_TRY_VOID(save_identity(*node_.env_.fs, node_.options_.data_dir, node_.identity_));
+  const std::string& address = node_.state_.options.addresses.peer;
+  if (std::exchange(node_.state_.identity.address, address) != address || node_.state_.first_life) {
+    CAIRN_TRY_VOID(save_identity(*node_.env_.fs, node_.state_.options.data_dir, node_.state_.identity));
   }
   return node_.adopt_identity();
 }
@@ -102,21 +102,21 @@ void Joining::announce() {
 // its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for its
 // peers may be unable to tell it.
 void Joining::announce_addresses() {
-  const auto self = node_.directory_.nodes().find(node_.identity_.node);
-  const bool known = self != node_.directory_.nodes().end();
-  if (known ? self->second.addresses == node_.options_.addresses : addresses_accepted_) return;
-  if (!node_.directory_loaded_ || node_.now() < announce_at_) return;
+  const auto self = node_.state_.directory.nodes().find(node_.state_.identity.node);
+  const bool known = self != node_.state_.directory.nodes().end();
+  if (known ? self->second.addresses == node_.state_.options.addresses : addresses_accepted_) return;
+  if (!node_.state_.directory_loaded || node_.now() < announce_at_) return;
   announce_at_ = node_.now() + kAnnouncePause;
   JoinFrame frame;
-  frame.uuid = node_.identity_.uuid;
-  frame.cluster = node_.identity_.cluster;
-  frame.addresses = node_.options_.addresses;
+  frame.uuid = node_.state_.identity.uuid;
+  frame.cluster = node_.state_.identity.cluster;
+  frame.addresses = node_.state_.options.addresses;
   if (node_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
-  std::vector<std::string> members = node_.options_.join;
+  std::vector<std::string> members = node_.state_.options.join;
   for (const PeerHint& peer : peers_) {
     if (!peer.address.empty()) members.push_back(peer.address);
   }
-  std::erase(members, node_.options_.addresses.peer);
+  std::erase(members, node_.state_.options.addresses.peer);
   if (members.empty()) return;
   const std::string to =
       announce_to_.empty() ? members[announcements_++ % members.size()] : std::exchange(announce_to_, {});
@@ -128,7 +128,7 @@ void Joining::announce_addresses() {
     const auto answer = JoinReplyFrame::decode(*reply);
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
-      if (answer->cluster == node_.identity_.cluster) {
+      if (answer->cluster == node_.state_.identity.cluster) {
         node_.env_.fatal(Error{ErrorCode::kInUse, to + " has refused the addresses of this node: " + answer->detail});
       } else if (strangers_.insert(to).second) {
         node_.note(LogLevel::kWarn, fmt::format("{} belongs to another cluster: {}", to, answer->detail));
@@ -144,10 +144,10 @@ void Joining::announce_addresses() {
 // Members of a restored copy find each other through any that they know: they remember no addresses, and their records,
 // if they have them yet, hold void ones.
 void Joining::learn(const JoinReplyFrame& answer) {
-  if (answer.cluster != node_.identity_.cluster) return;
+  if (answer.cluster != node_.state_.identity.cluster) return;
   bool news = false;
   for (const auto& [id, address] : answer.peers) {
-    if (id == node_.identity_.node || address.empty() || recorded(id) || !hint(id).address.empty()) continue;
+    if (id == node_.state_.identity.node || address.empty() || recorded(id) || !hint(id).address.empty()) continue;
     hint(id).address = address;
     news = true;
   }
@@ -155,8 +155,8 @@ void Joining::learn(const JoinReplyFrame& answer) {
 }
 
 bool Joining::recorded(NodeId node) const {
-  const auto record = node_.directory_.nodes().find(node);
-  return record != node_.directory_.nodes().end() && !record->second.addresses.peer.empty();
+  const auto record = node_.state_.directory.nodes().find(node);
+  return record != node_.state_.directory.nodes().end() && !record->second.addresses.peer.empty();
 }
 
 void Joining::found_peers() {
@@ -165,18 +165,18 @@ void Joining::found_peers() {
 }
 
 void Joining::claim_copy() {
-  if (!node_.directory_.foreign() || !node_.directory_loaded_ || node_.planner_.writing() || node_.draining_ ||
-      !node_.leads_system()) {
+  if (!node_.state_.directory.foreign() || !node_.state_.directory_loaded || node_.planner_.writing() ||
+      node_.state_.draining || !node_.leads_system()) {
     return;
   }
-  ClusterRecord cluster = *node_.directory_.cluster();
-  cluster.uuid = node_.identity_.cluster;
+  ClusterRecord cluster = *node_.state_.directory.cluster();
+  cluster.uuid = node_.state_.identity.cluster;
   SystemRows step;
   step.rows.emplace_back(cluster_row_key(), cluster.encode());
-  for (auto [id, record] : node_.directory_.nodes()) {
+  for (auto [id, record] : node_.state_.directory.nodes()) {
     const auto announced = announced_.find(id);
-    if (id == node_.identity_.node) {
-      record.addresses = node_.options_.addresses;
+    if (id == node_.state_.identity.node) {
+      record.addresses = node_.state_.options.addresses;
     } else if (announced != announced_.end()) {
       record.addresses = announced->second.addresses;
     }  // others announce themselves when they come
@@ -195,15 +195,15 @@ PeerHint& Joining::hint(NodeId node) {
 }
 
 void Joining::save_hints() {
-  if (const auto saved = save_peers(*node_.env_.fs, node_.options_.data_dir, peers_); !saved) {
+  if (const auto saved = save_peers(*node_.env_.fs, node_.state_.options.data_dir, peers_); !saved) {
     node_.note(LogLevel::kWarn, "PEERS could not be written: " + to_string(saved.error()));  // a hint only
   }
 }
 
 void Joining::update_peers() {
-  node_.directory_.set_own_cluster(node_.identity_.cluster);
+  node_.state_.directory.set_own_cluster(node_.state_.identity.cluster);
   if (!taking_part_) return;
-  const auto& records = node_.directory_.nodes();
+  const auto& records = node_.state_.directory.nodes();
   std::erase_if(announced_, [&](const auto& entry) {
     const auto record = records.find(entry.first);
     return record == records.end() || record->second.addresses.peer != entry.second.recorded;
@@ -214,7 +214,7 @@ void Joining::update_peers() {
     if (!record.addresses.peer.empty()) addresses[id] = record.addresses.peer;
   }
   for (const auto& [id, change] : announced_) addresses[id] = change.addresses.peer;
-  addresses.erase(node_.identity_.node);
+  addresses.erase(node_.state_.identity.node);
   std::erase_if(addresses, [](const auto& entry) { return entry.second.empty(); });
   bool changed = false;
   for (const auto& [id, address] : addresses) {
@@ -235,14 +235,15 @@ void Joining::serve(std::string_view request, Transport::CallDone done) {
 
 void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
   JoinReplyFrame refusal;
-  refusal.cluster = node_.identity_.cluster;
-  if (!frame.cluster.empty() && !node_.identity_.cluster.empty() && frame.cluster != node_.identity_.cluster) {
-    refusal.detail = "this is cluster " + to_hex(node_.identity_.cluster);
+  refusal.cluster = node_.state_.identity.cluster;
+  if (!frame.cluster.empty() && !node_.state_.identity.cluster.empty() &&
+      frame.cluster != node_.state_.identity.cluster) {
+    refusal.detail = "this is cluster " + to_hex(node_.state_.identity.cluster);
     return done(refusal.encode());
   }
-  const NodeRecord* known = node_.directory_.node_by_uuid(frame.uuid);
+  const NodeRecord* known = node_.state_.directory.node_by_uuid(frame.uuid);
   const std::string old = known == nullptr ? std::string() : known->addresses.peer;
-  if (known == nullptr || old.empty() || known->id == node_.identity_.node || old == frame.addresses.peer) {
+  if (known == nullptr || old.empty() || known->id == node_.state_.identity.node || old == frame.addresses.peer) {
     return answer_join(frame, std::move(done));
   }
   // A member that has moved. Its address is never given to a copy of it while it is still there itself.
@@ -259,40 +260,41 @@ void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
 std::string Joining::ask_other() const {
   JoinReplyFrame reply;
   reply.status = JoinReplyFrame::Status::kAskOther;
-  reply.cluster = node_.identity_.cluster;
+  reply.cluster = node_.state_.identity.cluster;
   for (const PeerHint& peer : peers_) {
     if (!peer.address.empty()) reply.peers.emplace_back(peer.node, peer.address);
   }
-  if (node_.identity_.node.value != 0) reply.peers.emplace_back(node_.identity_.node, node_.options_.addresses.peer);
-  const auto replica = node_.ranges_.all().find(kSystemRange);
-  if (replica != node_.ranges_.all().end()) {
+  if (node_.state_.identity.node.value != 0)
+    reply.peers.emplace_back(node_.state_.identity.node, node_.state_.options.addresses.peer);
+  const auto replica = node_.replicas_.find(kSystemRange);
+  if (replica != node_.replicas_.end()) {
     const NodeId leader = replica->second->core().leader();
     const auto found = std::ranges::find(reply.peers, leader, [](const auto& peer) { return peer.first; });
-    if (leader != node_.identity_.node && found != reply.peers.end()) reply.detail = found->second;
+    if (leader != node_.state_.identity.node && found != reply.peers.end()) reply.detail = found->second;
   }
   return reply.encode();
 }
 
 void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done) {
-  const NodeRecord* known = node_.directory_.node_by_uuid(frame.uuid);
+  const NodeRecord* known = node_.state_.directory.node_by_uuid(frame.uuid);
   // A member that has moved is reached at its new address at once: it may be needed to write the record.
-  if (known != nullptr && known->id != node_.identity_.node && frame.cluster == node_.identity_.cluster &&
+  if (known != nullptr && known->id != node_.state_.identity.node && frame.cluster == node_.state_.identity.cluster &&
       known->addresses.peer != frame.addresses.peer) {
     announced_[known->id] = {known->addresses.peer, frame.addresses};
     update_peers();
   }
   Replica* replica = node_.system_replica();
-  if (replica == nullptr || !replica->leads() || !node_.directory_loaded_ || !node_.directory_.cluster() ||
-      node_.directory_.foreign()) {
+  if (replica == nullptr || !replica->leads() || !node_.state_.directory_loaded || !node_.state_.directory.cluster() ||
+      node_.state_.directory.foreign()) {
     return done(ask_other());
   }
   const auto accept = [this](NodeId id) {
     JoinReplyFrame accepted;
     accepted.status = JoinReplyFrame::Status::kAccepted;
-    accepted.cluster = node_.identity_.cluster;
+    accepted.cluster = node_.state_.identity.cluster;
     accepted.node = id;
     accepted.system_replica = {id.value};
-    for (const auto& [other, record] : node_.directory_.nodes())
+    for (const auto& [other, record] : node_.state_.directory.nodes())
       accepted.peers.emplace_back(other, record.addresses.peer);
     return accepted.encode();
   };
@@ -305,7 +307,7 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done) {
     record.id = known->id;
   } else {
     record.id = {1};
-    for (const auto& [id, other] : node_.directory_.nodes()) record.id = std::max(record.id, id.next());
+    for (const auto& [id, other] : node_.state_.directory.nodes()) record.id = std::max(record.id, id.next());
     // Ids that are being written count too: they are handed out in order, one at a time.
     if (joining_.size() > 1) {
       joining_.erase(frame.uuid);

@@ -25,45 +25,45 @@ struct Joining::Inquiry {
 };
 
 LifeFrame Joining::own_life(bool takes_part) const {
-  const Identity& self = node_.identity_;
-  return {self.uuid, self.cluster, self.node, self.incarnation, life_, takes_part, node_.options_.addresses.peer};
+  const Identity& self = node_.state_.identity;
+  return {self.uuid, self.cluster, self.node, self.incarnation, life_, takes_part, node_.state_.options.addresses.peer};
 }
 
 bool Joining::is_this_node(const LifeReplyFrame& reply) const {
-  const Identity& self = node_.identity_;
+  const Identity& self = node_.state_.identity;
   return reply.uuid == self.uuid && reply.cluster == self.cluster && reply.life != life_;
 }
 
 Result<void> Joining::come_back() {
-  if (peers_.empty() && node_.identity_.address == node_.options_.addresses.peer) return take_part();
+  if (peers_.empty() && node_.state_.identity.address == node_.state_.options.addresses.peer) return take_part();
   node_.env_.loop->post([this, alive = node_.alive_] {
     if (!*alive || node_.stopped_) return;
     const auto begin = [this](const std::string& recorded) {
       std::set<std::string> addresses{recorded};
       for (const PeerHint& peer : peers_) addresses.insert(peer.address);
-      addresses.erase(node_.options_.addresses.peer);
+      addresses.erase(node_.state_.options.addresses.peer);
       addresses.erase("");
       const auto inquiry = std::make_shared<Inquiry>();
       inquiry->open = addresses.size();
       for (const std::string& address : addresses) inquire(address, inquiry);
       if (addresses.empty()) decide(*inquiry);
     };
-    if (!node_.identity_.address.empty()) return begin(node_.identity_.address);
+    if (!node_.state_.identity.address.empty()) return begin(node_.state_.identity.address);
     // Earlier versions did not note it apart. The rows of a restored copy name the original's.
     Replica* system = node_.system_replica();
     if (system == nullptr) return begin({});
     storage::FetchRequest request;
     request.prefixes.resize(2);
     request.prefixes[0].prefix = cluster_row_key();
-    request.prefixes[1].prefix = node_row_key(node_.identity_.node);
+    request.prefixes[1].prefix = node_row_key(node_.state_.identity.node);
     system->tablet().fetch(std::move(request), [this, alive, begin](const Result<storage::FetchResult>& rows) {
       if (!*alive || node_.stopped_) return;
       Directory recorded;
-      recorded.set_own_cluster(node_.identity_.cluster);
+      recorded.set_own_cluster(node_.state_.identity.cluster);
       for (size_t i = 0; rows && i < rows->prefixes.size(); ++i) {
         for (const auto& [key, value] : rows->prefixes[i]) recorded.apply(key, value);
       }
-      const NodeRecord* self = recorded.node_by_uuid(node_.identity_.uuid);
+      const NodeRecord* self = recorded.node_by_uuid(node_.state_.identity.uuid);
       begin(self != nullptr ? self->addresses.peer : std::string());
     });
   });
@@ -80,28 +80,28 @@ void Joining::inquire(const std::string& address, const std::shared_ptr<Inquiry>
 
 void Joining::decide(Inquiry& inquiry) {
   if (std::exchange(inquiry.over, true)) return;
-  const std::string& dir = node_.options_.data_dir;
+  const std::string& dir = node_.state_.options.data_dir;
   if (!inquiry.twin.empty()) {
-    return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, node_.identity_.node.value,
-                                                        inquiry.twin, kCopyAdvice)},
+    return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir,
+                                                        node_.state_.identity.node.value, inquiry.twin, kCopyAdvice)},
                         {});
   }
-  if (inquiry.newer.value != 0) return refuse_start(outlived_error(dir, node_.identity_), inquiry.newer);
+  if (inquiry.newer.value != 0) return refuse_start(outlived_error(dir, node_.state_.identity), inquiry.newer);
   if (const auto adopted = take_part(); !adopted) return node_.env_.fatal(adopted.error());
 }
 
 // This life was none, so its number is free again: otherwise a copy that is started often enough would get ahead.
 void Joining::refuse_start(const Error& why, Incarnation outlived) {
-  if (!taking_part_) node_.identity_.incarnation = node_.identity_.incarnation.prev();
-  node_.identity_.outlived = outlived;
-  if (const auto saved = save_identity(*node_.env_.fs, node_.options_.data_dir, node_.identity_); !saved) {
+  if (!taking_part_) node_.state_.identity.incarnation = node_.state_.identity.incarnation.prev();
+  node_.state_.identity.outlived = outlived;
+  if (const auto saved = save_identity(*node_.env_.fs, node_.state_.options.data_dir, node_.state_.identity); !saved) {
     node_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
   }
   node_.env_.fatal(why);
 }
 
 void Joining::serve_life(const LifeFrame& frame, Transport::CallDone done) {
-  const Identity& self = node_.identity_;
+  const Identity& self = node_.state_.identity;
   LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
   const bool member = frame.cluster == self.cluster && !self.cluster.empty() && frame.node.value != 0;
   if (member && frame.node != self.node) {
@@ -136,10 +136,11 @@ void Joining::tell_life() {
                           [this, alive = node_.alive_, id = peer.node](const Result<std::string>& answer) {
                             if (!*alive || node_.stopped_ || !answer) return;
                             const auto reply = LifeReplyFrame::decode(*answer);
-                            if (!reply || reply->node != id || reply->cluster != node_.identity_.cluster) return;
+                            if (!reply || reply->node != id || reply->cluster != node_.state_.identity.cluster) return;
                             told_.insert(id);
                             if (reply->newer.value == 0) return;
-                            refuse_start(outlived_error(node_.options_.data_dir, node_.identity_), reply->newer);
+                            refuse_start(outlived_error(node_.state_.options.data_dir, node_.state_.identity),
+                                         reply->newer);
                           });
   }
 }
@@ -148,7 +149,7 @@ void Joining::tell_life() {
 void Joining::note_lives() {
   if (node_.now() < tell_at_) return;
   bool changed = false;
-  for (const auto& [id, report] : node_.liveness_) {
+  for (const auto& [id, report] : node_.state_.liveness) {
     PeerHint& known = hint(id);
     if (report.liveness.incarnation <= known.incarnation) continue;
     known.incarnation = report.liveness.incarnation;
@@ -171,7 +172,7 @@ void Joining::who_is_at(const std::string& address, std::function<void(std::opti
 
 void Joining::find_twin(const std::string& recorded, const JoinFrame& frame, std::function<void(bool)> done) {
   who_is_at(recorded, [this, frame, done = std::move(done)](const std::optional<LifeReplyFrame>& old) {
-    if (!old || old->uuid != frame.uuid || old->cluster != node_.identity_.cluster) return done(false);
+    if (!old || old->uuid != frame.uuid || old->cluster != node_.state_.identity.cluster) return done(false);
     // The same process may have two addresses, say a number and a name.
     who_is_at(frame.addresses.peer, [old, done](const std::optional<LifeReplyFrame>& now) {
       done(!now || now->uuid != old->uuid || now->life != old->life);

@@ -13,28 +13,27 @@ constexpr size_t kHandoversAtOnce = 4;
 }  // namespace
 
 void Leaderships::hand_back() {
-  if (node_.draining_ || !node_.directory_loaded_) return;
+  if (node_.state_.draining || !node_.state_.directory_loaded) return;
   const Instant at = node_.now();
   size_t asked = 0;
-  for (const auto& [id, replica] : node_.ranges_.all()) {
+  for (const auto& [id, replica] : node_.replicas_) {
     if (id == kSystemRange || asked >= kHandoversAtOnce || !replica->leads()) continue;
-    const NodeId owner = node_.directory_.owner(id);
-    if (owner.value == 0 || owner == node_.identity_.node || !node_.peer(owner).reachable ||
-        node_.peer(owner).held.value == 0 || node_.leaving_.leaving(owner) ||
+    const NodeId owner = node_.state_.directory.owner(id);
+    if (owner.value == 0 || owner == node_.state_.identity.node || !node_.peer(owner).reachable ||
+        node_.peer(owner).held.value == 0 || node_.state_.leaving.leaving(owner) ||
         !node_.health_.takes_leadership(owner, id)) {
       continue;
     }
     Instant& not_before = handover_at_[id];
     if (at < not_before) continue;
     const consensus::Status status = replica->core().status();
-    if (!status.configuration.is_voter(owner) || node_.snapshots_->sends(id, owner)) continue;
+    if (!status.configuration.is_voter(owner) || node_.shard_of(id).snapshots().sends(id, owner)) continue;
     for (const auto& peer : status.peers) {
       if (peer.member.node != owner || peer.snapshotting) continue;
-      if (peer.match.value + node_.options_.raft.transfer_lag_max < status.last_index.value) continue;
+      if (peer.match.value + node_.state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       not_before = at + kHandoverPause;
       ++asked;
-      node_.metrics_.handovers.add_owned();
-      replica->step(consensus::Transfer{owner});
+      node_.shard_of(id).hand_over(*replica, owner);
     }
   }
 }
@@ -42,19 +41,19 @@ void Leaderships::hand_back() {
 // Who leads the range next: its advertised owner, or one of those that lack little, another one for each range.
 NodeId Leaderships::successor(const Replica& replica) const {
   const consensus::Status status = replica.core().status();
-  const NodeId owner = node_.directory_.owner(replica.range());
+  const NodeId owner = node_.state_.directory.owner(replica.range());
   std::vector<NodeId> close;
   NodeId best;
   LogIndex match;
   for (const auto& peer : status.peers) {
     const NodeId node = peer.member.node;
-    if (!peer.voter || !node_.peer(node).reachable || node_.leaving_.leaving(node)) continue;
+    if (!peer.voter || !node_.peer(node).reachable || node_.state_.leaving.leaving(node)) continue;
     if (best.value == 0 || peer.match > match) {
       best = node;
       match = peer.match;
     }
     if (!node_.health_.takes_leadership(node, replica.range())) continue;
-    if (peer.match.value + node_.options_.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
+    if (peer.match.value + node_.state_.options.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
   }
   if (std::ranges::find(close, owner) != close.end()) return owner;
   return close.empty() ? best : close[replica.range().value % close.size()];
@@ -62,7 +61,7 @@ NodeId Leaderships::successor(const Replica& replica) const {
 
 bool Leaderships::hand_over_all() {
   bool leading = false;
-  for (const auto& [range, replica] : node_.ranges_.all()) {
+  for (const auto& [range, replica] : node_.replicas_) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
     const consensus::Status status = replica->core().status();
     if (status.configuration.voters.size() <= 1) continue;  // nobody to hand it to

@@ -8,30 +8,29 @@
 #include "server/replica/replica.h"
 
 namespace cairn::server {
-std::string Node::node_hex(NodeId node) const { return node_name(identity_.cluster, node); }
 
 bool Node::ready(std::string* why) const {
   const auto missing = [&](std::string text) {
     if (why != nullptr) *why = std::move(text);
     return false;
   };
-  if (draining_) return missing("draining");
-  if (identity_.node.value == 0) return missing("not joined yet");
-  if (!directory_loaded_ || !directory_.cluster()) return missing("the system range is not loaded yet");
-  if (directory_.foreign()) return missing("the nodes of this copy have not found each other yet");
-  if (directory_.ranges().empty()) return missing("the ranges are not created yet");
-  for (const auto& [id, range] : directory_.ranges()) {
+  if (state_.draining) return missing("draining");
+  if (state_.identity.node.value == 0) return missing("not joined yet");
+  if (!state_.directory_loaded || !state_.directory.cluster()) return missing("the system range is not loaded yet");
+  if (state_.directory.foreign()) return missing("the nodes of this copy have not found each other yet");
+  if (state_.directory.ranges().empty()) return missing("the ranges are not created yet");
+  for (const auto& [id, range] : state_.directory.ranges()) {
     for (const auto& [node, replica] : range.members) {
-      if (node == identity_.node && ranges_.all().find(id) == ranges_.all().end()) {
+      if (node == state_.identity.node && replicas_.find(id) == replicas_.end()) {
         return missing(fmt::format("range {} has no replica here yet", id.value));
       }
     }
   }
   size_t leaderless = 0;
-  for (const auto& [id, replica] : ranges_.all()) leaderless += replica->core().leader().value == 0 ? 1 : 0;
+  for (const auto& [id, replica] : replicas_) leaderless += replica->core().leader().value == 0 ? 1 : 0;
   if (leaderless == 0) return true;
   if (why == nullptr) return false;
-  *why = fmt::format("{} of the {} ranges here {} no leader", leaderless, ranges_.all().size(),
+  *why = fmt::format("{} of the {} ranges here {} no leader", leaderless, replicas_.size(),
                      leaderless == 1 ? "knows" : "know");
   const char* before = "; no answer comes from ";
   for (const PeerView& peer : peers()) {
@@ -48,9 +47,9 @@ bool Node::cluster_ready(std::string* why) const {
     if (why != nullptr) *why = std::move(text);
     return false;
   };
-  const auto system = ranges_.all().find(kSystemRange);
+  const auto system = replicas_.find(kSystemRange);
   const auto configuration = system->second->core().status().configuration;
-  const size_t wanted = std::min<size_t>(directory_.cluster()->initial_nodes, 5);
+  const size_t wanted = std::min<size_t>(state_.directory.cluster()->initial_nodes, 5);
   if (configuration.joint() || configuration.voters.size() < wanted) {
     return missing(fmt::format("group 0 has {} of {} voters", configuration.voters.size(), wanted));
   }
@@ -59,17 +58,15 @@ bool Node::cluster_ready(std::string* why) const {
 
 std::vector<PeerView> Node::peers() const {
   std::vector<PeerView> peers;
-  for (const auto& [id, record] : directory_.nodes()) {
+  for (const auto& [id, record] : state_.directory.nodes()) {
     PeerView view;
     view.record = record;
-    if (id == identity_.node) {
+    if (id == state_.identity.node) {
       view.reachable = true;
-      view.incarnation = identity_.incarnation;
-      view.supports_us = true;
+      view.incarnation = state_.identity.incarnation;
     } else {
       view.reachable = peer(id).reachable;
       view.incarnation = peer(id).incarnation;
-      view.supports_us = peer(id).held.value != 0;
     }
     peers.push_back(std::move(view));
   }

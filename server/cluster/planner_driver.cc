@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 void PlannerDriver::tick() {
-  if (!node_.leads_system() || !node_.directory_loaded_ || writing_ || node_.draining_) return;
+  if (!node_.leads_system() || !node_.state_.directory_loaded || writing_ || node_.state_.draining) return;
   Replica* const replica = node_.system_replica();
   const consensus::Status group0 = replica->core().status();
   PlannedStep step = planner_.next(facts(group0));
@@ -18,25 +18,25 @@ void PlannerDriver::tick() {
 
 PlannerFacts PlannerDriver::facts(const consensus::Status& group0) const {
   PlannerFacts facts;
-  facts.self = node_.identity_.node;
+  facts.self = node_.state_.identity.node;
   facts.now = node_.now();
-  facts.directory = &node_.directory_;
+  facts.directory = &node_.state_.directory;
   facts.group0 = &group0;
-  const NodeOptions& options = node_.options_;
+  const NodeOptions& options = node_.state_.options;
   if (options.bootstrap) {
     ClusterRecord cluster;
-    cluster.uuid = node_.identity_.cluster;
+    cluster.uuid = node_.state_.identity.cluster;
     cluster.initial_nodes = options.initial_nodes;
     cluster.whole = options.whole;
     cluster.ranges = options.whole ? 1 : options.ranges;
     cluster.replication_factor = options.replication_factor;
-    facts.founding = {std::move(cluster), NodeRecord{facts.self, node_.identity_.uuid, options.addresses}};
+    facts.founding = {std::move(cluster), NodeRecord{facts.self, node_.state_.identity.uuid, options.addresses}};
   }
-  for (const auto& [id, report] : node_.liveness_) {
-    facts.nodes[id] = {report.liveness.reachable, node_.leaving_.leaving(id), true, report.reachable};
+  for (const auto& [id, report] : node_.state_.liveness) {
+    facts.nodes[id] = {report.liveness.reachable, node_.state_.leaving.leaving(id), true, report.reachable};
   }
-  for (const auto& [id, record] : node_.directory_.nodes()) facts.nodes[id].has_room = node_.health_.has_room(id);
-  facts.leaders = node_.router_.leaders();
+  for (const auto& [id, record] : node_.state_.directory.nodes()) facts.nodes[id].has_room = node_.health_.has_room(id);
+  facts.leaders = node_.leaders();
   return facts;
 }
 

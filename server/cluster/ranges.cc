@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <set>
 
-#include "server/cluster/node.h"
+#include "server/cluster/shard.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
@@ -38,7 +38,7 @@ void begin_suspect(storage::SharedLog& log, RangeId range, const storage::Applie
 }
 }  // namespace
 
-Ranges::Ranges(Node& node) : node_(node) {}
+Ranges::Ranges(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
 Ranges::~Ranges() = default;
 
 Replica* Ranges::find(RangeId range) const {
@@ -68,12 +68,12 @@ Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame) {
 // The end came between the snapshot's mark in the log and the manifest's edit. If the snapshot is damaged or gone, the
 // log still is what it was, but the state it begins with is missing: the replica is damaged, and asks for another one.
 Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup& group) {
-  const std::string dir = incoming_snapshot_dir(node_.options_.data_dir, group.snapshot_id);
+  const std::string dir = incoming_snapshot_dir(shard_.paths_.snapshots, group.snapshot_id);
   const auto install = [&]() -> Result<void> {
-    CAIRN_TRY(const std::string bytes, storage::read_file(*node_.env_.fs, join_path(dir, "META")));
+    CAIRN_TRY(const std::string bytes, storage::read_file(*shard_.env_.fs, join_path(dir, "META")));
     const auto meta = SnapshotMeta::decode(bytes);
     if (!meta || meta->range != range) return Error{ErrorCode::kCorruption, dir + "/META is damaged"};
-    return node_.store_->install_now(range, dir, meta->manifest, meta->position);
+    return shard_.store_->install_now(range, dir, meta->manifest, meta->position);
   };
   const auto installed = install();
   if (installed) return {};
@@ -82,12 +82,12 @@ Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup&
   storage::AppliedPosition position;
   position.index = group.start.index;
   position.term = group.start.ballot;
-  return node_.store_->condemn(range, position, installed.error());
+  return shard_.store_->condemn(range, position, installed.error());
 }
 
 // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
 Result<void> Ranges::recover(storage::LogRecovery& recovery) {
-  const std::string snap_dir = join_path(node_.options_.data_dir, "snap");
+  const std::string& snap_dir = shard_.paths_.snapshots;
   for (auto& [id, group] : recovery.groups) {
     if (group.tombstone.value != 0) tombstones_[id] = group.tombstone;
     if (group.descriptor.empty()) continue;
@@ -95,17 +95,17 @@ Result<void> Ranges::recover(storage::LogRecovery& recovery) {
     if (!descriptor) {
       return Error{ErrorCode::kCorruption, fmt::format("the create record of range {} is malformed", id.value)};
     }
-    storage::Tablet* tablet = node_.store_->find(id);
+    storage::Tablet* tablet = shard_.store_->find(id);
     if (group.snapshot_id != 0 && (tablet == nullptr || tablet->flushed().index < group.start.index)) {
       CAIRN_TRY_VOID(install_again(id, group));
     }
-    CAIRN_TRY(tablet, node_.store_->create(id));
+    CAIRN_TRY(tablet, shard_.store_->create(id));
     if (tablet->flushed().index < group.start.index) {
       storage::AppliedPosition position;
       position.index = group.start.index;
       position.term = group.start.ballot;
       const Error lost{ErrorCode::kCorruption, "the manifest that named the files of its rows is lost"};
-      CAIRN_TRY_VOID(node_.store_->condemn(id, position, lost));
+      CAIRN_TRY_VOID(shard_.store_->condemn(id, position, lost));
     }
     consensus::RecoveredState state;
     state.hard_state = {group.hard_state.term, group.hard_state.voted_for, group.hard_state.voted_incarnation,
@@ -134,88 +134,99 @@ Result<void> Ranges::recover(storage::LogRecovery& recovery) {
     state.suspect = group.suspect || forgotten;
     if (state.applied > last) {
       if (!recovery.suspect) {
-        node_.note(LogLevel::kError, fmt::format("range {}: the log ends at {}, before what the tablet has, {}",
-                                                 id.value, last.value, state.applied.value));
+        shard_.note(LogLevel::kError, fmt::format("range {}: the log ends at {}, before what the tablet has, {}",
+                                                  id.value, last.value, state.applied.value));
       }
-      begin_suspect(*node_.log_, id, tablet->flushed(), state);
+      begin_suspect(*shard_.log_, id, tablet->flushed(), state);
     }
     add(*descriptor, group.replica, std::move(state), *tablet);
   }
-  for (RangeId id : node_.store_->tablets()) {
+  for (RangeId id : shard_.store_->tablets()) {
     // Its create record never became durable, unless that was lost with a damaged log.
-    if (replicas_.find(id) == replicas_.end() && !recovery.set_aside) CAIRN_TRY_VOID(node_.store_->drop(id));
+    if (replicas_.find(id) == replicas_.end() && !recovery.set_aside) CAIRN_TRY_VOID(shard_.store_->drop(id));
   }
-  CAIRN_TRY(const auto leftovers, node_.env_.fs->list(snap_dir));
+  CAIRN_TRY(const auto leftovers, shard_.env_.fs->list(snap_dir));
   for (const std::string& name : leftovers)
-    CAIRN_TRY_VOID(storage::remove_tree(*node_.env_.fs, join_path(snap_dir, name)));
-  CAIRN_TRY_VOID(node_.repairs_.find_leftovers());
-  return node_.repairs_.keeps_files() ? Result<void>{} : node_.store_->collect_garbage();
+    CAIRN_TRY_VOID(storage::remove_tree(*shard_.env_.fs, join_path(snap_dir, name)));
+  CAIRN_TRY_VOID(shard_.repairs_.find_leftovers());
+  return shard_.repairs_.keeps_files() ? Result<void>{} : shard_.store_->collect_garbage();
+}
+
+std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::RangeDescriptor& range, ReplicaId id,
+                                                            consensus::RecoveredState state) {
+  consensus::RaftOptions raft = node_.options.raft;
+  // Promises of the last life may still hold; a directory that never had one owes nothing.
+  raft.boot_silence = node_.first_life ? 0 : node_.options.link.promise;
+  raft.first_candidate = range.id.value;
+  switch (node_.directory.protocol(range.keyspace_id)) {
+    case consensus::Protocol::kRaft:
+      return consensus::make_raft(node_.identity.node, id, node_.identity.incarnation, raft, node_, *shard_.env_.random,
+                                  shard_.now(), std::move(state));
+  }
+  return nullptr;
 }
 
 Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
                      storage::Tablet& tablet) {
   state.damaged = tablet.stats().corrupt;
-  consensus::RaftOptions raft = node_.options_.raft;
-  // Promises of the last life may still hold; a directory that never had one owes nothing.
-  raft.boot_silence = node_.fresh_ ? 0 : node_.options_.link.promise;
-  raft.first_candidate = range.id.value;
-  auto core = consensus::make_raft(node_.identity_.node, id, node_.identity_.incarnation, raft, node_,
-                                   *node_.env_.random, node_.env_.clock->now(), std::move(state));
-  Replica::Options options = node_.options_.replica;
+  auto core = make_core(range, id, std::move(state));
+  Replica::Options options = node_.options.replica;
   // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
   if (range.id == kSystemRange) options.applied_whole_max = ~uint64_t{0};
-  auto replica = std::make_unique<Replica>(static_cast<ReplicaHost&>(node_), range.id, id, encoded(range),
+  auto replica = std::make_unique<Replica>(static_cast<ReplicaHost&>(shard_), range.id, id, encoded(range),
                                            std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
+  shard_.host_.replica_added(added);
   added.step(consensus::TimeReached{});
   return added;
 }
 
 Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId id) {
-  node_.log_->create_group(range.id, id, encoded(range));
+  shard_.log_->create_group(range.id, id, encoded(range));
   consensus::RecoveredState state;
   for (const auto& [node, replica] : range.members) state.start_configuration.voters.push_back({node, replica});
-  CAIRN_TRY(storage::Tablet * tablet, node_.store_->create(range.id));
+  CAIRN_TRY(storage::Tablet * tablet, shard_.store_->create(range.id));
   // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
-  if (node_.repairs_.log_damaged) begin_suspect(*node_.log_, range.id, tablet->flushed(), state);
+  if (shard_.repairs_.log_damaged) begin_suspect(*shard_.log_, range.id, tablet->flushed(), state);
   return &add(range, id, std::move(state), *tablet);
 }
 
 // Only by what group 0 has applied, idempotently, and never where the log knows a record or tombstone of the range.
 Result<void> Ranges::create(const sharding::RangeDescriptor& range) {
   const auto self = std::find_if(range.members.begin(), range.members.end(),
-                                 [&](const auto& member) { return member.first == node_.identity_.node; });
+                                 [&](const auto& member) { return member.first == node_.identity.node; });
   if (self == range.members.end() || replicas_.find(range.id) != replicas_.end()) return {};
   if (const auto grave = tombstones_.find(range.id); grave != tombstones_.end() && grave->second >= self->second)
     return {};
   CAIRN_TRY(Replica * replica, begin(range, self->second));
-  node_.touch(*replica);
-  node_.note(LogLevel::kInfo,
-             fmt::format("range {}: replica created, slots {}-{}", range.id.value, range.first_slot, range.last_slot));
+  shard_.touch(*replica);
+  shard_.note(LogLevel::kInfo,
+              fmt::format("range {}: replica created, slots {}-{}", range.id.value, range.first_slot, range.last_slot));
   return {};
 }
 
 void Ranges::reconcile() {
-  if (!node_.directory_loaded_) return;
-  for (const auto& [id, range] : node_.directory_.ranges()) {
+  if (!node_.directory_loaded) return;
+  for (const auto& [id, range] : node_.directory.ranges()) {
+    if (shard_.host_.shard_number(id) != shard_.number()) continue;
     const bool existed = replicas_.find(id) != replicas_.end();
     if (const auto created = create(range); !created) {
       if (created.error().code == ErrorCode::kNoSpace) continue;  // tried again at the next change or start
-      node_.env_.fatal(with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
+      shard_.env_.fatal(with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
       return;
     }
     // The advertised owner stands first: no election among equals at the start.
     Replica* replica = find(id);
-    if (!existed && replica != nullptr && node_.directory_.owner(id) == node_.identity_.node) {
-      node_.run_after(20 * kMillisecond, [this, id = id] {
+    if (!existed && replica != nullptr && node_.directory.owner(id) == node_.identity.node) {
+      shard_.run_after(20 * kMillisecond, [this, id = id] {
         Replica* replica = find(id);
         if (replica != nullptr && replica->core().leader().value == 0) replica->step(consensus::Campaign{});
       });
     }
   }
-  const sharding::RangeMap& map = node_.directory_.range_map();
+  const sharding::RangeMap& map = node_.directory.range_map();
   std::set<KeyspaceId> keyspaces;
-  for (const auto& [id, range] : node_.directory_.ranges()) keyspaces.insert(range.keyspace_id);
+  for (const auto& [id, range] : node_.directory.ranges()) keyspaces.insert(range.keyspace_id);
   by_place_.clear();
   for (const KeyspaceId keyspace : keyspaces) {
     by_place_.emplace_back(keyspace, SlotReplicas{}).second.assign([&](uint16_t slot) {
@@ -223,7 +234,7 @@ void Ranges::reconcile() {
       return id.value == 0 ? nullptr : find(id);
     });
   }
-  node_.router_.ranges_changed();
+  shard_.router_.ranges_changed();
 }
 
 Result<void> Ranges::begin_system() {
@@ -231,9 +242,9 @@ Result<void> Ranges::begin_system() {
   sharding::RangeDescriptor system;
   system.id = kSystemRange;
   system.keyspace = "system";
-  if (node_.identity_.node.value == 1)
-    system.members = {{node_.identity_.node, ReplicaId{1}}};  // the bootstrapped node is group 0
-  const ReplicaId replica{node_.identity_.node.value};  // nodes are never reused, and a node has one life in group 0
+  if (node_.identity.node.value == 1)
+    system.members = {{node_.identity.node, ReplicaId{1}}};  // the bootstrapped node is group 0
+  const ReplicaId replica{node_.identity.node.value};  // nodes are never reused, and a node has one life in group 0
   CAIRN_TRY_VOID(begin(system, replica));
   return {};
 }

@@ -1,4 +1,4 @@
-// The replicas of this node: made when the node starts, and when group 0 names them.
+// The replicas of one shard: made when the node starts, and when group 0 names them.
 #pragma once
 
 #include <map>
@@ -22,14 +22,15 @@ class Tablet;
 
 namespace cairn::server {
 
-class Node;
+class Shard;
+struct NodeState;
 class Replica;
 
 // Thread safety: on the range loop. Owns the replicas.
 class Ranges {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
-  explicit Ranges(Node& node);
+  Ranges(Shard& shard, const NodeState& node);
   ~Ranges();
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
@@ -38,7 +39,7 @@ class Ranges {
   void reconcile();             // with what the directory says
 
   const Replicas& all() const { return replicas_; }
-  Replica* find(RangeId range) const;  // null: it is not on this node
+  Replica* find(RangeId range) const;  // null: it is not in this shard
   // False until a range of the keyspace is known.
   bool knows(KeyspaceId keyspace) const { return slots_of(keyspace) != nullptr; }
   // Null: none here, or not known yet.
@@ -54,6 +55,8 @@ class Ranges {
 
  private:
   Result<void> install_again(RangeId range, const storage::RecoveredGroup& group);
+  std::unique_ptr<consensus::ReplicatedLog> make_core(const sharding::RangeDescriptor& range, ReplicaId id,
+                                                      consensus::RecoveredState state);
   Replica& add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
                storage::Tablet& tablet);
   Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);  // one that the log does not know
@@ -66,7 +69,8 @@ class Ranges {
     return nullptr;
   }
 
-  Node& node_;
+  Shard& shard_;
+  const NodeState& node_;
   Replicas replicas_;
   std::vector<std::pair<KeyspaceId, SlotReplicas>> by_place_;
   std::map<RangeId, ReplicaId> tombstones_;

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
-#include "server/cluster/node.h"
+#include "server/cluster/shard.h"
 
 namespace cairn::server {
 namespace {
@@ -71,9 +71,9 @@ std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
 NodeId Relay::hop_to(NodeId to) const {
   if (node_.peer(to).reachable) return to;
   const auto since = unreached_since_.find(to);
-  if (since == unreached_since_.end() || node_.now() < since->second + kCutOffAfter) return {};
-  for (const auto& [id, report] : node_.liveness_) {
-    if (id == to || !report.liveness.reachable || !node_.router_.understands(id, UnderstandsFrame::kRelays)) continue;
+  if (since == unreached_since_.end() || shard_.now() < since->second + kCutOffAfter) return {};
+  for (const auto& [id, report] : node_.liveness) {
+    if (id == to || !report.liveness.reachable || !shard_.router_.understands(id, UnderstandsFrame::kRelays)) continue;
     if (std::find(report.reachable.begin(), report.reachable.end(), to) != report.reachable.end()) return id;
   }
   return {};
@@ -85,44 +85,44 @@ NodeId Relay::hop_back(NodeId to) const {
 }
 
 void Relay::send(NodeId to, NodeId hop, std::string frame, bool large) {
-  if (hop == to) return node_.send_data(to, std::move(frame), large);
-  const PeerIdentity self{node_.identity_.node, node_.identity_.incarnation};
-  node_.send_data(hop, RelayFrame::encode(self, to, frame), large);
+  if (hop == to) return shard_.send_data(to, std::move(frame), large);
+  const PeerIdentity self{node_.identity.node, node_.identity.incarnation};
+  shard_.send_data(hop, RelayFrame::encode(self, to, frame), large);
 }
 
 void Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
   if (const auto lost = RelayLostFrame::decode(frame.view())) {
-    node_.router_.relay_lost(lost->to, from.node);
+    shard_.router_.relay_lost(lost->to, from.node);
     return;
   }
   const auto relay = RelayFrame::decode(frame);
   if (!relay) return;
-  if (relay->to == node_.identity_.node) {
-    if (relay->origin.node == node_.identity_.node) return;
+  if (relay->to == node_.identity.node) {
+    if (relay->origin.node == node_.identity.node) return;
     back_through_[relay->origin.node] = from.node;
-    node_.router_.on_frame(relay->origin, relay->inner);
+    shard_.router_.on_frame(relay->origin, relay->inner);
     return;
   }
   // One hop only. The sender is the origin: nobody speaks for others.
   if (relay->origin.node != from.node) return;
   const bool large = frame.size() > kLargeFrameBytes;
   const bool answer = is_answer(relay->inner.view());
-  const uint64_t queued = node_.env_.data->queued_bytes(relay->to, large ? Channel::kLarge : Channel::kData);
+  const uint64_t queued = shard_.env_.data->queued_bytes(relay->to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
   if (queued > kQueueMax || (!answer && !node_.peer(relay->to).reachable)) {
     // Who has sent the command has to know.
     const NodeId sender = answer ? relay->to : from.node, other = answer ? from.node : relay->to;
-    return node_.send_data(sender, RelayLostFrame{other}.encode(), false);
+    return shard_.send_data(sender, RelayLostFrame{other}.encode(), false);
   }
   passed_[relay->to].insert(from.node);
-  node_.send_data(relay->to, std::string(frame.view()), large);
+  shard_.send_data(relay->to, std::string(frame.view()), large);
 }
 
 void Relay::reachable(NodeId peer, bool reachable) {
   if (reachable) {
     unreached_since_.erase(peer);
   } else {
-    unreached_since_.try_emplace(peer, node_.now());
+    unreached_since_.try_emplace(peer, shard_.now());
   }
 }
 
@@ -132,7 +132,7 @@ void Relay::peer_lost(NodeId peer) {
   const std::set<NodeId> origins = std::move(passed->second);
   passed_.erase(passed);
   for (const NodeId origin : origins) {
-    if (origin != peer) node_.send_data(origin, RelayLostFrame{peer}.encode(), false);
+    if (origin != peer) shard_.send_data(origin, RelayLostFrame{peer}.encode(), false);
   }
 }
 

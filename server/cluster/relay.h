@@ -15,7 +15,8 @@
 
 namespace cairn::server {
 
-class Node;
+class Shard;
+struct NodeState;
 
 // FrameKind::kRelay: `inner`, a frame that belongs to a command, from `origin` to `to`.
 struct RelayFrame {
@@ -35,7 +36,7 @@ struct RelayLostFrame {
 // Thread safety: on the range loop.
 class Relay {
  public:
-  explicit Relay(Node& node) : node_(node) {}
+  Relay(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
 
   // Where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: neither is reached.
   NodeId hop_to(NodeId to) const;
@@ -52,7 +53,8 @@ class Relay {
   void peer_lost(NodeId peer);                  // what was under way to it may be gone
 
  private:
-  Node& node_;
+  Shard& shard_;
+  const NodeState& node_;
   std::map<NodeId, Instant> unreached_since_;
   std::map<NodeId, NodeId> back_through_;      // a node, and who has passed on its last command
   std::map<NodeId, std::set<NodeId>> passed_;  // to a node, from others, since its connection was lost last

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/node.h"
+#include "server/cluster/shard.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/output_job.h"
 #include "storage/tablet/tablet.h"
@@ -21,22 +21,22 @@ constexpr Duration kPeersWithin = 5 * kSecond;  // if there are others, they hav
 }  // namespace
 
 void Repairs::tablet_damaged(RangeId range, const Error& error) {
-  Replica* replica = node_.find_replica(range);
-  if (node_.stopped_ || replica == nullptr) return;
-  node_.note(LogLevel::kError, fmt::format("range {}: {}", range.value, to_string(error)));
+  Replica* replica = shard_.find_replica(range);
+  if (shard_.stopped_ || replica == nullptr) return;
+  shard_.note(LogLevel::kError, fmt::format("range {}: {}", range.value, to_string(error)));
   asked_.try_emplace(range, 0);
   replica->tablet_damaged();
 }
 
 void Repairs::tick() {
-  const Instant at = node_.now();
+  const Instant at = shard_.now();
   for (auto& [range, ask_at] : asked_) {
-    const Replica* replica = node_.find_replica(range);
+    const Replica* replica = shard_.find_replica(range);
     if (replica == nullptr || !replica->core().damaged() || at < ask_at) continue;
     ask_at = at + kRepairPause;
-    node_.snapshots_->ask(*replica);
+    shard_.snapshots_.ask(*replica);
   }
-  for (const auto& [range, replica] : node_.ranges_.all()) watch(*replica);
+  for (const auto& [range, replica] : shard_.ranges_.all()) watch(*replica);
   if ((log_damaged || !manifests_.empty()) && all_whole()) remove_leftovers();
 }
 
@@ -44,84 +44,85 @@ void Repairs::watch(const Replica& replica) {
   const auto& core = replica.core();
   // Where the log was lost too, the tablet was found damaged before it had a replica.
   if (core.damaged() && asked_.try_emplace(replica.range(), 0).second) {
-    node_.note(LogLevel::kError,
-               fmt::format("range {}: {}", replica.range().value, replica.status().tablet.corruption));
+    shard_.note(LogLevel::kError,
+                fmt::format("range {}: {}", replica.range().value, replica.status().tablet.corruption));
   }
   if (core.suspect()) {
     suspect_.insert(replica.range());
   } else if (!suspect_.empty() && suspect_.erase(replica.range()) > 0) {
-    node_.metrics_.repairs.add_owned();
+    shard_.metrics_.repairs.add_owned();
   }
   if (!core.suspect() && !core.damaged()) return;
   const auto members = core.configuration().members();
-  const bool alone = std::ranges::all_of(members, [&](const auto& m) { return m.node == node_.identity_.node; });
-  const Instant since = lonely_since_.try_emplace(replica.range(), node_.now()).first->second;
-  if (!alone || !node_.liveness_.empty() || node_.now() < since + kPeersWithin ||
+  const bool alone = std::ranges::all_of(members, [&](const auto& m) { return m.node == node_.identity.node; });
+  const Instant since = lonely_since_.try_emplace(replica.range(), shard_.now()).first->second;
+  if (!alone || !node_.liveness.empty() || shard_.now() < since + kPeersWithin ||
       !hopeless_.insert(replica.range()).second)
     return;
-  node_.note(LogLevel::kError,
-             fmt::format("range {}: it is damaged, and no other node has a copy. It stays as it is and "
-                         "serves nothing: restore a backup, or a copy of {}",
-                         replica.range().value, node_.options_.data_dir));
+  shard_.note(LogLevel::kError,
+              fmt::format("range {}: it is damaged, and no other node has a copy. It stays as it is and "
+                          "serves nothing: restore a backup, or a copy of {}",
+                          replica.range().value, node_.options.data_dir));
 }
 
 bool Repairs::all_whole() const {
-  if (!node_.directory_loaded_ || node_.directory_.ranges().empty()) return false;
+  if (!node_.directory_loaded || node_.directory.ranges().empty()) return false;
   const auto whole = [](const auto& entry) {
     return !entry.second->core().suspect() && !entry.second->core().damaged();
   };
-  if (!std::ranges::all_of(node_.ranges_.all(), whole)) return false;
-  return std::ranges::all_of(node_.directory_.ranges(), [&](const auto& entry) {
+  if (!std::ranges::all_of(shard_.ranges_.all(), whole)) return false;
+  return std::ranges::all_of(node_.directory.ranges(), [&](const auto& entry) {
     const auto& members = entry.second.members;
     const bool here =
-        std::ranges::any_of(members, [&](const auto& member) { return member.first == node_.identity_.node; });
-    return !here || node_.ranges_.all().contains(entry.first);
+        std::ranges::any_of(members, [&](const auto& member) { return member.first == node_.identity.node; });
+    return !here || shard_.host_.shard_number(entry.first) != shard_.number() ||
+           shard_.ranges_.all().contains(entry.first);
   });
 }
 
 Result<void> Repairs::find_leftovers() {
-  storage::FileSystem& fs = *node_.env_.fs;
-  const std::string shard = join_path(node_.options_.data_dir, "shard-0");
+  storage::FileSystem& fs = *shard_.env_.fs;
+  const std::string& shard = shard_.paths_.manifest;
   CAIRN_TRY(const auto names, fs.list(shard));
   for (const std::string& name : names) {
     if (name.ends_with(storage::kDamagedManifest)) manifests_.push_back(join_path(shard, name));
   }
   if (manifests_.empty()) return {};
-  const std::string sst = join_path(node_.options_.data_dir, "sst");
+  const std::string& sst = shard_.paths_.sstables;
   std::set<std::string> live;
-  for (const RangeId range : node_.store_->tablets()) {
-    for (const auto& info : node_.store_->find(range)->tables()) live.insert(storage::sstable_path(sst, info.id));
+  for (const RangeId range : shard_.store_->tablets()) {
+    for (const auto& info : shard_.store_->find(range)->tables()) live.insert(storage::sstable_path(sst, info.id));
   }
   CAIRN_TRY(const auto files, fs.list(sst));
   for (const std::string& file : files) {
     if (!live.contains(join_path(sst, file))) orphans_.push_back(join_path(sst, file));
   }
-  node_.note(LogLevel::kError,
-             fmt::format("the manifest is damaged. It is kept as {}, and so are {} SSTables that it named, until other "
-                         "nodes have sent the ranges whose rows were in them",
-                         manifests_.back(), orphans_.size()));
+  shard_.note(
+      LogLevel::kError,
+      fmt::format("the manifest is damaged. It is kept as {}, and so are {} SSTables that it named, until other "
+                  "nodes have sent the ranges whose rows were in them",
+                  manifests_.back(), orphans_.size()));
   return {};
 }
 
 // Manifests last: while one is there, the next start knows that the other files are of no use.
 void Repairs::remove_leftovers() {
-  node_.note(LogLevel::kInfo, "every replica is whole again: what was damaged is removed");
+  shard_.note(LogLevel::kInfo, "every replica is whole again: what was damaged is removed");
   std::vector<std::string> files = std::exchange(orphans_, {});
   files.insert(files.end(), manifests_.begin(), manifests_.end());
   std::ranges::reverse(files);
-  std::string log =
-      log_damaged ? join_path(node_.options_.data_dir, "log/0/" + std::string(storage::kDamagedSegments)) : "";
+  std::string log = log_damaged ? join_path(shard_.paths_.log, std::string(storage::kDamagedSegments)) : "";
   manifests_.clear();
   log_damaged = false;
   // What stays is found again by the next start.
-  node_.env_.background->submit(JobPriority::kLow,
-                                [fs = node_.env_.fs, files = std::move(files), log = std::move(log)]() mutable {
-                                  if (!log.empty()) (void)storage::remove_tree(*fs, std::exchange(log, {}));
-                                  if (files.empty()) return false;
-                                  (void)fs->remove(files.back());
-                                  files.pop_back();
-                                  return !files.empty();
-                                });
+  shard_.env_.background->submit(JobPriority::kLow,
+                                 [fs = shard_.env_.fs, files = std::move(files), log = std::move(log)]() mutable {
+                                   if (!log.empty()) (void)storage::remove_tree(*fs, std::exchange(log, {}));
+                                   if (files.empty()) return false;
+                                   (void)fs->remove(files.back());
+                                   files.pop_back();
+                                   return !files.empty();
+                                 });
 }
 
 }  // namespace cairn::server

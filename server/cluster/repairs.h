@@ -15,12 +15,13 @@
 
 namespace cairn::server {
 
-class Node;
+class Shard;
+struct NodeState;
 class Replica;
 
 class Repairs {
  public:
-  explicit Repairs(Node& node) : node_(node) {}
+  Repairs(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
 
   void tablet_damaged(RangeId range, const Error& error);
   void tick();  // asks whoever leads for snapshots, until they are installed
@@ -38,7 +39,8 @@ class Repairs {
   bool all_whole() const;
   void remove_leftovers();
 
-  Node& node_;
+  Shard& shard_;
+  const NodeState& node_;
   std::map<RangeId, Instant> asked_;         // damaged replicas, and when to ask for a snapshot again
   std::set<RangeId> suspect_;                // replicas whose log has lost something
   std::map<RangeId, Instant> lonely_since_;  // damaged replicas, and when that was first seen

@@ -22,7 +22,7 @@ const std::string kRefused = "the receiver has refused it or has failed; its log
 
 using storage::join_path;
 
-Snapshots::Snapshots(SnapshotHost& host, const NodeEnvironment& env, const NodeOptions& options)
+Snapshots::Snapshots(SnapshotHost& host, const ShardEnvironment& env, const NodeOptions& options)
     : host_(host), env_(env), options_(options), alive_(std::make_shared<bool>(true)) {}
 
 Snapshots::~Snapshots() { *alive_ = false; }

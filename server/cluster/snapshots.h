@@ -52,6 +52,7 @@ class SnapshotHost {
   // Runs `task` once the shared log is durable up to its present end.
   virtual void when_log_durable(Task task) = 0;
   virtual uint64_t new_snapshot_id() = 0;  // unique per node, for ever
+  virtual const std::string& snapshots_dir() const = 0;
   virtual void snapshot_installed(Replica& replica) = 0;
 };
 
@@ -64,12 +65,12 @@ struct SnapshotMeta {
   std::string encode() const;
   static std::optional<SnapshotMeta> decode(std::string_view bytes);
 };
-std::string incoming_snapshot_dir(const std::string& data_dir, uint64_t snapshot_id);
+std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id);
 
 // Thread safety: on the range loop; file reads and writes run in the background.
 class Snapshots {
  public:
-  Snapshots(SnapshotHost& host, const NodeEnvironment& env, const NodeOptions& options);
+  Snapshots(SnapshotHost& host, const ShardEnvironment& env, const NodeOptions& options);
   ~Snapshots();
 
   // Leader: `need` came out of the core.
@@ -150,7 +151,7 @@ class Snapshots {
   static constexpr Duration kNanosecondsAByte = 100;
 
   SnapshotHost& host_;
-  const NodeEnvironment& env_;
+  const ShardEnvironment& env_;
   const NodeOptions& options_;
   std::map<uint64_t, Outgoing> outgoing_;  // by transfer id
   std::map<uint64_t, Incoming> incoming_;  // by snapshot id

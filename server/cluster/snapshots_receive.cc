@@ -78,8 +78,8 @@ class ReceiveJob {
 
 using storage::join_path;
 
-std::string incoming_snapshot_dir(const std::string& data_dir, uint64_t snapshot_id) {
-  return join_path(join_path(data_dir, "snap"), "in-" + std::to_string(snapshot_id));
+std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id) {
+  return join_path(snapshots_dir, "in-" + std::to_string(snapshot_id));
 }
 
 std::string SnapshotMeta::encode() const {
@@ -152,7 +152,7 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
   incoming.snapshot_id = host_.new_snapshot_id();
   incoming.progress = env_.clock->now();
   incoming.begin = std::move(begin);
-  incoming.dir = incoming_snapshot_dir(options_.data_dir, incoming.snapshot_id);
+  incoming.dir = incoming_snapshot_dir(host_.snapshots_dir(), incoming.snapshot_id);
   if (const std::string why = why_refused(incoming.begin); !why.empty()) {
     env_.log(LogLevel::kInfo, fmt::format("range {}: a snapshot from node {} is refused: {}",
                                           incoming.begin.range.value, from.value, why));

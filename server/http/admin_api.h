@@ -7,24 +7,29 @@
 #include <string>
 #include <vector>
 
-#include "config/node_config.h"
-#include "server/cluster/node.h"
 #include "server/http/http_guard.h"
 #include "server/http/http_server.h"
 #include "server/http/live_sources.h"
 #include "server/http/metrics_text.h"
 #include "server/http/router.h"
-#include "server/net/client_server.h"
-#include "server/net/peer_transport.h"
 #include "server/observe/process_facts.h"
 #include "server/runtime/event_loop.h"
 #include "server/runtime/spare_memory.h"
 
+namespace cairn::config {
+struct NodeConfig;
+}  // namespace cairn::config
+
 namespace cairn::server {
+
+class ClientServer;
+class NodeAdmin;
+class PeerTransport;
+struct CommandStats;
 
 // What the page of metrics and the API look at. All outlive the API; what is null is left out.
 struct AdminSources {
-  Node* node = nullptr;
+  NodeAdmin* node = nullptr;
   ClientServer* clients = nullptr;
   PeerTransport* data_net = nullptr;
   PeerTransport* link_net = nullptr;

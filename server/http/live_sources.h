@@ -6,14 +6,14 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/runtime/live_config.h"
+#include "server/runtime/config_change.h"
 #include "server/session/slow_log.h"
 
 namespace cairn::server {
 
 // Thread safety: called on the range loop.
 struct LiveSources {
-  std::function<Result<std::vector<ConfigChange>>(const LiveConfig::Changes&)> apply_config;  // as LiveConfig has it
+  std::function<Result<std::vector<ConfigChange>>(const ConfigValues&)> apply_config;  // as LiveConfig has it
   const SlowLog* slow_log = nullptr;
 };
 

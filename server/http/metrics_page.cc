@@ -6,13 +6,14 @@
 
 #include "base/ascii.h"
 #include "base/version.h"
-#include "server/cluster/footprint.h"
+#include "server/cluster/cluster_health.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/shard_facts.h"
 #include "server/http/admin_api.h"
 #include "server/http/metrics_storage.h"
-#include "server/replica/replica.h"
-#include "storage/log/shared_log.h"
-#include "storage/tablet/tablet.h"
-#include "storage/tablet/tablet_store.h"
+#include "server/net/client_server.h"
+#include "server/net/peer_transport.h"
+#include "server/replica/internal_commands.h"
 
 namespace cairn::server {
 namespace {
@@ -20,10 +21,9 @@ namespace {
 constexpr size_t kRangesByName = 64;  // with more replicas than these on the node, no metric names a range
 
 void add_node(MetricsText& page, const AdminSources& s) {
-  const Node& node = *s.node;
+  const NodeAdmin& node = *s.node;
   page.gauge("cairn_build_info", "Version of this binary.", 1, fmt::format("version=\"{}\"", kVersion));
-  page.gauge("cairn_uptime_seconds", "Time since this process started.",
-             number(node.router().now() - s.started) * 1e-9);
+  page.gauge("cairn_uptime_seconds", "Time since this process started.", number(node.now() - s.started) * 1e-9);
   page.gauge("cairn_node_ready", "1 if /readyz answers 200.", node.ready(nullptr) ? 1 : 0);
   page.gauge("cairn_node_id", "Id of this node.", number(node.identity().node.value));
   page.gauge("cairn_node_incarnation", "Times this node has been started.", number(node.identity().incarnation.value));
@@ -35,8 +35,8 @@ void add_node(MetricsText& page, const AdminSources& s) {
   page.gauge("cairn_nodes", "", number(peers.size() - reachable), "state=\"unreachable\"");
 }
 
-void add_cluster(MetricsText& page, const Node& node) {
-  const HealthSummary& health = node.health().summary();
+void add_cluster(MetricsText& page, const NodeAdmin& node) {
+  const HealthSummary& health = node.health();
   for (const auto& [state, count] :
        {std::pair("leaderless", health.leaderless), std::pair("refusing_writes", health.refusing),
         std::pair("short_of_copies", health.short_of_copies), std::pair("at_risk", health.at_risk)}) {
@@ -47,7 +47,7 @@ void add_cluster(MetricsText& page, const Node& node) {
   }
   for (const PeerView& peer : node.peers()) {
     const bool self = peer.record.id == node.identity().node;
-    const auto ahead = self ? 0 : node.health().clock_ms(peer.record.id);
+    const auto ahead = self ? 0 : node.report_of(peer.record.id).clock_ahead_ms;
     if (!ahead) continue;
     page.gauge("cairn_clock_ahead_seconds", "How far the clock of another node is ahead of the one here.",
                static_cast<double>(*ahead) / 1000, fmt::format("node=\"{}\"", peer.record.id.value));
@@ -59,30 +59,31 @@ void add_clients(MetricsText& page, const AdminSources& s) {
   page.gauge("cairn_resp_connections", "Client connections.", number(s.clients->connections()));
   page.counter("cairn_resp_accepted_connections_total", "Client connections accepted.", client.accepted);
   page.counter("cairn_resp_rejected_connections_total", "Client connections refused: client.max.", client.rejected);
-  const SessionHub& hub = std::as_const(*s.node).router().hub();
+  page.counter("cairn_resp_received_bytes_total", "Bytes from clients.", client.bytes_in);
+  page.counter("cairn_resp_sent_bytes_total", "Bytes to clients.", client.bytes_out);
+}
+
+void add_sessions(MetricsText& page, const ShardFacts& shard) {
+  const ClientLimitMetrics& closed = shard.closed_clients;
   for (const auto& [reason, count] :
-       {std::pair("query_buffer", &hub.limits.query_buffer), std::pair("output_buffer", &hub.limits.output_buffer),
-        std::pair("idle", &hub.limits.idle), std::pair("login", &hub.limits.login),
-        std::pair("killed", &hub.limits.killed)}) {
+       {std::pair("query_buffer", &closed.query_buffer), std::pair("output_buffer", &closed.output_buffer),
+        std::pair("idle", &closed.idle), std::pair("login", &closed.login), std::pair("killed", &closed.killed)}) {
     page.counter("cairn_resp_closed_connections_total", "Client connections closed by this node, by reason.", *count,
                  fmt::format("reason=\"{}\"", reason));
   }
   page.gauge("cairn_resp_postponed_connections", "Client connections that wait for the end of a CLIENT PAUSE.",
-             number(hub.postponed()));
-  page.gauge("cairn_resp_slow_commands", "Commands in the slow log.", number(hub.slow_log.entries().size()));
-  page.counter("cairn_resp_received_bytes_total", "Bytes from clients.", client.bytes_in);
-  page.counter("cairn_resp_sent_bytes_total", "Bytes to clients.", client.bytes_out);
-  const RouterMetrics& commands = s.node->router().metrics();
-  page.counter("cairn_resp_commands_total", "Commands that reached a range.", commands.commands);
+             number(shard.paused_clients));
+  page.gauge("cairn_resp_slow_commands", "Commands in the slow log.", number(shard.slow_commands));
+  page.counter("cairn_resp_commands_total", "Commands that reached a range.", shard.own.commands);
   page.counter("cairn_resp_commands_local_total", "Of these, run by a replica on this node at once.",
-               commands.commands_local);
-  const auto& forwarding = s.node->router().forwarding().metrics();
+               shard.own.commands_local);
+  const auto& forwarding = shard.forwarding;
   page.counter("cairn_resp_forwarded_total", "Commands sent to another node.", forwarding.forwarded);
   page.counter("cairn_resp_forward_refused_total", "Forwarded commands that came back: not the leader.",
                forwarding.refused);
   page.counter("cairn_resp_forward_expired_total", "Commands that found no leader in time.", forwarding.expired);
   page.counter("cairn_resp_forward_lost_total", "Forwarded writes whose outcome is unknown.", forwarding.lost);
-  const auto& follower_reads = s.node->router().follower_reads().metrics();
+  const auto& follower_reads = shard.follower_reads;
   page.counter("cairn_follower_reads_total", "Reads that a replica here answered while it followed.",
                follower_reads.served);
   page.counter("cairn_follower_reads_rounds_total", "Times that a leader was asked for followers' reads here.",
@@ -113,19 +114,18 @@ void add_commands(MetricsText& page, const CommandStats& stats) {
   }
 }
 
-void add_log(MetricsText& page, const Node& node) {
-  const auto& log = node.log().metrics();
+void add_log(MetricsText& page, const ShardFacts& shard) {
+  const auto& log = shard.log;
   page.counter("cairn_log_syncs_total", "Durable writes of the log.", log.syncs);
   page.counter("cairn_log_written_bytes_total", "Bytes written to the log.", log.bytes_written);
   page.counter("cairn_log_segments_created_total", "Log segments made.", log.segments_created);
   page.counter("cairn_log_segments_recycled_total", "Log segments used again.", log.segments_recycled);
   page.histogram("cairn_log_sync_duration_seconds", "Time of one durable write of the log.", log.sync_duration.view());
-  page.counter("cairn_log_writes_acked_total", "Acknowledged commands with effects.",
-               node.metrics().replica.writes_acked);
+  page.counter("cairn_log_writes_acked_total", "Acknowledged commands with effects.", shard.own.replica.writes_acked);
 }
 
-void add_consensus(MetricsText& page, const Node& node) {
-  const auto& replica = node.metrics().replica;
+void add_consensus(MetricsText& page, const ShardFacts& shard) {
+  const auto& replica = shard.own.replica;
   page.counter("cairn_consensus_proposals_total", "Entries proposed.", replica.entries_proposed);
   page.counter("cairn_consensus_applied_total", "Entries applied.", replica.entries_applied);
   page.counter("cairn_consensus_leader_changes_total", "Times a replica here became leader.", replica.leader_changes);
@@ -139,7 +139,7 @@ void add_consensus(MetricsText& page, const Node& node) {
   page.counter("cairn_evaluations_total", "Commands evaluated.", replica.evaluations);
   const auto lookups = [&](const char* name, const char* help, auto member) {
     page.counter(name, help, replica.lookups.*member, "by=\"leader\"");
-    page.counter(name, "", node.router().follower_reads().metrics().lookups.*member, "by=\"follower\"");
+    page.counter(name, "", shard.follower_reads.lookups.*member, "by=\"follower\"");
   };
   lookups("cairn_keyspace_hits_total", "Keys that reading commands have found.", &KeyLookupMetrics::hits);
   lookups("cairn_keyspace_misses_total", "Keys that reading commands have not found.", &KeyLookupMetrics::misses);
@@ -149,10 +149,10 @@ void add_consensus(MetricsText& page, const Node& node) {
   page.counter("cairn_writes_held_total", "Writes that had to wait because flushes lagged.", replica.writes_held);
   page.counter("cairn_writes_behind_total",
                "Writes that had to wait because too much was proposed and not committed yet.", replica.writes_behind);
-  page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", node.metrics().handovers);
-  const auto& snapshots = node.snapshots().metrics();
+  page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", shard.own.handovers);
+  const auto& snapshots = shard.snapshots;
   page.counter("cairn_replica_repairs_total", "Damaged replicas that a snapshot from their leader has mended.",
-               node.metrics().repairs);
+               shard.own.repairs);
   page.counter("cairn_consensus_snapshots_total", "Snapshots by direction and result.", snapshots.sent,
                "direction=\"out\",result=\"ok\"");
   page.counter("cairn_consensus_snapshots_total", "", snapshots.failed, "direction=\"out\",result=\"failed\"");
@@ -163,6 +163,18 @@ void add_consensus(MetricsText& page, const Node& node) {
   page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
 }
 
+void add_shards(MetricsText& page, const NodeAdmin& node) {
+  const std::vector<ShardFacts> shards = node.shards();
+  for (const ShardFacts& shard : shards) {
+    if (shards.size() > 1) page.set_common_label(fmt::format("shard=\"{}\"", shard.number));
+    add_sessions(page, shard);
+    add_log(page, shard);
+    add_consensus(page, shard);
+    add_store_metrics(page, shard, node.default_keyspace().strategy);
+  }
+  page.set_common_label("");
+}
+
 // What the replicas here say, in one pass.
 struct RangeFacts {
   size_t leaders = 0, leaderless = 0, damaged = 0;
@@ -171,14 +183,13 @@ struct RangeFacts {
   std::map<RangeId, std::pair<uint64_t, uint64_t>> by_range;  // lag of its farthest follower (0 if not led), bytes
 };
 
-RangeFacts look_at_ranges(const Node& node) {
+RangeFacts look_at_ranges(const NodeAdmin& node) {
   RangeFacts facts;
   for (const PeerView& peer : node.peers()) {
     if (peer.record.id != node.identity().node) facts.lag[peer.record.id] = 0;
   }
-  for (const auto& [id, r] : node.replicas()) {
-    const auto status = r->core().status();
-    const auto stats = r->tablet().stats();
+  for (const RangeId id : node.local_ranges()) {
+    const auto [status, stats, accepts_commands] = *node.replica(id);
     uint64_t farthest = 0;
     for (const auto& peer : status.peers) {
       const uint64_t lag = status.last_index > peer.match ? status.last_index.value - peer.match.value : 0;
@@ -196,13 +207,14 @@ RangeFacts look_at_ranges(const Node& node) {
   return facts;
 }
 
-void add_ranges(MetricsText& page, const Node& node) {
+void add_ranges(MetricsText& page, const NodeAdmin& node) {
   const RangeFacts facts = look_at_ranges(node);
-  const size_t all = node.replicas().size();
+  const size_t all = node.local_ranges().size();
+  const std::string protocol = fmt::format("protocol=\"{}\"", node.default_keyspace().consensus);
   page.gauge("cairn_consensus_groups", "Replicas on this node by role.", number(facts.leaders),
-             "protocol=\"raft\",role=\"leader\"");
-  page.gauge("cairn_consensus_groups", "", number(all - facts.leaders), "protocol=\"raft\",role=\"follower\"");
-  const size_t under_replicated = node.health().summary().led_short_of_copies;
+             protocol + ",role=\"leader\"");
+  page.gauge("cairn_consensus_groups", "", number(all - facts.leaders), protocol + ",role=\"follower\"");
+  const size_t under_replicated = node.health().led_short_of_copies;
   const size_t unwell = std::min(all, facts.leaderless + facts.damaged + under_replicated);
   for (const auto& [state, count] :
        {std::pair("healthy", all - unwell), std::pair("leaderless", facts.leaderless),
@@ -278,8 +290,7 @@ void add_admin(MetricsText& page, const AdminSources& s) {
 }
 
 // What takes disk and memory, part by part: the parts of the memory add up to what is resident.
-void add_footprint(MetricsText& page, Node& node, const HostFacts& host) {
-  const Footprint used = footprint(node, node.store().gauges());
+void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& host) {
   for (const auto& [kind, bytes] :
        {std::pair("sstables", used.tables), std::pair("unfinished_sstables", used.unfinished),
         std::pair("log", used.log), std::pair("reserve", used.reserve)}) {
@@ -329,14 +340,14 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_cluster(page, *s.node);
   add_clients(page, s);
   add_commands(page, *s.stats);
-  add_log(page, *s.node);
-  add_consensus(page, *s.node);
+  add_shards(page, *s.node);
   add_ranges(page, *s.node);
-  add_storage_metrics(page, *s.node);
+  const Footprint used = s.node->footprint();
+  add_storage_metrics(page, *s.node, used);
   add_peers(page, s);
   add_loops(page, s);
   add_admin(page, s);
-  add_footprint(page, *s.node, host);
+  add_footprint(page, used, host);
   add_host(page, host);
   return page.take();
 }

@@ -5,8 +5,7 @@
 
 #include <algorithm>
 
-#include "storage/io/paced_deleter.h"
-#include "storage/tablet/tablet_store.h"
+#include "server/cluster/shard_facts.h"
 
 namespace cairn::server {
 namespace {
@@ -26,8 +25,8 @@ void add_amplification(MetricsText& page, const storage::Amplification& a) {
   page.gauge("cairn_lsm_space_amplification", "Bytes of SSTables per live byte.", a.space());
 }
 
-void add_counts(MetricsText& page, const Node& node) {
-  const auto& store = node.store().metrics();
+void add_counts(MetricsText& page, const ShardFacts& shard) {
+  const auto& store = shard.store;
   page.counter("cairn_lsm_flushes_total", "Memtables flushed.", store.flushes);
   page.counter("cairn_lsm_compactions_total", "Compactions done.", store.compactions);
   page.histogram("cairn_lsm_flush_seconds", "Time of writing out one memtable.", store.flush_time.view());
@@ -35,31 +34,20 @@ void add_counts(MetricsText& page, const Node& node) {
   page.counter("cairn_lsm_compaction_bytes_total", "Bytes of compactions.", store.bytes_compacted_in,
                "direction=\"read\"");
   page.counter("cairn_lsm_compaction_bytes_total", "", store.bytes_compacted_out, "direction=\"written\"");
-  page.gauge("cairn_lsm_compaction_strategy_info", "By which the keyspace is compacted.", 1,
-             fmt::format("keyspace=\"default\",strategy=\"{}\"", storage::to_string(node.compaction_strategy())));
-  page.gauge("cairn_lsm_compression_info", "Of the keyspace's SSTables.", 1,
-             fmt::format("keyspace=\"default\",compression=\"{}\"", storage::to_string(node.compression())));
-  add_amplification(page, node.store().amplification());
+  add_amplification(page, shard.amplification);
   page.counter("cairn_lsm_disk_fetches_total", "Row fetches that went to the background.", store.disk_fetches);
   page.counter("cairn_lsm_corrupt_blocks_total", "Blocks whose checksum was wrong.", store.corrupt_blocks);
   page.counter("cairn_lsm_scrubs_total", "Complete passes over SSTables.", store.scrubs);
   page.counter("cairn_lsm_scrubbed_bytes_total", "Bytes of SSTables that scrubs have read.", store.scrubbed_bytes);
   page.counter("cairn_lsm_scrub_errors_total", "SSTables that scrubs found damaged or could not judge.",
                store.scrub_errors);
-  page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
-             "When the newest complete scrub ended; 0: none was since the start.",
-             number(node.store().scrub_status().ended_ms) / 1000);
-  const storage::PacedDeleter& deleter = node.store().deleter();
   page.gauge("cairn_lsm_deletions_waiting", "Files that nobody needs any more and that are still to be unlinked.",
-             number(deleter.waiting()));
-  page.counter("cairn_lsm_deleted_files_total", "Files unlinked because nobody needed them.", deleter.removed());
-  page.counter("cairn_lsm_deleted_bytes_total", "Bytes given back with them.", deleter.removed_bytes());
+             number(shard.deletions.waiting));
+  page.counter("cairn_lsm_deleted_files_total", "Files unlinked because nobody needed them.",
+               number(shard.deletions.files));
+  page.counter("cairn_lsm_deleted_bytes_total", "Bytes given back with them.", number(shard.deletions.bytes));
   page.counter("cairn_lsm_deletion_errors_total", "Files that could not be unlinked; the next start tries again.",
-               deleter.failures());
-  page.gauge("cairn_disk_has_room", "0 while writes are refused for want of space.", node.has_room() ? 1 : 0);
-  page.gauge("cairn_disk_reserve_bytes", "Disk space kept back; 0 while it is in use because the disk is full.",
-             number(node.reserve_bytes()));
-  page.gauge("cairn_writes_flow", "0 while writes wait because flushes lag.", node.store().has_memory() ? 1 : 0);
+               number(shard.deletions.failures));
 }
 
 void add_tree(MetricsText& page, const storage::StoreGauges& gauges) {
@@ -98,8 +86,8 @@ void add_cache(MetricsText& page, const storage::StoreGauges& gauges) {
   }
 }
 
-void add_compactions(MetricsText& page, const Node& node) {
-  const auto& store = node.store().metrics();
+void add_compactions(MetricsText& page, const ShardFacts& shard, storage::StrategyKind present) {
+  const auto& store = shard.store;
   page.counter("cairn_lsm_compaction_seconds_total", "Time in which compactions were under way.",
                number(store.compaction_ns.get()) * 1e-9);
   page.counter("cairn_lsm_io_waits_total", "Times that a compaction waited for its turn at the device.",
@@ -109,7 +97,7 @@ void add_compactions(MetricsText& page, const Node& node) {
     for (const auto cause : storage::kCompactionCauses) {
       const auto& moved = store.moved[static_cast<size_t>(strategy)][static_cast<size_t>(cause)];
       // What there is from the start, for dashboards; the rest once there was any.
-      const bool usual = strategy == node.compaction_strategy() && cause == storage::CompactionCause::kSize;
+      const bool usual = strategy == present && cause == storage::CompactionCause::kSize;
       if (!usual && moved.read.get() == 0 && moved.written.get() == 0) continue;
       const std::string labels =
           fmt::format("strategy=\"{}\",reason=\"{}\"", storage::to_string(strategy), storage::to_string(cause));
@@ -120,9 +108,9 @@ void add_compactions(MetricsText& page, const Node& node) {
   }
 }
 
-void add_stalls(MetricsText& page, const Node& node) {
-  const auto& store = node.store().metrics();
-  const NodeMetrics& metrics = node.metrics();
+void add_stalls(MetricsText& page, const ShardFacts& shard) {
+  const auto& store = shard.store;
+  const ShardMetrics& metrics = shard.own;
   for (const auto& [cause, count] :
        {std::pair("memory", &metrics.memory_stalls),
         std::pair("no_space", &store.stalls[static_cast<size_t>(storage::FlushStall::kNoSpace)]),
@@ -140,8 +128,8 @@ void add_stalls(MetricsText& page, const Node& node) {
   }
 }
 
-void add_reads(MetricsText& page, const Node& node) {
-  const auto& store = node.store().metrics();
+void add_reads(MetricsText& page, const ShardFacts& shard) {
+  const auto& store = shard.store;
   const auto& lookups = [&](const char* kind, const Counter& hits, const Counter& misses) {
     const std::string labels = fmt::format("kind=\"{}\"", kind);
     page.counter(
@@ -166,14 +154,28 @@ void add_reads(MetricsText& page, const Node& node) {
 
 }  // namespace
 
-void add_storage_metrics(MetricsText& page, Node& node) {
-  add_counts(page, node);
-  const storage::StoreGauges gauges = node.store().gauges();
-  add_tree(page, gauges);
-  add_cache(page, gauges);
-  add_compactions(page, node);
-  add_stalls(page, node);
-  add_reads(page, node);
+void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footprint& used) {
+  const KeyspaceFacts keyspace = node.default_keyspace();
+  page.gauge("cairn_lsm_compaction_strategy_info", "By which the keyspace is compacted.", 1,
+             fmt::format("keyspace=\"default\",strategy=\"{}\"", storage::to_string(keyspace.strategy)));
+  page.gauge("cairn_lsm_compression_info", "Of the keyspace's SSTables.", 1,
+             fmt::format("keyspace=\"default\",compression=\"{}\"", storage::to_string(keyspace.compression)));
+  page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
+             "When the newest complete scrub ended; 0: none was since the start.",
+             number(node.scrub_status().ended_ms) / 1000);
+  page.gauge("cairn_disk_has_room", "0 while writes are refused for want of space.", node.has_room() ? 1 : 0);
+  page.gauge("cairn_disk_reserve_bytes", "Disk space kept back; 0 while it is in use because the disk is full.",
+             number(used.reserve));
+  page.gauge("cairn_writes_flow", "0 while writes wait because flushes lag.", node.has_memory() ? 1 : 0);
+}
+
+void add_store_metrics(MetricsText& page, const ShardFacts& shard, storage::StrategyKind strategy) {
+  add_counts(page, shard);
+  add_tree(page, shard.gauges);
+  add_cache(page, shard.gauges);
+  add_compactions(page, shard, strategy);
+  add_stalls(page, shard);
+  add_reads(page, shard);
 }
 
 }  // namespace cairn::server

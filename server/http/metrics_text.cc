@@ -3,17 +3,15 @@
 #include <fmt/format.h>
 
 namespace cairn::server {
-namespace {
 
 // Whole numbers as such, others by the shortest text that reads back as the same number.
-void sample(std::string& text, std::string_view name, std::string_view labels, double value) {
+void MetricsText::sample(std::string& text, std::string_view name, std::string_view labels, double value) const {
   text += name;
-  if (!labels.empty()) text += fmt::format("{{{}}}", labels);
+  const char* comma = labels.empty() || common_label_.empty() ? "" : ",";
+  if (!labels.empty() || !common_label_.empty()) text += fmt::format("{{{}{}{}}}", common_label_, comma, labels);
   const auto whole = static_cast<int64_t>(value);
   text += value == static_cast<double>(whole) ? fmt::format(" {}\n", whole) : fmt::format(" {}\n", value);
 }
-
-}  // namespace
 
 void MetricsText::counter(std::string_view name, std::string_view help, double value, std::string_view labels) {
   sample(family(name, help, "counter"), name, labels, value);

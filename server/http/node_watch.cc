@@ -1,8 +1,8 @@
 #include "server/http/node_watch.h"
 
 #include "base/version.h"
-#include "server/cluster/footprint.h"
-#include "storage/tablet/tablet_store.h"
+#include "server/cluster/node_admin.h"
+#include "server/session/command_stats.h"
 
 namespace cairn::server {
 
@@ -12,7 +12,7 @@ void NodeWatch::start() {
   s_.admin_executor->run_after(kPeriod, [weak = weak_from_this()] {
     const auto self = weak.lock();
     if (!self) return;
-    self->s_.range_executor->post([weak, host = host_facts(self->s_.node->options().data_dir)] {
+    self->s_.range_executor->post([weak, host = host_facts(self->s_.node->data_dir())] {
       const auto self = weak.lock();
       if (!self) return;
       self->look(host);
@@ -24,8 +24,8 @@ void NodeWatch::start() {
 }
 
 void NodeWatch::look(const HostFacts& host) {
-  Node& node = *s_.node;
-  const Instant now = node.router().now();
+  NodeAdmin& node = *s_.node;
+  const Instant now = node.now();
   const uint64_t commands = s_.stats->commands.get();
   if (looked_at_ != 0 && now > looked_at_) {
     const uint64_t since = commands - std::min(commands, commands_);  // the statistics may have been reset
@@ -36,7 +36,7 @@ void NodeWatch::look(const HostFacts& host) {
   own_.version = kVersion;
   own_.uptime_s = (now - s_.started) / kSecond;
   own_.memory_bytes = host.process.rss_bytes;
-  own_.disk_bytes = footprint(node, node.store().gauges()).disk();
+  own_.disk_bytes = node.footprint().disk();
   own_.disk_free_bytes = host.disk_free_bytes;
   own_.disk_size_bytes = host.disk_size_bytes;
   node.set_facts(own_);
@@ -44,7 +44,7 @@ void NodeWatch::look(const HostFacts& host) {
   for (const PeerView& peer : node.peers()) {
     const NodeId id = peer.record.id;
     if (peer.reachable) {
-      reached_ms_[id] = node.router().wall_us() / 1000;
+      reached_ms_[id] = node.wall_ms();
       down_ms_.erase(id);
     } else if (const auto reached = reached_ms_.find(id); reached != reached_ms_.end()) {
       down_ms_.try_emplace(id, reached->second);

@@ -2,20 +2,20 @@
 
 #include <fmt/format.h>
 
-#include "server/replica/replica.h"
+#include "server/cluster/node_admin.h"
 
 namespace cairn::server {
 namespace {
 
 // Empty: the range that is asked for is not here.
-std::vector<Replica*> replicas_of(const Node& node, const Call& call) {
-  std::vector<Replica*> found;
+std::vector<RangeId> replicas_of(const NodeAdmin& node, const Call& call) {
+  std::vector<RangeId> found;
   const auto wanted = call.number("range");
   const std::string* keyspace = call.text("keyspace");
-  for (const auto& [id, replica] : node.replicas()) {
+  for (const RangeId id : node.local_ranges()) {
     if (wanted && id.value != *wanted) continue;
     if (keyspace != nullptr && (id == kSystemRange) != (*keyspace == "system")) continue;
-    found.push_back(replica.get());
+    found.push_back(id);
   }
   return found;
 }

@@ -5,46 +5,31 @@
 
 #include "base/checksum.h"
 #include "base/version.h"
+#include "server/cluster/cluster_health.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/snapshots.h"
 #include "server/http/admin_api.h"
 #include "server/http/node_watch.h"
 #include "server/http/replica_calls.h"
-#include "server/replica/replica.h"
-#include "storage/tablet/tablet.h"
-#include "storage/tablet/tablet_store.h"
+#include "server/replica/internal_commands.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
 
-json compaction_json(const Node& node, bool system) {
-  const bool chosen = !system && node.directory().keyspace().strategy.has_value();
-  const auto strategy = system ? node.options().store.strategy : node.compaction_strategy();
-  return {{"strategy", storage::to_string(strategy)}, {"origin", chosen ? "keyspace" : "configuration"}};
-}
-
-json compression_json(const Node& node, bool system) {
-  const bool chosen = !system && node.directory().keyspace().compression.has_value();
-  const auto compression = system ? node.options().store.compression : node.compression();
-  return {{"algorithm", storage::to_string(compression)}, {"origin", chosen ? "keyspace" : "configuration"}};
-}
-
-json keyspace_json(const Node& node, std::string_view name) {
-  const auto& cluster = node.directory().cluster();
-  const bool system = name == "system";
-  const size_t voters = node.replicas().contains(kSystemRange)
-                            ? node.replicas().at(kSystemRange)->core().status().configuration.voters.size()
-                            : 0;
+json keyspace_json(const NodeAdmin& node, std::string_view name) {
+  const KeyspaceFacts facts = name == "system" ? node.system_keyspace() : node.default_keyspace();
+  const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
   return {{"name", name},
-          {"consensus", "raft"},
-          {"sharding", system || node.router().whole() ? "whole" : "hash"},
-          {"replication_factor", system    ? voters
-                                 : cluster ? cluster->replication_factor
-                                           : 0},
-          {"ranges", system ? 1 : node.directory().ranges().size()},
+          {"consensus", facts.consensus},
+          {"sharding", facts.whole ? "whole" : "hash"},
+          {"replication_factor", facts.replication_factor},
+          {"ranges", facts.ranges},
           {"durability", "always"},
-          {"compaction", compaction_json(node, system)},
-          {"compression", compression_json(node, system)}};
+          {"compaction", {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}}},
+          {"compression",
+           {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
 }
 
 void patch_keyspace(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -90,25 +75,26 @@ struct LocalCounts {
   size_t leading = 0, leaderless = 0, damaged = 0;
 };
 
-LocalCounts count_replicas(const Node& node) {
+LocalCounts count_replicas(const NodeAdmin& node) {
   LocalCounts counts;
-  for (const auto& [id, replica] : node.replicas()) {
-    counts.leading += replica->core().role() == consensus::Role::kLeader ? 1 : 0;
-    counts.leaderless += replica->core().leader().value == 0 ? 1 : 0;
-    counts.damaged += replica->core().status().suspect || replica->tablet().stats().corrupt ? 1 : 0;
+  for (const RangeId id : node.local_ranges()) {
+    const RangeStatus status = *node.replica(id);
+    counts.leading += status.consensus.role == consensus::Role::kLeader ? 1 : 0;
+    counts.leaderless += status.consensus.leader.value == 0 ? 1 : 0;
+    counts.damaged += status.consensus.suspect || status.tablet.corrupt ? 1 : 0;
   }
   return counts;
 }
 
-json messages_of(const Node& node, const std::string& not_ready) {
+json messages_of(const NodeAdmin& node, const std::string& not_ready) {
   json list = json::array();
-  for (const HealthMessage& m : node.health().summary().messages) {
+  for (const HealthMessage& m : node.health().messages) {
     list.push_back(message(m.name, m.error, m.text, m.hint));
   }
   if (!not_ready.empty()) {
     list.push_back(message("not_ready", false, not_ready, "It passes by itself once enough nodes are up."));
   }
-  if (!node.store().has_memory()) {
+  if (!node.has_memory()) {
     list.push_back(message("flushes_lag", false, "writes wait for memtables to be flushed",
                            "The disk is slower than the writes; it passes when they ebb."));
   }
@@ -122,14 +108,14 @@ json decisive_json(const HealthSummary& health) {
 }
 
 void cluster(const AdminSources& s, const AdminDone& done) {
-  const Node& node = *s.node;
+  const NodeAdmin& node = *s.node;
   std::string why;
   const bool ready = node.cluster_ready(&why);
   const auto peers = node.peers();
   const auto reachable = static_cast<size_t>(
       std::count_if(peers.begin(), peers.end(), [](const PeerView& peer) { return peer.reachable; }));
   const LocalCounts counts = count_replicas(node);
-  const HealthSummary& health = node.health().summary();
+  const HealthSummary& health = node.health();
   const json messages = messages_of(node, ready ? "" : why);
   done(json_reply({{"id", to_hex(node.identity().cluster)},
                    {"version", kVersion},
@@ -143,7 +129,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                    {"nodes", {{"total", peers.size()}, {"reachable", reachable}}},
                    {"ranges",
                     {{"total", node.directory().ranges().size()},
-                     {"local", node.replicas().size()},
+                     {"local", node.local_ranges().size()},
                      {"led_here", counts.leading},
                      {"leaderless", counts.leaderless},
                      {"damaged", counts.damaged}}},
@@ -167,10 +153,11 @@ json facts_json(const NodeFacts& facts) {
           {"disk_size_bytes", facts.disk_size_bytes}};
 }
 
-json node_json(const Node& node, const NodeWatch& watch, const PeerView& peer) {
+json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& peer) {
   const bool self = peer.record.id == node.identity().node;
   const auto down = watch.down_since_ms(peer.record.id);
-  const NodeFacts* facts = self ? &watch.own() : node.health().facts(peer.record.id);
+  const PeerReportFacts report = node.report_of(peer.record.id);
+  const std::optional<NodeFacts> facts = self ? watch.own() : report.facts;
   size_t owned = 0, held = 0;
   for (const auto& [id, range] : node.directory().ranges()) {
     owned += node.directory().owner(id) == peer.record.id ? 1 : 0;
@@ -186,9 +173,9 @@ json node_json(const Node& node, const NodeWatch& watch, const PeerView& peer) {
           {"incarnation", peer.incarnation.value},
           {"state", peer.reachable ? "reachable" : "unreachable"},
           {"down_since", peer.reachable || !down ? json(nullptr) : json(*down / 1000)},
-          {"facts", facts != nullptr && !facts->version.empty() ? facts_json(*facts) : json(nullptr)},
+          {"facts", facts && !facts->version.empty() ? facts_json(*facts) : json(nullptr)},
           {"self", self},
-          {"disk_full", !node.health().has_room(peer.record.id)},
+          {"disk_full", !report.has_room},
           {"ranges_owned", owned},
           {"ranges_held", held}};
 }
@@ -218,7 +205,7 @@ json job_json(const SnapshotTransfer& transfer) {
 
 void jobs(const AdminSources& s, const std::string* id, const AdminDone& done) {
   json list = json::array();
-  for (const SnapshotTransfer& transfer : s.node->snapshots().transfers()) {
+  for (const SnapshotTransfer& transfer : s.node->transfers()) {
     json job = job_json(transfer);
     if (id != nullptr && job.at("id") == *id) return done(json_reply(job));
     list.push_back(std::move(job));

@@ -1,5 +1,6 @@
 // Whether the node lives and serves, for load balancers and people; metrics; the version.
 #include "base/version.h"
+#include "server/cluster/node_admin.h"
 #include "server/http/admin_api.h"
 
 namespace cairn::server {
@@ -18,14 +19,14 @@ void ready(const AdminSources& s, const AdminDone& done) {
 void probe(const AdminSources& s, const AdminDone& done) {
   std::string why;
   if (!s.node->cluster_ready(&why)) return done(Problem{.status = 503, .detail = why}.reply());
-  s.node->router().probe([done](const std::string& error) {
+  s.node->probe([done](const std::string& error) {
     if (error.empty()) return done(json_reply({{"ok", true}}));
     done(Problem{.status = 503, .detail = error}.reply());
   });
 }
 
 void metrics(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  s.range_executor->post([&s, call, done, host = host_facts(s.node->options().data_dir)] {
+  s.range_executor->post([&s, call, done, host = host_facts(s.node->data_dir())] {
     const bool open = call->type == kOpenMetricsType;
     done({200, std::string(call->type),
           metrics_page(s, host, open ? MetricsFormat::kOpenMetrics : MetricsFormat::kPrometheus)});

@@ -26,7 +26,7 @@ void patch(const AdminSources& s, const CallPointer& call, const AdminDone& done
                         .field = "if-match"}
                     .reply());
   }
-  LiveConfig::Changes changes;
+  ConfigValues changes;
   const auto keys = config::key_specs();
   for (const auto& [name, value] : call->body.items()) {
     const bool known = std::any_of(keys.begin(), keys.end(),

@@ -4,9 +4,10 @@
 #include <algorithm>
 #include <map>
 
+#include "server/cluster/node_admin.h"
 #include "server/http/admin_api.h"
 #include "server/http/replica_calls.h"
-#include "server/replica/replica.h"
+#include "server/replica/internal_commands.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -33,7 +34,7 @@ struct ReplicaView {
   bool reachable = false;
 };
 
-std::vector<ReplicaView> replica_views(const Node& node, const RangeStatus& status, bool confirmed) {
+std::vector<ReplicaView> replica_views(const NodeAdmin& node, const RangeStatus& status, bool confirmed) {
   std::map<NodeId, bool> reachable;
   for (const PeerView& peer : node.peers()) reachable[peer.record.id] = peer.reachable;
   std::vector<ReplicaView> views;
@@ -73,7 +74,7 @@ json local_json(const RangeStatus& status) {
 }
 
 // As its confirmed leader tells it, or as far as this node knows without one.
-json range_json(const Node& node, RangeId id, const std::optional<RangeStatus>& confirmed) {
+json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStatus>& confirmed) {
   json out = {{"id", id.value}, {"keyspace", "system"}, {"slots", nullptr}, {"generation", 0}};
   const auto descriptor = node.directory().ranges().find(id);
   if (descriptor != node.directory().ranges().end()) {
@@ -86,8 +87,8 @@ json range_json(const Node& node, RangeId id, const std::optional<RangeStatus>& 
   RangeStatus status;
   bool damaged = false;
   out["local"] = nullptr;
-  if (const auto replica = node.replicas().find(id); replica != node.replicas().end()) {
-    status = replica->second->status();
+  if (const auto replica = node.replica(id)) {
+    status = *replica;
     damaged = status.consensus.suspect || status.tablet.corrupt;
     out["local"] = local_json(status);
   }
@@ -133,7 +134,7 @@ class Gather : public std::enable_shared_from_this<Gather> {
       for (const RangeId id : ids) self->arrived(id, std::nullopt);
     });
     for (const RangeId id : ids) {
-      s_.node->router().confirmed_status(
+      s_.node->confirmed_status(
           id, [self = shared_from_this(), id](const std::optional<RangeStatus>& status) { self->arrived(id, status); });
     }
   }
@@ -162,7 +163,7 @@ void one_range(const AdminSources& s, RangeId id, const AdminDone& done) {
   })->start({id});
 }
 
-bool known(const Node& node, RangeId id) { return id == kSystemRange || node.directory().ranges().contains(id); }
+bool known(const NodeAdmin& node, RangeId id) { return id == kSystemRange || node.directory().ranges().contains(id); }
 
 bool wanted(const Call& call, const json& range) {
   if (const auto node = call.number("node")) {
@@ -186,7 +187,7 @@ std::string next_link(const Call& call, uint64_t after) {
 }
 
 void range_list(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  const Node& node = *s.node;
+  const NodeAdmin& node = *s.node;
   const std::string* keyspace = call->text("keyspace");
   const auto after = call->number("cursor");
   const uint64_t limit = call->number("limit").value_or(kPageMax);

@@ -1,8 +1,7 @@
 // Checking the SSTables of this node while it serves.
+#include "server/cluster/node_admin.h"
 #include "server/http/admin_api.h"
 #include "server/http/replica_calls.h"
-#include "server/replica/replica.h"
-#include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
 namespace {
@@ -26,16 +25,14 @@ json scrub_json(const storage::ScrubStatus& status) {
           {"findings", std::move(findings)}};
 }
 
-void start(const AdminSources& s, const std::vector<Replica*>& replicas, const AdminDone& done) {
-  std::vector<RangeId> ranges;
-  for (const Replica* replica : replicas) ranges.push_back(replica->range());
+void start(const AdminSources& s, const std::vector<RangeId>& ranges, const AdminDone& done) {
   if (!s.node->start_scrub(ranges)) {
     return done(Problem{.status = 409,
                         .detail = "a scrub is under way on this node",
                         .hint = "GET /v1/storage/scrub shows how far it is; DELETE ends it."}
                     .reply());
   }
-  done(json_reply(scrub_json(s.node->store().scrub_status()), 202));
+  done(json_reply(scrub_json(s.node->scrub_status()), 202));
 }
 
 void cancel(const AdminSources& s, const AdminDone& done) {
@@ -45,7 +42,7 @@ void cancel(const AdminSources& s, const AdminDone& done) {
                         .hint = "GET /v1/storage/scrub shows the newest one."}
                     .reply());
   }
-  done(json_reply(scrub_json(s.node->store().scrub_status())));
+  done(json_reply(scrub_json(s.node->scrub_status())));
 }
 
 }  // namespace
@@ -74,7 +71,7 @@ void add_scrub_routes(RouteTable& table, const AdminSources& s) {
                    .body = {},
                    .answers = {{200, kJson, "Scrub", "The newest one"}},
                    .run = [&s](const CallPointer&, const AdminDone& done) {
-                     done(json_reply(scrub_json(s.node->store().scrub_status())));
+                     done(json_reply(scrub_json(s.node->scrub_status())));
                    }});
   table.push_back(
       {.method = "DELETE",

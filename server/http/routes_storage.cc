@@ -4,12 +4,11 @@
 #include <algorithm>
 #include <map>
 
+#include "server/cluster/node_admin.h"
+#include "server/cluster/shard_facts.h"
 #include "server/http/admin_api.h"
 #include "server/http/replica_calls.h"
-#include "server/replica/replica.h"
-#include "storage/compaction/strategy.h"
-#include "storage/tablet/tablet.h"
-#include "storage/tablet/tablet_store.h"
+#include "server/replica/internal_commands.h"
 
 namespace cairn::server {
 namespace {
@@ -50,10 +49,7 @@ json run_json(std::span<const storage::SstableInfo> tables) {
           {"largest", shown_key(largest)}};
 }
 
-// What the tablet's strategy picks for what is there, a compaction under way left aside.
-json next_json(const Node& node, const std::vector<storage::SstableInfo>& tables, const storage::TabletStats& stats) {
-  const auto strategy = storage::make_strategy(stats.strategy, node.options().store.compaction);
-  const auto plan = strategy->pick({tables, {}, stats.applied.time_ms});
+json next_json(const std::optional<storage::CompactionPlan>& plan, const std::vector<storage::SstableInfo>& tables) {
   if (!plan) return nullptr;
   uint64_t bytes = 0;
   for (const storage::SstableInfo& table : tables) {
@@ -75,10 +71,8 @@ json health_json(const storage::TabletHealth& health) {
           {"failures", health.failures}};
 }
 
-json levels_json(const Node& node, Replica& replica) {
-  const std::vector<storage::SstableInfo> tables = replica.tablet().tables();
-  const storage::TabletStats stats = replica.tablet().stats();
-  const storage::TreeShape shape = replica.tablet().shape();
+json levels_json(const NodeAdmin& node, RangeId range) {
+  const auto [stats, shape, tables, next] = node.tablet(range);
   json runs = json::array();
   std::map<uint32_t, std::pair<uint64_t, uint64_t>> levels;  // files, bytes
   for (auto begin = tables.begin(); begin != tables.end();) {
@@ -94,7 +88,7 @@ json levels_json(const Node& node, Replica& replica) {
   for (const auto& [level, sums] : levels) {
     by_level.push_back({{"level", level}, {"files", sums.first}, {"bytes", sums.second}});
   }
-  return {{"range", replica.range().value},
+  return {{"range", range.value},
           {"strategy", storage::to_string(stats.strategy)},
           {"memtable_bytes", stats.memtable_bytes},
           {"flushed", stats.flushed.index.value},
@@ -111,12 +105,12 @@ json levels_json(const Node& node, Replica& replica) {
           {"expired_blocked", shape.expired_blocked},
           {"levels", std::move(by_level)},
           {"runs", std::move(runs)},
-          {"next", next_json(node, tables, stats)}};
+          {"next", next_json(next, tables)}};
 }
 
-void levels(const AdminSources& s, const std::vector<Replica*>& replicas, const AdminDone& done) {
+void levels(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
   uint64_t tables = 0;
-  for (Replica* replica : replicas) tables += replica->tablet().stats().sstables;
+  for (const RangeId range : replicas) tables += s.node->replica(range)->tablet.sstables;
   if (replicas.size() > 1 && tables > kTablesShown) {
     return done(Problem{.status = 400,
                         .detail = fmt::format("this node has {} tables: too many for one answer", tables),
@@ -125,7 +119,7 @@ void levels(const AdminSources& s, const std::vector<Replica*>& replicas, const 
                     .reply());
   }
   json list = json::array();
-  for (Replica* replica : replicas) list.push_back(levels_json(*s.node, *replica));
+  for (const RangeId range : replicas) list.push_back(levels_json(*s.node, range));
   done(json_reply(list));
 }
 
@@ -144,18 +138,24 @@ json amplification_json(const storage::Amplification& a) {
           {"obsolete_bytes", a.total_bytes > a.live_bytes ? a.total_bytes - a.live_bytes : 0}};
 }
 
-void amplification(const AdminSources& s, const std::vector<Replica*>& replicas, const AdminDone& done) {
+void amplification(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
   storage::Amplification all;
   json ranges = json::array();
-  for (Replica* replica : replicas) {
-    const storage::TabletStats stats = replica->tablet().stats();
+  for (const RangeId range : replicas) {
+    const storage::TabletStats stats = s.node->replica(range)->tablet;
     all.add(stats.amplification);
-    ranges.push_back({{"range", replica->range().value},
+    ranges.push_back({{"range", range.value},
                       {"strategy", storage::to_string(stats.strategy)},
                       {"amplification", amplification_json(stats.amplification)}});
   }
-  const storage::StoreGauges gauges = s.node->store().gauges();
-  done(json_reply({{"strategy", storage::to_string(s.node->compaction_strategy())},
+  storage::StoreGauges gauges;
+  const std::vector<ShardFacts> shards = s.node->shards();
+  for (const ShardFacts& shard : shards) {
+    gauges.recent_write_amplification += shard.gauges.recent_write_amplification / number(shards.size());
+    gauges.temp_bytes += shard.gauges.temp_bytes;
+    gauges.compaction_bytes_per_second += shard.gauges.compaction_bytes_per_second;
+  }
+  done(json_reply({{"strategy", storage::to_string(s.node->default_keyspace().strategy)},
                    {"recent_write", gauges.recent_write_amplification},
                    {"temp_bytes", gauges.temp_bytes},
                    {"compaction_bytes_per_second", gauges.compaction_bytes_per_second},
@@ -168,13 +168,13 @@ class Flush : public std::enable_shared_from_this<Flush> {
  public:
   Flush(const AdminSources& s, AdminDone done) : s_(s), done_(std::move(done)) {}
 
-  void start(const std::vector<Replica*>& replicas) {
-    end_ = s_.node->router().now() + kWaitLimit;
-    for (Replica* replica : replicas) {
-      const storage::TabletStats stats = replica->tablet().stats();
+  void start(const std::vector<RangeId>& replicas) {
+    end_ = s_.node->now() + kWaitLimit;
+    for (const RangeId range : replicas) {
+      const storage::TabletStats stats = s_.node->replica(range)->tablet;
       bytes_ += stats.memtable_bytes;
-      targets_[replica->range()] = stats.applied.index;
-      replica->tablet().flush();
+      targets_[range] = stats.applied.index;
+      s_.node->flush(range);
     }
     asked_ = targets_.size();
     look();
@@ -184,13 +184,13 @@ class Flush : public std::enable_shared_from_this<Flush> {
   void look() {
     // A damaged tablet writes nothing; one that is gone has nothing to write.
     std::erase_if(targets_, [&](const auto& target) {
-      const auto replica = s_.node->replicas().find(target.first);
-      if (replica == s_.node->replicas().end()) return true;
-      const storage::TabletStats stats = replica->second->tablet().stats();
+      const auto replica = s_.node->replica(target.first);
+      if (!replica) return true;
+      const storage::TabletStats& stats = replica->tablet;
       damaged_ += stats.corrupt ? 1 : 0;
       return stats.corrupt || stats.flushed.index >= target.second;
     });
-    if (targets_.empty() || s_.node->router().now() >= end_) return finish();
+    if (targets_.empty() || s_.node->now() >= end_) return finish();
     s_.range_executor->run_after(kFlushLook, [self = shared_from_this()] { self->look(); });
   }
   void finish() {
@@ -211,7 +211,7 @@ class Flush : public std::enable_shared_from_this<Flush> {
   Instant end_ = 0;
 };
 
-void flush(const AdminSources& s, const std::vector<Replica*>& replicas, const AdminDone& done) {
+void flush(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
   std::make_shared<Flush>(s, done)->start(replicas);
 }
 
@@ -221,11 +221,11 @@ class FullCompaction : public std::enable_shared_from_this<FullCompaction> {
  public:
   FullCompaction(const AdminSources& s, AdminDone done) : s_(s), done_(std::move(done)) {}
 
-  void start(const std::vector<Replica*>& replicas) {
+  void start(const std::vector<RangeId>& replicas) {
     asked_ = left_ = replicas.size();
-    for (Replica* replica : replicas) {
-      bytes_ += replica->tablet().stats().sstable_bytes;
-      replica->tablet().compact([self = shared_from_this()](Result<void> result) { self->ended(result); });
+    for (const RangeId range : replicas) {
+      bytes_ += s_.node->replica(range)->tablet.sstable_bytes;
+      s_.node->compact(range, [self = shared_from_this()](Result<void> result) { self->ended(result); });
     }
     if (left_ == 0) return finish();
     s_.range_executor->run_after(kWaitLimit, [self = shared_from_this()] { self->finish(); });
@@ -259,7 +259,7 @@ class FullCompaction : public std::enable_shared_from_this<FullCompaction> {
   bool answered_ = false;
 };
 
-void compact(const AdminSources& s, const std::vector<Replica*>& replicas, const AdminDone& done) {
+void compact(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
   std::make_shared<FullCompaction>(s, done)->start(replicas);
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/metrics.h"
+#include "config/settings/clients.h"
 #include "server/net/readiness.h"
 #include "server/runtime/event_loop.h"
 #include "server/runtime/loading_server.h"
@@ -24,18 +25,9 @@ struct ClientNetMetrics {
 // Thread safety: on the range loop.
 class ClientServer {
  public:
-  struct Options {
-    size_t clients_max = 10'000;
+  struct Options : config::ConnectionSettings {
     size_t read_bytes = 16 * 1024;  // asked for at once from one socket
     SessionLimits limits;
-    Duration idle_timeout = 0;              // 0: never
-    Duration login_timeout = 60 * kSecond;  // for a client that does not authenticate; 0: never
-    Duration keepalive = 300 * kSecond;     // silence before the host is probed; 0: never
-    // Unsent replies of one client, bytes; 0: no limit. Above `hard` it is closed; above `soft` if that lasts for
-    // `soft_time` and the client took less than `soft` meanwhile.
-    uint64_t output_hard = 256ull << 20;
-    uint64_t output_soft = 64ull << 20;
-    Duration output_soft_time = 60 * kSecond;
     uint64_t unauthenticated_output = 16u << 10;
   };
   ClientServer(EventLoop& loop, CommandRouter& router, CommandStats* stats, const Options& options);

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "base/metrics.h"
-#include "server/cluster/node_options.h"
+#include "server/cluster/log_level.h"
 #include "server/cluster/transport.h"
 #include "server/net/peer_secrets.h"
 #include "server/net/peer_wire.h"

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "config/settings/clients.h"
 #include "server/resp/long_command.h"
 
 namespace cairn::server {
@@ -20,8 +21,8 @@ struct ParserLimits {
   int64_t arguments_max = 1024 * 1024;         // above: protocol error
   int64_t bulk_bytes_max = 512 * 1024 * 1024;  // above: protocol error
   // On the wire; above: the command is skipped, the connection lives on.
-  size_t command_bytes_max = 40 * 1024 * 1024;
-  size_t value_bytes_max = 32 * 1024 * 1024;  // of one argument; above: likewise
+  size_t command_bytes_max = config::kDefaultCommandBytesMax;
+  size_t value_bytes_max = config::kDefaultValueBytesMax;  // of one argument; above: likewise
   // Arguments that have come before the end of their command: they are taken out of the input, see long_command().
   size_t long_arguments = 1024;
   int64_t unauthenticated_arguments_max = 10;          // above: protocol error

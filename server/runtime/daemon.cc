@@ -28,7 +28,6 @@
 #include "server/runtime/notify.h"
 #include "server/runtime/polled_reads.h"
 #include "server/runtime/process_fields.h"
-#include "server/runtime/settings.h"
 #include "server/runtime/spare_memory.h"
 #include "server/runtime/thread_priority.h"
 #include "server/runtime/thread_writer.h"
@@ -67,16 +66,23 @@ uint64_t entropy() {
   return seed;
 }
 
+NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags) {
+  NodeOptions options;
+  static_cast<config::NodeSettings&>(options) = config.node;
+  options.data_dir = config.data_dir;
+  options.addresses = {config.peer_advertise, config.client_advertise, config.admin_advertise};
+  options.bootstrap = flags.bootstrap;
+  options.initial_nodes = flags.initial_nodes;
+  options.join = flags.join;
+  options.follower_staleness = config.cluster_follower_reads == "bounded" ? config.cluster_follower_staleness : 0;
+  return options;
+}
+
 ClientServer::Options client_options(const config::NodeConfig& config) {
   ClientServer::Options options;
-  options.clients_max = std::min(config.client_max, descriptors_for_clients());
+  static_cast<config::ConnectionSettings&>(options) = config.connections;
+  options.clients_max = std::min(config.connections.clients_max, descriptors_for_clients());
   options.limits.parser.command_bytes_max = config.limits_command_bytes;
-  options.idle_timeout = config.client_idle_timeout;
-  options.login_timeout = config.client_login_timeout;
-  options.keepalive = config.client_tcp_keepalive;
-  options.output_hard = config.client_output_hard_bytes;
-  options.output_soft = config.client_output_soft_bytes;
-  options.output_soft_time = config.client_output_soft_time;
   options.limits.parser.value_bytes_max = config.limits_value_max;
   return options;
 }
@@ -97,7 +103,7 @@ class Daemon {
         data_net_(loop_, peer_secrets_, log_line),
         link_net_(link_loop_, peer_secrets_, log_line),
         node_(environment(), node_options(config, flags)),
-        clients_(loop_, node_.router(), &stats_, client_options(config)),
+        clients_(loop_, shard_.router(), &stats_, client_options(config)),
         listener_(
             link_loop_, peer_secrets_,
             [this](boost::asio::ip::tcp::socket socket, const PeerHello& hello) {
@@ -112,13 +118,13 @@ class Daemon {
                 done(loading_reply());
               }),
         api_(sources(), guard_options(config)),
-        facts_({&node_, &clients_, &stats_, &live_, &clock_}),
+        facts_({&shard_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
         signals_(loop_.context(), SIGTERM, SIGINT),
         early_signals_(admin_loop_.context(), SIGTERM, SIGINT),
         hang_up_(loop_.context(), SIGHUP) {
-    node_.router().hub().set_parameters(live_);
+    shard_.router().hub().set_parameters(live_);
     apply(config_);
-    data_net_.set_events(&node_);
+    data_net_.set_events(&shard_);
     node_.on_identity = [this](const Identity& identity) { named(identity); };
     allow_huge_pages(huge_pages_.wanted());
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
@@ -165,7 +171,7 @@ class Daemon {
       clients_.end_turn();
       do {
         loop_.lap(LoopProfile::Phase::kReplies);
-        node_.end_turn();
+        shard_.end_turn();
         loop_.lap(LoopProfile::Phase::kCommit);
       } while (clients_.end_turn());
       loop_.lap(LoopProfile::Phase::kReplies);
@@ -218,14 +224,14 @@ class Daemon {
     LoadingServer::Options options;
     options.clients_max = limits.clients_max;
     options.keepalive = limits.keepalive;
-    options.patience = std::min(kLoadingPatience, config_.cluster_wait_for_leader);
+    options.patience = std::min(kLoadingPatience, config_.node.wait_for_leader);
     options.session.limits = limits.limits;
     options.session.local_address = config_.client_listen;
-    options.requirepass = config_.requirepass;
-    options.second_password = config_.requirepass_second;
+    options.requirepass = config_.node.requirepass;
+    options.second_password = config_.sessions.second_password;
     options.parameters = live_.list();
     options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
-    options.new_session_id = [this] { return node_.router().new_session_id(); };
+    options.new_session_id = [this] { return shard_.router().new_session_id(); };
     LoadingServer server(clock_, std::move(options));
     CAIRN_TRY_VOID(server.start(clients_.listening()));
     const Result<void> started = node_.start();
@@ -265,11 +271,10 @@ class Daemon {
       if (!writer_) log_line(LogLevel::kInfo, "no io_uring here: the log is written inline");
     }
     if (!writer_) writer_ = std::make_unique<storage::InlineDurableWriter>();
-    NodeEnvironment env;
+    ShardEnvironment env;
     env.clock = &clock_;
     env.random = &random_;
     env.loop = &loop_;
-    env.link_loop = &link_loop_;
     env.background = &pool_;
     env.fs = fs_.get();
     env.writer = writer_.get();
@@ -277,16 +282,15 @@ class Daemon {
     env.reader = reader_.get();
     if (config_.runtime_polled_reads && usable_processors() >= 2) env.cached_reader = &polled_reads_;
     env.data = &data_net_;
-    env.links = &link_net_;
     env.log = log_line;
     env.fatal = [](const Error& error) { die(error); };
     env.session_output = [this](uint64_t session) { clients_.output_ready(session); };
-    return env;
+    return {.shards = {env}, .link_loop = &link_loop_, .links = &link_net_};
   }
 
   AdminSources sources() {
     AdminSources s;
-    s.node = &node_;
+    s.node = &node_.admin();
     s.clients = &clients_;
     s.data_net = &data_net_;
     s.link_net = &link_net_;
@@ -297,7 +301,7 @@ class Daemon {
     s.stats = &stats_;
     s.config = &config_;
     s.live.apply_config = [this](const LiveConfig::Changes& changes) { return live_.apply_config(changes); };
-    s.live.slow_log = &node_.router().hub().slow_log;
+    s.live.slow_log = &shard_.router().hub().slow_log;
     s.http = &http_.metrics();
     s.started = clock_.now();
     return s;
@@ -385,15 +389,9 @@ class Daemon {
 
   // Makes a configuration effective; what needs a restart is the same in it.
   void apply(const config::NodeConfig& c) {
-    node_.set_requirepass(c.requirepass);
+    node_.reconfigure(c.node);
     peer_secrets_.set(c.peer_secret, c.peer_secret_second);
-    node_.set_redirect(redirect_mode(c));
-    node_.set_wait_for_leader(c.cluster_wait_for_leader);
-    node_.set_compaction_strategy(compaction_strategy(c));
-    node_.set_compression(compression(c));
-    node_.set_scrub(c.storage_scrub_bytes_per_second, c.storage_scrub_interval);
-    node_.set_delete_rate(c.storage_delete_bytes_per_second);
-    node_.router().hub().set_settings(shared_settings(c));
+    shard_.router().hub().set_settings(c.sessions);
     clients_.set_options(client_options(c));
     loop_.set_spin(c.runtime_spin);
     set_log_level(log_level_named(c.log_level).value_or(LogLevel::kInfo));
@@ -455,6 +453,7 @@ class Daemon {
   SpareMemory spare_memory_;
   HugePages huge_pages_;
   Node node_;
+  Shard& shard_ = node_.shard(0);  // of loop_
   ClientServer clients_;
   PeerListener listener_;
   HttpServer http_;
@@ -471,10 +470,10 @@ int run_daemon(const config::NodeConfig& config, const config::LoadRequest& load
     return kExitConfiguration;
   }
   raise_descriptor_limit();
-  if (const uint64_t most = descriptors_for_clients(); config.client_max > most) {
+  if (const uint64_t most = descriptors_for_clients(); config.connections.clients_max > most) {
     log_line(LogLevel::kWarn,
              fmt::format("client.max is {}, but this process may have {} descriptors: {} clients at most",
-                         config.client_max, descriptor_limit(), most));
+                         config.connections.clients_max, descriptor_limit(), most));
   }
   return Daemon(config, loaded_from, flags).run();
 }

@@ -1,10 +1,14 @@
 // One node as a process: loops, threads, sockets, signals around a Node.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
-#include "config/node_config.h"
+namespace cairn::config {
+struct LoadRequest;
+struct NodeConfig;
+}  // namespace cairn::config
 
 namespace cairn::server {
 

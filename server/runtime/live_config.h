@@ -8,14 +8,11 @@
 #include <vector>
 
 #include "config/node_config.h"
+#include "server/runtime/config_change.h"
 #include "server/session/hub.h"
 
 namespace cairn::server {
 
-struct ConfigChange {
-  std::string key;
-  std::string before, after;  // as shown to people: secrets are "(set)" or empty
-};
 struct ConfigReload {
   std::vector<ConfigChange> applied;
   std::vector<std::string> waiting;  // keys that changed and need a restart
@@ -24,7 +21,7 @@ struct ConfigReload {
 // Thread safety: on the range loop.
 class LiveConfig final : public Parameters {
  public:
-  using Changes = std::vector<std::pair<std::string, std::string>>;  // key, value as a file would have it
+  using Changes = ConfigValues;
 
   // `apply` makes a valid configuration effective; it cannot fail. `request`: what `config` was loaded from. Logs the
   // warnings of `config`.

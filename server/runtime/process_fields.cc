@@ -102,7 +102,7 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("memory", "allocator_active", std::to_string(allocator.active));
   add("memory", "allocator_resident", std::to_string(allocator.resident));
   add("memory", "mem_allocator_free", std::to_string(allocator.free()));
-  add("memory", "mem_block_cache_max", std::to_string(config.storage_block_cache_bytes));
+  add("memory", "mem_block_cache_max", std::to_string(config.node.store.block_cache_bytes));
 
   add("stats", "total_connections_received", std::to_string(net.accepted.get()));
   add("stats", "instantaneous_ops_per_sec", fmt::format("{:.0f}", rate(last_.commands, before_.commands)));
@@ -114,7 +114,7 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("stats", "evicted_keys", "0");
   add("stats", "pubsub_channels", "0");
   add("stats", "pubsub_patterns", "0");
-  add("stats", "slowlog_length", std::to_string(s_.node->router().hub().slow_log.entries().size()));
+  add("stats", "slowlog_length", std::to_string(s_.slow_log->entries().size()));
   add("cpu", "used_cpu_sys", fmt::format("{:.6f}", process.cpu_system_s));
   add("cpu", "used_cpu_user", fmt::format("{:.6f}", process.cpu_user_s));
 }

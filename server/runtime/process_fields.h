@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "server/cluster/node.h"
 #include "server/net/client_server.h"
 #include "server/runtime/live_config.h"
 
@@ -17,7 +16,7 @@ namespace cairn::server {
 class ProcessFields {
  public:
   struct Sources {
-    Node* node = nullptr;
+    const SlowLog* slow_log = nullptr;
     ClientServer* clients = nullptr;
     CommandStats* stats = nullptr;
     LiveConfig* config = nullptr;

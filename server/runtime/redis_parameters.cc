@@ -142,10 +142,10 @@ Result<Pairs> output_limit(const std::string& value) {
 std::map<std::string, std::string> redis_parameters(const NodeConfig& config) {
   std::map<std::string, std::string> out = default_config_parameters();
   for (const RedisParameter& parameter : kParameters) out[std::string(parameter.name)] = value_of(config, parameter);
-  out[std::string(kOutputLimit)] = "normal " + std::to_string(config.client_output_hard_bytes) + " " +
-                                   std::to_string(config.client_output_soft_bytes) + " " +
-                                   std::to_string(config.client_output_soft_time / kSecond);
-  const bool whole = config.cluster_sharding == "whole";
+  out[std::string(kOutputLimit)] = "normal " + std::to_string(config.connections.output_hard) + " " +
+                                   std::to_string(config.connections.output_soft) + " " +
+                                   std::to_string(config.connections.output_soft_time / kSecond);
+  const bool whole = config.node.whole;
   out["cluster-enabled"] = whole ? "no" : "yes";
   out["dir"] = config.data_dir;
   out["port"] = config.client_listen.substr(config.client_listen.rfind(':') + 1);

@@ -137,7 +137,7 @@ void Session::late_reply(const CommandTrace& trace, std::string_view reply) {
     options_.stats->commit_waits.add_owned();
     options_.stats->commit_wait_us.add_owned(waited / kMicrosecond);
   }
-  const uint64_t spike_ms = hub_.settings.latency_threshold_ms;
+  const uint64_t spike_ms = hub_.settings.latency_threshold_ms();
   if (spike_ms != 0 && waited >= spike_ms * kMillisecond) {
     hub_.latency.record("commit", sink_.wall_us() / 1'000'000, waited / kMillisecond);
   }

@@ -10,6 +10,7 @@
 
 #include "base/key_place.h"
 #include "base/types.h"
+#include "config/settings/redirect.h"
 #include "server/commands/command.h"
 
 namespace cairn::server {
@@ -45,10 +46,7 @@ struct Topology {
   bool cluster_mode = true;  // false: `default` is one whole range; answer as a standalone Redis
 };
 
-// MOVED is answered by the session from this alone: the advertised owner of a slot.
-// kAuto: only connections that showed themselves to be cluster clients (CLUSTER SLOTS, SHARDS or NODES,
-// READONLY, ASKING).
-enum class RedirectMode : uint8_t { kAuto, kAlways, kNever };
+using config::RedirectMode;
 
 // INFO's fields by section, both in order.
 using InfoSections = std::vector<std::pair<std::string, std::vector<std::pair<std::string, std::string>>>>;

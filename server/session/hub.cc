@@ -76,7 +76,7 @@ size_t SessionHub::postponed() const {
 
 void SessionHub::answered(const Session& session, const CommandSpec& spec, std::string_view packed_arguments,
                           Duration took, uint64_t second) {
-  if (settings.latency_threshold_ms != 0 && took >= settings.latency_threshold_ms * kMillisecond) {
+  if (settings.latency_threshold_ms() != 0 && took >= settings.latency_threshold_ms() * kMillisecond) {
     latency.record((spec.flags & kFast) != 0 ? "fast-command" : "command", second, took / kMillisecond);
   }
   if (settings.slowlog_slower_than == kNever || took < settings.slowlog_slower_than) return;

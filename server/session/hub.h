@@ -15,6 +15,7 @@
 #include "base/executor.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "config/settings/clients.h"
 #include "server/commands/command.h"
 #include "server/resp/long_command.h"
 #include "server/session/cluster_clients.h"
@@ -51,20 +52,7 @@ class FixedParameters final : public Parameters {
   std::map<std::string, std::string> values_;
 };
 
-struct SharedSettings {
-  bool latency_tracking = true;                      // histograms of commands
-  Duration slowlog_slower_than = 10 * kMillisecond;  // kNever: nothing is logged
-  uint64_t slowlog_max_len = 128;
-  uint64_t latency_threshold_ms = 0;        // of the latency monitor; 0: off
-  uint64_t query_buffer_max = 64ull << 20;  // bytes of one connection that wait to be read as commands
-  std::string second_password;              // accepted like CommandSink::requirepass(); empty: there is none
-
-  // For the slow log or the latency monitor.
-  bool notable(Duration took) const {
-    return took >= slowlog_slower_than || (latency_threshold_ms != 0 && took >= latency_threshold_ms * kMillisecond);
-  }
-  bool timing() const { return latency_tracking || slowlog_slower_than != kNever || latency_threshold_ms != 0; }
-};
+using config::SharedSettings;
 
 enum class PauseMode : uint8_t { kNone, kWrites, kAll };
 

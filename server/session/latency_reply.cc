@@ -76,13 +76,13 @@ std::string graph_of(std::string_view name, const LatencyMonitor::Event& event, 
 }
 
 std::string doctor(const SessionHub& hub) {
-  if (hub.settings.latency_threshold_ms == 0 && hub.latency.events().empty()) {
+  if (hub.settings.latency_threshold_ms() == 0 && hub.latency.events().empty()) {
     return "The latency monitor is off. CONFIG SET latency-monitor-threshold <milliseconds> makes it note commands "
            "that "
            "take at least so long; LATENCY HISTOGRAM has the times of all commands without it.\n";
   }
   if (hub.latency.events().empty()) {
-    return "No command has taken " + std::to_string(hub.settings.latency_threshold_ms) +
+    return "No command has taken " + std::to_string(hub.settings.latency_threshold_ms()) +
            " ms (latency-monitor-threshold) or longer.\n";
   }
   std::string text;

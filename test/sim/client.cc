@@ -62,9 +62,9 @@ bool SimClient::connect() {
   machine_ = &machine;
   server::SessionOptions options;
   options.peer_address = fmt::format("client{}:1", id_);
-  session_ =
-      std::make_unique<server::Session>(machine.node()->router().new_session_id(), machine.node()->router(), options);
-  machine.node()->router().add_session(*session_);
+  session_ = std::make_unique<server::Session>(machine.node()->shard(0).router().new_session_id(),
+                                               machine.node()->shard(0).router(), options);
+  machine.node()->shard(0).router().add_session(*session_);
   if (world_.random.chance(options_.read_only)) {
     session_->on_input(command_bytes({"READONLY"}));
     session_->output().clear();
@@ -78,7 +78,7 @@ void SimClient::drop_connection() {
   if (!session_) return;
   ++connection_;
   session_->on_close();
-  if (machine_->node() != nullptr) machine_->node()->router().remove_session(session_->id());
+  if (machine_->node() != nullptr) machine_->node()->shard(0).router().remove_session(session_->id());
   session_.reset();
   machine_ = nullptr;
   received_.clear();

@@ -129,7 +129,7 @@ class Life {
   // Aimed: now and then everything is deleted while somebody waits for rows from disk.
   void flush_under_fetches(SimMachine& machine) {
     if (!flusher_aims_ || machine.node() == nullptr) return;
-    const uint64_t fetches = std::as_const(*machine.node()).metrics().replica.row_fetches.get();
+    const uint64_t fetches = machine.node()->shard(0).counters().replica.row_fetches.get();
     uint64_t& seen = fetches_seen_[&machine];
     if (fetches > seen && world_.random.chance(0.3)) clients_.back()->flush_now();
     seen = fetches;
@@ -287,7 +287,7 @@ class Life {
       m->run_on_loop([machine = m.get()] {
         std::vector<RangeId> ranges;
         for (const auto& [id, replica] : machine->node()->replicas()) ranges.push_back(id);
-        (void)machine->node()->start_scrub(ranges);
+        (void)machine->node()->admin().start_scrub(ranges);
       });
     }
     std::string left;
@@ -295,7 +295,7 @@ class Life {
       left.clear();
       for (const auto& m : machines_) {
         if (!m->running()) continue;
-        if (m->node()->store().scrub_status().state != storage::ScrubStatus::State::kDone)
+        if (m->node()->admin().scrub_status().state != storage::ScrubStatus::State::kDone)
           left += " scrub of " + m->address();
         for (const auto& [id, replica] : m->node()->replicas()) {
           if (replica->core().suspect() || replica->core().damaged() || replica->tablet().stats().corrupt) {
@@ -307,14 +307,14 @@ class Life {
     };
     if (!run_until(world_.now() + 60 * kSecond, whole)) violation("not whole 60 s after a scrub:" + left);
     for (const auto& m : machines_) {
-      if (m->running()) report_.faults["(repairs)"] += std::as_const(*m->node()).metrics().repairs.get();
+      if (m->running()) report_.faults["(repairs)"] += m->node()->shard(0).counters().repairs.get();
     }
   }
 
   void print_waiting() {
     for (const auto& m : machines_) {
       if (!m->running()) continue;
-      std::printf("%s forwarding %zu\n", m->address().c_str(), m->node()->router().forwarding().waiting());
+      std::printf("%s forwarding %zu\n", m->address().c_str(), m->node()->shard(0).router().forwarding().waiting());
       for (const auto& [id, replica] : m->node()->replicas()) {
         std::printf("  %s term %llu leader %llu\n", replica->waiting_text().c_str(),
                     static_cast<unsigned long long>(replica->core().term().value),

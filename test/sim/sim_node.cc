@@ -112,12 +112,12 @@ bool SimMachine::start() {
         world_.at(process->paused_until, [this, process] {
           if (!process->alive) return;
           life_->turn_scheduled = false;
-          life_->node->end_turn();
+          life_->node->shard(0).end_turn();
           if (process->alive && after_turn) after_turn(*this);
         });
         return;
       }
-      life_->node->end_turn();
+      life_->node->shard(0).end_turn();
       if (process->alive && after_turn) after_turn(*this);
     });
   });
@@ -129,16 +129,14 @@ bool SimMachine::start() {
   life.link = std::make_unique<SimTransport>(network_, address_, *life.link_loop, process);
   life.random = std::make_unique<SeededRandom>(world_.random.next());
 
-  server::NodeEnvironment env;
+  server::ShardEnvironment env;
   env.clock = &clock_;
   env.random = life.random.get();
   env.loop = life.loop.get();
-  env.link_loop = life.link_loop.get();
   env.background = life.background.get();
   env.fs = &faulty_;
   env.writer = life.writer.get();
   env.data = life.data.get();
-  env.links = life.link.get();
   env.log = [this](server::LogLevel, std::string_view text) {
     world_.trace(address_, hash64(text));
     if (world_.verbose)
@@ -161,8 +159,9 @@ bool SimMachine::start() {
   };
   server::NodeOptions options = options_;
   options.addresses = {address_, address_ + "9", address_ + "8"};
-  life.node = std::make_unique<server::Node>(env, options);
-  life.data->set_events(life.node.get());
+  life.node =
+      std::make_unique<server::Node>(server::NodeEnvironment{{env}, life.link_loop.get(), life.link.get()}, options);
+  life.data->set_events(&life.node->shard(0));
   life.node->on_identity = [this, process](const server::Identity& identity) {
     const PeerIdentity self{identity.node, identity.incarnation};
     life_->data->set_identity(identity.cluster, self);
@@ -292,20 +291,18 @@ void SimMachine::hang_disk(Duration d) {
 bool SimMachine::second_process_refused() {
   if (!life_) return true;
   SeededRandom random(1);
-  server::NodeEnvironment env;
+  server::ShardEnvironment env;
   env.clock = &clock_;
   env.random = &random;
   env.loop = life_->loop.get();
-  env.link_loop = life_->link_loop.get();
   env.background = life_->background.get();
   env.fs = &fs_;
   env.writer = life_->writer.get();
   env.data = life_->data.get();
-  env.links = life_->link.get();
   env.log = [](server::LogLevel, std::string_view) {};
   env.fatal = [](const Error&) {};
   env.session_output = [](uint64_t) {};
-  server::Node second(env, options_);
+  server::Node second({{env}, life_->link_loop.get(), life_->link.get()}, options_);
   const auto started = second.start();
   return !started && started.error().code == ErrorCode::kInUse;
 }

@@ -37,16 +37,16 @@ struct NodeCluster {
   }
   ~NodeCluster() {
     for (auto& [n, session] : clients) {
-      if (n->node) n->node->router().remove_session(session->id());
+      if (n->node) n->node->shard(0).router().remove_session(session->id());
     }
   }
   // One more connection to a node.
   server::Session& client(HarnessNode& n, const std::string& address = "10.0.0.9:50000") {
     server::SessionOptions options;
     options.peer_address = address;
-    clients.emplace_back(
-        &n, std::make_unique<server::Session>(n.node->router().new_session_id(), n.node->router(), options));
-    n.node->router().add_session(*clients.back().second);
+    clients.emplace_back(&n, std::make_unique<server::Session>(n.node->shard(0).router().new_session_id(),
+                                                               n.node->shard(0).router(), options));
+    n.node->shard(0).router().add_session(*clients.back().second);
     return *clients.back().second;
   }
   static std::string take(server::Session& session) {

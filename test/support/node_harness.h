@@ -69,35 +69,37 @@ class NodeHarness {
     o.data_dir = name;
     o.addresses = {name + ":7379", name + ":6379", name + ":8379"};
     o.ranges = 2;
+    o.reserve_bytes = 0;
     o.log.segment_bytes = 1 << 20;
     o.log.first_segment_bytes = 1 << 20;
     return o;
   }
 
-  HarnessNode& start(server::NodeOptions options) {
+  // Frames reach only the first shard, so a node with several has to be alone.
+  HarnessNode& start(server::NodeOptions options, size_t shards = 1) {
     HarnessNode& n = nodes[options.addresses.peer];
     n.options = options;
     n.data = std::make_unique<HarnessTransport>(*this, options.addresses.peer);
     n.links = std::make_unique<HarnessTransport>(*this, options.addresses.peer);
-    server::NodeEnvironment env;
+    server::ShardEnvironment env;
     const auto clock = clocks.find(options.data_dir);
     const auto disk = disks.find(options.data_dir);
     env.clock = clock != clocks.end() ? clock->second : &machine.clock;
     env.random = &machine.random;
-    env.loop = env.link_loop = &machine.loop;
+    env.loop = &machine.loop;
     env.background = &machine.background;
     env.fs = disk != disks.end() ? disk->second : &fs;
     env.writer = &writer;
     env.data = n.data.get();
-    env.links = n.links.get();
     env.log = [](server::LogLevel, std::string_view) {};
     env.fatal = [](const Error& error) { throw std::runtime_error(to_string(error)); };
     env.session_output = [](uint64_t) {};
-    n.node = std::make_unique<server::Node>(env, options);
+    n.node = std::make_unique<server::Node>(
+        server::NodeEnvironment{std::vector(shards, env), &machine.loop, n.links.get()}, options);
     if (const auto started = n.node->start(); !started) throw std::runtime_error(to_string(started.error()));
-    n.session = std::make_unique<server::Session>(n.node->router().new_session_id(), n.node->router(),
+    n.session = std::make_unique<server::Session>(n.node->shard(0).router().new_session_id(), n.node->shard(0).router(),
                                                   server::SessionOptions{});
-    n.node->router().add_session(*n.session);
+    n.node->shard(0).router().add_session(*n.session);
     return n;
   }
   void stop(const std::string& address) {
@@ -120,7 +122,9 @@ class NodeHarness {
     int events = 0;
     while (events < events_a_turn && (background_hangs ? machine.loop.run_one() : machine.step())) ++events;
     if (events == 0) pass_time();
-    for (auto& [address, n] : nodes) n.node->end_turn();
+    for (auto& [address, n] : nodes) {
+      for (const auto& shard : n.node->shards()) shard->end_turn();
+    }
   }
   // True once `done` holds; false if `limit` has passed first.
   template <class Done>
@@ -155,7 +159,7 @@ inline void HarnessTransport::send(NodeId to, server::Channel channel, std::stri
       [&nodes = nodes_, to, target = address->second, from, channel, frame = std::move(frame)]() mutable {
         const auto there = nodes.nodes.find(target);
         if (there == nodes.nodes.end() || there->second.node->identity().node != to) return;
-        server::TransportEvents* events = there->second.node.get();
+        server::TransportEvents* events = &there->second.node->shard(0);
         if (channel == server::Channel::kLink) events = there->second.node->links();
         if (events != nullptr) events->on_frame(from, channel, SharedBytes{std::move(frame)});
       });
@@ -165,7 +169,7 @@ inline void HarnessTransport::call(const std::string& address, std::string reque
   nodes_.machine.loop.post([&nodes = nodes_, address, request = std::move(request), done = std::move(done)]() mutable {
     const auto there = nodes.nodes.find(address);
     if (there == nodes.nodes.end()) return done(Error{ErrorCode::kUnavailable, address + ": nobody listens"});
-    static_cast<server::TransportEvents&>(*there->second.node).on_call(std::move(request), std::move(done));
+    static_cast<server::TransportEvents&>(there->second.node->shard(0)).on_call(std::move(request), std::move(done));
   });
 }
 

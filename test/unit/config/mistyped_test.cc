@@ -63,7 +63,7 @@ TEST_CASE("a file means the same in every form that editors save") {
     const auto config = loaded(form);
     INFO(visible(form) << (config ? "" : config.error().message));
     REQUIRE(config);
-    CHECK(config->client_max == 7);
+    CHECK(config->connections.clients_max == 7);
     CHECK(config->peer_secret == "a b");
   }
 }
@@ -77,7 +77,7 @@ TEST_CASE("words mean the same in every letter case, and a list is taken where s
   for (const char* no : {"false", "False", "no", "OFF", "0"}) {
     const auto config = loaded("data_dir: d\nlatency:\n  tracking: " + std::string(no) + "\n");
     REQUIRE(config);
-    CHECK_FALSE(config->latency_tracking);
+    CHECK_FALSE(config->sessions.latency_tracking);
   }
   CHECK(loaded("data_dir: d\nadmin:\n  hosts:\n    - a.org\n    - b.org\n")->admin_hosts == "a.org, b.org");
 }
@@ -114,15 +114,15 @@ TEST_CASE("a secret is what its author sees") {
       "2: `requirepass` is in typographic quotes, which YAML takes for a part of the value; write \" or '";
   CHECK(error_of(d + "\u201Chush\u201D\n") == quotes);
   CHECK(error_of(d + "\u2018hush\u2019\n") == quotes);
-  CHECK(loaded(d + "'\u201Chush\u201D'\n")->requirepass == "\u201Chush\u201D");
-  CHECK(loaded(d + "it\u2019s\n")->requirepass == "it\u2019s");
+  CHECK(loaded(d + "'\u201Chush\u201D'\n")->node.requirepass == "\u201Chush\u201D");
+  CHECK(loaded(d + "it\u2019s\n")->node.requirepass == "it\u2019s");
   CHECK(error_of(d + "my\u00A0word\n") ==
         "2: `requirepass` has a no-break space (U+00A0); if it is meant, write it as \"\\uXXXX\"");
   CHECK(error_of(d + "'word\u200B'\n").starts_with("2: `requirepass` has an invisible character (U+200B)"));
-  CHECK(loaded(d + "\"my\\u00A0word\"\n")->requirepass == "my\u00A0word");
+  CHECK(loaded(d + "\"my\\u00A0word\"\n")->node.requirepass == "my\u00A0word");
   CHECK(error_of(d + "my\aword\n").starts_with("2: `requirepass` has an invisible character (U+0007)"));
   CHECK(error_of(d + "|\n  hush\n").starts_with("2: `requirepass` ends in a line end because of the | or >"));
-  CHECK(loaded(d + "|-\n  hush\n")->requirepass == "hush");
+  CHECK(loaded(d + "|-\n  hush\n")->node.requirepass == "hush");
   CHECK(error_of(d + "caf\xE9\n") == "2: `requirepass` is not UTF-8 text: save the file in that encoding");
 }
 
@@ -131,12 +131,12 @@ TEST_CASE("a secret that begins with a sign of YAML needs quotes") {
   for (const char* word : {"&pass", "!pass", "!pass word", "{pass}", "[pass]"}) {
     CHECK(error_of(d + word + "\n") == "2: `requirepass` begins with " + std::string(1, *word) +
                                            ", which means something in YAML: put the value in quotes");
-    CHECK(loaded(d + "'" + word + "'\n")->requirepass == word);
+    CHECK(loaded(d + "'" + word + "'\n")->node.requirepass == word);
   }
   for (const char* word : {"@pass", "%pass", "*pass", "`pass"}) {
     CHECK(error_of(d + word + "\n").ends_with("; does a value begin with @, %, ` or *, and is not in quotes?"));
   }
-  CHECK(loaded(d + "!!str 0123\n")->requirepass == "0123");
+  CHECK(loaded(d + "!!str 0123\n")->node.requirepass == "0123");
 }
 
 TEST_CASE("a secret's file may have a byte order mark, and must say something") {
@@ -147,10 +147,10 @@ TEST_CASE("a secret's file may have a byte order mark, and must say something") 
   for (const std::string& content :
        {std::string("hush"), std::string("hush\n"), std::string("\xEF\xBB\xBFhush\r\nx"), utf16("hush\r\n", false)}) {
     REQUIRE(config(content));
-    CHECK(config(content)->requirepass == "hush");
+    CHECK(config(content)->node.requirepass == "hush");
     // Nodes and clients of earlier versions have the mark in the secret.
     const bool marked = content.starts_with(kByteOrderMark);
-    CHECK(config(content)->requirepass_second == (marked ? "\xEF\xBB\xBFhush" : ""));
+    CHECK(config(content)->sessions.second_password == (marked ? "\xEF\xBB\xBFhush" : ""));
   }
   const std::string where = "environment CAIRN_REQUIREPASS_FILE: '" + folder.path + "/secret' ";
   CHECK(config("").error().message == where + "is empty");
@@ -192,7 +192,7 @@ TEST_CASE("what a node has run with is a warning, however odd it is") {
   folder.file("d/IDENTITY", "");
   const auto used = load(request);
   REQUIRE(used);
-  CHECK(used->requirepass == "\u201Chush\u201D");
+  CHECK(used->node.requirepass == "\u201Chush\u201D");
   CHECK(used->client_advertise == "h\u00F6st:1");
   REQUIRE(used->warnings.size() == 3);
   CHECK(used->warnings[0] == fresh.error().message);

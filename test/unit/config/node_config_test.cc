@@ -56,10 +56,10 @@ TEST_CASE("flag over environment over file over default, and each value knows wh
        {{"CAIRN_CLIENT__LISTEN", "127.0.0.1:2"}, {"CAIRN_CLUSTER__RANGES", "6"}, {"CAIRN_SEED", "1"}, {"HOME", "/"}}});
   REQUIRE(config);
   CHECK(config->client_listen == "127.0.0.1:3");
-  CHECK(config->cluster_ranges == 6);
-  CHECK(config->client_max == 7);
+  CHECK(config->node.ranges == 6);
+  CHECK(config->connections.clients_max == 7);
   CHECK(config->log_level == "warn");
-  CHECK(config->cluster_redirect == "auto");
+  CHECK(config->node.redirect == RedirectMode::kAuto);
   CHECK(config->origins.at("client.listen") == "flag --client.listen");
   CHECK(config->origins.at("cluster.ranges") == "environment CAIRN_CLUSTER__RANGES");
   CHECK(config->origins.at("client.max") == file.path + ":3");
@@ -254,7 +254,7 @@ TEST_CASE("a secret may stand in a file of its own, named by the environment") {
   std::ofstream(secret) << "a b c\r\nmore\n";
   const auto config = load({file.path, {}, {{"CAIRN_REQUIREPASS_FILE", secret}}});
   REQUIRE(config);
-  CHECK(config->requirepass == "a b c");
+  CHECK(config->node.requirepass == "a b c");
   CHECK(config->origins.at("requirepass") == "environment CAIRN_REQUIREPASS_FILE");
   const auto missing = load({file.path, {}, {{"CAIRN_PEER__SECRET_FILE", secret + "x"}}});
   REQUIRE_FALSE(missing);
@@ -277,7 +277,7 @@ TEST_CASE("every key shows its value, durations in their largest exact unit") {
   const auto config = load({file.path, {}, {}});
   REQUIRE(config);
   for (const KeySpec& key : key_specs()) CHECK((key.text_of != nullptr) != (key.number_of != nullptr));
-  CHECK(format_duration(config->cluster_wait_for_leader) == "1500ms");
+  CHECK(format_duration(config->node.wait_for_leader) == "1500ms");
   for (const char* text : {"0", "50us", "200ms", "5s", "90s", "2m", "1h"}) {
     CHECK(format_duration(*parse_duration(text)) == text);
   }

@@ -42,7 +42,7 @@ TEST_CASE("every value, written as text, is read back the same") {
   const KeySpec& spin = *find_key("runtime.spin");
   config.runtime_spin = 1500 * kMicrosecond / 2;
   CHECK(value_text(config, spin) == "750us");
-  config.storage_memtable_bytes = (3u << 20) + 1;
+  config.node.store.memtable_bytes = (3u << 20) + 1;
   CHECK(value_text(config, *find_key("storage.memtable_bytes")) == "3145729");
   CHECK(find_key("nosuch") == nullptr);
 }
@@ -120,6 +120,6 @@ TEST_CASE("a file is rewritten in place, comments and order kept") {
         "  slower_than: 1ms\n");
   change("requirepass", "a: b # c");
   const File again(rewritten(changed, config));
-  CHECK(again.load().requirepass == "a: b # c");
-  CHECK(again.load().client_max == 500);
+  CHECK(again.load().node.requirepass == "a: b # c");
+  CHECK(again.load().connections.clients_max == 500);
 }

@@ -179,7 +179,7 @@ TEST_CASE("the wait for a commit is not the command's own time") {
   SessionHarness h;
   h.sink.late = h.sink.leads = true;
   h.sink.work = 10 * kMicrosecond;
-  h.sink.shared.settings.latency_threshold_ms = 5;
+  h.sink.shared.settings.latency_threshold = 5 * kMillisecond;
   h.session->on_input(request({"SET", "a", "1"}) + request({"SET", "b", "1"}));
   h.sink.clock += 20 * kMillisecond;
   h.hand_over_all();
@@ -273,7 +273,7 @@ TEST_CASE("SLOWLOG keeps what was slow, shortened, without secrets") {
 TEST_CASE("times, errors and late failures are in INFO and LATENCY") {
   SessionHarness h;
   h.sink.late = true;
-  h.sink.shared.settings.latency_threshold_ms = 3;
+  h.sink.shared.settings.latency_threshold = 3 * kMillisecond;
   const auto slow = [&](const std::vector<std::string>& argv, Duration time) {
     h.session->on_input(request(argv));
     h.sink.clock += time;

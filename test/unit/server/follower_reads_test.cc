@@ -45,8 +45,8 @@ struct Three {
     h.run_until([&] { return !(got += n.take()).empty(); }, 6 * kSecond);
     return got;
   }
-  const FollowerReadMetrics& metrics() const { return follower->node->router().follower_reads().metrics(); }
-  uint64_t forwarded() const { return follower->node->router().forwarding().metrics().forwarded.get(); }
+  const FollowerReadMetrics& metrics() const { return follower->node->shard(0).router().follower_reads().metrics(); }
+  uint64_t forwarded() const { return follower->node->shard(0).router().forwarding().metrics().forwarded.get(); }
 };
 }  // namespace
 
@@ -103,7 +103,7 @@ TEST_CASE("a key that is due is deleted once by the leader, whether or not someb
     Three t;
     REQUIRE(t.ask(*t.leader, {"SET", "k", "v", "PX", "100"}) == "+OK\r\n");
     CHECK(t.ask(*t.follower, {"GET", "k"}) == bulk("v"));
-    const auto acked = [&] { return std::as_const(*t.leader->node).metrics().replica.writes_acked.get(); };
+    const auto acked = [&] { return t.leader->node->shard(0).counters().replica.writes_acked.get(); };
     const uint64_t before = acked();
     t.h.run_for(101 * kMillisecond);
     if (asked) CHECK(t.ask(*t.follower, {"GET", "k"}) == "$-1\r\n");

@@ -101,7 +101,7 @@ struct Rotten : NodeCluster {
     std::erase(nodes, other);
     std::erase_if(clients, [&](const auto& c) {
       if (c.first != other) return false;
-      other->node->router().remove_session(c.second->id());
+      other->node->shard(0).router().remove_session(c.second->id());
       return true;
     });
     const std::string address = other->options.addresses.peer;

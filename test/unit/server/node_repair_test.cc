@@ -107,7 +107,7 @@ TEST_CASE("a damaged replica hands leadership over and is mended by a snapshot, 
     throw std::runtime_error("no follower");
   }();
   t.flip_bits(damaged, range);
-  SECTION("found by a scrub") { REQUIRE(damaged.node->start_scrub({range})); }
+  SECTION("found by a scrub") { REQUIRE(damaged.node->admin().start_scrub({range})); }
   SECTION("found by reads") { t.h.fs.set_cold(true); }
   for (int round = 0; round < 3; ++round) {
     for (const std::string& key : keys) {
@@ -115,8 +115,8 @@ TEST_CASE("a damaged replica hands leadership over and is mended by a snapshot, 
     }
     CHECK(t.ask(*t.nodes[1], {"SET", "more" + std::to_string(round), "x"}) == "+OK\r\n");
   }
-  REQUIRE(damaged.node->start_scrub({range}));  // of a follower nobody reads
-  CHECK(t.h.run_until([&] { return std::as_const(*damaged.node).metrics().repairs.get() == 1 && t.whole(range); }));
+  REQUIRE(damaged.node->admin().start_scrub({range}));  // of a follower nobody reads
+  CHECK(t.h.run_until([&] { return damaged.node->shard(0).counters().repairs.get() == 1 && t.whole(range); }));
   // It has all rows, and may lead.
   REQUIRE(t.h.run_until([&] { return t.caught_up(range); }));
   bool led = t.replica(damaged, range).leads();
@@ -142,11 +142,11 @@ TEST_CASE("a damaged replica acknowledges: with another node down the range goes
   const std::string gone = others[1]->options.addresses.peer;
   std::erase(t.nodes, others[1]);
   t.h.stop(gone);
-  REQUIRE(others[0]->node->start_scrub({range}));
+  REQUIRE(others[0]->node->admin().start_scrub({range}));
   CHECK(t.h.run_until([&] { return t.replica(*others[0], range).core().damaged(); }));
   CHECK(t.ask(leader, {"SET", "k0", "new"}) == "+OK\r\n");
   CHECK(t.h.run_until([&] { return t.whole(range); }));
-  CHECK(std::as_const(*others[0]->node).metrics().repairs.get() == 1);
+  CHECK(others[0]->node->shard(0).counters().repairs.get() == 1);
   CHECK(t.ask(*others[0], {"GET", "k0"}) == bulk("new"));
 }
 
@@ -165,7 +165,7 @@ TEST_CASE("files that are damaged at the start of a node are mended too") {
   follower = &t.h.start(options);
   CHECK(t.h.run_until([&] {
     const auto at = follower->node->replicas().find(range);
-    return at != follower->node->replicas().end() && std::as_const(*follower->node).metrics().repairs.get() == 1;
+    return at != follower->node->replicas().end() && follower->node->shard(0).counters().repairs.get() == 1;
   }));
   CHECK(t.whole(range));
   CHECK(t.ask(*follower, {"GET", "k0"}) == bulk(std::string(3000, 'v')));
@@ -191,7 +191,7 @@ TEST_CASE(
   options.scrub_interval = 100 * kSecond;
   HarnessNode* n = &h.start(options);
   REQUIRE(h.run_until([&] { return n->node->cluster_ready(nullptr); }));
-  const auto scrubs = [&] { return n->node->store().metrics().scrubs.get(); };
+  const auto scrubs = [&] { return n->node->shard(0).store().metrics().scrubs.get(); };
   const auto next_after = [&](uint64_t before, Duration limit) {
     return h.run_until([&] { return scrubs() > before; }, limit);
   };
@@ -204,10 +204,11 @@ TEST_CASE(
   n = &h.start(options);
   REQUIRE(next_after(0, 45 * kSecond));  // counted from the end of the one before, not from the start
   CHECK_FALSE(next_after(1, 70 * kSecond));
-  REQUIRE(n->node->start_scrub({kSystemRange}));
-  CHECK(n->node->cancel_scrub());
+  REQUIRE(n->node->admin().start_scrub({kSystemRange}));
+  CHECK(n->node->admin().cancel_scrub());
   CHECK_FALSE(next_after(1, 70 * kSecond));
-  n->node->set_scrub(n->node->options().store.scrub_bytes_per_second, 0);
+  n->options.scrub_interval = 0;
+  n->node->reconfigure(n->options);
   CHECK_FALSE(next_after(1, 200 * kSecond));
 }
 
@@ -232,7 +233,7 @@ TEST_CASE("a node whose received snapshot is damaged before it was installed sta
   };
   // The mark is in the log, and the manifest has not followed.
   t.flip_bits(*follower, range);
-  REQUIRE(follower->node->start_scrub({range}));
+  REQUIRE(follower->node->admin().start_scrub({range}));
   REQUIRE(t.h.run_until([&] { return t.replica(*follower, range).core().damaged(); }));
   CHECK(t.ask(leader, {"SET", "k0", value + "2"}) == "+OK\r\n");
   REQUIRE(t.h.run_until(received));
@@ -255,7 +256,7 @@ TEST_CASE("a node whose received snapshot is damaged before it was installed sta
   CHECK_FALSE(again.core().suspect());
   CHECK(again.tablet().stats().corrupt);
   t.h.background_hangs = false;
-  CHECK(t.h.run_until([&] { return std::as_const(*follower->node).metrics().repairs.get() == 1 && t.whole(range); }));
+  CHECK(t.h.run_until([&] { return follower->node->shard(0).counters().repairs.get() == 1 && t.whole(range); }));
   CHECK(t.ask(*follower, {"GET", "k0"}) == bulk(value + "2"));
 }
 
@@ -280,13 +281,13 @@ struct Transfer : Trio {
     sender = &leader(range);
     receiver = *std::ranges::find_if(nodes, [&](HarnessNode* n) { return n != sender; });
     flip_bits(*receiver, range);
-    REQUIRE(receiver->node->start_scrub({range}));
+    REQUIRE(receiver->node->admin().start_scrub({range}));
     REQUIRE(h.run_until([&] { return replica(*receiver, range).core().damaged(); }));
     // A damaged replica that has every entry can be sent a snapshot as new as the commit index.
     CHECK(ask(*sender, {"SET", keys[0], value(keys[0])}) == "+OK\r\n");
   }
   std::optional<SnapshotTransfer> outgoing() const {
-    for (const SnapshotTransfer& t : sender->node->snapshots().transfers()) {
+    for (const SnapshotTransfer& t : sender->node->shard(0).snapshots().transfers()) {
       if (t.outgoing && t.range == range && t.total_bytes > 0) return t;
     }
     return std::nullopt;
@@ -316,7 +317,7 @@ struct Transfer : Trio {
     CHECK(h.run_until(
         [&] {
           repairs = 0;
-          for (HarnessNode* n : nodes) repairs += std::as_const(*n->node).metrics().repairs.get();
+          for (HarnessNode* n : nodes) repairs += n->node->shard(0).counters().repairs.get();
           return repairs >= replicas && whole(range);
         },
         60 * kSecond));
@@ -324,7 +325,7 @@ struct Transfer : Trio {
     for (const std::string& key : keys) {
       for (HarnessNode* n : nodes) REQUIRE(ask(*n, {"GET", key}) == bulk(value(key)));
     }
-    for (HarnessNode* n : nodes) CHECK(n->node->snapshots().transfers().empty());
+    for (HarnessNode* n : nodes) CHECK(n->node->shard(0).snapshots().transfers().empty());
   }
 };
 
@@ -342,8 +343,8 @@ TEST_CASE(
   REQUIRE(files.size() >= 1);
   for (const std::string& path : files) t.flip(path);  // the links share what the tablet has
   REQUIRE(t.h.run_until([&] { return t.replica(*t.sender, t.range).tablet().stats().corrupt; }));
-  CHECK(std::as_const(*t.sender->node).snapshots().metrics().damaged_out.get() == 1);
-  CHECK(std::as_const(*t.receiver->node).snapshots().metrics().received.get() == 0);
+  CHECK(t.sender->node->shard(0).snapshots().metrics().damaged_out.get() == 1);
+  CHECK(t.receiver->node->shard(0).snapshots().metrics().received.get() == 0);
   t.check_mended(2);
 }
 
@@ -356,7 +357,7 @@ TEST_CASE("a file that its receiver's disk damages is found before the log says 
   const auto files = t.files(*t.receiver, "in-");
   REQUIRE(files.size() >= 1);
   t.flip(files.back());
-  CHECK(t.h.run_until([&] { return std::as_const(*t.receiver->node).snapshots().metrics().damaged_in.get() == 1; }));
+  CHECK(t.h.run_until([&] { return t.receiver->node->shard(0).snapshots().metrics().damaged_in.get() == 1; }));
   CHECK_FALSE(t.replica(*t.sender, t.range).tablet().stats().corrupt);
   t.check_mended(1);
 }

@@ -5,6 +5,7 @@
 
 #include "server/http/admin_api.h"
 #include "server/http/json_schema.h"
+#include "server/runtime/live_config.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;
@@ -28,8 +29,8 @@ struct AdminLiveFixture {
     options.bootstrap = true;
     node = &nodes.start(options);
     REQUIRE(nodes.run_until([&] { return node->node->ready(nullptr); }));
-    config.requirepass = "secret";
-    sources.node = node->node.get();
+    config.node.requirepass = "secret";
+    sources.node = &node->node->admin();
     sources.loop = &loop;
     sources.range_executor = sources.admin_executor = &nodes.machine.loop;
     sources.config = &config;

@@ -70,17 +70,17 @@ TEST_CASE("CONFIG SET by Redis' names, with its words for what is wrong") {
         related("client-output-buffer-limit", "Wrong number of arguments in buffer limit configuration."));
   CHECK(f.set({{"client-output-buffer-limit", "normal 1mb 512kb 5"}}) == "OK");
   CHECK(f.get("client-output-buffer-limit") == "normal 1048576 524288 5");
-  CHECK(f.applied.client_output_soft_time == 5 * kSecond);
+  CHECK(f.applied.connections.output_soft_time == 5 * kSecond);
   CHECK(f.set({{"slowlog-log-slower-than", "-1"}}) == "OK");
   CHECK(f.get("slowlog-log-slower-than") == "-1");
   CHECK(f.set({{"slowlog-log-slower-than", "1500"}, {"timeout", "30"}}) == "OK");
-  CHECK(f.applied.slowlog_slower_than == 1500 * kMicrosecond);
+  CHECK(f.applied.sessions.slowlog_slower_than == 1500 * kMicrosecond);
   CHECK(f.get("timeout") == "30");
   CHECK(f.get("client.idle_timeout") == "30s");
   CHECK(f.set({{"client.idle_timeout", "1m"}}) == "OK");
   CHECK(f.get("timeout") == "60");
   CHECK(f.set({{"requirepass", "sesame"}}) == "OK");
-  CHECK(f.applied.requirepass == "sesame");
+  CHECK(f.applied.node.requirepass == "sesame");
   for (const auto& [name, value] : f.live->list()) CHECK(value.find("sesame") == std::string::npos);
   for (const char* level : {"debug", "notice", "warning"}) {
     CHECK(f.set({{"loglevel", level}}) == "OK");
@@ -99,7 +99,7 @@ TEST_CASE("changes are applied all or not at all") {
   const auto unknown = f.live->apply_config({{"client.mac", "60"}});
   REQUIRE(!unknown);
   CHECK(unknown.error().message.find("`client.max`") != std::string::npos);
-  CHECK(f.live->current().client_max == 50);
+  CHECK(f.live->current().connections.clients_max == 50);
   const auto done = f.live->apply_config({{"client.max", "60"}, {"data_dir", "/d"}, {"requirepass", "x"}});
   REQUIRE(done);
   REQUIRE(done->size() == 2);
@@ -120,8 +120,8 @@ TEST_CASE("reloading: the file holds, what needs a restart is named, a wrong fil
   REQUIRE(done);
   CHECK(done->waiting == std::vector<std::string>{"data_dir"});
   REQUIRE(done->applied.size() == 2);
-  CHECK(f.applied.client_max == 70);
-  CHECK(f.applied.slowlog_max_len == 128);
+  CHECK(f.applied.connections.clients_max == 70);
+  CHECK(f.applied.sessions.slowlog_max_len == 128);
   CHECK(f.applied.data_dir == "/d");
   CHECK(f.applied.runtime_spin == 0);  // the flag wins, as at the start
   CHECK(f.live->current().origins.at("client.max") == f.path + ":3");
@@ -129,7 +129,7 @@ TEST_CASE("reloading: the file holds, what needs a restart is named, a wrong fil
   const auto wrong = f.live->reload();
   REQUIRE(!wrong);
   CHECK(wrong.error().message.find(f.path + ":3") != std::string::npos);
-  CHECK(f.live->current().client_max == 70);
+  CHECK(f.live->current().connections.clients_max == 70);
 }
 
 TEST_CASE("reloading: what is probably not meant is refused, unless the node has started with it") {
@@ -143,13 +143,13 @@ TEST_CASE("reloading: what is probably not meant is refused, unless the node has
   LiveConfig live(*started, f.request, [](const auto&) {});
   f.write("# a line more\n" + text + "client.max: 70\n");
   REQUIRE(live.reload());
-  CHECK(live.current().client_max == 70);
+  CHECK(live.current().connections.clients_max == 70);
   f.write(text + "requirepass: \u201Chush\u201D\n");
   const auto fresh = live.reload();
   std::filesystem::remove_all(folder);
   REQUIRE_FALSE(fresh);
   CHECK(fresh.error().message.starts_with(f.path + ":3: `requirepass` is in typographic quotes"));
-  CHECK(live.current().requirepass.empty());
+  CHECK(live.current().node.requirepass.empty());
 }
 
 TEST_CASE("CONFIG REWRITE writes what was changed, and only what reads back") {

@@ -9,6 +9,8 @@
 #include <sstream>
 
 #include "server/http/admin_api.h"
+#include "server/net/client_server.h"
+#include "server/net/peer_transport.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;
@@ -56,9 +58,9 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   CommandStats stats;
   const auto log = [](LogLevel, std::string_view) {};
   PeerTransport data(loop, "", log), link(loop, "", log);
-  ClientServer clients(loop, node.node->router(), &stats, {});
+  ClientServer clients(loop, node.node->shard(0).router(), &stats, {});
   AdminSources sources;
-  sources.node = node.node.get();
+  sources.node = &node.node->admin();
   sources.clients = &clients;
   sources.data_net = &data;
   sources.link_net = &link;

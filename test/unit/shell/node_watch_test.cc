@@ -25,9 +25,9 @@ TEST_CASE("/v1/nodes tells how the answering node fares, and since when another 
 
   CommandStats stats;
   AdminSources sources;
-  sources.node = &node;
+  sources.node = &node.admin();
   sources.stats = &stats;
-  sources.started = node.router().now();
+  sources.started = node.shard(0).router().now();
   sources.range_executor = sources.admin_executor = &nodes.machine.loop;
   const AdminApi api(sources, GuardOptions{});
   const auto ask = [&] {
@@ -51,11 +51,11 @@ TEST_CASE("/v1/nodes tells how the answering node fares, and since when another 
   CHECK(facts.at("disk_bytes").get<uint64_t>() >= first.log.first_segment_bytes);
   CHECK(members[1].at("facts").is_null());  // nobody looks after them there
   CHECK(members[1].at("down_since").is_null());
-  other.set_facts({.version = "other", .memory_bytes = 7});
+  other.admin().set_facts({.version = "other", .memory_bytes = 7});
   nodes.run_for(3 * kSecond);
   CHECK(ask()[1].at("facts").at("version") == "other");
 
-  const uint64_t stopped_at = node.router().wall_us() / 1'000'000;
+  const uint64_t stopped_at = node.shard(0).router().wall_us() / 1'000'000;
   nodes.stop("two:7379");
   nodes.run_for(10 * kSecond);
   members = ask();

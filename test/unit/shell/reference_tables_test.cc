@@ -6,6 +6,8 @@
 #include <sstream>
 
 #include "server/http/admin_api.h"
+#include "server/net/client_server.h"
+#include "server/net/peer_transport.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;
@@ -59,11 +61,11 @@ TEST_CASE("docs/admin-api.md has the metrics of a node in a cluster") {
   stats.of(*find_command("GET")).calls.add();
   const auto log = [](LogLevel, std::string_view) {};
   PeerTransport data(loop, "", log), link(loop, "", log);
-  ClientServer clients(loop, node.router(), &stats, {});
+  ClientServer clients(loop, node.shard(0).router(), &stats, {});
   const HttpMetrics http;
   const GuardMetrics guard;
   AdminSources sources;
-  sources.node = &node;
+  sources.node = &node.admin();
   sources.clients = &clients;
   sources.data_net = &data;
   sources.link_net = &link;

@@ -1,5 +1,5 @@
 // Keys that expire go by themselves, a bounded number a turn.
-#include "server/cluster/node.h"
+#include "server/cluster/shard.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -10,7 +10,7 @@ constexpr Duration kNextTurn = 5 * kMillisecond;  // if there are more
 }  // namespace
 
 // From the next range on, and around, so that a busy one does not hold up the others.
-void Node::expire_keys() {
+void Shard::expire_keys() {
   size_t left = kKeysPerTurn;
   bool more = false;
   const auto first = ranges_.all().upper_bound(expired_last_);

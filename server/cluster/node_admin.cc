@@ -1,0 +1,164 @@
+#include "server/cluster/node_admin.h"
+
+#include <algorithm>
+
+#include "server/cluster/node.h"
+#include "server/cluster/shard_facts.h"
+#include "server/replica/replica.h"
+#include "storage/compaction/strategy.h"
+#include "storage/io/paced_deleter.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSeenHere = 3 * kSecond;  // what the leader of group 0 has acknowledged reaches a healthy follower
+}  // namespace
+
+Instant NodeAdmin::now() const { return node_.now(); }
+uint64_t NodeAdmin::wall_ms() const { return node_.env_.clock->wall_ms(); }
+const Identity& NodeAdmin::identity() const { return node_.identity(); }
+const Directory& NodeAdmin::directory() const { return node_.directory(); }
+bool NodeAdmin::ready(std::string* why) const { return node_.ready(why); }
+bool NodeAdmin::cluster_ready(std::string* why) const { return node_.cluster_ready(why); }
+const HealthSummary& NodeAdmin::health() const { return node_.health().summary(); }
+std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
+
+PeerReportFacts NodeAdmin::report_of(NodeId node) const {
+  const Health& health = node_.health();
+  const NodeFacts* facts = health.facts(node);
+  return {health.has_room(node), health.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt};
+}
+
+KeyspaceFacts NodeAdmin::default_keyspace() const {
+  const auto& cluster = directory().cluster();
+  return {.consensus = consensus::to_string(directory().protocol({})),
+          .whole = directory().whole(),
+          .replication_factor = cluster ? cluster->replication_factor : 0,
+          .ranges = directory().ranges().size(),
+          .strategy = node_.state_.compaction_strategy(),
+          .compression = node_.state_.compression(),
+          .chosen = directory().keyspace()};
+}
+
+KeyspaceFacts NodeAdmin::system_keyspace() const {
+  const Replica* system = node_.system_replica();
+  return {.consensus = consensus::to_string(directory().protocol({})),
+          .whole = true,
+          .replication_factor = system != nullptr ? system->core().configuration().voters.size() : 0,
+          .ranges = 1,
+          .strategy = node_.options().store.strategy,
+          .compression = node_.options().store.compression,
+          .chosen = {}};
+}
+
+// ---- data ----
+
+std::vector<RangeId> NodeAdmin::local_ranges() const {
+  std::vector<RangeId> ranges;
+  for (const auto& [range, replica] : node_.replicas()) ranges.push_back(range);
+  return ranges;
+}
+
+std::optional<RangeStatus> NodeAdmin::replica(RangeId range) const {
+  const Replica* found = node_.find_replica(range);
+  return found != nullptr ? std::optional(found->status()) : std::nullopt;
+}
+
+TabletFacts NodeAdmin::tablet(RangeId range) const {
+  storage::Tablet& tablet = node_.replicas().at(range)->tablet();
+  TabletFacts facts{tablet.stats(), tablet.shape(), tablet.tables(), {}};
+  const auto strategy = storage::make_strategy(facts.stats.strategy, node_.options().store.compaction);
+  facts.next = strategy->pick({facts.tables, {}, facts.stats.applied.time_ms});
+  return facts;
+}
+
+std::vector<ShardFacts> NodeAdmin::shards() const {
+  std::vector<ShardFacts> all;
+  for (const auto& shard : node_.shards()) {
+    const CommandRouter& router = shard->router();
+    storage::TabletStore& store = shard->store();
+    const storage::PacedDeleter& deleter = store.deleter();
+    all.push_back({.number = shard->number(),
+                   .own = shard->counters(),
+                   .forwarding = router.forwarding().metrics(),
+                   .follower_reads = router.follower_reads().metrics(),
+                   .snapshots = shard->snapshots().metrics(),
+                   .closed_clients = router.hub().limits,
+                   .paused_clients = router.hub().postponed(),
+                   .slow_commands = router.hub().slow_log.entries().size(),
+                   .log = shard->log().metrics(),
+                   .store = store.metrics(),
+                   .gauges = store.gauges(),
+                   .amplification = store.amplification(),
+                   .deletions = {deleter.waiting(), deleter.removed().get(), deleter.removed_bytes().get(),
+                                 deleter.failures().get()}});
+  }
+  return all;
+}
+
+std::vector<SnapshotTransfer> NodeAdmin::transfers() const {
+  std::vector<SnapshotTransfer> all;
+  for (const auto& shard : node_.shards()) std::ranges::copy(shard->snapshots().transfers(), std::back_inserter(all));
+  return all;
+}
+
+storage::ScrubStatus NodeAdmin::scrub_status() const { return node_.scrubs_.status(); }
+Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
+bool NodeAdmin::has_room() const { return node_.has_room(); }
+
+bool NodeAdmin::has_memory() const {
+  return std::ranges::all_of(node_.shards(), [](const auto& shard) { return shard->store().has_memory(); });
+}
+
+// ---- requests ----
+
+void NodeAdmin::set_facts(NodeFacts facts) { node_.health_.set_own_facts(std::move(facts)); }
+
+void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
+  node_.shard_of(range).router().confirmed_status(range, std::move(done));
+}
+
+void NodeAdmin::probe(std::function<void(std::string)> done) {
+  struct Gather {
+    size_t left = 1;
+    std::string error;
+  };
+  auto gather = std::make_shared<Gather>();
+  const auto arrived = [gather, done](std::string_view reply) {
+    if (reply != "+OK\r\n" && gather->error.empty()) gather->error = reply;
+    if (--gather->left == 0) done(gather->error);
+  };
+  const std::string value = std::to_string(identity().node.value);
+  for (const auto& [range, descriptor] : directory().ranges()) {
+    ++gather->left;
+    node_.shard_of(range).router().ask_leader(kProbeCommand, range, arrived, value);
+  }
+  arrived("+OK\r\n");
+}
+
+void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done) {
+  const std::string key = keyspace_row_key(), value = record.encode();
+  const std::string_view argv[] = {kPutRowCommand.name, key, value};
+  node_.system_shard().router().ask(
+      {&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
+      [this, alive = node_.alive_, record, done = std::move(done)](std::string_view reply) mutable {
+        if (reply != "+OK\r\n") return done(std::string(reply.substr(0, reply.find('\r'))));
+        if (!*alive || node_.stopped_) return done("-INDETERMINATE the node is shutting down");
+        // The next question to this node shall see it.
+        node_.poll_until(
+            now() + kSeenHere, [this, record] { return directory().keyspace() == record; },
+            [done = std::move(done)] { done(""); });
+      });
+}
+
+void NodeAdmin::flush(RangeId range) { node_.replicas().at(range)->tablet().flush(); }
+
+void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>)> done) {
+  node_.replicas().at(range)->tablet().compact(std::move(done));
+}
+
+bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return node_.scrubs_.start(ranges); }
+bool NodeAdmin::cancel_scrub() { return node_.scrubs_.cancel(); }
+
+}  // namespace cairn::server

@@ -1,0 +1,101 @@
+// What operators can learn about a node, and what they can ask it to do. The answers are facts: plain data and
+// counters. The admin API sees nothing else of a node.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "server/cluster/directory.h"
+#include "server/cluster/footprint.h"
+#include "server/cluster/identity.h"
+#include "server/cluster/node_facts.h"
+#include "storage/tablet/scrub_status.h"
+
+namespace cairn::server {
+
+class Node;
+struct HealthSummary;
+struct RangeStatus;
+struct ShardFacts;
+struct SnapshotTransfer;
+struct TabletFacts;
+
+// A member of the cluster, as this node sees it.
+struct PeerView {
+  NodeRecord record;
+  bool reachable = false;
+  Incarnation incarnation;
+};
+
+// What a member has reported about itself.
+struct PeerReportFacts {
+  bool has_room = true;
+  std::optional<int64_t> clock_ahead_ms;  // none: it has not reported lately
+  std::optional<NodeFacts> facts;
+};
+
+struct KeyspaceFacts {
+  std::string_view consensus;
+  bool whole = false;  // one range holds all keys
+  size_t replication_factor = 0;
+  size_t ranges = 0;
+  storage::StrategyKind strategy = storage::kDefaultStrategy;
+  storage::Compression compression = storage::kDefaultCompression;
+  KeyspaceRecord chosen;  // the node's configuration decides the rest
+};
+
+// Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.
+class NodeAdmin {
+ public:
+  NodeAdmin(Node& node, std::string data_dir) : node_(node), data_dir_(std::move(data_dir)) {}
+
+  // ---- the node and the cluster ----
+  const std::string& data_dir() const { return data_dir_; }
+  Instant now() const;
+  uint64_t wall_ms() const;
+  const Identity& identity() const;
+  const Directory& directory() const;
+  bool ready(std::string* why) const;  // see Node
+  bool cluster_ready(std::string* why) const;
+  const HealthSummary& health() const;
+  std::vector<PeerView> peers() const;  // this node too
+  PeerReportFacts report_of(NodeId node) const;
+  KeyspaceFacts default_keyspace() const;
+  KeyspaceFacts system_keyspace() const;
+
+  // ---- its data ----
+  std::vector<RangeId> local_ranges() const;
+  std::optional<RangeStatus> replica(RangeId range) const;  // none: it is not on this node
+  TabletFacts tablet(RangeId range) const;                  // requires a replica on this node
+  std::vector<ShardFacts> shards() const;
+  std::vector<SnapshotTransfer> transfers() const;
+  storage::ScrubStatus scrub_status() const;
+  Footprint footprint() const;
+  bool has_room() const;    // false: writes are refused because the disk is full
+  bool has_memory() const;  // false: writes wait because flushes lag
+
+  // ---- requests ----
+  void set_facts(NodeFacts facts);  // for the other nodes
+  // The status of a range as its leader confirms it; none: no leader answered.
+  void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
+  // Writes one row outside the users' keys into every range. `done` gets "", or the first error.
+  void probe(std::function<void(std::string)> done);
+  // Writes the choices of the default keyspace into the system range. `done` gets "" once they are in this node's
+  // directory, or else the error reply.
+  void change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done);
+  // These two require a replica on this node.
+  void flush(RangeId range);
+  void compact(RangeId range, std::move_only_function<void(Result<void>)> done);
+  bool start_scrub(const std::vector<RangeId>& ranges);  // false: a scrub is under way
+  bool cancel_scrub();                                   // false: none is under way
+
+ private:
+  Node& node_;
+  const std::string data_dir_;
+};
+
+}  // namespace cairn::server

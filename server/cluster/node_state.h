@@ -1,0 +1,42 @@
+// What a node knows of itself and of the cluster. The node writes it, and its shards read it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "consensus/replicated_log.h"
+#include "server/cluster/directory.h"
+#include "server/cluster/follower_pressure.h"
+#include "server/cluster/identity.h"
+#include "server/cluster/leaving_peers.h"
+#include "server/cluster/node_links.h"
+#include "server/cluster/node_options.h"
+
+namespace cairn::server {
+
+struct NodeState final : consensus::LivenessView {
+  NodeOptions options;
+  Identity identity;
+  bool first_life = false;  // the data directory was empty when this process started
+  bool draining = false;
+  Directory directory;
+  bool directory_loaded = false;
+  std::map<NodeId, PeerReport> liveness;
+  FollowerPressure follower_pressure;
+  LeavingPeers leaving;
+
+  const consensus::PeerLiveness& peer(NodeId node) const override {
+    static const consensus::PeerLiveness kUnknown;
+    const auto found = liveness.find(node);
+    return found == liveness.end() ? kUnknown : found->second.liveness;
+  }
+  // Of the default keyspace: its own choice, or else that of the configuration.
+  storage::StrategyKind compaction_strategy() const {
+    return directory.keyspace().strategy.value_or(options.store.strategy);
+  }
+  storage::Compression compression() const {
+    return directory.keyspace().compression.value_or(options.store.compression);
+  }
+};
+
+}  // namespace cairn::server
