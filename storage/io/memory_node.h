@@ -161,12 +161,7 @@ class Content {
   PageBytes& writable(uint64_t number) {
     Page& page = pages_[number];
     const PageBytes* old = page.unsynced.empty() ? page.durable.get() : page.unsynced.back().get();
-    auto copy = std::make_unique<PageBytes>();
-    if (old != nullptr) {
-      *copy = *old;
-    } else {
-      copy->fill(0);
-    }
+    auto copy = old != nullptr ? std::make_unique<PageBytes>(*old) : std::make_unique<PageBytes>();
     if (page.unsynced.size() == kVersionsMax) page.unsynced.erase(page.unsynced.begin());
     page.unsynced.push_back(std::move(copy));
     return *page.unsynced.back();

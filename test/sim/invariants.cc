@@ -15,10 +15,12 @@ void Invariants::fail(std::string text) {
 void Invariants::after_turn(SimMachine& machine) {
   server::Node* node = machine.node();
   if (node == nullptr) return;
+  std::map<RangeId, Seen>& seen_here = seen_[&machine];
+  const std::map<RangeId, Term>& votes = voted_[&machine];
   for (const auto& [id, replica] : node->replicas()) {
     const auto& core = replica->core();
     const auto& tablet = replica->tablet();
-    const auto [entry, first_look] = seen_.try_emplace({&machine, id});
+    const auto [entry, first_look] = seen_here.try_emplace(id);
     Seen& seen = entry->second;
     if (first_look && !machine.fragile && core.status().suspect) {
       fail(fmt::format(
@@ -27,8 +29,8 @@ void Invariants::after_turn(SimMachine& machine) {
           machine.address(), id.value, core.first_index().value, core.last_index().value, core.commit_index().value,
           tablet.applied().index.value, core.term().value));
     }
-    const auto vote = voted_.find({&machine, id});
-    if (vote != voted_.end() && core.term() < vote->second && !machine.fragile)
+    const auto vote = votes.find(id);
+    if (vote != votes.end() && core.term() < vote->second && !machine.fragile)
       fail(fmt::format("{}: range {} voted in term {} and forgot it", machine.address(), id.value, vote->second.value));
     if (core.term() < seen.term) fail(fmt::format("{}: term of range {} went back", machine.address(), id.value));
     if (core.commit_index() < seen.commit)
@@ -57,14 +59,10 @@ void Invariants::after_turn(SimMachine& machine) {
   }
 }
 
-void Invariants::machine_gone(SimMachine& machine) {
-  for (auto at = seen_.lower_bound({&machine, RangeId{0}}); at != seen_.end() && at->first.first == &machine;) {
-    at = seen_.erase(at);
-  }
-}
+void Invariants::machine_gone(SimMachine& machine) { seen_.erase(&machine); }
 
 void Invariants::vote_left(const SimMachine& machine, RangeId range, Term term) {
-  Term& known = voted_[{&machine, range}];
+  Term& known = voted_[&machine][range];
   known = std::max(known, term);
 }
 

@@ -33,9 +33,9 @@ class Invariants {
 
   World& world_;
   std::vector<std::unique_ptr<SimMachine>>& machines_;
-  std::map<std::pair<RangeId, Term>, std::string> leaders_;     // election safety, raft 5.2
-  std::map<std::pair<const SimMachine*, RangeId>, Seen> seen_;  // of one life
-  std::map<std::pair<const SimMachine*, RangeId>, Term> voted_;
+  std::map<std::pair<RangeId, Term>, std::string> leaders_;    // election safety, raft 5.2
+  std::map<const SimMachine*, std::map<RangeId, Seen>> seen_;  // of one life
+  std::map<const SimMachine*, std::map<RangeId, Term>> voted_;
   std::string what_;
 };
 

@@ -142,47 +142,51 @@ int main(int argc, char** argv) {
   }
   const double started = now_s();
   const double deadline = a.budget_s > 0 ? started + a.budget_s : 0;
-  std::vector<std::pair<pid_t, FILE*>> workers;
+  // All workers write to one pipe, a whole line at a time. With a pipe each, those that are read later would stand
+  // still.
+  int ends[2];
+  if (pipe(ends) != 0) return 2;
+  std::vector<pid_t> workers;
   for (unsigned w = 0; w < a.jobs; ++w) {
-    int ends[2];
-    if (pipe(ends) != 0) return 2;
     std::fflush(stdout);
     const pid_t pid = fork();
     if (pid == 0) {
       close(ends[0]);
       FILE* out = fdopen(ends[1], "w");
+      std::setvbuf(out, nullptr, _IOLBF, 0);
       work(argv[0], a, w, deadline, out);
       std::fclose(out);
       _exit(0);
     }
-    close(ends[1]);
-    workers.emplace_back(pid, fdopen(ends[0], "r"));
+    workers.push_back(pid);
   }
+  close(ends[1]);
+  FILE* in = fdopen(ends[0], "r");
   Totals totals;
-  for (auto& [pid, in] : workers) {
-    char line[4096];
-    while (std::fgets(line, sizeof line, in) != nullptr) {
-      unsigned long long seed = 0, ops = 0, acked = 0, events = 0, count = 0;
-      double simulated = 0;
-      int bad = 0, at = 0;
-      if (std::sscanf(line, "end %llu %llu %llu %llu %lf %d", &seed, &ops, &acked, &events, &simulated, &bad) == 6) {
-        ++totals.seeds;
-        totals.operations += ops;
-        totals.acknowledged += acked;
-        totals.events += events;
-        totals.simulated_s += simulated;
-        totals.violations += static_cast<uint64_t>(bad);
-      } else if (std::sscanf(line, "fault %llu %n", &count, &at) == 1 && at > 0) {
-        std::string kind = line + at;
-        if (!kind.empty() && kind.back() == '\n') kind.pop_back();
-        totals.faults[kind] += count;
-      } else if (std::strncmp(line, "hash ", 5) == 0) {
-        std::fputs(line + 5, stdout);
-      } else {
-        std::fputs(line, stdout);
-      }
+  char line[4096];
+  while (std::fgets(line, sizeof line, in) != nullptr) {
+    unsigned long long seed = 0, ops = 0, acked = 0, events = 0, count = 0;
+    double simulated = 0;
+    int bad = 0, at = 0;
+    if (std::sscanf(line, "end %llu %llu %llu %llu %lf %d", &seed, &ops, &acked, &events, &simulated, &bad) == 6) {
+      ++totals.seeds;
+      totals.operations += ops;
+      totals.acknowledged += acked;
+      totals.events += events;
+      totals.simulated_s += simulated;
+      totals.violations += static_cast<uint64_t>(bad);
+    } else if (std::sscanf(line, "fault %llu %n", &count, &at) == 1 && at > 0) {
+      std::string kind = line + at;
+      if (!kind.empty() && kind.back() == '\n') kind.pop_back();
+      totals.faults[kind] += count;
+    } else if (std::strncmp(line, "hash ", 5) == 0) {
+      std::fputs(line + 5, stdout);
+    } else {
+      std::fputs(line, stdout);
     }
-    std::fclose(in);
+  }
+  std::fclose(in);
+  for (const pid_t pid : workers) {
     int status = 0;
     waitpid(pid, &status, 0);
     if (status != 0) ++totals.violations;

@@ -109,8 +109,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
   const auto address = from.addresses_.find(to);
   if (address == from.addresses_.end() || from.self_.node.value == 0) return;
   const Key key{from.address_, address->second, channel};
-  const auto self = hosts_.find(from.address_);
-  if (self == hosts_.end()) return;
+  if (!hosts_.contains(from.address_)) return;
   if (channel == Channel::kData && on_send) on_send(from.address_, frame);
   Connection& connection = connections_[key];
   connection.to_node = to;
@@ -139,14 +138,14 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
     }
     if (world_.random.chance(faults.duplicate)) {
       ++fired["duplicate"];
-      deliver(key, connection.generation, self->second.life, from.self_, to, frame,
+      deliver(connection, transport(host->second, channel), channel, from.self_, frame,
               at + world_.exponential(5 * kMillisecond));
     }
     if (!survives_wire(frame)) {
       world_.after(1, [this, key] { break_connection(key, false); });
       return;
     }
-    deliver(key, connection.generation, self->second.life, from.self_, to, std::move(frame), at);
+    deliver(connection, transport(host->second, channel), channel, from.self_, std::move(frame), at);
     return;
   }
   // In order or not at all, as TCP has it.
@@ -164,7 +163,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
   }
   const Instant at = connection.last_delivery =
       std::max(connection.last_delivery + 1, world_.now() + delay(key.from, key.to, channel == Channel::kLink));
-  deliver(key, connection.generation, self->second.life, from.self_, to, std::move(frame), at);
+  deliver(connection, transport(host->second, channel), channel, from.self_, std::move(frame), at);
 }
 
 void Network::check_stuck(const Key& key, uint64_t generation) {
@@ -188,20 +187,15 @@ void Network::check_stuck(const Key& key, uint64_t generation) {
   });
 }
 
-void Network::deliver(const Key& key, uint64_t generation, uint64_t from_life, PeerIdentity from, NodeId to,
+void Network::deliver(const Connection& connection, SimTransport* receiver, Channel channel, PeerIdentity from,
                       std::string frame, Instant at) {
-  (void)from_life;
-  const auto target = hosts_.find(key.to);
-  const uint64_t to_life = target == hosts_.end() ? 0 : target->second.life;
-  world_.at(at, [this, key, generation, from, to, to_life, frame = std::move(frame)]() mutable {
-    const auto host = hosts_.find(key.to);
-    if (host == hosts_.end() || host->second.life != to_life) return;
-    if (connections_[key].generation != generation) return;  // the connection it travelled on is gone
-    SimTransport* receiver = transport(host->second, key.channel);
+  world_.at(at, [this, &connection, generation = connection.generation, receiver, channel, from,
+                 to = connection.to_node, frame = std::move(frame)]() mutable {
+    if (connection.generation != generation) return;  // the connection is gone, perhaps with the receiver
     // The handshake's checks.
     if (receiver->events_ == nullptr || receiver->self_.node != to || receiver->process_->alive == false) return;
     world_.trace("frame", hash64(frame), frame.size());
-    receiver->loop_.post([receiver, from, channel = key.channel, bytes = SharedBytes(std::move(frame))]() mutable {
+    receiver->loop_.post([receiver, from, channel, bytes = SharedBytes(std::move(frame))]() mutable {
       if (receiver->events_ != nullptr) receiver->events_->on_frame(from, channel, std::move(bytes));
     });
   });

@@ -105,8 +105,8 @@ class Network {
   };
 
   void send(SimTransport& from, NodeId to, Channel channel, std::string frame);
-  void deliver(const Key& key, uint64_t generation, uint64_t from_life, PeerIdentity from, NodeId to, std::string frame,
-               Instant at);
+  void deliver(const Connection& connection, SimTransport* receiver, Channel channel, PeerIdentity from,
+               std::string frame, Instant at);
   void break_connection(const Key& key, bool refused);
   void check_stuck(const Key& key, uint64_t generation);
   bool survives_wire(const std::string& frame);

@@ -11,6 +11,7 @@
 #include <queue>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/checksum.h"
@@ -27,7 +28,13 @@ class World {
   Instant now() const { return now_; }
   // Runs `task` at `at` (not before now). Events of one instant run in order of scheduling.
   void at(Instant at, Task task) {
-    events_.push(Event{std::max(at, now_), next_++, std::make_shared<Task>(std::move(task))});
+    if (free_places_.empty()) {
+      free_places_.push_back(tasks_.size());
+      tasks_.emplace_back();
+    }
+    tasks_[free_places_.back()] = std::move(task);
+    events_.push(Event{std::max(at, now_), next_++, free_places_.back()});
+    free_places_.pop_back();
   }
   void after(Duration delay, Task task) { at(now_ + delay, std::move(task)); }
   // Runs the next event; false: there is none.
@@ -37,12 +44,18 @@ class World {
     events_.pop();
     now_ = event.at;
     ++ran_;
-    (*event.task)();
+    Task task = std::exchange(tasks_[event.place], nullptr);
+    free_places_.push_back(event.place);
+    task();
     return true;
   }
   uint64_t events() const { return ran_; }
   // Destroys what was to happen, as long as what it refers to is there.
-  void forget_events() { events_ = {}; }
+  void forget_events() {
+    events_ = {};
+    free_places_.clear();
+    std::exchange(tasks_, {}).clear();
+  }
   // What happened, in order: two runs of one seed must agree.
   void trace(std::string_view what, uint64_t a = 0, uint64_t b = 0) {
     hash_ = hash64(what, hash_ ^ (now_ * 0x9E3779B97F4A7C15ull) ^ (a << 32) ^ b);
@@ -61,7 +74,7 @@ class World {
   struct Event {
     Instant at;
     uint64_t order;
-    std::shared_ptr<Task> task;
+    size_t place;                               // in tasks_
     bool operator<(const Event& other) const {  // the queue's top is the earliest
       return at != other.at ? at > other.at : order > other.order;
     }
@@ -71,6 +84,8 @@ class World {
   uint64_t ran_ = 0;
   uint64_t hash_ = 0;
   std::priority_queue<Event> events_;
+  std::vector<Task> tasks_;
+  std::vector<size_t> free_places_;
 };
 
 // One node's clocks. The monotonic one drifts; the wall clock also jumps, freezes and strobes.
@@ -151,18 +166,18 @@ class SimExecutor final : public Executor {
   void schedule(Instant at, Task task) {
     if (!process_->alive) return;
     last_ = std::max(last_ + 1, at);
-    run_at(last_, std::make_shared<Task>(std::move(task)));
+    run_at(last_, std::move(task));
   }
-  void run_at(Instant at, std::shared_ptr<Task> task) {
-    world_.at(at, [this, process = process_, task] {
+  void run_at(Instant at, Task task) {
+    world_.at(at, [this, process = process_, task = std::move(task)]() mutable {
       if (!process->alive) return;
       if (process->paused_until > world_.now()) {  // stopped: everything waits, in order
-        run_at(process->paused_until, task);
+        run_at(process->paused_until, std::move(task));
         return;
       }
       const uint64_t cost = world_.random.between(1000, 10'000) * process->slowness;
       last_ = std::max(last_, world_.now() + cost);
-      (*task)();
+      task();
       if (process->alive && after_task_) after_task_();
     });
   }
