@@ -131,9 +131,12 @@ PlannedStep Planner::new_slot_map(const PlannerFacts& facts) {
     ranges.push_back(std::move(range_facts));
   }
   const std::vector<NodeId> nodes(members.begin(), members.end());
-  const auto placed =
-      sharding::plan_placement(nodes, static_cast<uint32_t>(ranges.size()), directory.cluster()->replication_factor);
-  for (size_t i = 0; i < ranges.size() && i < placed.size(); ++i) ranges[i].preferred = placed[i].preferred_leader;
+  if (nodes != placed_on_ || ranges.size() != placed_.size()) {
+    placed_on_ = nodes;
+    placed_ =
+        sharding::plan_placement(nodes, static_cast<uint32_t>(ranges.size()), directory.cluster()->replication_factor);
+  }
+  for (size_t i = 0; i < ranges.size() && i < placed_.size(); ++i) ranges[i].preferred = placed_[i].preferred_leader;
   const auto next = sharding::next_slot_map(directory.slot_map(), ranges, states, {.return_after = kOwnerBack});
   if (!next) return {};
   SystemRows step;

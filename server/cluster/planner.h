@@ -12,6 +12,7 @@
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/cluster/directory.h"
+#include "sharding/placement.h"
 #include "sharding/slot_map.h"
 
 namespace cairn::server {
@@ -51,6 +52,8 @@ class Planner {
   PlannedStep new_slot_map(const PlannerFacts& facts);
 
   std::map<NodeId, std::pair<bool, Instant>> serving_;  // reached by a quorum and with room on its disk, since when
+  std::vector<sharding::PlacedRange> placed_;           // the last placement that was computed
+  std::vector<NodeId> placed_on_;
 };
 
 }  // namespace cairn::server
