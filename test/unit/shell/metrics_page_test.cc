@@ -50,7 +50,8 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   test::NodeHarness nodes;
   NodeOptions options = test::NodeHarness::options("one");
   options.bootstrap = true;
-  test::HarnessNode& node = nodes.start(options);
+  const size_t shards = GENERATE(1, 2);
+  test::HarnessNode& node = nodes.start(options, shards);
   REQUIRE(nodes.run_until([&] { return node.node->ready(nullptr); }));
 
   RealClock clock;
@@ -108,14 +109,18 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
         REQUIRE(value >= last_bucket[family]);
         last_bucket[family] = value;
       }
-      if (name == family + "_count") REQUIRE(value == last_bucket[family]);
+      if (name == family + "_count") {
+        REQUIRE(value == last_bucket[family]);
+        last_bucket.erase(family);  // a histogram with other labels may follow
+      }
     }
   }
   CHECK(series.contains("cairn_peer_frames_sent_total{transport=\"data\"}"));
   CHECK(series.contains("cairn_peer_frames_sent_total{transport=\"link\"}"));
   CHECK(series.contains("cairn_node_ready"));
-  CHECK(series.contains("cairn_lsm_cache_bytes{form=\"packed\"}"));
-  CHECK(series.contains("cairn_lsm_cache_bytes{form=\"unpacked\"}"));
+  const std::string shard = shards == 1 ? "" : "shard=\"1\",";
+  CHECK(series.contains("cairn_lsm_cache_bytes{" + shard + "form=\"packed\"}"));
+  CHECK(series.contains("cairn_lsm_cache_bytes{" + shard + "form=\"unpacked\"}"));
   CHECK(families.size() > 40);
   for (const std::string& name : documented_metrics()) {
     INFO(name << " stands in docs/");
