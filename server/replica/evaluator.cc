@@ -117,18 +117,4 @@ void Evaluator::note_changes(std::string_view operations) {
   }
 }
 
-void Evaluator::applied(uint64_t batch, std::string_view operations) {
-  if (overlay_.empty()) return;
-  storage::BatchReader reader(operations);
-  storage::Op op;
-  auto next = overlay_.end();
-  while (reader.next(op)) {
-    if (op.kind == storage::OpKind::kClear) {
-      overlay_.committed_clear(batch);
-    } else if (op.kind != storage::OpKind::kPrefixDelete) {
-      next = overlay_.committed(batch, op.key, next);
-    }
-  }
-}
-
 }  // namespace cairn::server

@@ -73,8 +73,8 @@ class Evaluator final : private RowView {
   void fill_header(std::string& payload) const;
   // The log has taken a payload. Returns the number of its batch.
   uint64_t proposed() { return proposed_batch_ = batch_number_++; }
-  // The tablet has these operations of the batch now.
-  void applied(uint64_t batch, std::string_view operations);
+  // The tablet has every operation up to `position`.
+  void applied(BatchPosition position) { overlay_.applied(position); }
 
   uint64_t version_counter() const { return version_counter_; }
   // Rises when rows that were fetched earlier become void: with a clear, and at the end of a leadership.
@@ -109,6 +109,7 @@ class Evaluator final : private RowView {
   void begin(EvaluationState* state);
   void note_changes(std::string_view operations);
   const PageRows* committed_page(const storage::RowPage& page, PageRows& memory);
+  BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
   uint64_t newest_batch() const { return batch_.empty() ? proposed_batch_ : batch_number_; }
 
   const sharding::RangeDescriptor& bounds_;

@@ -24,7 +24,7 @@ RowResult Evaluator::get(std::string_view row_key) {
     }
   }
   if (const Overlay::Row* row = overlay_.find(row_key)) {
-    seen_batch_ = std::max(seen_batch_, row->batch);
+    seen_batch_ = std::max(seen_batch_, row->written.batch);
     if (row->deleted) return {RowState::kAbsent, {}};
     return {RowState::kFound, row->value};
   }
@@ -111,16 +111,16 @@ uint64_t Evaluator::random() {
 
 void Evaluator::put(std::string_view row_key, std::string_view value) {
   batch_.put(row_key, value);
-  overlay_.write(batch_number_, row_key, value, false);
+  overlay_.write(batch_end(), row_key, value, false);
 }
 void Evaluator::remove(std::string_view row_key) {
   batch_.remove(row_key);
-  overlay_.write(batch_number_, row_key, {}, true);
+  overlay_.write(batch_end(), row_key, {}, true);
 }
 void Evaluator::remove_prefix(std::string_view prefix) { batch_.remove_prefix(prefix); }
 void Evaluator::clear_all() {
   batch_.clear_all();
-  overlay_.clear_all(batch_number_);
+  overlay_.clear_all(batch_end());
   ++data_epoch_;
 }
 

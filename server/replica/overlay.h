@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <string>
 #include <string_view>
@@ -26,30 +27,41 @@ struct RowKeyLess {
   }
 };
 
-// Batches are numbered by the replica; one batch becomes one log entry. Not thread safe: on the range's loop.
+// Where an operation ends: in which batch, and after how many bytes of its payload.
+struct BatchPosition {
+  uint64_t batch = 0;
+  size_t end = 0;
+  friend auto operator<=>(const BatchPosition&, const BatchPosition&) = default;
+};
+
+// A row stays until the tablet has its last write. Not thread safe: on the range's loop.
 class Overlay {
  public:
   struct Row {
-    uint64_t batch = 0;  // the newest batch that wrote the row
+    BatchPosition written;  // last
     bool deleted = false;
     std::string value;
   };
   using Rows = std::map<std::string, Row, RowKeyLess>;
 
-  const Row* find(std::string_view key) const {
-    const auto found = rows_.find(key);
-    return found == rows_.end() ? nullptr : &found->second;
+  Overlay() = default;
+  Overlay(const Overlay&) = delete;
+  Overlay& operator=(const Overlay&) = delete;
+
+  const Row* find(std::string_view key) {
+    looked_up_ = rows_.lower_bound(key);
+    return looked_up_ != rows_.end() && looked_up_->first == key ? &looked_up_->second : nullptr;
   }
   const Rows& rows() const { return rows_; }
   bool has_prefix(std::string_view prefix) const {
     const auto first = rows_.lower_bound(prefix);
     return first != rows_.end() && first->first.starts_with(prefix);
   }
-  bool empty() const { return rows_.empty() && clear_batch_ == 0; }
   // The batch of a pending CLEAR: rows that are not in the overlay are absent. 0 = none.
-  uint64_t clear_batch() const { return clear_batch_; }
+  uint64_t clear_batch() const { return cleared_.batch; }
 
-  void write(uint64_t batch, std::string_view key, std::string_view value, bool deleted) {
+  // `position` rises with every call.
+  void write(BatchPosition position, std::string_view key, std::string_view value, bool deleted) {
     auto at = place_of(key);
     if (at != rows_.end() && at->first == key) {
       undo_.push_back({at, false, std::move(at->second)});
@@ -57,19 +69,22 @@ class Overlay {
       at = rows_.emplace_hint(at, std::string(key), Row{});
       undo_.push_back({at, true, {}});
     }
-    at->second.batch = batch;
+    at->second.written = position;
     at->second.deleted = deleted;
     at->second.value.assign(value);
+    writes_.emplace_back(position, at);
   }
   // Everything before it is gone. Not undone by rollback(): evaluations that clear never ask for rows.
-  void clear_all(uint64_t batch) {
-    undo_.clear();
-    rows_.clear();
-    clear_batch_ = batch;
+  void clear_all(BatchPosition position) {
+    drop();
+    cleared_ = position;
   }
 
   // One evaluation: begin(), then writes, then nothing or rollback().
-  void begin() { undo_.clear(); }
+  void begin() {
+    undo_.clear();
+    looked_up_ = rows_.end();
+  }
   void rollback() {
     for (auto undo = undo_.rbegin(); undo != undo_.rend(); ++undo) {
       if (undo->inserted) {
@@ -78,31 +93,34 @@ class Overlay {
         undo->at->second = std::move(undo->previous);
       }
     }
-    undo_.clear();
+    writes_.resize(writes_.size() - undo_.size());
+    begin();
   }
 
-  // The batch is committed and applied: forget what it wrote last. `next` is what this gave for the row before, or
-  // rows().end(): the rows of a large batch lie side by side.
-  Rows::iterator committed(uint64_t batch, std::string_view key, Rows::iterator next) {
-    const auto found = next != rows_.end() && next->first == key ? next : rows_.find(key);
-    if (found == rows_.end() || found->second.batch != batch) return found;
-    undo_.clear();
-    return rows_.erase(found);
-  }
-  Rows::iterator end() { return rows_.end(); }
-  void committed_clear(uint64_t batch) {
-    if (clear_batch_ == batch) clear_batch_ = 0;
+  // The tablet has every operation up to `position`.
+  void applied(BatchPosition position) {
+    begin();
+    for (; !writes_.empty() && writes_.front().first <= position; writes_.pop_front()) {
+      const auto& [written, row] = writes_.front();
+      if (row->second.written == written) rows_.erase(row);
+    }
+    if (cleared_ <= position) cleared_ = {};
   }
   // Leadership is gone.
   void drop() {
-    undo_.clear();
+    begin();
+    writes_.clear();
     rows_.clear();
-    clear_batch_ = 0;
+    cleared_ = {};
   }
 
  private:
-  // Where the row stands or belongs: often right behind the one that was written last.
+  // Where the row stands or belongs. Often it was just looked up, or it follows the one that was written last.
   Rows::iterator place_of(std::string_view key) {
+    if (looked_up_ != rows_.end() && !RowKeyLess{}(looked_up_->first, key) &&
+        (looked_up_ == rows_.begin() || RowKeyLess{}(std::prev(looked_up_)->first, key))) {
+      return looked_up_;
+    }
     if (!undo_.empty() && RowKeyLess{}(undo_.back().at->first, key)) {
       const auto next = std::next(undo_.back().at);
       if (next == rows_.end() || !RowKeyLess{}(next->first, key)) return next;
@@ -117,7 +135,9 @@ class Overlay {
   };
   Rows rows_;
   std::vector<Undo> undo_;
-  uint64_t clear_batch_ = 0;
+  std::deque<std::pair<BatchPosition, Rows::iterator>> writes_;  // the oldest first
+  Rows::iterator looked_up_ = rows_.end();
+  BatchPosition cleared_;
 };
 
 }  // namespace cairn::server

@@ -107,7 +107,7 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   const bool waited = !unapplied_batches_.empty() && unapplied_batches_.front().index == entry.index;
   const bool own = leading_ && !pending_.empty() && pending_.front().index == entry.index;
   const uint64_t batch = waited ? unapplied_batches_.front().number : own ? pending_.front().number : 0;
-  if (batch != 0) evaluator_.applied(batch, part);
+  if (batch != 0) evaluator_.applied({batch, kBatchHeader + part_place_ + part.size()});
   if (!last) {
     operations_left -= std::min(operations_left, count);
     parts_applied_ += count;

@@ -114,10 +114,22 @@ def watch_across_leaders(workspace):
         expect(attempt(lambda: None) == [b"OK"], "EXEC at the new leader")
 
 
+def large_transaction(workspace):
+    """An EXEC of several MiB is answered before all its rows are applied. Reads see its last write at once."""
+    cluster = Cluster(workspace.path, 1).start()
+    filling = [("MSET", *(word for j in range(500) for word in ("{count}%d.%d" % (i, j), "x" * 60))) for i in range(100)]
+    with Client(cluster.nodes[0].client, 60) as client:
+        for _ in range(3):
+            client.pipeline([("MULTI",), ("SET", FIRST, "old"), *filling, ("SET", FIRST, "new"), ("EXEC",)])
+            seen = {client("GET", FIRST) for _ in range(30)}
+            expect(seen == {b"new"}, "after EXEC the key held %r" % seen)
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("transactions_under_kills", lambda w: under_kills(w, runner.rounds(3, 20)))
     runner.check("watch_across_leaders", watch_across_leaders)
+    runner.check("large_transaction", large_transaction)
     runner.finish()
 
 

@@ -123,6 +123,26 @@ TEST_CASE("commands answer the same wherever they are evaluated") {
   }
 }
 
+TEST_CASE("a row that an entry writes twice never shows its first value while the entry is applied in parts") {
+  NodeCluster c([](size_t, NodeOptions& options) {
+    options.ranges = 1;
+    options.replica.applied_whole_max = 64;
+    options.replica.operations_at_once = 2;
+  });
+  HarnessNode& leader = c.leader_of("k");
+  Session &writer = c.client(leader), &reader = c.client(leader);
+  std::string pipeline = request({"SET", "k", "old"});
+  for (int i = 0; i < 20; ++i) pipeline += request({"SET", "other" + std::to_string(i), "v"});
+  writer.on_input(pipeline + request({"SET", "k", "new"}));
+  std::string replies;
+  REQUIRE(c.h.run_until([&] { return (replies += c.take(writer)).size() == 22 * std::string("+OK\r\n").size(); }));
+  const Replica& replica = *leader.node->replicas().at(RangeId{1});
+  REQUIRE(replica.applied() < replica.core().commit_index());
+  for (; replica.applied() < replica.core().commit_index(); c.h.step()) {
+    REQUIRE(c.ask(reader, {"GET", "k"}) == bulk("new"));
+  }
+}
+
 TEST_CASE("a node learns of all ranges at once, however small the parts of an entry are") {
   cairn::test::NodeHarness h;
   const std::vector<std::string> names{"one", "two", "three"};
