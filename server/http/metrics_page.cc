@@ -75,7 +75,7 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
              number(shard.paused_clients));
   page.gauge("cairn_resp_slow_commands", "Commands in the slow log.", number(shard.slow_commands));
   page.counter("cairn_resp_commands_total", "Commands that reached a range.", shard.own.commands);
-  page.counter("cairn_resp_commands_local_total", "Of these, run by a replica on this node at once.",
+  page.counter("cairn_resp_commands_local_total", "Commands that a replica on this node ran without forwarding.",
                shard.own.commands_local);
   const auto& forwarding = shard.forwarding;
   page.counter("cairn_resp_forwarded_total", "Commands sent to another node.", forwarding.forwarded);
@@ -99,8 +99,9 @@ void add_commands(MetricsText& page, const CommandStats& stats) {
     if (entry.calls.get() == 0 && entry.rejected.get() == 0) continue;
     const std::string labels = fmt::format("command=\"{}\"", ascii_lower(table[i].name));
     page.counter("cairn_resp_calls_total", "Commands of clients of this node, by name.", entry.calls, labels);
-    page.counter("cairn_resp_rejected_calls_total", "Of wrong arity, or not allowed.", entry.rejected, labels);
-    page.counter("cairn_resp_failed_calls_total", "Answered with an error.", entry.failed, labels);
+    page.counter("cairn_resp_rejected_calls_total",
+                 "Commands refused for wrong arity or missing authentication, by name.", entry.rejected, labels);
+    page.counter("cairn_resp_failed_calls_total", "Commands answered with an error, by name.", entry.failed, labels);
   }
   page.counter("cairn_resp_unknown_commands_total", "Commands that do not exist.", stats.unknown);
   for (size_t family = 0; family < CommandFamilies::count(); ++family) {
@@ -108,7 +109,7 @@ void add_commands(MetricsText& page, const CommandStats& stats) {
     const bool usual = CommandFamilies::group(family) == "string";  // there from the start, for dashboards
     if (view.total() == 0 && !usual) continue;
     page.histogram("cairn_resp_command_duration_seconds",
-                   "From the arrival of a command to its reply being with the kernel, by family.", view,
+                   "Time from the arrival of a command until the kernel has its reply, by family.", view,
                    fmt::format("family=\"{}\",access=\"{}\"", CommandFamilies::group(family),
                                CommandFamilies::writes(family) ? "write" : "read"));
   }
@@ -133,9 +134,10 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_consensus_reads_total", "Replies that needed a proof of leadership.", replica.reads_by_lease,
                "by=\"lease\"");
   page.counter("cairn_consensus_reads_total", "", replica.reads_by_index, "by=\"round\"");
-  page.histogram("cairn_consensus_commit_duration_seconds", "From proposal to commit.", replica.commit_duration.view());
+  page.histogram("cairn_consensus_commit_duration_seconds", "Time from the proposal of a log entry to its commit.",
+                 replica.commit_duration.view());
   page.histogram("cairn_consensus_apply_duration_seconds",
-                 "Applying what one step has committed, and releasing its replies.", replica.apply_duration.view());
+                 "Time to apply newly committed entries and to release their replies.", replica.apply_duration.view());
   page.counter("cairn_evaluations_total", "Commands evaluated.", replica.evaluations);
   const auto lookups = [&](const char* name, const char* help, auto member) {
     page.counter(name, help, replica.lookups.*member, "by=\"leader\"");
@@ -157,8 +159,7 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
                "direction=\"out\",result=\"ok\"");
   page.counter("cairn_consensus_snapshots_total", "", snapshots.failed, "direction=\"out\",result=\"failed\"");
   page.counter("cairn_consensus_snapshots_total", "", snapshots.received, "direction=\"in\",result=\"ok\"");
-  page.counter("cairn_consensus_snapshots_damaged_total",
-               "Snapshots with files that were not what their descriptions say; none was taken over.",
+  page.counter("cairn_consensus_snapshots_damaged_total", "Snapshots refused because their files were damaged.",
                snapshots.damaged_out, "direction=\"out\"");
   page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
 }
@@ -241,8 +242,8 @@ void add_ranges(MetricsText& page, const NodeAdmin& node) {
     page.gauge("cairn_range_follower_lag_entries",
                "Log entries that the farthest follower lacks; 0 where this node does not lead.", number(range.first),
                labels);
-    page.gauge("cairn_range_size_bytes", "SSTables and memtables of this node's replica.", number(range.second),
-               labels);
+    page.gauge("cairn_range_size_bytes", "Bytes in the SSTables and memtables of this node's replica.",
+               number(range.second), labels);
   }
 }
 
@@ -274,17 +275,20 @@ void add_loops(MetricsText& page, const AdminSources& s) {
 void add_admin(MetricsText& page, const AdminSources& s) {
   if (s.http != nullptr) {
     page.gauge("cairn_admin_connections", "Connections of the admin API.", number(s.http->open.get()));
-    page.counter("cairn_admin_accepted_connections_total", "Its connections so far.", s.http->accepted);
-    page.counter("cairn_admin_evicted_connections_total", "Closed for another one's sake.", s.http->evicted);
+    page.counter("cairn_admin_accepted_connections_total", "Connections that the admin API accepted.",
+                 s.http->accepted);
+    page.counter("cairn_admin_evicted_connections_total", "Admin connections closed to make room for new ones.",
+                 s.http->evicted);
     page.counter("cairn_admin_requests_total", "Requests to the admin API.", s.http->requests);
-    page.counter("cairn_admin_bad_requests_total", "Requests that were none.", s.http->bad_requests);
-    page.counter("cairn_admin_timeouts_total", "Requests that the node did not answer in time.", s.http->timeouts);
+    page.counter("cairn_admin_bad_requests_total", "Malformed requests to the admin API.", s.http->bad_requests);
+    page.counter("cairn_admin_timeouts_total", "Admin requests that the node did not answer in time.",
+                 s.http->timeouts);
   }
   if (s.guard == nullptr) return;
   for (const auto& [reason, count] :
        {std::pair("host", &s.guard->wrong_host), std::pair("origin", &s.guard->wrong_origin),
         std::pair("token", &s.guard->wrong_token)}) {
-    page.counter("cairn_admin_refused_total", "Requests refused, by what was wrong with them.", *count,
+    page.counter("cairn_admin_refused_total", "Admin requests refused, by reason.", *count,
                  fmt::format("reason=\"{}\"", reason));
   }
 }
@@ -296,7 +300,7 @@ void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& ho
         std::pair("log", used.log), std::pair("reserve", used.reserve)}) {
     page.gauge("cairn_disk_bytes", "Bytes on disk by kind.", number(bytes), fmt::format("kind=\"{}\"", kind));
   }
-  page.gauge("cairn_log_live_bytes", "Of the log on disk, what is written and still needed.", number(used.log_live));
+  page.gauge("cairn_log_live_bytes", "Bytes of the log on disk that are still needed.", number(used.log_live));
   const uint64_t known = used.memory() + host.allocator.free();
   for (const auto& [subsystem, bytes] :
        {std::pair("memtables", used.memtables), std::pair("block_cache", used.block_cache),
@@ -311,7 +315,7 @@ void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& ho
 }
 
 void add_host(MetricsText& page, const HostFacts& host) {
-  page.gauge("cairn_disk_free_bytes", "Free on the file system of data_dir.", number(host.disk_free_bytes));
+  page.gauge("cairn_disk_free_bytes", "Free bytes on the file system of data_dir.", number(host.disk_free_bytes));
   page.gauge("cairn_disk_size_bytes", "Size of the file system of data_dir.", number(host.disk_size_bytes));
   page.gauge("cairn_process_resident_memory_bytes", "Resident memory.", number(host.process.rss_bytes));
   page.counter("cairn_process_cpu_seconds_total", "CPU time used.",

@@ -11,16 +11,15 @@ namespace cairn::server {
 namespace {
 
 void add_amplification(MetricsText& page, const storage::Amplification& a) {
-  page.counter("cairn_lsm_user_bytes_total", "Keys and values of the operations applied by this node's replicas.",
+  page.counter("cairn_lsm_user_bytes_total", "Bytes of keys and values that this node's replicas applied.",
                number(a.user_bytes));
   page.counter("cairn_lsm_reads_total", "Lookups of rows that went beyond the memtables.", number(a.reads));
-  page.counter("cairn_lsm_runs_probed_total", "Sorted runs searched by these.", number(a.runs_probed));
+  page.counter("cairn_lsm_runs_probed_total", "Sorted runs that row lookups searched.", number(a.runs_probed));
   page.gauge("cairn_lsm_sstable_bytes", "Bytes of SSTables.", number(a.total_bytes));
-  page.gauge("cairn_lsm_obsolete_bytes", "Of them, what is estimated not to be live.",
+  page.gauge("cairn_lsm_obsolete_bytes", "Estimated bytes of obsolete rows in SSTables.",
              number(a.total_bytes - std::min(a.total_bytes, a.live_bytes)));
-  page.gauge("cairn_lsm_live_bytes", "Estimate of what they would take without obsolete rows.", number(a.live_bytes));
-  page.gauge("cairn_lsm_write_amplification", "Bytes written by flushes and compactions per byte of the users'.",
-             a.write());
+  page.gauge("cairn_lsm_live_bytes", "Estimated bytes of live rows in SSTables.", number(a.live_bytes));
+  page.gauge("cairn_lsm_write_amplification", "Bytes written by flushes and compactions per applied byte.", a.write());
   page.gauge("cairn_lsm_read_amplification", "Sorted runs searched per lookup.", a.read());
   page.gauge("cairn_lsm_space_amplification", "Bytes of SSTables per live byte.", a.space());
 }
@@ -31,7 +30,7 @@ void add_counts(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_lsm_compactions_total", "Compactions done.", store.compactions);
   page.histogram("cairn_lsm_flush_seconds", "Time of writing out one memtable.", store.flush_time.view());
   page.counter("cairn_lsm_flushed_bytes_total", "Bytes written by flushes.", store.bytes_flushed);
-  page.counter("cairn_lsm_compaction_bytes_total", "Bytes of compactions.", store.bytes_compacted_in,
+  page.counter("cairn_lsm_compaction_bytes_total", "Bytes that compactions read and wrote.", store.bytes_compacted_in,
                "direction=\"read\"");
   page.counter("cairn_lsm_compaction_bytes_total", "", store.bytes_compacted_out, "direction=\"written\"");
   add_amplification(page, shard.amplification);
@@ -41,21 +40,19 @@ void add_counts(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_lsm_scrubbed_bytes_total", "Bytes of SSTables that scrubs have read.", store.scrubbed_bytes);
   page.counter("cairn_lsm_scrub_errors_total", "SSTables that scrubs found damaged or could not judge.",
                store.scrub_errors);
-  page.gauge("cairn_lsm_deletions_waiting", "Files that nobody needs any more and that are still to be unlinked.",
-             number(shard.deletions.waiting));
-  page.counter("cairn_lsm_deleted_files_total", "Files unlinked because nobody needed them.",
-               number(shard.deletions.files));
-  page.counter("cairn_lsm_deleted_bytes_total", "Bytes given back with them.", number(shard.deletions.bytes));
+  page.gauge("cairn_lsm_deletions_waiting", "Obsolete files that wait to be deleted.", number(shard.deletions.waiting));
+  page.counter("cairn_lsm_deleted_files_total", "Obsolete files deleted.", number(shard.deletions.files));
+  page.counter("cairn_lsm_deleted_bytes_total", "Bytes of obsolete files deleted.", number(shard.deletions.bytes));
   page.counter("cairn_lsm_deletion_errors_total", "Files that could not be unlinked; the next start tries again.",
                number(shard.deletions.failures));
 }
 
 void add_tree(MetricsText& page, const storage::StoreGauges& gauges) {
   const storage::TreeShape& tree = gauges.tree;
-  page.gauge("cairn_lsm_pending_compaction_bytes", "Of SSTables that compactions still want to read.",
+  page.gauge("cairn_lsm_pending_compaction_bytes", "Bytes of SSTables that wait for compaction.",
              number(tree.pending_bytes));
-  page.gauge("cairn_lsm_reshape_pending_bytes", "Of these, what another strategy has left.",
-             number(tree.reshape_bytes));
+  page.gauge("cairn_lsm_reshape_pending_bytes",
+             "Bytes of SSTables that wait for compaction after a change of strategy.", number(tree.reshape_bytes));
   page.gauge("cairn_lsm_tier0_files",
              "SSTables of level 0, of the newest size tier or of the newest window, by the strategy.",
              number(tree.tier0_tables));
@@ -65,17 +62,17 @@ void add_tree(MetricsText& page, const storage::StoreGauges& gauges) {
              number(tree.droppable_tombstones));
   page.gauge("cairn_lsm_expired_blockers", "SSTables of expired rows that cannot go: older rows lie below them.",
              number(tree.expired_blocked));
-  page.gauge("cairn_lsm_temp_bytes", "Of SSTables that compactions under way have written.", number(gauges.temp_bytes));
+  page.gauge("cairn_lsm_temp_bytes", "Bytes of SSTables that running compactions have written.",
+             number(gauges.temp_bytes));
   page.gauge("cairn_lsm_io_rate_bytes",
-             "That compactions may move per second while reads from the device are waited for.",
-             number(gauges.io_rate));
-  page.gauge("cairn_lsm_io_limited", "1 while such reads are.", gauges.io_limited ? 1 : 0);
+             "Bytes per second that compactions may move while commands wait for the device.", number(gauges.io_rate));
+  page.gauge("cairn_lsm_io_limited", "1 while compactions are limited because commands wait for the device.",
+             gauges.io_limited ? 1 : 0);
   page.gauge("cairn_lsm_recent_write_amplification",
-             "Bytes written by flushes and compactions per byte of the users', over ten minutes.",
+             "Bytes written by flushes and compactions per applied byte, over ten minutes.",
              gauges.recent_write_amplification);
   page.gauge("cairn_lsm_compaction_throughput_bytes",
-             "Read and written per second in which a compaction ran, over ten minutes.",
-             gauges.compaction_bytes_per_second);
+             "Bytes read and written per second of compaction, over ten minutes.", gauges.compaction_bytes_per_second);
 }
 
 void add_cache(MetricsText& page, const storage::StoreGauges& gauges) {
@@ -92,7 +89,8 @@ void add_compactions(MetricsText& page, const ShardFacts& shard, storage::Strate
                number(store.compaction_ns.get()) * 1e-9);
   page.counter("cairn_lsm_io_waits_total", "Times that a compaction waited for its turn at the device.",
                store.io_waits);
-  page.counter("cairn_lsm_io_wait_seconds_total", "Time of these waits.", number(store.io_wait_ns.get()) * 1e-9);
+  page.counter("cairn_lsm_io_wait_seconds_total", "Time that compactions waited for the device.",
+               number(store.io_wait_ns.get()) * 1e-9);
   for (const auto strategy : storage::kStrategyKinds) {
     for (const auto cause : storage::kCompactionCauses) {
       const auto& moved = store.moved[static_cast<size_t>(strategy)][static_cast<size_t>(cause)];
@@ -101,9 +99,10 @@ void add_compactions(MetricsText& page, const ShardFacts& shard, storage::Strate
       if (!usual && moved.read.get() == 0 && moved.written.get() == 0) continue;
       const std::string labels =
           fmt::format("strategy=\"{}\",reason=\"{}\"", storage::to_string(strategy), storage::to_string(cause));
-      page.counter("cairn_lsm_compaction_read_bytes_total", "Of SSTables that compactions have used up.", moved.read,
-                   labels);
-      page.counter("cairn_lsm_compaction_write_bytes_total", "Written by compactions.", moved.written, labels);
+      page.counter("cairn_lsm_compaction_read_bytes_total", "Bytes that compactions read, by strategy and reason.",
+                   moved.read, labels);
+      page.counter("cairn_lsm_compaction_write_bytes_total", "Bytes that compactions wrote, by strategy and reason.",
+                   moved.written, labels);
     }
   }
 }
@@ -124,7 +123,8 @@ void add_stalls(MetricsText& page, const ShardFacts& shard) {
     const std::string labels = fmt::format("cause=\"{}\"", kPaces[i]);
     page.counter("cairn_lsm_write_throttle_seconds_total", "Time in which writes waited to keep the pace of flushes.",
                  number(waits.sum_ns) * 1e-9, labels);
-    page.histogram("cairn_lsm_write_throttle_wait_seconds", "One such wait.", waits, labels);
+    page.histogram("cairn_lsm_write_throttle_wait_seconds",
+                   "Length of one pause that keeps writes at the pace of flushes.", waits, labels);
   }
 }
 
@@ -132,23 +132,22 @@ void add_reads(MetricsText& page, const ShardFacts& shard) {
   const auto& store = shard.store;
   const auto& lookups = [&](const char* kind, const Counter& hits, const Counter& misses) {
     const std::string labels = fmt::format("kind=\"{}\"", kind);
-    page.counter(
-        "cairn_lsm_cache_hits_total",
-        "Found, by where: single rows kept in front of the runs, data blocks in the block cache, or of those not "
-        "there, in the kernel's memory.",
-        hits, labels);
-    page.counter("cairn_lsm_cache_misses_total", "Not found there.", misses, labels);
+    page.counter("cairn_lsm_cache_hits_total", "Hits in the row cache, the block cache and the kernel's page cache.",
+                 hits, labels);
+    page.counter("cairn_lsm_cache_misses_total",
+                 "Misses in the row cache, the block cache and the kernel's page cache.", misses, labels);
   };
   lookups("row", store.hot_row_hits, store.hot_row_misses);
   lookups("block", store.cache_hits, store.cache_misses);
   lookups("page", store.page_hits, store.page_misses);
-  page.counter("cairn_lsm_cache_packed_hits_total",
-               "Of the hits in the block cache: blocks that lie there as they are stored.", store.cache_packed_hits);
-  page.counter("cairn_lsm_filter_true_positive_total", "Runs that a filter let a lookup search, and had the key.",
+  page.counter("cairn_lsm_cache_packed_hits_total", "Block cache hits on blocks that are still compressed.",
+               store.cache_packed_hits);
+  page.counter("cairn_lsm_filter_true_positive_total", "Sorted runs that passed their filter and had the key.",
                store.filter_true_positives);
-  page.counter("cairn_lsm_filter_false_positive_total", "And had it not.", store.filter_false_positives);
+  page.counter("cairn_lsm_filter_false_positive_total", "Sorted runs that passed their filter and lacked the key.",
+               store.filter_false_positives);
   page.counter("cairn_lsm_filter_negative_total", "Runs that a filter ruled out.", store.filter_negatives);
-  page.histogram("cairn_lsm_read_runs_touched", "Sorted runs that a lookup searched which went beyond the memtables.",
+  page.histogram("cairn_lsm_read_runs_touched", "Sorted runs searched by one lookup that went beyond the memtables.",
                  store.runs_touched);
 }
 
@@ -156,9 +155,9 @@ void add_reads(MetricsText& page, const ShardFacts& shard) {
 
 void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footprint& used) {
   const KeyspaceFacts keyspace = node.default_keyspace();
-  page.gauge("cairn_lsm_compaction_strategy_info", "By which the keyspace is compacted.", 1,
+  page.gauge("cairn_lsm_compaction_strategy_info", "The compaction strategy of a keyspace.", 1,
              fmt::format("keyspace=\"default\",strategy=\"{}\"", storage::to_string(keyspace.strategy)));
-  page.gauge("cairn_lsm_compression_info", "Of the keyspace's SSTables.", 1,
+  page.gauge("cairn_lsm_compression_info", "The compression of a keyspace's SSTables.", 1,
              fmt::format("keyspace=\"default\",compression=\"{}\"", storage::to_string(keyspace.compression)));
   page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
              "When the newest complete scrub ended; 0: none was since the start.",

@@ -121,7 +121,7 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
          .runs_on = RunsOn::kRangeLoop,
          .parameters = {{.name = "limit",
                          .kind = ParameterKind::kNumber,
-                         .help = "at most so many",
+                         .help = "the most commands to list",
                          .example = "10",
                          .low = 1,
                          .high = 1000}},

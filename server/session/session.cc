@@ -157,7 +157,7 @@ void Session::process() {
 
 // One command.
 bool Session::step() {
-  fence_ = fenced();
+  runs_alone_ = awaits_replies();
   if (held_ != nullptr) {
     execute_held();
     return true;
@@ -165,7 +165,7 @@ bool Session::step() {
   const RequestParser::Step step = parser_.next(input_.view());
   if (step.status == ParseStatus::kCommand) {
     const CommandSpec* spec = find_command(parser_.argv()[0]);
-    if (fence_ && !joins_scans(spec)) return false;  // it stays in the input, and is parsed again
+    if (runs_alone_ && !joins_scans(spec)) return false;  // it stays in the input, and is parsed again
     if (spec != nullptr && pauses(*spec) && acceptable(*spec, parser_.argv())) {
       if (!client_ended_) {
         postponed_ = true;  // likewise
@@ -445,12 +445,12 @@ void Session::execute_everywhere(const CommandSpec& spec, Argv argv) {
   } else if (const std::string_view error = scan_error(spec, argv); !error.empty()) {
     return answer_error(error);
   }
-  if (!replies_.empty() && !fence_) {
+  if (!replies_.empty() && !runs_alone_) {
     held_ = &spec;
     held_argv_.assign(argv.begin(), argv.end());
     return;
   }
-  fence_ = true;
+  runs_alone_ = true;
   scans_ = spec.name == kScan;
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(spec, sequence);

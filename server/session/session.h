@@ -86,7 +86,7 @@ class Session : private ReplyObserver {
   void deliver(uint64_t sequence, std::string_view bytes);
 
   // True: read nothing more from the client for now.
-  bool paused() const { return loaded() || fenced() || yields_; }
+  bool paused() const { return loaded() || awaits_replies() || yields_; }
   // True: commands that were read wait until output() has left.
   bool resting() const {
     return output_.size() >= options_.limits.output_rest && !input_.empty() &&
@@ -141,9 +141,9 @@ class Session : private ReplyObserver {
   }
   // A command that runs everywhere waits for all earlier replies, and all later commands wait for its own: what one
   // connection sends happens in its order. Only SCANs, which change nothing, run side by side.
-  bool scanning() const { return fence_ && scans_ && held_ == nullptr; }
+  bool scanning() const { return runs_alone_ && scans_ && held_ == nullptr; }
   bool joins_scans(const CommandSpec* spec) const;
-  bool fenced() const { return (fence_ || held_ != nullptr) && !replies_.empty(); }
+  bool awaits_replies() const { return (runs_alone_ || held_ != nullptr) && !replies_.empty(); }
   // A reply that is not for the client as it comes.
   struct Awaited {
     enum class Kind : uint8_t { kNone, kWatch, kExec };
@@ -167,7 +167,7 @@ class Session : private ReplyObserver {
   void process();
   size_t arrived() const { return input_.size() + parser_.taken(); }  // bytes of the command that comes
   bool has_work() const { return !input_.empty() || held_ != nullptr; }
-  bool may_run() const { return !client_.closing && !loaded() && !resting() && (!fenced() || scanning()); }
+  bool may_run() const { return !client_.closing && !loaded() && !resting() && (!awaits_replies() || scanning()); }
   bool used_up() const { return worked_ >= options_.limits.slice; }
   bool step();       // false: nothing more can be done now
   void note_time();  // the clock, between two commands
@@ -262,7 +262,7 @@ class Session : private ReplyObserver {
   Room room_ = Room::kNone;
   size_t upload_seen_ = 0;             // of a large command, when watch_upload() looked last; kNotSeen: it did not
   size_t slow_bytes_ = 0;              // of it, counted in the hub
-  bool fence_ = false;                 // an everywhere-command was started: nothing more before its reply
+  bool runs_alone_ = false;            // an everywhere-command was started: nothing more before its reply
   bool scans_ = false;                 // it is a SCAN, or several
   const CommandSpec* held_ = nullptr;  // an everywhere-command that waits for earlier replies
   std::vector<std::string> held_argv_;

@@ -170,9 +170,9 @@ void Session::answer_queued(const QueuedCommand& command, std::string& target) {
 
 // ---- replies that the session has to see ----
 
-// Later commands wait for the reply: fenced().
+// Later commands wait for the reply: awaits_replies().
 void Session::hand_over_awaited(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
-  fence_ = true;
+  runs_alone_ = true;
   awaited_.sequence = replies_.open(bytes_of(argv));
   time_reply(*account.spec, awaited_.sequence);
   std::string bytes;

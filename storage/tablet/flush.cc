@@ -212,7 +212,7 @@ void TabletImpl::retire() {
 }
 
 // Blocks in the cache stay: the tables live on.
-void TabletImpl::surrender() {
+void TabletImpl::close_keeping_files() {
   CAIRN_ASSERT_MSG(sealed_.empty() && mutable_->empty(), "a tablet gives its files away once everything is in them");
   end_life({std::exchange(version_, std::make_shared<Version>())});
 }

@@ -283,7 +283,7 @@ Result<void> StoreImpl::reshaped(ReshapeJob& job, const std::vector<std::shared_
   const Compression compression = parents.front()->compression();
   for (const auto& parent : parents) {
     count_dropped(*parent);
-    parent->surrender();
+    parent->close_keeping_files();
     const auto at = tablets_.find(parent->range());
     if (at != tablets_.end() && at->second == parent) tablets_.erase(at);
   }

@@ -67,8 +67,8 @@ class TabletImpl final : public Tablet, public std::enable_shared_from_this<Tabl
   std::shared_ptr<const Sstable> table(uint64_t id) const;  // null: not there, or not any more
   uint64_t mutable_bytes() const { return mutable_->bytes(); }
   bool stalled() const { return stalled_; }
-  void retire();     // dropped: pending work ends, files go with their last reader
-  void surrender();  // the same, but the files are others' now
+  void retire();               // dropped: pending work ends, files go with their last reader
+  void close_keeping_files();  // the same, but the files are others' now
   // Nothing is applied any more. `quiet` runs on the loop once all that was lies in SSTables, and no edit of this
   // tablet is under way nor will be; or with what prevents it. One at a time.
   void freeze(std::move_only_function<void(Result<void>)> quiet);
