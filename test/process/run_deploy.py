@@ -332,8 +332,11 @@ def compose(workspace):
             for i in range(200):
                 expect(client("SET", "k%d" % i, "v%d" % i) == b"OK", "SET")
         expect(ask(base + 2000, "GET", "/v1/cluster").status == 401, "the admin API without the token")
-        answer = ask(base + 2002, "GET", "/v1/cluster", headers={"Authorization": "Bearer " + secrets["CAIRN_ADMIN__TOKEN"]})
-        expect(answer.json()["nodes"] == {"total": 3, "reachable": 3} and answer.json()["status"] == "ok", "the cluster: %s" % answer.body)
+
+        def whole():  # a node is ready with a majority of copies; leaders report the last copy up to a second later
+            answer = ask(base + 2002, "GET", "/v1/cluster", headers={"Authorization": "Bearer " + secrets["CAIRN_ADMIN__TOKEN"]}).json()
+            return answer["nodes"] == {"total": 3, "reachable": 3} and answer["status"] == "ok"
+        wait_for(whole, "three reachable nodes and the status ok", 10, 0.1)
         for service in processes:
             service.stop()
         second = up()
