@@ -70,6 +70,7 @@ struct PeerTransport::Incoming {
   PeerIdentity from;
   Channel channel = Channel::kData;
   bool call = false;
+  bool shut_down = false;  // by this node
   FrameReader frames;
   std::string space;
 };
@@ -327,6 +328,7 @@ void PeerTransport::close_forwards_of(NodeId peer) {
   for (const auto& in : incoming_) {
     if (in->call || in->from.node != peer || !carries_forwards(in->channel)) continue;
     ErrorCodeT ignored;
+    in->shut_down = true;
     in->socket.shutdown(tcp::socket::shutdown_both, ignored);  // its read ends, and cleans up
   }
 }
@@ -347,13 +349,29 @@ void PeerTransport::adopt(tcp::socket socket, const PeerHello& hello) {
   if (!in->call) in->channel = static_cast<Channel>(hello.channel);
   notice_end(in->socket);
   in->space.resize(in->call || in->channel == Channel::kLink ? 4096 : kReadBytes);
+  if (!in->call && carries_forwards(in->channel)) replace_predecessor(*in);
   incoming_.insert(in);
   read(in);
 }
 
+// A peer that gives a silent connection up sends no packet about it. Its next connection is the first sign that answers
+// may be lost.
+void PeerTransport::replace_predecessor(const Incoming& successor) {
+  const PeerIdentity peer = successor.from;
+  const auto [known, first] = open_at_peer_.try_emplace({peer.node, successor.channel}, peer.incarnation);
+  if (first || std::exchange(known->second, peer.incarnation) != peer.incarnation) return;
+  std::erase_if(incoming_, [&](const std::shared_ptr<Incoming>& in) {
+    if (in->call || in->from.node != peer.node || in->channel != successor.channel) return false;
+    ErrorCodeT ignored;
+    in->socket.close(ignored);
+    return true;
+  });
+  if (events_ != nullptr) events_->on_disconnected(peer.node, successor.channel, false);
+}
+
 void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
   in->socket.async_read_some(asio::buffer(in->space), [this, in](const ErrorCodeT& error, size_t bytes) {
-    if (closed_) return;
+    if (closed_ || !in->socket.is_open()) return;  // a successor has replaced it
     const auto close = [&] {
       ErrorCodeT ignored;
       in->socket.close(ignored);
@@ -361,6 +379,10 @@ void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
       // Answers that were on their way here went with it.
       if (!in->call && events_ != nullptr) events_->on_disconnected(in->from.node, in->channel, false);
     };
+    if (hung_up(error) && !in->call && !in->shut_down) {
+      const auto known = open_at_peer_.find({in->from.node, in->channel});
+      if (known != open_at_peer_.end() && known->second == in->from.incarnation) open_at_peer_.erase(known);
+    }
     if (error) return close();
     metrics_.bytes_received.add_owned(bytes);
     in->frames.add(std::string_view(in->space).substr(0, bytes));

@@ -64,6 +64,7 @@ class PeerTransport final : public Transport {
   void watch(const std::shared_ptr<Outgoing>& out);
   void read(const std::shared_ptr<Incoming>& in);
   void close_forwards_of(NodeId peer);
+  void replace_predecessor(const Incoming& successor);
   void connect(const std::shared_ptr<Call>& call, const std::string& address);
   void converse(const std::shared_ptr<Call>& call, const std::string& address,
                 const boost::system::error_code& connected);
@@ -83,6 +84,8 @@ class PeerTransport final : public Transport {
   std::map<NodeId, std::string> addresses_;
   std::map<Key, std::shared_ptr<Outgoing>> outgoing_;
   std::set<std::shared_ptr<Incoming>> incoming_;
+  // Accepted connections for forwards that the peer was not seen to close. It may still write into them.
+  std::map<Key, Incarnation> open_at_peer_;
   std::set<std::shared_ptr<Outgoing>> dirty_;
   PeerNetMetrics metrics_;
   bool closed_ = false;

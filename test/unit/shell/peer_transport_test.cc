@@ -84,3 +84,26 @@ TEST_CASE("more than may wait for a connection is dropped as a whole, and that i
   CHECK(f.here.queued_bytes(PeerTransportFixture::kThere, Channel::kData) == 0);
   CHECK(f.here.metrics().dropped.get() > 0);
 }
+
+TEST_CASE("a peer's next connection reports the loss of one that ended without a packet") {
+  PeerTransportFixture f;
+  REQUIRE(f.listener.listen(f.address).has_value());
+  f.listener.set_identity(f.cluster, {PeerTransportFixture::kThere, {1}});
+  f.here.send(PeerTransportFixture::kThere, Channel::kData, "first");
+  f.run_until([&] { return f.at_there.frames.size() == 1; });
+  REQUIRE(f.at_there.disconnected == 0);
+  f.here.set_identity(f.cluster, {});  // it dials no more, and its connection stays open
+
+  SECTION("the receiver has noticed nothing") {}
+  SECTION("the loss of a connection that the peer closed is reported only once") {
+    f.here.close_all();
+    f.run_until([&] { return f.at_there.disconnected == 1; });
+  }
+
+  PeerTransport again{f.loop, "secret", [](LogLevel, std::string_view) {}};
+  again.set_identity(f.cluster, {PeerTransportFixture::kHere, {1}});
+  again.set_address(PeerTransportFixture::kThere, f.address);
+  again.send(PeerTransportFixture::kThere, Channel::kData, "second");
+  f.run_until([&] { return f.at_there.frames.size() == 2; });
+  CHECK(f.at_there.disconnected == 1);
+}
