@@ -9,15 +9,18 @@
 
 namespace cairn::server {
 
+uint64_t resident_bytes() {
+  FILE* statm = std::fopen("/proc/self/statm", "r");
+  if (statm == nullptr) return 0;
+  unsigned long size = 0, resident = 0;
+  const bool read = std::fscanf(statm, "%lu %lu", &size, &resident) == 2;
+  std::fclose(statm);
+  return read ? resident * static_cast<uint64_t>(sysconf(_SC_PAGESIZE)) : 0;
+}
+
 ProcessFacts process_facts() {
   ProcessFacts facts;
-  if (FILE* statm = std::fopen("/proc/self/statm", "r")) {
-    unsigned long size = 0, resident = 0;
-    if (std::fscanf(statm, "%lu %lu", &size, &resident) == 2) {
-      facts.rss_bytes = resident * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-    }
-    std::fclose(statm);
-  }
+  facts.rss_bytes = resident_bytes();
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);
   facts.cpu_user_s = static_cast<double>(usage.ru_utime.tv_sec) + static_cast<double>(usage.ru_utime.tv_usec) * 1e-6;

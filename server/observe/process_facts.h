@@ -10,7 +10,8 @@ struct ProcessFacts {
   double cpu_user_s = 0, cpu_system_s = 0;
   uint64_t open_files = 0;
 };
-ProcessFacts process_facts();
+ProcessFacts process_facts();  // lists every open file
+uint64_t resident_bytes();
 
 // How many files and sockets this process may have open. raise: as many as the system lets it.
 void raise_descriptor_limit();

@@ -420,16 +420,27 @@ class Daemon {
 
   void sample() {
     facts_.sample();
-    const AllocatorFacts memory = allocator_facts();
-    if (huge_pages_.look(memory.allocated)) allow_huge_pages(huge_pages_.wanted());
-    if (spare_memory_.spared(memory.unused, clock_.now())) {
-      if (huge_pages_.give_back(memory.allocated)) allow_huge_pages(false);
-      pool_.submit(JobPriority::kLow, [] {
-        give_memory_back();
-        return false;
-      });
-    }
+    trim_memory();
     loop_.run_after(500 * kMillisecond, [this] { sample(); });
+  }
+
+  void trim_memory() {
+    const AllocatorFacts memory = allocator_facts();
+    uint64_t spare = memory.unused;
+    if (huge_pages_.dispensable(memory.allocated)) {  // then the refilled pages can go too
+      spare += std::max(resident_bytes(), memory.resident) - memory.resident;
+    }
+    const bool had_huge_pages = huge_pages_.wanted();
+    const bool spared = spare_memory_.spared(spare, clock_.now());
+    huge_pages_.look(memory.allocated);
+    if (spared) huge_pages_.give_back(memory.allocated);
+    if (huge_pages_.wanted() != had_huge_pages) allow_huge_pages(huge_pages_.wanted());
+    const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
+    if (!spared && !huge_pages_ended) return;
+    pool_.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
+      give_back();
+      return false;
+    });
   }
 
   LiveConfig live_;

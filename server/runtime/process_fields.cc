@@ -35,15 +35,6 @@ std::string executable() {
   return length > 0 ? std::string(path, static_cast<size_t>(length)) : "";
 }
 
-uint64_t resident_bytes() {
-  unsigned long size = 0, resident = 0;
-  FILE* statm = std::fopen("/proc/self/statm", "r");
-  if (statm == nullptr) return 0;
-  const bool read = std::fscanf(statm, "%lu %lu", &size, &resident) == 2;
-  std::fclose(statm);
-  return read ? uint64_t{resident} * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE)) : 0;
-}
-
 uint64_t system_memory() {
   struct sysinfo facts {};
   return ::sysinfo(&facts) == 0 ? uint64_t{facts.totalram} * facts.mem_unit : 0;

@@ -51,6 +51,8 @@ class HugePages {
     return std::exchange(wanted_, false);
   }
   bool wanted() const { return wanted_; }
+  // True if give_back() would end the use of huge pages.
+  bool dispensable(uint64_t allocated) const { return wanted_ && allocated < kSmall; }
 
  private:
   bool wanted_ = false;
@@ -72,5 +74,8 @@ struct AllocatorFacts {
 AllocatorFacts allocator_facts();
 // Any thread; takes some milliseconds for each 100 MiB.
 void give_memory_back();
+// The kernel fills the holes of huge pages again, and the allocator never purges a page twice. This gives such pages
+// back. It lasts only while huge pages are not allowed. Any thread; takes some milliseconds.
+void give_refilled_pages_back();
 
 }  // namespace cairn::server

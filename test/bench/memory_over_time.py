@@ -58,6 +58,13 @@ def memory(cluster: Cluster) -> list[float]:
     return [metrics(node.admin)["cairn_process_resident_memory_bytes"] / MIB for node in cluster.nodes]
 
 
+def print_subsystems(cluster: Cluster, when: str) -> None:
+    for number, node in enumerate(cluster.nodes, 1):
+        parts = ["%s %.0f" % (name.split('"')[1], size / MIB)
+                 for name, size in metrics(node.admin).items() if name.startswith("cairn_memory_bytes{")]
+        print("node %d %s, MiB: %s" % (number, when, ", ".join(parts)), flush=True)
+
+
 def quarters_agree(samples: list[list[float]]) -> bool:
     quarter = max(1, len(samples) // 4)
     good = True
@@ -92,9 +99,11 @@ def run(cluster: Cluster, minutes: float, rate: int) -> bool:
         elif late < -1:
             began -= late
     good = quarters_agree(samples) and errors == 0
-    clients[0]("FLUSHALL")
+    print_subsystems(cluster, "under load")
+    good = clients[0]("FLUSHALL") == b"OK" and good
     time.sleep(30)
     after = memory(cluster)
+    print_subsystems(cluster, "after FLUSHALL")
     print("MiB before the load: %s; 30 s after FLUSHALL: %s" % tuple(" ".join("%.0f" % m for m in part) for part in (idle, after)))
     return good and all(a < i + 60 for a, i in zip(after, idle))
 

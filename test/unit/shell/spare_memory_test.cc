@@ -1,10 +1,14 @@
 #include "server/runtime/spare_memory.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
 #include <catch2/catch.hpp>
+#include <vector>
+
+#include "server/observe/process_facts.h"
 
 using namespace cairn;
-using cairn::server::HugePages;
-using cairn::server::SpareMemory;
+using namespace cairn::server;
 
 TEST_CASE("memory is given back once it was free for a whole period") {
   constexpr uint64_t kMuch = SpareMemory::kKept + 1;
@@ -42,4 +46,26 @@ TEST_CASE("huge pages are for nodes with data") {
   CHECK(pages.look(kLeft + HugePages::kFrom));
   CHECK_FALSE(pages.give_back(HugePages::kSmall));  // a large node keeps them
   CHECK(pages.wanted());
+}
+
+TEST_CASE("pages that the kernel filled again after a purge are given back") {
+  if (allocator_facts().allocated == 0) return;  // a build with another allocator
+  constexpr size_t kBlockBytes = 256u << 10, kBlocks = 512, kFreedBytes = kBlockBytes * kBlocks / 2;
+  const auto page_bytes = static_cast<uintptr_t>(sysconf(_SC_PAGESIZE));
+  allow_huge_pages(false);
+  std::vector<std::vector<char>> blocks(kBlocks, std::vector<char>(kBlockBytes, 'x'));
+  std::vector<char*> holes;
+  for (size_t i = 0; i < kBlocks; i += 2) {
+    holes.push_back(blocks[i].data() - reinterpret_cast<uintptr_t>(blocks[i].data()) % page_bytes);
+    blocks[i] = std::vector<char>();
+  }
+  give_memory_back();
+  const uint64_t purged = resident_bytes();
+  for (char* hole : holes) REQUIRE(madvise(hole, kBlockBytes, MADV_POPULATE_WRITE) == 0);  // as khugepaged does
+  REQUIRE(resident_bytes() > purged + kFreedBytes / 2);
+
+  give_refilled_pages_back();
+  CHECK(resident_bytes() < purged + kFreedBytes / 4);
+  for (size_t i = 1; i < kBlocks; i += 2) REQUIRE(std::ranges::count(blocks[i], 'x') == kBlockBytes);
+  allow_huge_pages(true);
 }
