@@ -3,6 +3,10 @@
 
 #include <string_view>
 
+#if defined(CAIRN_WITHOUT_PLANTS)
+#error "Add this source to PLANTED of its cairn_library()."
+#endif
+
 namespace cairn {
 #if defined(CAIRN_ZOO)
 // The one planted bug that is switched on in this process; empty for none. Set once at start.

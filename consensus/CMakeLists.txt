@@ -1,1 +1,1 @@
-cairn_library(cairn_consensus DIRS . raft DEPS cairn_base ZOO)
+cairn_library(cairn_consensus DIRS . raft DEPS cairn_base ZOO PLANTED ".*")
