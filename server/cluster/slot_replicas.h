@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <vector>
 
@@ -18,13 +19,18 @@ class SlotReplicas {
   template <class ReplicaOf>
   void assign(const ReplicaOf& replica_of) {
     replicas_.assign(1, nullptr);
-    places_.resize(sharding::kSlots);
+    std::vector<uint16_t> by_slot(sharding::kSlots);
+    uint32_t boundaries = sharding::kSlots;
     for (uint32_t slot = 0; slot < sharding::kSlots; ++slot) {
-      places_[slot] = place_of(replica_of(static_cast<uint16_t>(slot)));
+      by_slot[slot] = place_of(replica_of(static_cast<uint16_t>(slot)));
+      if (slot > 0 && by_slot[slot] != by_slot[slot - 1]) boundaries |= slot;
     }
+    shift_ = std::countr_zero(boundaries);
+    places_.clear();
+    for (uint32_t slot = 0; slot < sharding::kSlots; slot += 1u << shift_) places_.push_back(by_slot[slot]);
   }
   // After assign().
-  Replica* operator[](uint16_t slot) const { return replicas_[places_[slot]]; }
+  Replica* operator[](uint16_t slot) const { return replicas_[places_[slot >> shift_]]; }
 
  private:
   uint16_t place_of(Replica* replica) {
@@ -38,7 +44,8 @@ class SlotReplicas {
   }
 
   std::vector<Replica*> replicas_;  // the first one is null
-  std::vector<uint16_t> places_;    // by slot
+  std::vector<uint16_t> places_;    // by slot >> shift_
+  int shift_ = 0;                   // every range begins at a multiple of 1 << shift_
 };
 
 }  // namespace cairn::server

@@ -55,27 +55,28 @@ RowState Evaluator::page(const storage::RowPage& page, const Visit& visit, PageE
   if (rows == nullptr) return RowState::kNeedsRows;
   end = page_end(page, *rows);
 
-  auto pending = overlay_.rows().lower_bound(std::max(page.prefix, page.start_after));
-  if (pending != overlay_.rows().end() && page.before(pending->first)) ++pending;
+  const Overlay::SortedRows& sorted = overlay_.sorted();
+  auto pending = sorted.lower_bound(std::string_view(std::max(page.prefix, page.start_after)));
+  if (pending != sorted.end() && page.before(pending->newest->key)) ++pending;
   // The next pending row up to `last`; null if there is none.
-  const auto next_pending = [&](const std::string* last) -> const Overlay::Rows::value_type* {
-    while (pending != overlay_.rows().end() && pending->first.starts_with(page.prefix) &&
-           (last == nullptr || pending->first <= *last)) {
-      const std::string target = page.skipped_to(pending->first);
-      if (target.empty()) return &*pending;
-      pending = overlay_.rows().lower_bound(target);
+  const auto next_pending = [&](const std::string* last) -> const Overlay::Row* {
+    while (pending != sorted.end() && pending->newest->key.starts_with(page.prefix) &&
+           (last == nullptr || pending->newest->key <= *last)) {
+      const std::string target = page.skipped_to(pending->newest->key);
+      if (target.empty()) return pending->newest;
+      pending = sorted.lower_bound(target);
     }
     return nullptr;
   };
-  const auto show = [&](const Overlay::Rows::value_type& row) {
+  const auto show = [&](const Overlay::Row& row) {
     ++pending;
-    return row.second.deleted || visit(row.first, page.cut(row.second.value));
+    return row.deleted || visit(row.key, page.cut(row.value));
   };
   // Pending rows up to a committed one go first; a pending row of the same key hides it.
   for (const auto& [key, value] : *rows) {
     bool hidden = false;
     while (const auto* row = next_pending(&key)) {
-      hidden = hidden || row->first == key;
+      hidden = hidden || row->key == key;
       if (!show(*row)) return RowState::kFound;
     }
     if (!hidden && !visit(key, value)) return RowState::kFound;

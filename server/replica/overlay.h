@@ -1,31 +1,16 @@
-// Effects that were evaluated but are not committed yet, newest value per row. Evaluation reads it before the tablet.
+// Effects that were evaluated but are not applied yet, newest value per row. Evaluation reads it before the tablet.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <map>
-#include <string>
+#include <memory>
+#include <optional>
+#include <set>
 #include <string_view>
 #include <vector>
 
-#include "base/codec.h"
-
 namespace cairn::server {
-
-// Row keys of one range begin alike: compared by words, most of them need no call.
-struct RowKeyLess {
-  using is_transparent = void;
-  bool operator()(std::string_view a, std::string_view b) const {
-    size_t at = 0;
-    for (const size_t end = std::min(a.size(), b.size()); at + sizeof(uint64_t) <= end; at += sizeof(uint64_t)) {
-      const uint64_t x = get_big_u64(a.data() + at), y = get_big_u64(b.data() + at);
-      if (x != y) return x < y;
-    }
-    return a.substr(at) < b.substr(at);
-  }
-};
 
 // Where an operation ends: in which batch, and after how many bytes of its payload.
 struct BatchPosition {
@@ -34,109 +19,70 @@ struct BatchPosition {
   friend auto operator<=>(const BatchPosition&, const BatchPosition&) = default;
 };
 
-// A row stays until the tablet has its last write. Not thread safe: on the range's loop.
+// A queue of writes, and a hash table of each row's newest write. Rows are sorted only when a scan needs that, because
+// most leave within a millisecond. Not thread safe: on the range's loop.
 class Overlay {
  public:
+  // Valid until it is applied, rolled back or dropped.
   struct Row {
-    BatchPosition written;  // last
+    std::string_view key, value;
+    BatchPosition written;
     bool deleted = false;
-    std::string value;
   };
-  using Rows = std::map<std::string, Row, RowKeyLess>;
+  struct SortedRow {
+    mutable const Row* newest;  // a later write of the key takes this place
+    friend bool operator<(const SortedRow& a, const SortedRow& b) { return a.newest->key < b.newest->key; }
+    friend bool operator<(const SortedRow& a, std::string_view key) { return a.newest->key < key; }
+    friend bool operator<(std::string_view key, const SortedRow& b) { return key < b.newest->key; }
+  };
+  using SortedRows = std::set<SortedRow, std::less<>>;
 
   Overlay() = default;
   Overlay(const Overlay&) = delete;
   Overlay& operator=(const Overlay&) = delete;
 
-  const Row* find(std::string_view key) {
-    looked_up_ = rows_.lower_bound(key);
-    return looked_up_ != rows_.end() && looked_up_->first == key ? &looked_up_->second : nullptr;
-  }
-  const Rows& rows() const { return rows_; }
-  bool has_prefix(std::string_view prefix) const {
-    const auto first = rows_.lower_bound(prefix);
-    return first != rows_.end() && first->first.starts_with(prefix);
-  }
+  const Row* find(std::string_view key) { return writes_.empty() ? nullptr : search(key); }
+  const SortedRows& sorted();  // write() leaves its iterators valid
+  bool has_prefix(std::string_view prefix);
   // The batch of a pending CLEAR: rows that are not in the overlay are absent. 0 = none.
   uint64_t clear_batch() const { return cleared_.batch; }
 
   // `position` rises with every call.
-  void write(BatchPosition position, std::string_view key, std::string_view value, bool deleted) {
-    auto at = place_of(key);
-    if (at != rows_.end() && at->first == key) {
-      undo_.push_back({at, false, std::move(at->second)});
-    } else {
-      at = rows_.emplace_hint(at, std::string(key), Row{});
-      undo_.push_back({at, true, {}});
-    }
-    at->second.written = position;
-    at->second.deleted = deleted;
-    at->second.value.assign(value);
-    writes_.emplace_back(position, at);
-  }
+  void write(BatchPosition position, std::string_view key, std::string_view value, bool deleted);
   // Everything before it is gone. Not undone by rollback(): evaluations that clear never ask for rows.
-  void clear_all(BatchPosition position) {
-    drop();
-    cleared_ = position;
-  }
+  void clear_all(BatchPosition position);
 
   // One evaluation: begin(), then writes, then nothing or rollback().
-  void begin() {
-    undo_.clear();
-    looked_up_ = rows_.end();
-  }
-  void rollback() {
-    for (auto undo = undo_.rbegin(); undo != undo_.rend(); ++undo) {
-      if (undo->inserted) {
-        rows_.erase(undo->at);
-      } else {
-        undo->at->second = std::move(undo->previous);
-      }
-    }
-    writes_.resize(writes_.size() - undo_.size());
-    begin();
-  }
+  void begin() { undoable_ = 0; }
+  void rollback();
 
   // The tablet has every operation up to `position`.
-  void applied(BatchPosition position) {
-    begin();
-    for (; !writes_.empty() && writes_.front().first <= position; writes_.pop_front()) {
-      const auto& [written, row] = writes_.front();
-      if (row->second.written == written) rows_.erase(row);
-    }
-    if (cleared_ <= position) cleared_ = {};
-  }
+  void applied(BatchPosition position);
   // Leadership is gone.
-  void drop() {
-    begin();
-    writes_.clear();
-    rows_.clear();
-    cleared_ = {};
-  }
+  void drop();
 
  private:
-  // Where the row stands or belongs. Often it was just looked up, or it follows the one that was written last.
-  Rows::iterator place_of(std::string_view key) {
-    if (looked_up_ != rows_.end() && !RowKeyLess{}(looked_up_->first, key) &&
-        (looked_up_ == rows_.begin() || RowKeyLess{}(std::prev(looked_up_)->first, key))) {
-      return looked_up_;
-    }
-    if (!undo_.empty() && RowKeyLess{}(undo_.back().at->first, key)) {
-      const auto next = std::next(undo_.back().at);
-      if (next == rows_.end() || !RowKeyLess{}(next->first, key)) return next;
-    }
-    return rows_.lower_bound(key);
-  }
-
-  struct Undo {
-    Rows::iterator at;
-    bool inserted;
-    Row previous;
+  struct Write : Row {
+    bool newest = true;
+    uint32_t hash = 0;
+    Write* next_in_bucket = nullptr;
+    Write* overwritten = nullptr;  // valid while this write can be rolled back
+    std::unique_ptr<char[]> bytes;
   };
-  Rows rows_;
-  std::vector<Undo> undo_;
-  std::deque<std::pair<BatchPosition, Rows::iterator>> writes_;  // the oldest first
-  Rows::iterator looked_up_ = rows_.end();
+
+  const Row* search(std::string_view key);
+  // The pointer to the key's newest write, or the null at the end of its bucket.
+  Write*& link_of(std::string_view key, uint32_t hash);
+  Write* make_newest(Write& write);  // returns the write that was the newest
+  void remove(const Write& write);
+  void grow();
+  void release_indexes();
+
+  std::deque<Write> writes_;     // the oldest first
+  std::vector<Write*> buckets_;  // a power of two, or empty
+  size_t rows_ = 0;
+  std::optional<SortedRows> sorted_;
+  size_t undoable_ = 0;  // writes since begin()
   BatchPosition cleared_;
 };
 

@@ -22,9 +22,18 @@ void ReplyQueue::grow() {
   ring_ = std::move(grown);
 }
 
+// With many connections, a slot has left the processor's cache before its next use.
+void ReplyQueue::prefetch(uint64_t sequence) const {
+  constexpr size_t kCacheLine = 64;
+  const char* slot = reinterpret_cast<const char*>(&at(sequence));
+  for (size_t offset = 0; offset < sizeof(Slot) + kCacheLine; offset += kCacheLine)
+    __builtin_prefetch(slot + std::min(offset, sizeof(Slot) - 1));
+}
+
 uint64_t ReplyQueue::open(size_t request_bytes) {
   if (count_ == ring_.size()) grow();
   const uint64_t sequence = head_ + count_++;
+  prefetch(sequence + 1);
   Slot& slot = at(sequence);
   slot.done = false;
   slot.muted = muted_;

@@ -110,6 +110,7 @@ class ReplyQueue {
   const Slot& at(uint64_t sequence) const { return ring_[sequence & (ring_.size() - 1)]; }
   bool contains(uint64_t sequence) const { return sequence - head_ < count_; }
   void grow();
+  [[gnu::always_inline]] inline void prefetch(uint64_t sequence) const;
   void complete(uint64_t sequence);
   void drain();
   void take_part(Scatter& scatter, std::string& bytes, uint64_t parent);
