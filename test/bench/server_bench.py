@@ -281,11 +281,13 @@ class Bench:
 
     def before(self):
         """Two starts of one binary differ by up to a tenth, and the one that began first is mostly the slower one. So every
-        pair has new nodes, and runs a second time with the other one first."""
+        pair has new nodes, and runs a second time with the other one first. A machine's speed changes within seconds, so the
+        two builds take turns of about 0.2 s; a pair compares their total times."""
         if not self.a.before:
             raise RuntimeError("give the older cairnd with --before BINARY")
         old = os.path.abspath(self.a.before)
         cells = [(test, pipeline) for test in ("set", "get", "hset") for pipeline in (1, 16)]
+        turns = max(1, round(self.a.seconds / 0.2))
         sizes, ratios = {}, {cell: [] for cell in cells}
         for _ in range(self.a.rounds):
             found = {cell: [] for cell in cells}
@@ -294,10 +296,11 @@ class Bench:
                 for test, pipeline in cells:
                     if (test, pipeline) not in sizes:
                         got = targets[None].run(test, 50 * pipeline * 400, 50, pipeline, min(60, self.time_left()))
-                        sizes[test, pipeline] = int(min(max(got["rps"] * self.a.seconds, 200), 3_000_000))
-                    rps = {binary: targets[binary].run(test, sizes[test, pipeline], 50, pipeline, min(60, self.time_left()))["rps"]
-                           for binary in order}
-                    found[test, pipeline].append(rps[None] / rps[old])
+                        sizes[test, pipeline] = int(min(max(got["rps"] * self.a.seconds / turns, 200), 3_000_000))
+                    took = dict.fromkeys(order, 0.0)
+                    for binary in order * turns:
+                        took[binary] += 1 / targets[binary].run(test, sizes[test, pipeline], 50, pipeline, min(60, self.time_left()))["rps"]
+                    found[test, pipeline].append(took[old] / took[None])
                 self.end_servers()
             for cell in cells:
                 ratios[cell].append(statistics.geometric_mean(found[cell]))
