@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <map>
+#include <utility>
+#include <vector>
 
 #include "base/version.h"
 #include "server/commands/argument_docs.h"
@@ -22,17 +24,24 @@ std::string_view scope(const CommandSpec& spec) {
   return "";
 }
 
-// `spec`: of a command or subcommand.
+// A row of the table of differences, or nothing. `spec`: of a command or subcommand.
 template <class Spec>
-std::string row(const std::string& name, const Spec& spec, std::string_view scope) {
-  const std::string does = table_cell(spec.summary);
-  std::string cells = name + " " + table_cell(arguments_text(parse_arguments(spec.arguments)));
-  if (cells.ends_with(' ')) cells.pop_back();
-  for (const std::string_view more : {std::string_view(does), spec.differs, scope, spec.since}) {
-    cells += " |";
-    if (!more.empty()) (cells += ' ') += more;
+std::string difference(const std::string& name, const Spec& spec) {
+  if (spec.differs.empty()) return {};
+  const std::string arguments = table_cell(arguments_text(parse_arguments(spec.arguments)));
+  return fmt::format("| {}{}{} | {} |\n", name, arguments.empty() ? "" : " ", arguments, spec.differs);
+}
+
+// Rows of a table that list `names` behind the cells `first`.
+std::string name_rows(const std::string& first, const std::vector<std::string_view>& names) {
+  constexpr size_t kLineMax = 120, kPunctuation = 4;
+  std::string rows, row;
+  for (const std::string_view name : names) {
+    if (row.size() + name.size() + kPunctuation > kLineMax) rows += std::exchange(row, {}) + " |\n";
+    row += row.empty() ? "| " + first + " | " : ", ";
+    row += name;
   }
-  return "| " + cells + " |\n";
+  return row.empty() ? rows : rows + row + " |\n";
 }
 
 // The version of Redis, the numbers of commands and subcommands.
@@ -41,10 +50,10 @@ constexpr std::string_view kIntroduction = R"(# Commands
 <!-- `cairnd dump commands` prints this page; a unit test compares. -->
 
 Cairn speaks RESP2 and RESP3 (`HELLO 3`) and announces itself as Redis {}. It has {} commands with {} subcommands.
-They answer as that version does, in value, type and wording of errors, unless the third column says otherwise.
-`test/process/differential.py` sends the same random commands to both and compares the replies. All other commands
-of Redis are answered with `ERR unknown command`.
+They answer as that version does, errors included, but for the [differences](#differences-from-redis) below.
+`test/process/differential.py` compares both. All other commands get `ERR unknown command`.
 
+`COMMAND DOCS name`, or `help name` in redis-cli, shows the arguments and purpose of a command.
 [clients.md](clients.md) has transactions, SCAN, commands on several keys, limits and errors.
 
 | scope | the command |
@@ -55,12 +64,20 @@ of Redis are answered with `ERR unknown command`.
 | node | is answered by the node of the connection |
 )";
 
-constexpr std::string_view kGroup = R"(
-## {}
+constexpr std::string_view kCommandTables = R"(
+## All commands
 
-| command | what it does | differs from Redis | scope | since |
-| --- | --- | --- | --- | --- |
-)";
+| family | scope | commands |
+| --- | --- | --- |
+{}
+| command | subcommands |
+| --- | --- |
+{}
+## Differences from Redis
+
+| command | difference |
+| --- | --- |
+{})";
 
 constexpr std::string_view kTimes = R"(
 ## Times
@@ -84,19 +101,23 @@ std::string table_cell(std::string_view text) {
 }
 
 std::string commands_page() {
-  std::map<std::string_view, std::string> groups;
+  std::map<std::string, std::vector<std::string_view>> by_family_and_scope;
+  std::string commands, subcommands, differences;
   for (const CommandSpec& spec : command_table()) {
-    std::string& rows = groups[spec.group];
     const std::string name(spec.name);
-    rows += row(name, spec, scope(spec));
+    by_family_and_scope[fmt::format("{} | {}", spec.group, scope(spec))].push_back(spec.name);
+    differences += difference(name, spec);
+    std::vector<std::string_view> below;
     for (const SubcommandSpec& sub : subcommand_table()) {
       if (sub.container != name) continue;
-      rows += row(name + " " + std::string(sub.name), sub, "");
+      below.push_back(sub.name);
+      differences += difference(name + " " + std::string(sub.name), sub);
     }
+    subcommands += name_rows(name, below);
   }
-  std::string page = fmt::format(kIntroduction, kRedisVersion, command_table().size(), subcommand_table().size());
-  for (const auto& [group, rows] : groups) page += fmt::format(kGroup, group) + rows;
-  return page + std::string(kTimes);
+  for (const auto& [cells, names] : by_family_and_scope) commands += name_rows(cells, names);
+  return fmt::format(kIntroduction, kRedisVersion, command_table().size(), subcommand_table().size()) +
+         fmt::format(kCommandTables, commands, subcommands, differences) + std::string(kTimes);
 }
 
 }  // namespace cairn::server

@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-// Every command and subcommand with its arguments and with what differs from Redis, as Markdown.
+// Every command and subcommand and what differs from Redis, as Markdown.
 std::string commands_page();
 // `text` in a cell of a Markdown table, which '|' would end.
 std::string table_cell(std::string_view text);

@@ -17,7 +17,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only connections of this node"},
+     .differs = "Only connections of this node. NO-EVICT, NO-TOUCH and UNBLOCK have no effect"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},
@@ -33,7 +33,8 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Makes the connection as if it were new", .since = "6.2.0"},
     {.name = "SELECT", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kSelect,
      .arguments = "index:int",
-     .summary = "Chooses the database; there is only 0", .since = "1.0.0"},
+     .summary = "Chooses the database; there is only 0", .since = "1.0.0",
+     .differs = "There is only database 0"},
 });
 
 inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
@@ -75,21 +76,23 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "MEMORY", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about memory", .since = "4.0.0"},
     {.name = "MODULE", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
-     .summary = "Commands about modules; there are none", .since = "4.0.0"},
+     .summary = "Commands about modules; there are none", .since = "4.0.0",
+     .differs = "There are no modules"},
     {.name = "SLOWLOG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the log of slow commands", .since = "2.2.12",
      .differs = "Commands that came through this node. An EXEC shows what it ran. [Times](#times)"},
     {.name = "SWAPDB", .arity = 3, .flags = kWrite | kFast, .categories = kAclKeyspace | kAclWrite | kAclFast | kAclDangerous, .session = SessionCommand::kOther,
      .arguments = "index1:int index2:int",
      .summary = "Refused: there is only database 0", .since = "4.0.0",
-     .differs = "With `cluster.sharding: whole` 0 with 0 is allowed"},
+     .differs = "Refused, but for 0 with 0 under `cluster.sharding: whole`"},
     {.name = "TIME", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast, .session = SessionCommand::kOther,
      .tips = "nondeterministic_output", .summary = "Time of this server", .since = "2.6.0"},
 });
 
 inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
     {.name = "ASKING", .arity = 1, .flags = kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
-     .summary = "Accepted for cluster clients; slots never move half-way here", .since = "3.0.0"},
+     .summary = "Accepted for cluster clients; slots never move half-way here", .since = "3.0.0",
+     .differs = "Slots never move half-way"},
     {.name = "CLUSTER", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kCluster,
      .summary = "Commands about the cluster and its slots", .since = "3.0.0",
      .differs = "Every node is a master. ADDSLOTS, FAILOVER, FORGET, MEET, REPLICATE, RESET, SETSLOT and the "

@@ -18,24 +18,16 @@ using namespace cairn::server;
 
 namespace {
 
-// Families that the documents name in full, and those of the table in compaction.md, which leaves the beginning out.
+// Families that the documents name in their text, and those of the storage engine in the table.
 std::set<std::string> documented_metrics() {
   std::set<std::string> names;
-  const auto add_all = [&](const std::string& text, const std::regex& name, const std::string& before) {
-    for (std::sregex_iterator m(text.begin(), text.end(), name), end; m != end; ++m)
-      names.insert(before + (*m)[1].str());
-  };
+  const std::regex name("(?:`|^\\| (?=cairn_lsm_))(cairn_[a-z0-9_]+[a-z0-9])(?:\\{[^`]*)?[`, ]");
   const std::filesystem::path docs = std::filesystem::path(CAIRN_TEST_DATA) / "../../docs";
   for (const auto& page : std::filesystem::recursive_directory_iterator(docs)) {
     if (page.path().extension() != ".md") continue;
     std::ifstream in(page.path());
-    bool table = false;
     for (std::string line; std::getline(in, line);) {
-      add_all(line, std::regex("`(cairn_[a-z0-9_]+[a-z0-9])(?:\\{[^`]*)?[`,]"), "");
-      table = line.starts_with("| `cairn_lsm_...`") || (table && line.starts_with("|"));
-      if (table && !line.starts_with("| `cairn_lsm_...`")) {
-        add_all(line.substr(0, line.find('|', 1)), std::regex("`([a-z0-9_]+)`"), "cairn_lsm_");
-      }
+      for (std::sregex_iterator m(line.begin(), line.end(), name), end; m != end; ++m) names.insert((*m)[1].str());
     }
   }
   names.erase("cairn_library");                         // of CMake
