@@ -11,6 +11,7 @@ target_compile_options(cairn_flags INTERFACE -Wall -Wextra -Werror -Wnon-virtual
   -fstack-protector-strong -fno-omit-frame-pointer -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(cairn_flags INTERFACE -fno-semantic-interposition)  # else -fPIC forbids most inlining
+  target_compile_options(cairn_flags INTERFACE --param=ggc-min-heapsize=1048576)  # GCC collects no garbage below 1 GiB
   target_compile_options(cairn_flags INTERFACE -Wno-restrict)  # false positives of GCC 12 on std::string
   target_compile_options(cairn_flags INTERFACE -Wno-subobject-linkage)  # takes the files of a unity build for headers
 else()
@@ -41,7 +42,7 @@ function(cairn_unity target)
   if(NOT CAIRN_UNITY)
     return()
   endif()
-  set(files_at_once 10)
+  set(files_at_once 20)
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
   get_target_property(sources ${target} SOURCES)
   list(FILTER sources EXCLUDE REGEX "TARGET_OBJECTS|(asio_impl|beast_impl|embedded)\\.cc$")
@@ -101,6 +102,7 @@ function(cairn_test name dir)
     target_link_libraries(${name} PRIVATE ${ARGN} Catch2::Catch2WithMain)
     target_compile_definitions(${name} PRIVATE CAIRN_TEST_DATA="${CMAKE_SOURCE_DIR}/test/data")
     target_compile_options(${name} PRIVATE -Og)  # optimizing the assertions takes longer than running them
+    cairn_unity(${name})
     set_property(GLOBAL APPEND PROPERTY CAIRN_TESTS ${name})
   endif()
 endfunction()

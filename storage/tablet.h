@@ -6,3 +6,4 @@
 #include "storage/rows/write_batch.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
+#include "storage/version/dump.h"

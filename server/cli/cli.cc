@@ -22,7 +22,7 @@
 #include "server/runtime/daemon.h"
 #include "storage/io/real_file_system.h"
 #include "storage/log/shared_log.h"
-#include "storage/tablet.h"
+#include "storage/version/dump.h"
 
 namespace cairn::server {
 namespace {

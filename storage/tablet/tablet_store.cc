@@ -7,6 +7,7 @@
 #include "storage/tablet/install.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet_impl.h"
+#include "storage/version/dump.h"
 
 namespace cairn::storage {
 namespace {

@@ -135,8 +135,4 @@ class TabletStore {
   virtual const ScrubStatus& scrub_status() const = 0;  // of the newest one
 };
 
-// For `cairnd dump sst|manifest`.
-Result<std::string> dump_sstable(FileSystem& fs, const std::string& path, bool rows);
-Result<std::string> dump_manifest(FileSystem& fs, const std::string& path);
-
 }  // namespace cairn::storage

@@ -6,6 +6,7 @@
 
 #include "base/checksum.h"
 #include "storage/sstable/format.h"
+#include "storage/version/dump.h"
 
 namespace cairn::storage {
 namespace {

@@ -23,6 +23,8 @@ if(NOT CAIRN_FUZZ)
       message(STATUS "cairn-bench engine is built without ${peer}: lib${peer}-dev is not installed")
     endif()
   endforeach()
+  cairn_unity(cairn-bench)
+  set_source_files_properties(engine_cairn.cc engine_leveldb.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # private names collide
   add_executable(cairn-client-load client_load.cc)
   target_link_libraries(cairn-client-load PRIVATE cairn_server_core)
 endif()

@@ -8,6 +8,7 @@
 #include "storage/io/memory_file_system.h"
 #include "storage/sstable/sstable.h"
 #include "storage/tablet/store_impl.h"
+#include "storage/version/dump.h"
 
 using namespace cairn;
 using namespace cairn::storage;

@@ -35,7 +35,7 @@ Result<NodeConfig> loaded(const std::string& text, const Pairs& environment = {}
 }
 
 // "3: what is wrong": without folder and name of the file.
-std::string error_of(const std::string& text, const Pairs& environment = {}) {
+std::string refusal_of(const std::string& text, const Pairs& environment = {}) {
   const auto config = loaded(text, environment);
   if (config) return "no error";
   const std::string& message = config.error().message;
@@ -84,57 +84,57 @@ TEST_CASE("words mean the same in every letter case, and a list is taken where s
 
 TEST_CASE("what the parser would misread or explain badly is refused with its line and cause") {
   const std::string d = "data_dir: d\n";
-  CHECK(error_of(d + "client:\n\tmax: 5\n") == "3: the line is indented with a tab; YAML takes only blanks");
-  CHECK(error_of("```yaml\n" + d + "```\n") == "1: the line is Markdown: take the lines with ``` away");
-  CHECK(error_of("data_dir:d\nclient:\n  max: 5\n") == "1: the line needs a blank behind the colon");
-  CHECK(error_of(d + "client:\n  max:5\n") == "3: the line needs a blank behind the colon");
-  CHECK(error_of(d + "client:\n  max\uFF1A5\n") == "3: the line has a full-width colon (U+FF1A): write a plain one");
-  CHECK(error_of(d + "client:\n  max:\u00A05\n") == "3: the line has a no-break space (U+00A0): write a plain blank");
-  CHECK(error_of(d + "client: 127.0.0.1:1\n") ==
+  CHECK(refusal_of(d + "client:\n\tmax: 5\n") == "3: the line is indented with a tab; YAML takes only blanks");
+  CHECK(refusal_of("```yaml\n" + d + "```\n") == "1: the line is Markdown: take the lines with ``` away");
+  CHECK(refusal_of("data_dir:d\nclient:\n  max: 5\n") == "1: the line needs a blank behind the colon");
+  CHECK(refusal_of(d + "client:\n  max:5\n") == "3: the line needs a blank behind the colon");
+  CHECK(refusal_of(d + "client:\n  max\uFF1A5\n") == "3: the line has a full-width colon (U+FF1A): write a plain one");
+  CHECK(refusal_of(d + "client:\n  max:\u00A05\n") == "3: the line has a no-break space (U+00A0): write a plain blank");
+  CHECK(refusal_of(d + "client: 127.0.0.1:1\n") ==
         "2: `client` is a group: its keys go below it, indented, each as `key: value`");
-  CHECK(error_of(d + "client:\n max: 5\n   listen: h:1\n").starts_with("4: this is not YAML: "));
-  CHECK(error_of(d + "client.idle_timeout: 1.5s\n") ==
+  CHECK(refusal_of(d + "client:\n max: 5\n   listen: h:1\n").starts_with("4: this is not YAML: "));
+  CHECK(refusal_of(d + "client.idle_timeout: 1.5s\n") ==
         "2: `client.idle_timeout` is '1.5s': only whole numbers are taken; write it in a smaller unit; allowed: "
         "[0, 1000h]");
-  CHECK(error_of(d + "\x04\nclient.max: 5\n") ==
+  CHECK(refusal_of(d + "\x04\nclient.max: 5\n") ==
         "2: the line has an invisible character (U+0004): write a plain blank");
-  CHECK(error_of(d + "...\n---\nclient.max: 5\n") == "4: a second document is here, and is not read");
-  CHECK(error_of(d + "...\n---\n}\n") == "4: a second document is here, and is not read");
-  CHECK(error_of(",\xF2") != "no error");  // the parser sees documents without end
-  CHECK(error_of(d + "client.advertise: \"h\\nforged:1\"\n") ==
+  CHECK(refusal_of(d + "...\n---\nclient.max: 5\n") == "4: a second document is here, and is not read");
+  CHECK(refusal_of(d + "...\n---\n}\n") == "4: a second document is here, and is not read");
+  CHECK(refusal_of(",\xF2") != "no error");  // the parser sees documents without end
+  CHECK(refusal_of(d + "client.advertise: \"h\\nforged:1\"\n") ==
         "2: `client.advertise` is 'h\\nforged:1', which is not HOST:PORT; allowed: HOST:PORT");
-  CHECK(error_of(d + "log.file: \"a\\nb\"\n") ==
+  CHECK(refusal_of(d + "log.file: \"a\\nb\"\n") ==
         "2: `log.file` is 'a\\nb', which is not a line of text; allowed: a file");
-  CHECK(error_of(d + "\"a\\nINFO forged\": 1\n").starts_with("2: unknown key `a\\nINFO forged`; "));
+  CHECK(refusal_of(d + "\"a\\nINFO forged\": 1\n").starts_with("2: unknown key `a\\nINFO forged`; "));
 }
 
 TEST_CASE("a secret is what its author sees") {
   const std::string d = "data_dir: d\nrequirepass: ";
   const std::string quotes =
       "2: `requirepass` is in typographic quotes, which YAML takes for a part of the value; write \" or '";
-  CHECK(error_of(d + "\u201Chush\u201D\n") == quotes);
-  CHECK(error_of(d + "\u2018hush\u2019\n") == quotes);
+  CHECK(refusal_of(d + "\u201Chush\u201D\n") == quotes);
+  CHECK(refusal_of(d + "\u2018hush\u2019\n") == quotes);
   CHECK(loaded(d + "'\u201Chush\u201D'\n")->node.requirepass == "\u201Chush\u201D");
   CHECK(loaded(d + "it\u2019s\n")->node.requirepass == "it\u2019s");
-  CHECK(error_of(d + "my\u00A0word\n") ==
+  CHECK(refusal_of(d + "my\u00A0word\n") ==
         "2: `requirepass` has a no-break space (U+00A0); if it is meant, write it as \"\\uXXXX\"");
-  CHECK(error_of(d + "'word\u200B'\n").starts_with("2: `requirepass` has an invisible character (U+200B)"));
+  CHECK(refusal_of(d + "'word\u200B'\n").starts_with("2: `requirepass` has an invisible character (U+200B)"));
   CHECK(loaded(d + "\"my\\u00A0word\"\n")->node.requirepass == "my\u00A0word");
-  CHECK(error_of(d + "my\aword\n").starts_with("2: `requirepass` has an invisible character (U+0007)"));
-  CHECK(error_of(d + "|\n  hush\n").starts_with("2: `requirepass` ends in a line end because of the | or >"));
+  CHECK(refusal_of(d + "my\aword\n").starts_with("2: `requirepass` has an invisible character (U+0007)"));
+  CHECK(refusal_of(d + "|\n  hush\n").starts_with("2: `requirepass` ends in a line end because of the | or >"));
   CHECK(loaded(d + "|-\n  hush\n")->node.requirepass == "hush");
-  CHECK(error_of(d + "caf\xE9\n") == "2: `requirepass` is not UTF-8 text: save the file in that encoding");
+  CHECK(refusal_of(d + "caf\xE9\n") == "2: `requirepass` is not UTF-8 text: save the file in that encoding");
 }
 
 TEST_CASE("a secret that begins with a sign of YAML needs quotes") {
   const std::string d = "data_dir: d\nrequirepass: ";
   for (const char* word : {"&pass", "!pass", "!pass word", "{pass}", "[pass]"}) {
-    CHECK(error_of(d + word + "\n") == "2: `requirepass` begins with " + std::string(1, *word) +
-                                           ", which means something in YAML: put the value in quotes");
+    CHECK(refusal_of(d + word + "\n") == "2: `requirepass` begins with " + std::string(1, *word) +
+                                             ", which means something in YAML: put the value in quotes");
     CHECK(loaded(d + "'" + word + "'\n")->node.requirepass == word);
   }
   for (const char* word : {"@pass", "%pass", "*pass", "`pass"}) {
-    CHECK(error_of(d + word + "\n").ends_with("; does a value begin with @, %, ` or *, and is not in quotes?"));
+    CHECK(refusal_of(d + word + "\n").ends_with("; does a value begin with @, %, ` or *, and is not in quotes?"));
   }
   CHECK(loaded(d + "!!str 0123\n")->node.requirepass == "0123");
 }
@@ -163,7 +163,7 @@ TEST_CASE("a secret's file may have a byte order mark, and must say something") 
 
 TEST_CASE("a misspelt variable is refused, and those of others are left alone") {
   const auto meant = [](const std::string& name) {
-    const std::string text = error_of("data_dir: d\n", {{name, "1"}});
+    const std::string text = refusal_of("data_dir: d\n", {{name, "1"}});
     const std::string said = "environment " + name + ": no key has this variable; the nearest one is ";
     return text.starts_with(said) ? text.substr(said.size()) : text;
   };
@@ -222,10 +222,10 @@ TEST_CASE("a node that listens everywhere tells others an address that they can 
 }
 
 TEST_CASE("a second secret goes with a first one") {
-  CHECK(error_of("data_dir: d\nrequirepass_second: x\n") == "2: `requirepass_second` is set, but not `requirepass`");
-  CHECK(error_of("data_dir: d\npeer:\n  secret_second: x\n") ==
+  CHECK(refusal_of("data_dir: d\nrequirepass_second: x\n") == "2: `requirepass_second` is set, but not `requirepass`");
+  CHECK(refusal_of("data_dir: d\npeer:\n  secret_second: x\n") ==
         "3: `peer.secret_second` is set, but not `peer.secret`");
-  CHECK(error_of("data_dir: d\npeer:\n  secret: y\n  secret_second: x\n") == "no error");
+  CHECK(refusal_of("data_dir: d\npeer:\n  secret: y\n  secret_second: x\n") == "no error");
 }
 
 TEST_CASE("text of others is shown in one line") {

@@ -11,14 +11,14 @@ using namespace cairn::config;
 
 namespace {
 
-struct File {
+struct ShownFile {
   std::string path;
-  explicit File(const std::string& text) {
+  explicit ShownFile(const std::string& text) {
     path =
         (std::filesystem::temp_directory_path() / ("cairn-present-" + std::to_string(::getpid()) + ".yaml")).string();
     std::ofstream(path) << text;
   }
-  ~File() { std::filesystem::remove(path); }
+  ~ShownFile() { std::filesystem::remove(path); }
   NodeConfig load() const {
     auto loaded = config::load({path, {}, {}});
     REQUIRE(loaded);
@@ -48,7 +48,7 @@ TEST_CASE("every value, written as text, is read back the same") {
 }
 
 TEST_CASE("config show names every key, its value and its origin, and no secret") {
-  const File file("data_dir: d\nclient:\n  max: 77\npeer:\n  secret: hush\n");
+  const ShownFile file("data_dir: d\nclient:\n  max: 77\npeer:\n  secret: hush\n");
   auto config = config::load({file.path, {{"runtime.spin", "0"}}, {{"CAIRN_REQUIREPASS", "sesame"}}});
   REQUIRE(config);
   REQUIRE(set_key(*config, "slowlog.max_len", "9", std::string(kRuntime)));
@@ -78,7 +78,7 @@ TEST_CASE("docs/cairn.schema.json is what the keys say") {
 }
 
 TEST_CASE("a file is rewritten in place, comments and order kept") {
-  const File file(
+  const ShownFile file(
       "# my node\n"
       "data_dir: d   # here\n"
       "\n"
@@ -119,7 +119,7 @@ TEST_CASE("a file is rewritten in place, comments and order kept") {
         "  max_len: 9\n"
         "  slower_than: 1ms\n");
   change("requirepass", "a: b # c");
-  const File again(rewritten(changed, config));
+  const ShownFile again(rewritten(changed, config));
   CHECK(again.load().node.requirepass == "a: b # c");
   CHECK(again.load().connections.clients_max == 500);
 }

@@ -12,6 +12,7 @@
 #include "storage/sstable/ingest_file.h"
 #include "storage/sstable/sstable.h"
 #include "storage/tablet/store_impl.h"
+#include "storage/version/dump.h"
 #include "storage/version/manifest.h"
 #include "table_rows.h"
 #include "tablet_fixture.h"

@@ -3,6 +3,7 @@
 
 #include "engine_amplification.h"
 #include "manifest_tables.h"
+#include "storage/version/dump.h"
 #include "storage/version/edit.h"
 #include "storage/version/manifest.h"
 

@@ -6,6 +6,7 @@
 #include "manifest_tables.h"
 #include "storage/compaction/output_job.h"
 #include "storage/sstable/ingest_file.h"
+#include "storage/version/dump.h"
 #include "storage/version/manifest.h"
 #include "tablet_fixture.h"
 

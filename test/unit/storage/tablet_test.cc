@@ -3,6 +3,7 @@
 #include <map>
 
 #include "base/checksum.h"
+#include "storage/version/dump.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage {
