@@ -17,7 +17,7 @@ enum class Sent : uint8_t {
   kFailed,  // the connection
 };
 
-// One sendmsg() of what comes first, without waiting; what the kernel takes leaves `output`, and is added to `bytes`.
+// One call for what comes first, without waiting; what the kernel takes leaves `output`, and is added to `bytes`.
 // Edge-triggered epoll reports room only after a call that found too little: who gets kAll has to call again.
 inline Sent send_pieces(int fd, OutputBuffer& output, uint64_t& bytes) {
   std::array<iovec, 64> pieces;
@@ -28,7 +28,9 @@ inline Sent send_pieces(int fd, OutputBuffer& output, uint64_t& bytes) {
   for (size_t i = 0; i < message.msg_iovlen; ++i) offered += pieces[i].iov_len;
   ssize_t sent = -1;
   do {
-    sent = ::sendmsg(fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+    // send() spares the kernel the copies of the header and of the list.
+    constexpr int kFlags = MSG_DONTWAIT | MSG_NOSIGNAL;
+    sent = message.msg_iovlen == 1 ? ::send(fd, pieces[0].iov_base, offered, kFlags) : ::sendmsg(fd, &message, kFlags);
   } while (sent < 0 && errno == EINTR);
   if (sent < 0) return errno == EAGAIN || errno == EWOULDBLOCK ? Sent::kNoRoom : Sent::kFailed;
   output.consume(static_cast<size_t>(sent));
