@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "base/checksum.h"
-#include "storage/tablet/tablet_impl.h"
+#include "storage/tablet/store_impl.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_reads.h"
 #include "storage/version/cursors.h"
 
 namespace cairn::storage {
@@ -103,9 +105,10 @@ class RowScan {
   CursorState at_ = CursorState::kEnd;
 };
 
-TabletCensus::TabletCensus(TabletImpl& tablet, std::optional<RowSum> tables, size_t due_bytes)
+TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables, size_t due_bytes)
     : tablet_(tablet),
-      counts_(tables, tablet.mutable_id()),
+      reads_(reads),
+      counts_(tables, reads.mutable_id()),
       due_(due_bytes, tables && tables->expiring == 0 ? DueRows::kForEver : 0),
       self_(std::make_shared<TabletCensus*>(this)) {
   if (!tables) arm(kLookAfter);
@@ -121,7 +124,7 @@ void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t ti
 }
 
 void TabletCensus::first_written(const MemEntry* entry) {
-  if (tablet_.nothing_below()) return;
+  if (reads_.nothing_below()) return;
   put_bytes(first_, entry->key());
   if (first_.size() > kKeysMax) give_up_lookups();
   arm(kLookAfter);
@@ -129,7 +132,7 @@ void TabletCensus::first_written(const MemEntry* entry) {
 
 void TabletCensus::arm(Duration delay) {
   if (std::exchange(armed_, true)) return;
-  tablet_.store().env().loop->run_after(delay, [weak = std::weak_ptr(self_)] {
+  reads_.store().env().loop->run_after(delay, [weak = std::weak_ptr(self_)] {
     const auto self = weak.lock();
     if (!self) return;
     (*self)->armed_ = false;
@@ -138,20 +141,20 @@ void TabletCensus::arm(Duration delay) {
 }
 
 void TabletCensus::tend() {
-  if (tablet_.unfit()) return;
+  if (reads_.unfit()) return;
   if (!counts_.known()) scan();
   if (!first_.empty() && under_way_ == 0) look_up(JobPriority::kLow);
   if (!first_.empty() || (!counts_.known() && !scanning_)) return arm(kLookAfter);
   // Strategies act when more is written. Where that does not come, hidden rows would stay.
   if (under_way_ > 0 || !mostly_hidden()) return;
-  const Instant now = tablet_.store().env().clock->now();
+  const Instant now = reads_.store().env().clock->now();
   if (now < looked_up_ + kQuiet) return arm(looked_up_ + kQuiet - now);
   hidden_bytes_ = 0;
   tablet_.compact([](const Result<void>&) {});  // an error is the tablet's, which tries again or says so
 }
 
 bool TabletCensus::mostly_hidden() const {
-  return hidden_bytes_ >= kHiddenMin && 2 * hidden_bytes_ > tablet_.table_bytes();
+  return hidden_bytes_ >= kHiddenMin && 2 * hidden_bytes_ > reads_.table_bytes();
 }
 
 // The rest of its rows is looked up below it, which is easiest to say now.
@@ -181,13 +184,13 @@ void TabletCensus::look_up(JobPriority priority) {
   if (under_way_ >= kLookupsMax) return give_up_lookups();
   const auto lookup = std::make_shared<RowLookup>();
   lookup->number = ++lookups_;
-  lookup->memtable = tablet_.mutable_id();
+  lookup->memtable = reads_.mutable_id();
   lookup->keys = std::exchange(first_, {});
-  lookup->below = tablet_.sealed_view();
-  lookup->classify = tablet_.store().options().classify;
+  lookup->below = reads_.sealed_view();
+  lookup->classify = reads_.store().options().classify;
   counts_.lookup_begun(lookup->memtable);
   ++under_way_;
-  const auto& env = tablet_.store().env();
+  const auto& env = reads_.store().env();
   env.background->submit(priority, [lookup, loop = env.loop, weak = std::weak_ptr(self_)] {
     if (lookup->step()) return true;
     loop->post([lookup, weak] {
@@ -201,7 +204,7 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   --under_way_;
   const RowSum change = counts_.looked_up(lookup.memtable, lookup.before);
   if (lookup.failed) counts_.lost();
-  hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * tablet_.stored_share());
+  hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
   std::vector<Waiter> ready;
   for (Waiter& waiter : waiters_) {
     if (lookup.number > waiter.newest) continue;
@@ -210,7 +213,7 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   }
   std::erase_if(waiters_, [](const Waiter& waiter) { return waiter.left == 0; });
   for (Waiter& waiter : ready) waiter.done(waiter.sum);
-  looked_up_ = tablet_.store().env().clock->now();
+  looked_up_ = reads_.store().env().clock->now();
   if (!counts_.known() || mostly_hidden()) arm(kLookAfter);
 }
 
@@ -220,12 +223,12 @@ void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
     return scan();
   }
   look_up(JobPriority::kHigh);
-  if (under_way_ == 0) return answer_later<RowSum>(*tablet_.store().env().loop, std::move(done), total());
+  if (under_way_ == 0) return answer_later<RowSum>(*reads_.store().env().loop, std::move(done), total());
   waiters_.push_back({counts_.total(), lookups_, under_way_, std::move(done)});
 }
 
 void TabletCensus::end(const Error& error) {
-  Executor& loop = *tablet_.store().env().loop;
+  Executor& loop = *reads_.store().env().loop;
   for (Waiter& waiter : std::exchange(waiters_, {})) answer_later<RowSum>(loop, std::move(waiter.done), error);
   for (auto& done : std::exchange(uncounted_, {})) answer_later<RowSum>(loop, std::move(done), error);
 }
@@ -233,9 +236,9 @@ void TabletCensus::end(const Error& error) {
 // ---- scans ----
 
 void TabletCensus::scan() {
-  const auto& env = tablet_.store().env();
+  const auto& env = reads_.store().env();
   if (scanning_ || (uncounted_.empty() && env.clock->now() < scan_again_)) return;
-  if (const auto error = tablet_.unfit()) return end(*error);
+  if (const auto error = reads_.unfit()) return end(*error);
   scanning_ = true;
   scan_began_ = env.clock->now();
   tablet_.flush();
@@ -244,15 +247,15 @@ void TabletCensus::scan() {
   filling_ = due_from_ms != DueRows::kForEver;
   if (filling_) due_.fill_begun();
   const uint64_t now_ms = std::max(taken_ms_, tablet_.applied().time_ms);
-  const auto scan = std::make_shared<RowScan>(tablet_.sealed_view(), tablet_.store().options().classify,
-                                              due_.bytes_max(), due_from_ms, now_ms);
+  const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify, due_.bytes_max(),
+                                              due_from_ms, now_ms);
   const auto ended = [scan, loop = env.loop, weak = std::weak_ptr(self_)] {
     loop->post([scan, weak] {
       if (const auto self = weak.lock()) (*self)->scanned(*scan);
     });
   };
   if (uncounted_.empty()) {
-    return tablet_.store().submit_paced([scan, ended] {
+    return reads_.store().submit_paced([scan, ended] {
       const PacedSlice slice = scan->step();
       if (!slice.more) ended();
       return slice;
@@ -266,18 +269,18 @@ void TabletCensus::scan() {
 }
 
 void TabletCensus::scanned(RowScan& scan) {
-  const Instant now = tablet_.store().env().clock->now();
+  const Instant now = reads_.store().env().clock->now();
   scanning_ = false;
   scan_again_ = now + kScanShare * (now - scan_began_);
   if (scan.error) {
     counts_.count_failed();
-    tablet_.report_corruption(*scan.error);
+    reads_.report_corruption(*scan.error);
     return end(*scan.error);
   }
   if (std::exchange(filling_, false)) due_.fill(std::move(scan.due));
   if (counts_.counting()) counts_.counted(scan.sum);
   for (auto& done : std::exchange(uncounted_, {})) count(std::move(done));
-  tablet_.store().save_row_sums();
+  reads_.store().save_row_sums();
 }
 
 bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {

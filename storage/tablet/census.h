@@ -20,14 +20,15 @@ namespace cairn::storage {
 
 class RowLookup;
 class RowScan;
-class TabletImpl;
+class Tablet;
+class TabletReads;
 
 // Thread safety: the loop. Ownership: the tablet's; it outlives the tablet's jobs only as far as they look whether it
 // is still there.
 class TabletCensus {
  public:
   // `tables`: what the SSTables hold, nullopt if nobody knows.
-  TabletCensus(TabletImpl& tablet, std::optional<RowSum> tables, size_t due_bytes);
+  TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables, size_t due_bytes);
   ~TabletCensus();
 
   // A write to a row that counts by its key.
@@ -72,7 +73,8 @@ class TabletCensus {
   void tend();
   bool mostly_hidden() const;
 
-  TabletImpl& tablet_;
+  Tablet& tablet_;
+  TabletReads& reads_;
   RowCensus counts_;
   DueRows due_;
   // Keys of rows in the mutable memtable that nobody has looked up below it, each after its length. Copies: a lookup

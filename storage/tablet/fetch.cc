@@ -174,7 +174,8 @@ void TabletImpl::fetch(FetchRequest request, std::move_only_function<void(Result
   if (const auto error = unfit()) return answer_later(*store_.env().loop, std::move(done), *error);
   store_.mutable_metrics().disk_fetches.add();
   if (request.prefixes.empty() && !request.visit && request.rows.size() <= RowFetch::kRowsMax) {
-    const auto fetch = std::make_shared<RowFetch>(*this, std::move(request), std::move(done));
+    const std::shared_ptr<TabletReads> reads(shared_from_this(), this);
+    const auto fetch = std::make_shared<RowFetch>(reads, std::move(request), std::move(done));
     store_.env().loop->post([fetch] { fetch->look(); });
     return;
   }

@@ -279,8 +279,7 @@ Result<void> StoreImpl::reshaped(ReshapeJob& job, const std::vector<std::shared_
     }
     return error;
   }
-  const StrategyKind strategy = parents.front()->strategy_kind();
-  const Compression compression = parents.front()->compression();
+  const auto [strategy, compression] = parents.front()->profile();
   for (const auto& parent : parents) {
     count_dropped(*parent);
     parent->close_keeping_files();

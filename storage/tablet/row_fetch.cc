@@ -11,11 +11,9 @@ namespace {
 constexpr int kLooksMax = 16;  // then a pinned version is searched in the background: this one changes all the time
 }
 
-RowFetch::RowFetch(TabletImpl& tablet, FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done)
-    : tablet_(tablet.weak_from_this()),
-      store_(tablet.store().alive()),
-      request_(std::move(request)),
-      done_(std::move(done)) {}
+RowFetch::RowFetch(const std::shared_ptr<TabletReads>& tablet, FetchRequest request,
+                   std::move_only_function<void(Result<FetchResult>)> done)
+    : tablet_(tablet), store_(tablet->store().alive()), request_(std::move(request)), done_(std::move(done)) {}
 
 void RowFetch::look() {
   if (store_.expired()) return;

@@ -7,7 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "storage/tablet/tablet_impl.h"
+#include "storage/tablet/store_impl.h"
+#include "storage/tablet/tablet_reads.h"
 
 namespace cairn::storage {
 
@@ -17,7 +18,8 @@ namespace cairn::storage {
 class RowFetch : public std::enable_shared_from_this<RowFetch> {
  public:
   static constexpr size_t kRowsMax = 256;  // of a request; the blocks of all of them are held until the answer
-  RowFetch(TabletImpl& tablet, FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done);
+  RowFetch(const std::shared_ptr<TabletReads>& tablet, FetchRequest request,
+           std::move_only_function<void(Result<FetchResult>)> done);
   void look();
 
  private:
@@ -47,7 +49,7 @@ class RowFetch : public std::enable_shared_from_this<RowFetch> {
             const std::optional<StoredBlock>& stored = {});
   void fail(const Error& error);
 
-  std::weak_ptr<TabletImpl> tablet_;
+  std::weak_ptr<TabletReads> tablet_;
   std::weak_ptr<StoreImpl*> store_;
   FetchRequest request_;
   std::move_only_function<void(Result<FetchResult>)> done_;

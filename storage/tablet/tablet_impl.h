@@ -1,5 +1,5 @@
-// One LSM tree. Internal to storage/. tablet.cc applies and reads, tablet_flush.cc writes out,
-// tablet_fetch.cc reads from disk, tablet_full.cc compacts on request, reshape.cc splits and merges,
+// One LSM tree. Internal to storage/. tablet.cc applies and reads, flush.cc writes out,
+// fetch.cc reads from disk, full.cc compacts on request, reshape.cc splits and merges,
 // ingest.cc takes in ready-made files.
 #pragma once
 
@@ -15,6 +15,7 @@
 #include "storage/tablet/census.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_reads.h"
 #include "storage/version/edit.h"
 
 namespace cairn::storage {
@@ -26,7 +27,7 @@ class IngestJob;
 
 // Thread safety: the loop. Jobs hold what they read by shared ownership and come back through a weak
 // reference.
-class TabletImpl final : public Tablet, public std::enable_shared_from_this<TabletImpl> {
+class TabletImpl final : public Tablet, private TabletReads, public std::enable_shared_from_this<TabletImpl> {
  public:
   // `rows`: what its SSTables hold, if somebody has counted.
   TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shared_ptr<const Version> version,
@@ -62,44 +63,39 @@ class TabletImpl final : public Tablet, public std::enable_shared_from_this<Tabl
   void set_compression(Compression compression) override { compression_ = compression; }
 
   // For the store.
-  uint64_t life() const { return life_; }
+  uint64_t life() const override { return life_; }
   RangeId range() const { return range_; }
   std::shared_ptr<const Sstable> table(uint64_t id) const;  // null: not there, or not any more
-  uint64_t mutable_bytes() const { return mutable_->bytes(); }
-  bool stalled() const { return stalled_; }
+  uint64_t flushable_bytes() const { return stalled_ ? 0 : mutable_->bytes(); }
   void retire();               // dropped: pending work ends, files go with their last reader
   void close_keeping_files();  // the same, but the files are others' now
   // Nothing is applied any more. `quiet` runs on the loop once all that was lies in SSTables, and no edit of this
   // tablet is under way nor will be; or with what prevents it. One at a time.
   void freeze(std::move_only_function<void(Result<void>)> quiet);
   void thaw();
-  StrategyKind strategy_kind() const { return strategy_; }
-  Compression compression() const { return compression_; }
+  std::pair<StrategyKind, Compression> profile() const { return {strategy_, compression_}; }
   void replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position);
-  void report_corruption(const Error& error);
+  void report_corruption(const Error& error) override;
   void condemn(const AppliedPosition& position, const Error& damage);
   void maybe_compact();
-
-  // For what reads it.
-  StoreImpl& store() { return store_; }
-  const std::shared_ptr<const Version>& version() const { return version_; }
-  std::optional<Error> unfit() const;        // why it cannot be read; nullopt: it can
+  const std::shared_ptr<const Version>& version() const override { return version_; }
   std::optional<Error> unfreezable() const;  // why freeze() must not be called
-  uint64_t mutable_id() const { return mutable_->id(); }
-  ReadView sealed_view() const;  // without the mutable memtable: for any thread
-  // No row can lie below the mutable memtable.
-  bool nothing_below() const { return mutable_clear_ != 0 || (sealed_.empty() && version_->runs.empty()); }
-  uint64_t table_bytes() const;  // of SSTables
-  double stored_share() const;   // of their bytes in those that were written to them
   std::optional<RowSum> table_rows() const { return census_ ? census_->tables() : std::nullopt; }
 
-  // What get() does, with blocks from `source`. Counts in `probed`, and in `reads` if it came to the runs.
-  Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed, uint64_t& reads);
-  void count_reads(uint64_t reads, const RunsProbed& probed);
-  // What fetch() does, with a version that is pinned now, all of it in the background.
-  void fetch_pinned(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done);
-
  private:
+  // TabletReads
+  StoreImpl& store() override { return store_; }
+  std::optional<Error> unfit() const override;
+  uint64_t mutable_id() const override { return mutable_->id(); }
+  ReadView sealed_view() const override;
+  bool nothing_below() const override { return mutable_clear_ != 0 || (sealed_.empty() && version_->runs.empty()); }
+  uint64_t table_bytes() const override;
+  double stored_share() const override;
+  Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,
+                 uint64_t& reads) override;
+  void count_reads(uint64_t reads, const RunsProbed& probed) override;
+  void fetch_pinned(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) override;
+
   struct Sealed {
     std::shared_ptr<Memtable> table;
     AppliedPosition position;

@@ -283,11 +283,10 @@ void StoreImpl::memtable_changed(int64_t delta, int64_t sealed) {
   if (delta <= 0 && waiting) return;
   TabletImpl* largest = nullptr;
   for (const auto& [range, tablet] : tablets_) {
-    if (tablet->stalled()) continue;  // nothing of it would be written
-    if (largest == nullptr || tablet->mutable_bytes() > largest->mutable_bytes()) largest = tablet.get();
+    if (largest == nullptr || tablet->flushable_bytes() > largest->flushable_bytes()) largest = tablet.get();
   }
-  if (largest == nullptr || largest->mutable_bytes() == 0) return;
-  if (waiting && largest->mutable_bytes() < std::min(kSealAtLeast, options_.memtable_bytes)) return;
+  if (largest == nullptr || largest->flushable_bytes() == 0) return;
+  if (waiting && largest->flushable_bytes() < std::min(kSealAtLeast, options_.memtable_bytes)) return;
   sealing_posted_ = true;  // not from inside apply()
   env_.loop->post([weak = std::weak_ptr(self_), range = largest->range()] {
     const auto self = weak.lock();

@@ -1,0 +1,42 @@
+// What the census and row fetches may ask of a tablet. Internal to storage/.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+
+#include "storage/tablet/fetch.h"
+#include "storage/version/version.h"
+
+namespace cairn::storage {
+
+class StoreImpl;
+
+// Thread safety: the loop.
+class TabletReads {
+ public:
+  virtual StoreImpl& store() = 0;
+  virtual uint64_t life() const = 0;
+  virtual const std::shared_ptr<const Version>& version() const = 0;
+  virtual std::optional<Error> unfit() const = 0;  // why it cannot be read; nullopt: it can
+  virtual void report_corruption(const Error& error) = 0;
+
+  virtual uint64_t mutable_id() const = 0;
+  virtual ReadView sealed_view() const = 0;  // without the mutable memtable: for any thread
+  virtual bool nothing_below() const = 0;    // no row can lie below the mutable memtable
+  virtual uint64_t table_bytes() const = 0;  // of SSTables
+  virtual double stored_share() const = 0;   // of their bytes in those that were written to them
+
+  // Tablet::get() with blocks from `source`. Counts in `probed`, and in `reads` if it came to the runs.
+  virtual Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,
+                         uint64_t& reads) = 0;
+  virtual void count_reads(uint64_t reads, const RunsProbed& probed) = 0;
+  // Tablet::fetch() in the background, with a version that is pinned now.
+  virtual void fetch_pinned(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) = 0;
+
+ protected:
+  ~TabletReads() = default;
+};
+
+}  // namespace cairn::storage
