@@ -164,8 +164,10 @@ def soft_output(workspace):
     began, taken = time.monotonic(), 0
     while closed(node, "output_buffer") == 0:
         expect(time.monotonic() - began < 10, "the deaf client was not closed")
-        if taken < 23_000_000:  # slow, but faster than the limit asks for
-            taken += len(slow.recv(65536))
+        while taken < min(23_000_000, 10_000_000 * (time.monotonic() - began)):  # slow, but faster than the limit asks for
+            data = slow.recv(65536)
+            expect(data, "the slow client was closed after %d bytes" % taken)
+            taken += len(data)
         pings_are_fast(node, "a slow and a deaf client")
     expect(time.monotonic() - began >= 0.9, "closed after %.2f s" % (time.monotonic() - began))
     expect(ended(deaf), "the deaf client")
