@@ -35,8 +35,10 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   if (replica == nullptr) return;
   auto message = consensus::decode_message(consensus->message);
   if (!message) return;
-  // A follower whose flushes lag takes nothing more either: its leader sends it again, and the others go on.
   const auto* append = std::get_if<consensus::AppendRequest>(&*message);
+  // An append can outlive its process. The follower would take the node's next process for the leader, and sleep.
+  if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
+  // A follower whose flushes lag takes nothing more either: its leader sends it again, and the others go on.
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
       (!has_memory() || !host_.health().takes(*replica, *append))) {
     return;

@@ -267,3 +267,24 @@ TEST_CASE("a node without others keeps its damaged log, and serves nothing") {
     CHECK(*storage::read_file(h.fs, "one/log/0/damaged/" + log[2].path.substr(name)) == whole);
   }
 }
+
+// A node that comes back with a damaged log never campaigns, so nothing would wake a follower that believes in it.
+TEST_CASE("an append from an earlier process of a node makes no follower of that node") {
+  NodeCluster c;
+  Node& sender = *c.nodes[0]->node;
+  Node& receiver = *c.nodes[1]->node;
+  const RangeId range{1};
+  const Replica& replica = *receiver.replicas().at(range);
+  consensus::AppendRequest append;
+  append.term = replica.core().term().next();
+  std::string frame;
+  ConsensusFrame::encode_header(frame, range, sender.replicas().at(range)->id(), replica.id());
+  consensus::encode_message(frame, append);
+  const auto follows = [&](Incarnation incarnation) {
+    TransportEvents& events = receiver.shard(0);
+    events.on_frame({sender.identity().node, incarnation}, Channel::kData, SharedBytes{std::string(frame)});
+    return replica.core().term() == append.term;
+  };
+  CHECK_FALSE(follows(sender.identity().incarnation.prev()));
+  CHECK(follows(sender.identity().incarnation));
+}
