@@ -224,7 +224,9 @@ void Raft::refused(Progress& peer, const AppendReply& reply) {
 void Raft::on_snapshot_sent(const SnapshotSent& input) {
   Progress* peer = progress_of(input.peer);
   if (peer == nullptr || peer->state != Progress::State::kSnapshot) return;
-  const LogIndex reached = input.ok ? std::min(input.index, log_.last_index()) : LogIndex{};
+  // After a failure the peer is asked again for the oldest entry here. It may have refused the snapshot because it is
+  // that far, or have installed it without the answer getting through.
+  const LogIndex reached = input.ok ? std::min(input.index, log_.last_index()) : log_.held_from().prev();
   peer->to_probe(std::max(peer->match, reached).next());
   peer->probe_round = ++as_leader()->round;
   if (input.ok) {
