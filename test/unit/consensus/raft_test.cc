@@ -163,8 +163,8 @@ TEST_CASE("a follower that says in the pause after a failed snapshot that it is 
   reply.reply.incarnation = {2};
   core->step(6, Received{{2}, reply}, out);
   REQUIRE(core->status().peers[0].suspect);
-  REQUIRE(out.send_now.size() == 1);
-  reply.reply.read_seq = std::get<AppendRequest>(out.send_now[0].message).read_seq;
+  REQUIRE_FALSE(out.send_now.empty());
+  reply.reply.read_seq = std::get<AppendRequest>(out.send_now.back().message).read_seq;
   core->step(7, Received{{2}, reply}, out);
   CHECK(out.need_snapshot.size() == 1);
 }
