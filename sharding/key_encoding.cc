@@ -78,6 +78,14 @@ void append_element_chunk_prefix(std::string& out, std::string_view key_prefix, 
   put_big_u64(out, version);
 }
 
+std::string version_prefix(std::string_view key_prefix, RowKind kind, uint64_t version) {
+  std::string prefix;
+  prefix.reserve(key_prefix.size() + 32);  // most callers append a short name
+  prefix.append(key_prefix).push_back(static_cast<char>(kind));
+  put_big_u64(prefix, version);
+  return prefix;
+}
+
 std::string slot_bound(KeyspaceId keyspace, uint32_t slot) {
   std::string out;
   if (slot >= 16384) {
@@ -98,10 +106,13 @@ std::optional<DecodedKey> decode_row_key(std::string_view row_key) {
   size_t at = end_of_user_key(row_key, &key.user_key);
   if (at == std::string_view::npos || at >= row_key.size()) return std::nullopt;
   key.kind = static_cast<RowKind>(row_key[at++]);
-  if (key.kind == RowKind::kMeta) return at == row_key.size() ? std::optional(std::move(key)) : std::nullopt;
-  if (row_key.size() < at + 12) return std::nullopt;
+  if (key.kind == RowKind::kMeta || key.kind == RowKind::kMark)
+    return at == row_key.size() ? std::optional(std::move(key)) : std::nullopt;
+  if (row_key.size() < at + (key.kind == RowKind::kCollection ? 9 : 12)) return std::nullopt;
   key.version = get_big_u64(row_key.data() + at);
-  if (key.kind == RowKind::kElement) {
+  if (key.kind == RowKind::kCollection) {
+    key.element = row_key.substr(at + 8);
+  } else if (key.kind == RowKind::kElement) {
     key.element = row_key.substr(at + 12);
   } else if (key.kind == RowKind::kChunk && row_key.size() == at + 12) {
     key.number = get_big_u32(row_key.data() + at + 8);
@@ -136,7 +147,7 @@ std::string meta_row_behind(std::string_view row_key) {
   const std::string_view prefix = key_prefix_of(row_key);
   if (prefix.empty() || prefix.size() >= row_key.size()) return {};
   const auto kind = static_cast<RowKind>(row_key[prefix.size()]);
-  if (kind != RowKind::kElement && kind != RowKind::kChunk) return {};
+  if (kind < RowKind::kMark || kind > RowKind::kElement) return {};
   std::string meta(prefix);
   meta.push_back(static_cast<char>(RowKind::kMeta));
   return meta;

@@ -20,9 +20,11 @@ namespace cairn::sharding {
 using cairn::KeyspaceId;
 
 enum class RowKind : uint8_t {
-  kMeta = 'M',     // type, expiry, count, and the whole value where it is small
-  kElement = 'E',  // one field of an exploded collection
-  kChunk = 'C',    // one piece of a long string, or of the long value of an element
+  kMeta = 'M',        // type, expiry, count, and the whole value where it is small
+  kElement = 'E',     // one field of an exploded collection
+  kChunk = 'C',       // one piece of a long string, or of the long value of an element
+  kCollection = 'D',  // one row of a list, set, sorted set or stream: the version, then a name that the type chooses
+  kMark = 'B',        // says that the key has rows beside its meta row; ends after its kind
 };
 
 // Everything of a row key up to and including the terminated user key.
@@ -38,6 +40,8 @@ void append_element_key(std::string& out, KeyspaceId keyspace, uint16_t slot, st
 // rows of a collection's elements (its version), and of one of these.
 void append_chunk_prefix(std::string& out, std::string_view key_prefix, uint64_t version);
 void append_element_chunk_prefix(std::string& out, std::string_view key_prefix, uint64_t owner, uint64_t version);
+// Prefix of all rows of one kind and version.
+std::string version_prefix(std::string_view key_prefix, RowKind kind, uint64_t version);
 
 // First row key of a slot: the bound of ranges in a hash keyspace. slot may be 16384 (the end of the keyspace).
 std::string slot_bound(KeyspaceId keyspace, uint32_t slot);
@@ -49,7 +53,7 @@ struct DecodedKey {
   RowKind kind = RowKind::kMeta;
   uint64_t version = 0;  // element and chunk rows
   uint64_t owner = 0;    // chunk rows of an element's value; 0: of a string
-  std::string element;   // element rows
+  std::string element;   // element rows; the name of a collection row
   uint32_t number = 0;   // chunk rows
 };
 std::optional<DecodedKey> decode_row_key(std::string_view row_key);  // nullopt: not a row of a hash keyspace
@@ -57,7 +61,7 @@ std::optional<DecodedKey> decode_row_key(std::string_view row_key);  // nullopt:
 bool user_key_of_meta_row(std::string_view row_key, std::string& user_key);
 // True if the row is a meta row; cheap, for counting. Requires: a well-formed row key of a hash keyspace.
 bool is_meta_row(std::string_view row_key);
-// Of an element or chunk row: the meta row of its key, which comes behind all of them. Empty for every other row.
+// Of any but a meta row: the meta row of its key, which comes behind all of them. Empty for every other row.
 std::string meta_row_behind(std::string_view row_key);
 // What append_key_prefix() made: all that the rows of a key begin with. Empty: not a row of a hash keyspace.
 std::string_view key_prefix_of(std::string_view row_key);

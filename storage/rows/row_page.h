@@ -20,7 +20,13 @@ struct RowPage {
   // Of a row that is not wanted: a larger key to go on at, with no wanted row in between; empty: the row is wanted.
   // Null: all are. Runs on any thread. Going backwards such rows are passed one by one.
   std::string (*skip)(std::string_view key) = nullptr;
+  // Only rows below this key belong to the page; in reverse, only rows from it on. Empty: there is no such bound.
+  std::string bound = {};
 
+  // False for a row beyond the page's end.
+  bool reaches(std::string_view key) const {
+    return key.starts_with(prefix) && (bound.empty() || (key < bound) != reverse);
+  }
   bool before(std::string_view key) const { return !start_included && !start_after.empty() && key <= start_after; }
   // Does the row at `a` come before the one at `b`?
   bool in_order(std::string_view a, std::string_view b) const { return reverse ? a > b : a < b; }

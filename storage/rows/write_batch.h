@@ -14,7 +14,7 @@ namespace cairn::storage {
 enum class OpKind : uint8_t {
   kPut = 1,
   kDelete = 2,
-  kPrefixDelete = 3,  // every row whose key starts with the key; written only for whole collections, never nested
+  kPrefixDelete = 3,  // every row whose key starts with the key
   kClear = 4,         // every row of the tablet with an older sequence; the key is empty
 };
 
@@ -35,6 +35,11 @@ class WriteBatch {
   void remove(std::string_view key) { add_key(OpKind::kDelete, key); }
   void remove_prefix(std::string_view prefix) { add_key(OpKind::kPrefixDelete, prefix); }
   void clear_all() { add_key(OpKind::kClear, {}); }
+  void add(const Op& op) { op.kind == OpKind::kPut ? put(op.key, op.value) : add_key(op.kind, op.key); }
+  void append(const WriteBatch& other) {  // which has no header
+    bytes_ += other.bytes_;
+    count_ += other.count_;
+  }
 
   // Undo support: take a mark, write, go back to it.
   struct Mark {

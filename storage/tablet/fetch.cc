@@ -121,6 +121,7 @@ class FetchJob {
     if (state.complete || state.disk.size() >= state.wanted || state.bytes >= prefix.bytes_max) return 0;
     if (!cursor) {
       open_cursor();
+      cursor->stay_within(prefix);
       RowPage rest = prefix;
       if (!state.disk.empty()) {
         rest.start_after = state.disk.back().first;
@@ -129,7 +130,7 @@ class FetchJob {
       at = seek_page(*cursor, rest);
     }
     if (at == CursorState::kFailed) return fail(cursor->error()), -1;
-    if (at != CursorState::kRow || !cursor->row().key.starts_with(prefix.prefix)) {
+    if (at != CursorState::kRow || !prefix.reaches(cursor->row().key)) {
       state.complete = true;
       return 0;
     }
@@ -266,8 +267,9 @@ void TabletImpl::fetched(const std::shared_ptr<FetchJob>& job) {
       merged.emplace_back(key, value);
     };
     const auto cursor = merge_view(overlay, nothing);
+    cursor->stay_within(prefix);
     CursorState at = seek_page(*cursor, prefix);
-    const auto overlay_row = [&] { return at == CursorState::kRow && cursor->row().key.starts_with(prefix.prefix); };
+    const auto overlay_row = [&] { return at == CursorState::kRow && prefix.reaches(cursor->row().key); };
     size_t d = 0;
     while (!full()) {
       const bool disk = d < state.disk.size();

@@ -20,33 +20,6 @@ constexpr uint64_t kScansPerSample = 16;   // that stand for the runs of all of 
 constexpr uint64_t kRowsPerRun = 2;        // that a search in a run takes as long as
 constexpr size_t kHashesKept = 1 << 16;    // of an unusually large batch the scratch memory is given back
 
-// True: the page was visited to its end. `steps_max`: rows that the cursor may show, tombstones included. `state`: of
-// the cursor at last.
-template <class Cursor>
-bool visit_page(Cursor& cursor, const RowPage& page, uint64_t steps_max,
-                const std::function<bool(std::string_view, std::string_view)>& visit, CursorState& state) {
-  uint64_t rows = 0, bytes = 0, steps = 0;
-  state = seek_page(cursor, page);
-  while (state == CursorState::kRow && !page.full(rows, bytes)) {
-    const Row& row = cursor.row();
-    if (!row.key.starts_with(page.prefix)) return true;
-    if (steps++ == steps_max) return false;
-    if (page.skip != nullptr) {
-      if (const std::string next = page.skipped_to(row.key); !next.empty()) {
-        state = page.reverse ? cursor.next() : cursor.seek(next);
-        continue;
-      }
-    }
-    if (row.kind == OpKind::kPut) {
-      const std::string_view value = page.cut(row.value);
-      ++rows;
-      bytes += row.key.size() + value.size();
-      if (!visit(row.key, value)) return true;
-    }
-    state = cursor.next();
-  }
-  return state == CursorState::kEnd || page.full(rows, bytes);
-}
 }  // namespace
 
 TabletImpl::TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shared_ptr<const Version> version,
@@ -290,6 +263,7 @@ bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
   CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
   const auto cursor = merge_view(now, source);
   cursor->limit_steps(steps_max);
+  cursor->stay_within(page);
   const bool whole = visit_page(*cursor, page, ~0ull, visit, state);
   count_scan(std::max<std::string_view>(page.prefix, page.start_after), cursor->passed_in_vain());
   if (state == CursorState::kFailed) report_corruption(cursor->error());

@@ -4,6 +4,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +21,8 @@
 #include "storage/version/position.h"
 
 namespace cairn::storage {
+
+class PinnedRows;
 
 class Tablet {
  public:
@@ -53,6 +57,10 @@ class Tablet {
   // Reads from disk in the background; `done` runs on the loop. kCorruption if the replica's files are
   // damaged.
   virtual void fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) = 0;
+  // The rows under these prefixes as they are now (pinned_rows.h). Other rows may be older. It may begin a flush.
+  virtual std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes) = 0;
+  // Tells the tablet of the damage that a reader of pinned rows has met, if any.
+  virtual void report(const PinnedRows& rows) = 0;
 
   // Seals the memtable and writes it out in the background. Harmless when there is nothing to flush or one is
   // under way.

@@ -46,6 +46,8 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
             const std::function<bool(std::string_view, std::string_view)>& visit) override;
   bool scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) override;
   void fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) override;
+  std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes) override;
+  void report(const PinnedRows& rows) override;
   void flush() override;
   void compact(std::move_only_function<void(Result<void>)> done) override;
   void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) override;

@@ -1,6 +1,7 @@
 // Going through the rows of a tablet in the order of their keys, up or down.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -29,6 +30,8 @@ class MergeCursor final : public TwoWayCursor {
   const Error& error() const override { return children_[winner_].cursor->error(); }
   // seek() and next() answer kNeedsDisk once this many rows were passed, shadowed and hidden ones included.
   void limit_steps(uint64_t steps) { steps_left_ = steps; }
+  // The cursor ends at a hidden row beyond the page, where a deleted collection may have millions. `page` outlives it.
+  void stay_within(const RowPage& page) { page_ = &page; }
   uint64_t dropped() const { return dropped_; }  // shadowed and hidden versions passed over
   // Tombstones shown and versions passed over that would not be there if all runs were one.
   uint64_t passed_in_vain() const { return in_vain_; }
@@ -61,11 +64,40 @@ class MergeCursor final : public TwoWayCursor {
   uint64_t in_vain_ = 0;
   uint32_t newest_ = 0;  // the child that had the newest version of the last key
   uint64_t steps_left_ = ~0ull;
+  const RowPage* page_ = nullptr;
 };
 
 std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source);
 
 // To the first row of a page, or to one behind its prefix.
 CursorState seek_page(TwoWayCursor& cursor, const RowPage& page);
+
+// True: the page was visited to its end. `steps_max`: rows that the cursor may show, tombstones included. `state`: of
+// the cursor at last.
+template <class Cursor>
+bool visit_page(Cursor& cursor, const RowPage& page, uint64_t steps_max,
+                const std::function<bool(std::string_view, std::string_view)>& visit, CursorState& state) {
+  uint64_t rows = 0, bytes = 0, steps = 0;
+  state = seek_page(cursor, page);
+  while (state == CursorState::kRow && !page.full(rows, bytes)) {
+    const Row& row = cursor.row();
+    if (!page.reaches(row.key)) return true;
+    if (steps++ == steps_max) return false;
+    if (page.skip != nullptr) {
+      if (const std::string next = page.skipped_to(row.key); !next.empty()) {
+        state = page.reverse ? cursor.next() : cursor.seek(next);
+        continue;
+      }
+    }
+    if (row.kind == OpKind::kPut) {
+      const std::string_view value = page.cut(row.value);
+      ++rows;
+      bytes += row.key.size() + value.size();
+      if (!visit(row.key, value) || page.full(rows, bytes)) return true;
+    }
+    state = cursor.next();
+  }
+  return state == CursorState::kEnd || page.full(rows, bytes);
+}
 
 }  // namespace cairn::storage

@@ -105,6 +105,7 @@ CursorState MergeCursor::settle() {
         if (child.row->kind == OpKind::kDelete && winner_ >= memtables_) ++in_vain_;
         return CursorState::kRow;
       }
+      if (page_ != nullptr && !page_->reaches(child.row->key)) return CursorState::kEnd;
     }
     ++dropped_;
     if (in_vain) ++in_vain_;

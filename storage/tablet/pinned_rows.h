@@ -1,0 +1,41 @@
+// Rows of a tablet as they were at one moment, for a thread that may wait for the disk.
+#pragma once
+
+#include <array>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "storage/rows/row_page.h"
+#include "storage/version/version.h"
+
+namespace cairn::storage {
+
+// A failed read finds nothing, and error() keeps the cause. Thread safety: one thread at a time, any.
+class PinnedRows final : private BlockSource {
+ public:
+  PinnedRows(ReadView sealed, uint64_t tablet_life, std::optional<Error> error)
+      : view_(std::move(sealed)), life_(tablet_life), error_(std::move(error)) {}
+
+  std::optional<std::string> get(std::string_view key);
+  void scan(const RowPage& page, const std::function<bool(std::string_view key, std::string_view value)>& visit);
+
+  const std::optional<Error>& error() const { return error_; }
+  uint64_t life() const { return life_; }
+
+ private:
+  struct RecentBlock {
+    const Sstable* table = nullptr;
+    uint32_t ordinal = 0;
+    std::shared_ptr<const Block> block;
+  };
+  Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
+
+  const ReadView view_;
+  const uint64_t life_;
+  std::optional<Error> error_;
+  DiskSource disk_{0};
+  std::array<RecentBlock, 64> recent_;  // where searches began, the latest first; the block cache belongs to the loop
+};
+
+}  // namespace cairn::storage
