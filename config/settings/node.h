@@ -17,6 +17,7 @@ struct NodeSettings {
   uint32_t replication_factor = 3;  // replicas of a range, at most the number of nodes
 
   Duration wait_for_leader = 5 * kSecond;  // for a command that was certainly not applied
+  Duration upgrade_delay = 600 * kSecond;  // all nodes run a newer build for so long; then the level rises
   RedirectMode redirect = RedirectMode::kAuto;
   std::string requirepass;
   uint64_t reserve_bytes = 256u << 20;     // kept back for a full disk at most: see storage/io/disk_reserve.h

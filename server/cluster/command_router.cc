@@ -39,6 +39,7 @@ CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
 
 void CommandRouter::tick(Instant now) {
   end_stalls();
+  for (const auto& [range, replica] : shard_.ranges_.all()) replica->expire_waiters();
   if (forwarding_.waiting() > 0) forwarding_.pump_all();
   follower_reads_.expire();
   large_commands_.tick(now);
@@ -52,6 +53,7 @@ void CommandRouter::withdraw_closed() {
 }
 
 void CommandRouter::fail_all() {
+  blocked_.stop();
   follower_reads_.fail_all(kShuttingDown);
   forwarding_.fail_all(kShuttingDown);
 }
@@ -63,6 +65,7 @@ void CommandRouter::fail_own_calls() {
 // ---- what the node is asked ----
 
 bool CommandRouter::whole() const { return node_.directory.whole(); }
+uint32_t CommandRouter::level() const { return std::max(node_.identity.level, node_.directory.level()); }
 
 RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 
@@ -112,6 +115,7 @@ uint64_t CommandRouter::new_session_id() { return shard_.host_.new_session_id();
 
 void CommandRouter::remove_session(uint64_t id) {
   hub_.remove(id);
+  unblock(id, Unblock::kClosed);
   forwarding_.session_closed(id);
   follower_reads_.session_closed(id);
   large_commands_.release(id);
@@ -177,7 +181,8 @@ uint64_t CommandRouter::add_callback(std::function<void(std::string_view)> done)
 }
 
 void CommandRouter::redispatch(const CommandCall& call, RangeId range) {
-  if (call.spec == &kExpireDueCommand) return;  // whoever leads next finds these keys by itself
+  if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand)
+    return;  // whoever leads next finds these keys by itself
   switch (call.target.kind) {
     case ReplyTarget::Kind::kSession:
       if (hub_.find(call.target.id) != nullptr) forwarding_.add(call.target.id, range, call, redispatch_by_);
@@ -310,6 +315,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     forwarding_.add_unrouted(where.session, call);
     return false;
   }
+  if ((spec.flags & kBlocking) != 0 && range_at(place).value != 0 && block(call, range_at(place))) return false;
   const Execution execution = execution_of(node_.directory.protocol(place.keyspace), call);
   Replica* replica = shard_.ranges_.at(place);
   const bool reading = replica != nullptr && follower_reads_.busy(where.session, replica->range());
@@ -337,6 +343,7 @@ bool CommandRouter::route(const CommandCall& call, Instant deadline) {
   }
   const RangeId range = range_at(call.place);
   if (range.value == 0) return false;
+  if (block(call, range)) return true;
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   if (dispatch(call.target.id, range, call, reply, deadline)) deliver(call.target, bytes);

@@ -13,6 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/cluster/blocked_clients.h"
+#include "server/cluster/copy_waits.h"
 #include "server/cluster/follower_reads.h"
 #include "server/cluster/forwarding.h"
 #include "server/cluster/keyspace_walk.h"
@@ -39,7 +41,8 @@ struct RangeStatus;
 class CommandRouter final : public CommandSink,
                             private ForwardingHost,
                             private FollowerReadsHost,
-                            private KeyspaceWalkHost {
+                            private KeyspaceWalkHost,
+                            private WaitingHost {
  public:
   CommandRouter(Shard& shard, const NodeState& node);
 
@@ -76,14 +79,14 @@ class CommandRouter final : public CommandSink,
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
   void on_unsent(NodeId peer, Channel channel);
   void on_disconnected(NodeId peer, Channel channel);
-  void peer_lost(NodeId peer) { forwarding_.peer_lost(peer); }
+  void peer_lost(NodeId peer);
   void relay_lost(NodeId peer, NodeId hop) { forwarding_.relay_lost(peer, hop); }
 
   // Commands of the node's own. `done` gets the reply of whoever leads the range, once: never inside this call unless
   // that is here.
   void ask_leader(const CommandSpec& spec, RangeId range, std::function<void(std::string_view)> done,
                   std::string_view argument = {});
-  void ask(CommandCall call, RangeId range, std::function<void(std::string_view)> done);
+  void ask(CommandCall call, RangeId range, std::function<void(std::string_view)> done) override;
   // For a ReplyTarget of Kind::kCallback.
   uint64_t add_callback(std::function<void(std::string_view)> done);
   // Status of a range as its leader confirms it; nullopt: no leader answered.
@@ -96,7 +99,11 @@ class CommandRouter final : public CommandSink,
   void execute_everywhere(const CommandSpec& spec, Argv argv, ReplySlot where, int proto) override;
   bool scan_at_once(Argv argv, uint64_t session, RespWriter& reply) override;
   void client_closed(uint64_t session) override;
+  bool unblock(uint64_t session, Unblock reason) override;
+  int64_t certain_followers() const override;
+  bool await_copies(const CopyRequest& request, WrittenSlots written, ReplySlot where) override;
   bool whole() const override;
+  uint32_t level() const override;
   RedirectMode redirect_mode() const override;
   bool advertised_here(KeyPlace place, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
@@ -137,6 +144,10 @@ class CommandRouter final : public CommandSink,
   void run_later(Task task) override;
   bool wanted(uint64_t walk) const override { return hub_.sessions().contains(walk); }
 
+  // WaitingHost
+  void run_after(Duration delay, Task task) override;
+  LogIndex known_commit(RangeId range) override;
+
   static constexpr uint64_t kSystemSessions = uint64_t{1} << 63;  // stream ids of the node's own commands
 
   // command_router.cc
@@ -158,6 +169,9 @@ class CommandRouter final : public CommandSink,
   void tell_cluster_client(std::string_view host, std::string_view library);
   void room_granted(uint64_t session, size_t bytes);
 
+  // command_router_blocking.cc
+  bool block(const CommandCall& call, RangeId range);  // false: it is no command that waits
+
   // command_router_peers.cc
   void on_forward(const PeerIdentity& from, const SharedBytes& frame);
   void run_forward(const PeerIdentity& from, const SharedBytes& frame);
@@ -173,6 +187,8 @@ class CommandRouter final : public CommandSink,
   const NodeState& node_;
   Forwarding forwarding_;
   FollowerReads follower_reads_;
+  BlockedClients blocked_{*this};
+  CopyWaits copy_waits_{*this};
   RefusedStreams refused_;
   std::map<RangeId, NodeId> leader_hints_;
   bool pump_armed_ = false;

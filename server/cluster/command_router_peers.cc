@@ -50,7 +50,7 @@ void CommandRouter::on_disconnected(NodeId peer, Channel channel) {
     refused_.forget(peer);
     deferred_forwards_.erase(peer);
   }
-  if (carries_forwards(channel)) forwarding_.peer_lost(peer);
+  if (carries_forwards(channel)) peer_lost(peer);
 }
 
 void CommandRouter::forget_told(NodeId hop, Channel channel) {

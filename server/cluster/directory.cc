@@ -36,6 +36,7 @@ std::string ClusterRecord::encode() const {
   put_u8(out, whole ? 1 : 0);
   put_varint(out, ranges);
   put_varint(out, replication_factor);
+  put_varint(out, level);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -47,6 +48,7 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
   r.whole = in.u8() != 0;
   r.ranges = static_cast<uint32_t>(in.varint());
   r.replication_factor = static_cast<uint32_t>(in.varint());
+  if (!in.at_end()) r.level = static_cast<uint32_t>(in.varint());
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;
 }

@@ -29,6 +29,7 @@ struct ClusterRecord {
   bool whole = false;          // `sharding: whole` for the default keyspace
   uint32_t ranges = 16;        // of the default keyspace at creation
   uint32_t replication_factor = 3;
+  uint32_t level = kFirstLevel;
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
@@ -73,6 +74,7 @@ class Directory {
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
   const sharding::SlotMap& slot_map() const { return slot_map_; }
   bool whole() const { return cluster_ && cluster_->whole; }
+  uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
   // No row records a protocol: every keyspace has Raft.
   consensus::Protocol protocol(KeyspaceId /*keyspace*/) const { return consensus::Protocol::kRaft; }
   const KeyspaceRecord& keyspace() const { return keyspace_; }

@@ -171,6 +171,14 @@ const NodeFacts* Health::facts(NodeId node) const {
   return found != peers_.end() && found->second.report.facts ? &*found->second.report.facts : nullptr;
 }
 
+uint32_t Health::level(NodeId node) const {
+  if (node == node_.state_.identity.node) return kBuildLevel;
+  const Peer* peer = fresh(node);
+  const consensus::PeerLiveness& link = node_.peer(node);
+  const bool current = peer != nullptr && link.reachable && peer->incarnation == link.incarnation;
+  return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
+}
+
 // The one in the middle: a report that was long under way says little.
 std::optional<int64_t> Health::clock_ms(NodeId node) const {
   const Peer* peer = fresh(node);

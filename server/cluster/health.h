@@ -43,6 +43,7 @@ class Health {
   std::optional<int64_t> clock_ms(NodeId node) const;
   // What another node has last said of itself, however long ago; null: nothing.
   const NodeFacts* facts(NodeId node) const;
+  uint32_t level(NodeId node) const;  // that its running process has just reported; else the first level
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
 
  private:

@@ -61,6 +61,7 @@ void put_facts(std::string& out, const NodeFacts& facts) {
                                 facts.disk_free_bytes, facts.disk_size_bytes}) {
     put_varint(out, number);
   }
+  put_varint(out, facts.level);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -70,6 +71,7 @@ NodeFacts get_facts(Decoder& in) {
                            &facts.disk_free_bytes, &facts.disk_size_bytes}) {
     *number = in.varint();
   }
+  facts.level = in.at_end() ? kFirstLevel : static_cast<uint32_t>(in.varint());
   return facts;
 }
 

@@ -12,6 +12,7 @@ namespace cairn::server {
 namespace {
 
 constexpr std::string_view kMagic = "cairn-identity 1";
+constexpr std::string_view kMagicWithLevel = "cairn-identity 2";  // builds that know no levels refuse it
 
 std::string path_of(const std::string& data_dir) { return storage::join_path(data_dir, "IDENTITY"); }
 
@@ -80,7 +81,7 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
   const Error damaged{ErrorCode::kCorruption,
                       path + " is damaged: it is not guessed at; restore it or join as a new node"};
   const size_t last = text.rfind("crc ");
-  if (last == std::string::npos || !text.starts_with(kMagic)) return damaged;
+  if (last == std::string::npos || !(text.starts_with(kMagic) || text.starts_with(kMagicWithLevel))) return damaged;
   if (text.substr(last) != fmt::format("crc {:08x}\n", crc32c(std::string_view(text).substr(0, last)))) return damaged;
   std::map<std::string, std::string> fields;
   size_t at = text.find('\n') + 1;
@@ -108,16 +109,25 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
   identity.address = fields["address"];
   identity.copy = fields["copy"];
   identity.outlived = {number(fields, "outlived").value_or(0)};
+  const uint64_t level = number(fields, "level").value_or(kFirstLevel);
+  if (level > kBuildLevel) {
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("{} has level {}, and this version reads up to level {}: start a newer one", data_dir,
+                             level, kBuildLevel)};
+  }
+  identity.level = static_cast<uint32_t>(level);
   return identity;
 }
 
 Result<void> save_identity(storage::FileSystem& fs, const std::string& data_dir, const Identity& identity) {
-  std::string text = fmt::format("{}\nuuid {}\ncluster {}\nnode {}\nincarnation {}\nshards {}\n", kMagic,
-                                 to_hex(identity.uuid), identity.cluster.empty() ? "-" : to_hex(identity.cluster),
-                                 identity.node.value, identity.incarnation.value, identity.shards);
+  std::string text = fmt::format("{}\nuuid {}\ncluster {}\nnode {}\nincarnation {}\nshards {}\n",
+                                 identity.level > kFirstLevel ? kMagicWithLevel : kMagic, to_hex(identity.uuid),
+                                 identity.cluster.empty() ? "-" : to_hex(identity.cluster), identity.node.value,
+                                 identity.incarnation.value, identity.shards);
   if (!identity.address.empty()) text += fmt::format("address {}\n", identity.address);
   if (!identity.copy.empty()) text += fmt::format("copy {}\n", identity.copy);
   if (identity.outlived.value != 0) text += fmt::format("outlived {}\n", identity.outlived.value);
+  if (identity.level > kFirstLevel) text += fmt::format("level {}\n", identity.level);
   text += fmt::format("crc {:08x}\n", crc32c(text));
   return storage::write_file_atomic(fs, path_of(data_dir), text);
 }

@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "base/result.h"
 #include "base/types.h"
+#include "server/commands/level.h"
 #include "storage/io/file_system.h"
 
 namespace cairn::server {
@@ -22,6 +23,7 @@ struct Identity {
   std::string copy;         // name that `cairnd restore` was given last; empty: never
   Incarnation outlived;     // peers have seen this life of the node, which the directory does not know: it is an older
                             // copy and refused for good; 0: no
+  uint32_t level = kFirstLevel;  // of the cluster; a build below it does not start
 };
 
 // Reads it, or makes a fresh one if the directory has none. Damage is kCorruption: never guess an identity.

@@ -11,7 +11,9 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
-}
+constexpr Duration kRecordLevelPause = 10 * kSecond;
+constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
+}  // namespace
 
 Result<void> Joining::load() {
   const Identity& identity = node_.state_.identity;
@@ -38,6 +40,7 @@ void Joining::ask(size_t attempt) {
   JoinFrame join;
   join.uuid = node_.state_.identity.uuid;
   join.addresses = node_.state_.options.addresses;
+  if (names_level_) join.level = kBuildLevel;
   const std::string& address = node_.state_.options.join[attempt % node_.state_.options.join.size()];
   node_.env_.data->call(address, join.encode(), [this, alive = node_.alive_, attempt](Result<std::string> reply) {
     if (*alive && !node_.stopped_) answered(std::move(reply), attempt);
@@ -62,6 +65,7 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
     return again("asked a node that does not lead the system range");
   }
   if (answer->status == JoinReplyFrame::Status::kRefused) {
+    if (answer->detail == kLevelTooLow && !std::exchange(names_level_, true)) return ask(attempt);
     node_.env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
     return;
   }
@@ -96,6 +100,19 @@ void Joining::announce() {
   tell_life();
   claim_copy();
   announce_addresses();
+  record_level();
+}
+
+void Joining::record_level() {
+  NodeState& state = node_.state_;
+  if (state.directory.level() <= state.identity.level || node_.now() < record_level_at_) return;
+  record_level_at_ = node_.now() + kRecordLevelPause;
+  Identity raised = state.identity;
+  raised.level = state.directory.level();
+  if (const auto saved = save_identity(*node_.env_.fs, state.options.data_dir, raised); !saved) {
+    return node_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
+  }
+  state.identity.level = raised.level;
 }
 
 // A node that was restarted with other addresses than group 0 has of it says so to one member after the other, until
@@ -287,6 +304,11 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done) {
   if (replica == nullptr || !replica->leads() || !node_.state_.directory_loaded || !node_.state_.directory.cluster() ||
       node_.state_.directory.foreign()) {
     return done(ask_other());
+  }
+  if (known == nullptr && frame.level < node_.state_.directory.level()) {
+    JoinReplyFrame refusal;
+    refusal.detail = kLevelTooLow;
+    return done(refusal.encode());
   }
   const auto accept = [this](NodeId id) {
     JoinReplyFrame accepted;

@@ -45,6 +45,7 @@ class Joining {
   void answered(Result<std::string> reply, size_t attempt);
   Result<void> take_part();
   void announce_addresses();
+  void record_level();
   void learn(const JoinReplyFrame& answer);
   bool recorded(NodeId node) const;  // there is an address of it in the system range
   void found_peers();
@@ -81,6 +82,8 @@ class Joining {
   std::set<std::string> joining_;                   // uuids whose join is being written
   std::set<NodeId> told_;                           // know this life
   Instant tell_at_ = 0;
+  bool names_level_ = false;  // in requests to join
+  Instant record_level_at_ = 0;
   bool taking_part_ = false;
 };
 

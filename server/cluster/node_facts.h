@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <string>
 
+#include "server/commands/level.h"
+
 namespace cairn::server {
 
 struct NodeFacts {
@@ -14,6 +16,7 @@ struct NodeFacts {
   uint64_t disk_bytes = 0;       // that the node takes
   uint64_t disk_free_bytes = 0;  // on its file system
   uint64_t disk_size_bytes = 0;
+  uint32_t level = kBuildLevel;  // the highest that its build can read
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

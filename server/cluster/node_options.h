@@ -50,6 +50,7 @@ struct ShardEnvironment {
   Random* random = nullptr;
   Executor* loop = nullptr;  // everything of the shard runs here
   BackgroundExecutor* background = nullptr;
+  BackgroundExecutor* long_commands = nullptr;  // their slices take seconds; null: `background`
   storage::FileSystem* fs = nullptr;
   storage::DurableWriter* writer = nullptr;
   storage::AsyncReader* reader = nullptr;                // of rows; null: background threads

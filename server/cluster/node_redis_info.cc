@@ -16,14 +16,15 @@ namespace cairn::server {
 namespace {
 // The clients of all shards, and the keys that they asked for.
 struct ClientTotals {
-  uint64_t connected = 0, paused = 0, input_max = 0, output_max = 0;
+  uint64_t connected = 0, blocked = 0, waiters = 0, input_max = 0, output_max = 0;
   uint64_t closed_query_buffer = 0, closed_output_buffer = 0, closed_idle = 0, closed_login = 0;
   uint64_t hits = 0, misses = 0, expired = 0;
 
   void add(const Shard& shard) {
     const SessionHub& hub = shard.router().hub();
     connected += hub.sessions().size();
-    paused += hub.postponed();
+    blocked += hub.blocked();
+    for (const auto& [range, replica] : shard.ranges().all()) waiters += replica->waiters();
     for (const auto& [id, session] : hub.sessions()) {
       input_max = std::max<uint64_t>(input_max, session->input_bytes());
       output_max = std::max<uint64_t>(output_max, session->pending_bytes());
@@ -119,9 +120,10 @@ InfoSections Node::info_sections() const {
                                         {"cluster_connections", std::to_string(peers().size() - 1)},
                                         {"client_recent_max_input_buffer", std::to_string(clients.input_max)},
                                         {"client_recent_max_output_buffer", std::to_string(clients.output_max)},
-                                        {"blocked_clients", std::to_string(clients.paused)},
+                                        {"blocked_clients", std::to_string(clients.blocked)},
                                         {"tracking_clients", "0"},
-                                        {"clients_in_timeout_table", "0"}}));
+                                        {"clients_in_timeout_table", "0"},
+                                        {"waiters_at_leaders", std::to_string(clients.waiters)}}));
   sections.push_back(fields("memory", {}));
   auto& memory = sections.back().second;
   memory.emplace_back("mem_clients_normal", std::to_string(used.connections));

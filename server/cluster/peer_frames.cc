@@ -203,6 +203,7 @@ std::string JoinFrame::encode() const {
   put_bytes(out, addresses.peer);
   put_bytes(out, addresses.client);
   put_bytes(out, addresses.admin);
+  if (level > kFirstLevel) put_varint(out, level);
   return out;
 }
 std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
@@ -214,6 +215,10 @@ std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
   f.addresses.peer = in.bytes();
   f.addresses.client = in.bytes();
   f.addresses.admin = in.bytes();
+  if (!in.at_end()) {
+    f.level = static_cast<uint32_t>(in.varint());
+    if (f.level <= kFirstLevel) return std::nullopt;
+  }
   if (f.uuid.size() != 16 || (!f.cluster.empty() && f.cluster.size() != 16)) return std::nullopt;
   return finish(in, std::move(f));
 }

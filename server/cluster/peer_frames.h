@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/types.h"
+#include "server/commands/level.h"
 
 namespace cairn::server {
 
@@ -150,6 +151,7 @@ struct JoinFrame {
   std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it
   std::string cluster;  // 16 bytes; empty: any
   NodeAddresses addresses;
+  uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
   std::string encode() const;
   static std::optional<JoinFrame> decode(std::string_view frame);
 };

@@ -98,7 +98,24 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
   }
   if (auto step = membership(facts)) return std::move(*step);
   if (auto step = first_ranges(facts)) return std::move(*step);
+  if (auto step = higher_level(facts)) return std::move(*step);
   return new_slot_map(facts);
+}
+
+// Until the delay is over, an operator can go back to the older build.
+std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
+  if (facts.directory->level() >= kBuildLevel) return std::nullopt;
+  uint32_t level = kBuildLevel;
+  for (const auto& [id, record] : facts.directory->nodes()) {
+    const auto found = facts.nodes.find(id);
+    level = std::min(level, found != facts.nodes.end() ? found->second.level : kFirstLevel);
+  }
+  const std::pair readable(facts.group0->term, level);
+  if (std::exchange(readable_, readable) != readable) readable_since_ = facts.now;
+  if (level <= facts.directory->level() || facts.now - readable_since_ < facts.upgrade_delay) return std::nullopt;
+  ClusterRecord cluster = *facts.directory->cluster();
+  cluster.level = level;
+  return SystemRows{{{cluster_row_key(), cluster.encode()}}, fmt::format("the cluster rises to level {}", level)};
 }
 
 // Advertised owners change when a node is unreachable from a quorum of nodes or has a full disk, and back when it has

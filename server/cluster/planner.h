@@ -20,9 +20,10 @@ namespace cairn::server {
 // Another node, as it looks from here.
 struct PlannedNode {
   bool reachable = false;
-  bool leaving = false;       // it is being stopped in order
-  bool has_room = true;       // false: its disk is full
-  std::vector<NodeId> hears;  // whom it reaches itself
+  bool leaving = false;          // it is being stopped in order
+  bool has_room = true;          // false: its disk is full
+  std::vector<NodeId> hears;     // whom it reaches itself
+  uint32_t level = kFirstLevel;  // that its build can read
 };
 
 struct PlannerFacts {
@@ -32,8 +33,9 @@ struct PlannerFacts {
   const consensus::Status* group0 = nullptr;
   // Of a node that was told to create a cluster: what to write about the cluster and about itself.
   std::optional<std::pair<ClusterRecord, NodeRecord>> founding;
-  std::map<NodeId, PlannedNode> nodes;  // this one among them, with `has_room` alone
+  std::map<NodeId, PlannedNode> nodes;  // this one among them, with `has_room` and `level` alone
   std::map<RangeId, NodeId> leaders;    // as far as they are known here
+  Duration upgrade_delay = 0;
 };
 
 // Rows of the system range, written as one.
@@ -49,11 +51,14 @@ class Planner {
   PlannedStep next(const PlannerFacts& facts);
 
  private:
+  std::optional<PlannedStep> higher_level(const PlannerFacts& facts);
   PlannedStep new_slot_map(const PlannerFacts& facts);
 
   std::map<NodeId, std::pair<bool, Instant>> serving_;  // reached by a quorum and with room on its disk, since when
   std::vector<sharding::PlacedRange> placed_;           // the last placement that was computed
   std::vector<NodeId> placed_on_;
+  std::pair<Term, uint32_t> readable_;  // the level that all members can read, as seen in this term
+  Instant readable_since_ = 0;
 };
 
 }  // namespace cairn::server

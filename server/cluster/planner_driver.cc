@@ -30,12 +30,17 @@ PlannerFacts PlannerDriver::facts(const consensus::Status& group0) const {
     cluster.whole = options.whole;
     cluster.ranges = options.whole ? 1 : options.ranges;
     cluster.replication_factor = options.replication_factor;
+    cluster.level = kBuildLevel;
     facts.founding = {std::move(cluster), NodeRecord{facts.self, node_.state_.identity.uuid, options.addresses}};
   }
   for (const auto& [id, report] : node_.state_.liveness) {
     facts.nodes[id] = {report.liveness.reachable, node_.state_.leaving.leaving(id), true, report.reachable};
   }
-  for (const auto& [id, record] : node_.state_.directory.nodes()) facts.nodes[id].has_room = node_.health_.has_room(id);
+  for (const auto& [id, record] : node_.state_.directory.nodes()) {
+    facts.nodes[id].has_room = node_.health_.has_room(id);
+    facts.nodes[id].level = node_.health_.level(id);
+  }
+  facts.upgrade_delay = options.upgrade_delay;
   facts.leaders = node_.leaders();
   return facts;
 }

@@ -153,12 +153,13 @@ void Shard::run_later(Task task) { env_.loop->post(unless_stopped(std::move(task
 void Shard::run_after(Duration delay, Task task) { env_.loop->run_after(delay, unless_stopped(std::move(task))); }
 
 void Shard::run_in_background(Task work, Task done) {
-  env_.background->submit(JobPriority::kHigh,  // a client waits
-                          [loop = env_.loop, work = std::move(work), then = unless_stopped(std::move(done))]() mutable {
-                            work();
-                            loop->post(std::move(then));
-                            return false;
-                          });
+  BackgroundExecutor& threads = env_.long_commands != nullptr ? *env_.long_commands : *env_.background;
+  threads.submit(JobPriority::kHigh,  // a client waits
+                 [loop = env_.loop, work = std::move(work), then = unless_stopped(std::move(done))]() mutable {
+                   work();
+                   loop->post(std::move(then));
+                   return false;
+                 });
 }
 
 }  // namespace cairn::server

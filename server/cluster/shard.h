@@ -47,6 +47,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   CommandRouter& router() { return router_; }
   const CommandRouter& router() const { return router_; }
   Ranges& ranges() { return ranges_; }
+  const Ranges& ranges() const { return ranges_; }
   Repairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
   storage::SharedLog& log() override { return *log_; }
@@ -81,6 +82,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   uint64_t random() override { return env_.random->next(); }
   void touch(Replica& replica) override;
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
+  uint32_t level() const override { return router_.level(); }
   void run_in_background(Task work, Task done) override;
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { router_.deliver(target, reply); }

@@ -90,6 +90,12 @@ class ArgumentParser {
   }
 
   void group(ArgumentDoc& out) {
+    if (take('\'')) {
+      out.type = kToken;
+      out.token = rest_.substr(0, rest_.find('\''));
+      rest_.remove_prefix(out.token.size());
+      return need('\'');
+    }
     if (take('{')) {
       out.type = kBlock;
       out.arguments = list();
@@ -109,13 +115,13 @@ class ArgumentParser {
     const size_t colon = word.rfind(':');
     if (colon == std::string_view::npos) return;
     std::string_view type = word.substr(colon + 1);
-    const bool second = type == "key1";
-    if (second) type = kKey;
+    const int key_spec = type.ends_with('1') || type.ends_with('2') ? type.back() - '0' : 0;
+    if (key_spec != 0) type.remove_suffix(1);
     for (const auto& [shorthand, full] : kTypes) {
       if (type != shorthand) continue;
       out.name = word.substr(0, colon);
       out.type = full;
-      out.key_spec = second ? 1 : 0;
+      out.key_spec = key_spec;
     }
   }
 
@@ -167,7 +173,7 @@ void add_text(const ArgumentDoc& argument, std::string& out) {
 
 void write_argument(const ArgumentDoc& argument, RespWriter& reply) {
   const bool flags = argument.optional || argument.multiple || argument.multiple_token;
-  const bool is_key = argument.type == kKey;
+  const bool is_key = argument.type == kKey || argument.key_spec != 0;
   reply.map(2 + size_t{is_key} + size_t{!argument.token.empty()} + size_t{!argument.since.empty()} + size_t{flags} +
             size_t{!argument.arguments.empty()});
   reply.bulk("name");

@@ -1,8 +1,9 @@
 // What COMMAND DOCS says of a command's arguments, written in the command tables in a short form:
 //
 //   name            a string; name:int, name:double, name:time (a Unix time), name:pattern, name:key, name:key1 (the
-//                   second key specification)
+//                   second key specification), name:key2, name:pattern1
 //   TOKEN           the word itself;  TOKEN name  the word and what follows it
+//   name='*'        a token with a name of its own
 //   name=(a|b)      one of several;   name={a b}  several together; both may follow a TOKEN
 //   [a]             may be missing
 //   a...            may be repeated;  a...!       the TOKEN with it

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/metrics.h"
+#include "server/commands/level.h"
 #include "server/commands/row_view.h"
 #include "server/resp/writer.h"
 
@@ -68,6 +69,8 @@ enum CommandFlag : uint32_t {
   kNoScript = 1u << 10,
   kAllowBusy = 1u << 11,
   kSkipSlowlog = 1u << 12,
+  kBlocking = 1u << 13,
+  kMovableKeys = 1u << 14,  // follows from CommandSpec::movable_keys
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.
@@ -84,6 +87,13 @@ enum AclCategory : uint32_t {
   kAclConnection = 1u << 9,
   kAclBitmap = 1u << 10,
   kAclTransaction = 1u << 11,
+  kAclSet = 1u << 12,
+  kAclSortedSet = 1u << 13,
+  kAclList = 1u << 14,
+  kAclStream = 1u << 15,
+  kAclBlocking = 1u << 16,
+  kAclHyperloglog = 1u << 17,
+  kAclGeo = 1u << 18,
 };
 
 // Which of the session's own commands this is (CommandPlace::kConnection).
@@ -101,6 +111,7 @@ enum class SessionCommand : uint8_t {
   kReadwrite,
   kReset,
   kSelect,
+  kWait,
   kMulti,  // from here to kWatch: never queued
   kDiscard,
   kExec,
@@ -116,6 +127,19 @@ struct Deprecation {
   std::string_view since = {}, replaced_by = {};  // both empty: it is not deprecated
 };
 
+// Keys whose places depend on other arguments.
+struct MovableKeys {
+  enum class Kind : uint8_t {
+    kNone,
+    kCounted,  // the argument `at` is their number, and they follow it
+    kStreams,  // the first half of what follows the word STREAMS, which COMMAND expects from `at` on
+    kStore,    // behind the last STORE or STOREDIST from `at` on
+    kSort,     // the same among the options of SORT, whose patterns read further keys
+  };
+  Kind kind = Kind::kNone;
+  int at = 0;
+};
+
 struct CommandSpec {
   std::string_view name;  // upper case
   int arity = 0;          // as COMMAND says: exact, or minus the least number of arguments; the name counts
@@ -123,6 +147,7 @@ struct CommandSpec {
   int first_key = 0;  // position of the first key; 0 = none
   int last_key = 0;   // negative: from the end
   int step = 0;
+  MovableKeys movable_keys = {};
   uint32_t categories = 0;  // bits of kAclCategories (command_table.cc)
   CommandPlace place = CommandPlace::kConnection;
   EvaluateFn evaluate = nullptr;  // kRange and kScatter
@@ -137,6 +162,7 @@ struct CommandSpec {
   std::string_view key_notes = {};  // Redis' remark about key flags that depend on the arguments
   Deprecation deprecated = {};
   std::string_view differs = {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/clients.md
+  uint32_t level = kFirstLevel;   // that the cluster needs for it
 };
 
 // Commands that only nodes send to each other, through the same path as those of clients. Their names begin with \x01,
@@ -171,6 +197,7 @@ struct SubcommandSpec {
   std::string_view since = {};    // Redis version that has it
   std::string_view differs = {};  // as in CommandSpec
   Deprecation deprecated = {};
+  std::string_view key_flags = "RO";  // if its first argument is a key
 };
 
 std::span<const CommandSpec> command_table();        // sorted by name

@@ -23,23 +23,32 @@ constexpr auto kFlagNames = std::to_array<Named>({
     {kDenyOom, "denyoom"},
     {kAdmin, "admin"},
     {kNoScript, "noscript"},
+    {kBlocking, "blocking"},
     {kLoading, "loading"},
     {kStale, "stale"},
     {kSkipSlowlog, "skip_slowlog"},
     {kFast, "fast"},
     {kNoAuth, "no_auth"},
     {kAllowBusy, "allow_busy"},
+    {kMovableKeys, "movablekeys"},
 });
 constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclKeyspace, "@keyspace"},
     {kAclRead, "@read"},
     {kAclWrite, "@write"},
+    {kAclSet, "@set"},
+    {kAclSortedSet, "@sortedset"},
+    {kAclList, "@list"},
     {kAclHash, "@hash"},
     {kAclString, "@string"},
     {kAclBitmap, "@bitmap"},
+    {kAclHyperloglog, "@hyperloglog"},
+    {kAclGeo, "@geo"},
+    {kAclStream, "@stream"},
     {kAclAdmin, "@admin"},
     {kAclFast, "@fast"},
     {kAclSlow, "@slow"},
+    {kAclBlocking, "@blocking"},
     {kAclDangerous, "@dangerous"},
     {kAclConnection, "@connection"},
     {kAclTransaction, "@transaction"},
@@ -90,9 +99,27 @@ void write_tips(RespWriter& reply, std::string_view tips) {
   for (const std::string_view tip : list) reply.bulk(tip);
 }
 
-// `last`: relative to the first key, or negative from the end.
-void write_key_spec(RespWriter& reply, std::string_view notes, std::string_view flag_words, int first, int last,
-                    int step) {
+// One of the two steps that find keys.
+void write_key_step(RespWriter& reply, std::string_view step, std::string_view type,
+                    std::initializer_list<std::pair<std::string_view, int>> numbers, std::string_view keyword = {}) {
+  reply.bulk(step);
+  reply.map(2);
+  reply.bulk("type");
+  reply.bulk(type);
+  reply.bulk("spec");
+  reply.map(numbers.size() + (keyword.empty() ? 0 : 1));
+  if (!keyword.empty()) {
+    reply.bulk("keyword");
+    reply.bulk(keyword);
+  }
+  for (const auto& [name, number] : numbers) {
+    reply.bulk(name);
+    reply.integer(number);
+  }
+}
+
+// The two steps follow.
+void begin_key_spec(RespWriter& reply, std::string_view notes, std::string_view flag_words) {
   reply.map(notes.empty() ? 3 : 4);
   if (!notes.empty()) {
     reply.bulk("notes");
@@ -102,26 +129,22 @@ void write_key_spec(RespWriter& reply, std::string_view notes, std::string_view 
   const auto flags = split(flag_words, ' ');
   reply.set(flags.size());
   for (const std::string_view flag : flags) reply.status(flag);
-  reply.bulk("begin_search");
-  reply.map(2);
-  reply.bulk("type");
-  reply.bulk("index");
-  reply.bulk("spec");
-  reply.map(1);
-  reply.bulk("index");
-  reply.integer(first);
-  reply.bulk("find_keys");
-  reply.map(2);
-  reply.bulk("type");
-  reply.bulk("range");
-  reply.bulk("spec");
-  reply.map(3);
-  reply.bulk("lastkey");
-  reply.integer(last);
-  reply.bulk("keystep");
-  reply.integer(step);
-  reply.bulk("limit");
-  reply.integer(0);
+}
+
+void write_movable_steps(RespWriter& reply, MovableKeys movable, bool last) {
+  if (movable.kind == MovableKeys::Kind::kSort) {
+    write_key_step(reply, "begin_search", "unknown", {});
+    write_key_step(reply, "find_keys", "unknown", {});
+  } else if (movable.kind == MovableKeys::Kind::kStore) {
+    write_key_step(reply, "begin_search", "keyword", {{"startfrom", movable.at}}, last ? "STOREDIST" : "STORE");
+    write_key_step(reply, "find_keys", "range", {{"lastkey", 0}, {"keystep", 1}, {"limit", 0}});
+  } else if (movable.kind == MovableKeys::Kind::kCounted) {
+    write_key_step(reply, "begin_search", "index", {{"index", movable.at}});
+    write_key_step(reply, "find_keys", "keynum", {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", 1}});
+  } else {
+    write_key_step(reply, "begin_search", "keyword", {{"startfrom", movable.at}}, "STREAMS");
+    write_key_step(reply, "find_keys", "range", {{"lastkey", -1}, {"keystep", 1}, {"limit", 2}});
+  }
 }
 
 void write_key_positions(RespWriter& reply, const KeyPositions& keys) {
@@ -131,14 +154,21 @@ void write_key_positions(RespWriter& reply, const KeyPositions& keys) {
 }
 
 void write_key_specs(RespWriter& reply, const KeyPositions& keys) {
-  if (keys.first == 0) return reply.set(0);
+  if (!keys.any()) return reply.set(0);
   const auto specs = split(keys.flags, '|');
   reply.set(specs.size());
   for (size_t i = 0; i < specs.size(); ++i) {
     const int first = keys.first + static_cast<int>(i);
     const bool rest = i + 1 == specs.size();
     const int last = keys.last < 0 ? keys.last : keys.last - first;
-    write_key_spec(reply, keys.notes, specs[i], first, rest ? last : 0, rest ? keys.step : 1);
+    begin_key_spec(reply, keys.notes, specs[i]);
+    if ((rest || i > 0) && keys.movable.kind != MovableKeys::Kind::kNone) {
+      write_movable_steps(reply, keys.movable, rest);
+      continue;
+    }
+    write_key_step(reply, "begin_search", "index", {{"index", first}});
+    write_key_step(reply, "find_keys", "range",
+                   {{"lastkey", rest ? last : 0}, {"keystep", rest ? keys.step : 1}, {"limit", 0}});
   }
 }
 
@@ -166,11 +196,14 @@ void write_info(RespWriter& reply, const CommandSpec& spec) {
   reply.array(10);
   reply.bulk(ascii_lower(spec.name));
   reply.integer(spec.arity);
-  write_bits(reply, spec.flags, kFlagNames);
-  write_key_positions(reply, key_positions(spec));
+  // OBJECT, XGROUP and XINFO have flags and keys for routing. Clients learn those of the subcommands.
+  const bool routing_only = has_subcommands(spec) && spec.evaluate != nullptr;
+  const KeyPositions keys = routing_only ? KeyPositions{} : key_positions(spec);
+  write_bits(reply, routing_only ? 0 : spec.flags, kFlagNames);
+  write_key_positions(reply, keys);
   write_bits(reply, spec.categories, kCategoryNames);
   write_tips(reply, spec.tips);
-  write_key_specs(reply, key_positions(spec));
+  write_key_specs(reply, keys);
   const auto subs = subcommands_of(spec);
   if (subs.empty()) return reply.set(0);
   reply.array(subs.size());  // Redis answers a set only where there are none
@@ -304,19 +337,20 @@ void answer_getkeys(Argv command, bool with_flags, RespWriter& reply) {
   const SubcommandSpec* sub = container ? find_subcommand(spec->name, command[1]) : nullptr;
   if (spec == nullptr || (container && sub == nullptr)) return reply.error("ERR Invalid command specified");
   const KeyPositions keys = sub != nullptr ? key_positions(*sub) : key_positions(*spec);
-  if (keys.first == 0) return reply.error("ERR The command has no key arguments");
+  if (!keys.any()) return reply.error("ERR The command has no key arguments");
   if (!arity_matches(sub != nullptr ? sub->arity : spec->arity, command.size())) {
     return reply.error("ERR Invalid number of arguments specified for command");
   }
   std::vector<std::string_view> found;
   for_each_key(keys, command, [&](std::string_view key) { found.push_back(key); });
+  if (found.empty()) return reply.error("ERR Invalid arguments specified for command");
   const auto specs = split(keys.flags, '|');
   reply.array(found.size());
   for (size_t i = 0; i < found.size(); ++i) {
     if (with_flags) reply.array(2);
     reply.bulk(found[i]);
     if (!with_flags) continue;
-    const auto flags = split(resolve_flags(specs[std::min(i, specs.size() - 1)], command), ' ');
+    const auto flags = split(resolve_flags(i == 0 ? specs.front() : specs.back(), command), ' ');
     reply.set(flags.size());
     for (const std::string_view flag : flags) reply.status(flag);
   }
@@ -379,6 +413,11 @@ std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view su
   }
   return "ERR unknown subcommand '" + std::string(until_zero(subcommand).substr(0, 128)) + "'. Try " +
          std::string(spec.name) + " HELP.";
+}
+
+std::string odd_arguments(std::string_view container, std::string_view subcommand) {
+  return "ERR unknown subcommand or wrong number of arguments for '" +
+         std::string(until_zero(subcommand).substr(0, 128)) + "'. Try " + std::string(container) + " HELP.";
 }
 
 void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply) {

@@ -19,6 +19,7 @@ bool has_subcommands(const CommandSpec& spec);
 std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand);
 // "ERR unknown subcommand 'x'. Try CLIENT HELP.", or why Cairn has no such subcommand.
 std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view subcommand);
+std::string odd_arguments(std::string_view container, std::string_view subcommand);
 
 // COMMAND and its subcommands; `subcommand` is empty for the bare command, else in upper case.
 void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply);

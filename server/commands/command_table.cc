@@ -6,8 +6,16 @@
 #include "server/commands/bitmap/bitmap_commands.h"
 #include "server/commands/command.h"
 #include "server/commands/generic/generic_commands.h"
+#include "server/commands/generic/value_commands.h"
+#include "server/commands/geo/geo_commands.h"
 #include "server/commands/hash/hash_commands.h"
+#include "server/commands/hash/hash_expiry_commands.h"
+#include "server/commands/hyperloglog/hyperloglog_commands.h"
+#include "server/commands/list/list_commands.h"
 #include "server/commands/session_commands.h"
+#include "server/commands/set/set_commands.h"
+#include "server/commands/sorted_set/sorted_set_commands.h"
+#include "server/commands/stream/stream_commands.h"
 #include "server/commands/string/string_commands.h"
 
 namespace cairn::server {
@@ -17,18 +25,32 @@ namespace {
 constexpr auto kCommands = [] {
   std::array<CommandSpec, kStringCommands.size() + kBitmapCommands.size() + kHashCommands.size() +
                               kGenericCommands.size() + kConnectionCommands.size() + kServerCommands.size() +
-                              kClusterCommands.size() + kTransactionsCommands.size()>
+                              kClusterCommands.size() + kTransactionsCommands.size() + kListCommands.size() +
+                              kSetCommands.size() + kSortedSetCommands.size() + kStreamCommands.size() +
+                              kGeoCommands.size() + kHyperloglogCommands.size() + kHashExpiryCommands.size() +
+                              kValueCommands.size() + kWaitCommands.size()>
       all{};
   size_t count = 0;
-  const auto add = [&](std::string_view group, const auto& commands) {
+  const auto add = [&](std::string_view group, const auto& commands, uint32_t level = kFirstLevel) {
     for (const CommandSpec& spec : commands) {
       all[count] = spec;
+      all[count].level = level;
+      if (spec.movable_keys.kind != MovableKeys::Kind::kNone) all[count].flags |= kMovableKeys;
       all[count++].group = group;
     }
   };
   add("string", kStringCommands);
   add("bitmap", kBitmapCommands);
   add("hash", kHashCommands);
+  add("list", kListCommands, kCollectionsLevel);
+  add("set", kSetCommands, kCollectionsLevel);
+  add("sorted-set", kSortedSetCommands, kCollectionsLevel);
+  add("stream", kStreamCommands, kCollectionsLevel);
+  add("geo", kGeoCommands, kCollectionsLevel);
+  add("hyperloglog", kHyperloglogCommands, kCollectionsLevel);
+  add("hash", kHashExpiryCommands, kCollectionsLevel);
+  add("generic", kValueCommands, kCollectionsLevel);
+  add("generic", kWaitCommands);
   add("generic", kGenericCommands);
   add("connection", kConnectionCommands);
   add("server", kServerCommands);
@@ -47,7 +69,7 @@ constexpr uint64_t load(const char* p, size_t n) {
   for (size_t i = 0; i < n; ++i) value |= static_cast<uint64_t>(static_cast<uint8_t>(p[i]) | 0x20) << (8 * i);
   return value;
 }
-constexpr size_t kNameMax = 16;
+constexpr size_t kNameMax = 20;
 static_assert(std::ranges::all_of(kCommands, [](const CommandSpec& spec) { return spec.name.size() <= kNameMax; }));
 constexpr size_t kBuckets = 1024;
 constexpr size_t bucket_of(std::string_view name) {

@@ -28,7 +28,7 @@ EvalStatus evaluate_memory_usage(EvalContext& ctx, Argv argv) {
   if (key.chunked()) {
     const size_t chunks = (key.text_size() + key.meta().chunk_bytes - 1) / key.meta().chunk_bytes;
     bytes += key.text_size() + chunks * (key.rows_prefix().size() + 4 + kRowOverhead);
-  } else if (key.exploded()) {
+  } else if (key.meta().has_more_rows()) {
     // They are in the order of a hash, so that the first ones stand for all.
     storage::RowPage page;
     page.prefix = key.rows_prefix();
@@ -38,14 +38,16 @@ EvalStatus evaluate_memory_usage(EvalContext& ctx, Argv argv) {
       ++rows;
       rows_bytes += element.size() + row.size() + kRowOverhead;
       ElementValue value;
-      if (!decode_element(key.meta().encoding, row, value) || !value.chunked) return true;
+      if (!key.exploded() || !decode_element(key.meta().encoding, row, value) || !value.chunked) return true;
       const size_t chunks = (value.length + value.chunk_bytes - 1) / value.chunk_bytes;
       rows_bytes += value.length + chunks * (key.key_prefix().size() + kElementChunkKeyBytes + kRowOverhead);
       return true;
     };
     RowView::PageEnd end;
     if (ctx.rows.page(page, look, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    bytes += end.complete || rows == 0 ? rows_bytes : rows_bytes / rows * key.meta().count;
+    const uint64_t all_rows =
+        key.meta().count * (key.meta().type() == ValueType::kSortedSet || key.meta().type() == ValueType::kSet ? 2 : 1);
+    bytes += end.complete || rows == 0 ? rows_bytes : std::max(rows_bytes, rows_bytes / rows * all_rows);
   }
   return answer(ctx, static_cast<int64_t>(bytes));
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "server/commands/hash/field_expiries.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/rows/row_page.h"
@@ -27,7 +28,18 @@ std::string& cleared(std::string& memory) {
   if (memory.capacity() > kScratchKept) memory.shrink_to_fit();
   return memory;
 }
+std::string_view mark_row(std::string_view key_prefix) {
+  return scratch().element_key.assign(key_prefix) += static_cast<char>(sharding::RowKind::kMark);
+}
 }  // namespace
+
+void mark_key(EvalContext& ctx, std::string_view key_prefix) {
+  if (ctx.rows.has_marks()) ctx.rows.put(mark_row(key_prefix), {});
+}
+
+bool KeyAccess::unmarked() {
+  return ctx_.rows.has_marks() && ctx_.rows.get(mark_row(key_prefix())).state == RowState::kAbsent;
+}
 
 std::string& value_scratch() { return cleared(scratch().value); }
 
@@ -68,6 +80,22 @@ KeyAccess::KeyAccess(EvalContext& ctx, std::string_view user_key)
     : KeyAccess(ctx, user_key, sharding::key_slot(user_key)) {}
 
 KeyState KeyAccess::load() {
+  KeyState state = load_expiring(kFieldsExpiredAtOnce);
+  while (state == KeyState::kFound && has_due_fields(ctx_, meta_)) {
+    state = ctx_.rows.defer_expiry(user_key_) ? KeyState::kNeedsRows : load_expiring(kFieldsExpiredAtOnce);
+  }
+  return state;
+}
+
+KeyState KeyAccess::peek() {
+  const RowResult row = ctx_.rows.get(meta_key_);
+  if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
+  if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
+  found_ = meta_.expire_ms == 0 || meta_.expire_ms > ctx_.rows.now_ms();
+  return found_ ? KeyState::kFound : KeyState::kAbsent;
+}
+
+KeyState KeyAccess::load_expiring(size_t fields_max) {
   const RowResult row = ctx_.rows.get(meta_key_);
   if (row.state == RowState::kNeedsRows) return KeyState::kNeedsRows;
   loaded_ = true;
@@ -86,7 +114,9 @@ KeyState KeyAccess::load() {
     drop();
     return KeyState::kAbsent;
   }
-  return KeyState::kFound;
+  if (!has_due_fields(ctx_, meta_)) return KeyState::kFound;
+  if (!FieldExpiries(ctx_, *this).delete_due(fields_max)) return KeyState::kNeedsRows;
+  return found_ ? peek() : KeyState::kAbsent;
 }
 
 KeyState KeyAccess::load_text() {
@@ -191,6 +221,8 @@ std::string_view KeyAccess::rows_prefix() {
   std::string& prefix = cleared(scratch().element_key);
   if (chunked()) {
     sharding::append_chunk_prefix(prefix, key_prefix(), meta_.version);
+  } else if (meta_.is_collection()) {
+    prefix = sharding::version_prefix(key_prefix(), sharding::RowKind::kCollection, meta_.version);
   } else {
     sharding::append_element_prefix(prefix, ctx_.keyspace, slot_, user_key_, meta_.version);
   }
@@ -200,6 +232,9 @@ std::string_view KeyAccess::rows_prefix() {
 void KeyAccess::drop_rows() {
   if (!found_ || !meta_.has_more_rows()) return;
   ctx_.rows.remove_prefix(rows_prefix());
+  if (ctx_.rows.has_marks()) ctx_.rows.remove(mark_row(key_prefix()));
+  if (meta_.first_due.ms != 0)
+    ctx_.rows.remove_prefix(sharding::version_prefix(key_prefix(), sharding::RowKind::kCollection, meta_.version));
   if (!meta_.long_values) return;
   std::string& chunks = cleared(scratch().element_key);
   sharding::append_chunk_prefix(chunks, key_prefix(), meta_.version);
@@ -227,6 +262,7 @@ void KeyAccess::put_string(std::string_view head, std::string_view tail, uint64_
   }
   ctx_.rows.put(meta_key_, value);
   drop_rows();
+  if (size > ctx_.rows.whole_bytes_max()) mark_key(ctx_, key_prefix());
 }
 
 void KeyAccess::set_expiry(uint64_t expire_ms) {

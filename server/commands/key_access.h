@@ -35,7 +35,12 @@ class KeyAccess {
   KeyAccess(EvalContext& ctx, std::string_view user_key);
 
   // Reads the meta row. A key that is due is deleted here, and absent. Of a string in chunks meta().payload is empty.
+  // So are the due fields of a hash.
   KeyState load();
+  // The same, but it deletes at most so many fields. Others may still be due.
+  KeyState load_expiring(size_t fields_max);
+  // Reads the meta row of a key that the command does not hold, and so writes nothing.
+  KeyState peek();
   // The same, and the text of a string in chunks with it.
   KeyState load_text();
   bool found() const { return found_; }
@@ -63,6 +68,7 @@ class KeyAccess {
   // What all rows of the key begin with.
   std::string_view key_prefix() const { return meta_key().substr(0, meta_key().size() - 1); }
   uint16_t slot() const { return slot_; }
+  bool unmarked();  // true: the key certainly has no rows but its meta row
 
   // Deletes the key with all its rows. Requires: load() was called, or the key has no element rows.
   void drop();
@@ -91,6 +97,9 @@ class KeyAccess {
   std::string& meta_key_;
   MetaRow meta_;
 };
+
+// Whoever gives a key its first rows beside the meta row calls this (RowView::has_marks()).
+void mark_key(EvalContext& ctx, std::string_view key_prefix);
 
 // The bytes of the text of `length` bytes whose chunk rows begin with `prefix`, as KeyAccess::visit_text().
 KeyState visit_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length,
@@ -157,7 +166,7 @@ inline Answered load_text(EvalContext& ctx, KeyAccess& key) {
 }
 // Before a key is overwritten: goes on without reading where it certainly has no element rows.
 inline Answered load_to_overwrite(EvalContext& ctx, KeyAccess& key) {
-  if (!ctx.rows.may_be_exploded(key.meta_key())) return std::nullopt;
+  if (!ctx.rows.may_be_exploded(key.meta_key()) || key.unmarked()) return std::nullopt;
   return load_key(ctx, key);
 }
 

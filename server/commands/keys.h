@@ -14,29 +14,45 @@ struct KeyPositions {
   int first = 0, last = 0, step = 0;  // as in CommandSpec; `first` 0: there are none
   std::string_view flags = {};
   std::string_view notes = {};
+  MovableKeys movable = {};
+
+  bool any() const { return first != 0 || movable.kind != MovableKeys::Kind::kNone; }
 };
 inline KeyPositions key_positions(const CommandSpec& spec) {
-  return {spec.first_key, spec.last_key, spec.step, spec.key_flags, spec.key_notes};
+  return {spec.first_key, spec.last_key, spec.step, spec.key_flags, spec.key_notes, spec.movable_keys};
 }
 // One that has a key names it first: MEMORY USAGE.
 inline KeyPositions key_positions(const SubcommandSpec& sub) {
   if (!sub.arguments.starts_with("key:key")) return {};
-  return {2, 2, 1, "RO", {}};
+  return {2, 2, 1, sub.key_flags};
 }
+
+// Empty where the arguments are malformed. The evaluator then answers the error.
+Argv find_movable_keys(MovableKeys movable, Argv argv);
+// It may read keys that it does not name. The queues of keys cannot order it among the commands of its connection.
+inline bool reads_by_pattern(const CommandSpec& spec) { return spec.movable_keys.kind == MovableKeys::Kind::kSort; }
+// Whether a hash tag confines the keys that the patterns of a SORT can name.
+bool patterns_stay_in_slot(const CommandSpec& spec, Argv argv, uint16_t slot);
 
 // Calls fn(key) for every key, in their order.
 template <class Fn>
 void for_each_key(const KeyPositions& keys, Argv argv, Fn fn) {
-  if (keys.first <= 0) return;
   const int argc = static_cast<int>(argv.size());
   const int last = keys.last < 0 ? argc + keys.last : keys.last;
   const int step = keys.step > 0 ? keys.step : 1;
-  for (int i = keys.first; i <= last && i < argc; i += step) fn(argv[static_cast<size_t>(i)]);
+  for (int i = keys.first; i > 0 && i <= last && i < argc; i += step) fn(argv[static_cast<size_t>(i)]);
+  if (keys.movable.kind == MovableKeys::Kind::kNone) return;
+  for (const std::string_view key : find_movable_keys(keys.movable, argv)) fn(key);
 }
 
 // EXEC has the keys of its commands and the watched ones.
 template <class Fn>
 void for_each_key(const CommandSpec& spec, Argv argv, Fn fn) {
+  if ((spec.flags & kBlocking) != 0 && is_internal(spec.name)) {  // see blocking/attempt.h
+    const CommandSpec* inner = argv.size() > 2 ? find_command(argv[2]) : nullptr;
+    if (inner != nullptr) for_each_key(key_positions(*inner), argv.subspan(2), fn);
+    return;
+  }
   if (!is_exec(spec)) return for_each_key(key_positions(spec), argv, fn);
   std::vector<std::string_view> words;
   if (argv.size() > 1 && read_words(argv[1], words)) {

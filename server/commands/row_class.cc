@@ -11,11 +11,13 @@ storage::RowClass classify_row(std::string_view row_key, std::string_view value)
   if (sharding::key_prefix_of(row_key).size() + 1 != row_key.size()) return {};
   storage::RowClass row;
   row.counted = true;
-  const bool plain = value.size() >= 2 && value[1] == 0 && value[0] != static_cast<char>(Encoding::kChunkedString);
+  const bool plain = value.size() >= 2 && value[1] == 0 && value[0] <= static_cast<char>(Encoding::kInlineHash);
   if (plain) return row;  // most rows: they do not expire, and have no chunks
   MetaRow meta;
   if (value.size() < 10 || !decode_meta_row(value, meta)) return row;
   row.expiry_ms = meta.expire_ms;
+  if (meta.first_due.ms != 0 && (row.expiry_ms == 0 || meta.first_due.ms < row.expiry_ms))
+    row.expiry_ms = meta.first_due.ms;
   if (meta.encoding == Encoding::kChunkedString) row.more_bytes = meta.count;
   return row;
 }

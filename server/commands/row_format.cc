@@ -27,7 +27,9 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   if (value.size() < 2) return false;
   const auto encoding = static_cast<uint8_t>(value[0]);
   const auto flags = static_cast<uint8_t>(value[1]);
-  if (encoding < 1 || encoding > 5 || (flags & ~(kHasExpiry | kHasLongValues)) != 0) return false;
+  if (encoding < 1 || encoding > static_cast<uint8_t>(Encoding::kStream) ||
+      (flags & ~(kHasExpiry | kHasLongValues)) != 0)
+    return false;
   row.encoding = static_cast<Encoding>(encoding);
   row.long_values = (flags & kHasLongValues) != 0;
   if (row.long_values && row.encoding != Encoding::kExplodedHash) return false;
@@ -39,8 +41,13 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
     value.remove_prefix(8);
   }
   row.payload = value;
-  if (row.is_exploded()) {
-    if (value.size() != 16) return false;
+  row.first_due = {};
+  if (row.is_exploded() && value.size() == 28) {
+    row.first_due = {get_fixed<uint64_t>(value.data() + 16), get_fixed<uint32_t>(value.data() + 24)};
+    value.remove_suffix(12);
+  }
+  if (row.is_exploded() || row.is_collection()) {
+    if (row.is_collection() ? value.size() <= kCollectionNumbersBytes : value.size() != 16) return false;
     row.version = get_fixed<uint64_t>(value.data());
     row.count = get_fixed<uint64_t>(value.data() + 8);
   } else if (row.encoding == Encoding::kChunkedString) {
@@ -60,6 +67,9 @@ void append_exploded_meta(std::string& out, const MetaRow& row) {
   append_meta_header(out, row.encoding, row.expire_ms, row.long_values);
   put_u64(out, row.version);
   put_u64(out, row.count);
+  if (row.first_due.ms == 0) return;
+  put_u64(out, row.first_due.ms);
+  put_u32(out, row.first_due.name_hash);
 }
 
 void append_chunked_meta(std::string& out, uint64_t expire_ms, uint64_t version, uint64_t length,

@@ -4,9 +4,11 @@
 //   string          payload = the bytes
 //   inline hash     payload = (varint length, field, varint length, value)*, in order of insertion
 //   exploded hash   payload = version u64 LE | number of fields u64 LE; the fields are element rows of that version
+//                   [| time u64 LE | hash32 u32 LE: no field expires before these]
 //   bare hash       the same, as earlier versions wrote it: its element rows have no header
 //   chunked string  payload = version u64 LE | length u64 LE | bytes of a chunk u32 LE; the bytes are chunk rows of
 //                   that version, numbered from 0, all but the last of that size
+//   collection      payload = version u64 LE, 0 if inline | count u64 LE | header and inline rows (collection.h)
 //
 // The value of an element row is a header u8 and a payload; that of a bare hash only the field's value.
 //
@@ -21,14 +23,25 @@
 namespace cairn::server {
 
 // What a key holds, to its users.
-enum class ValueType : uint8_t { kString, kHash };
+enum class ValueType : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream };
 constexpr std::string_view to_string(ValueType type) {  // as TYPE answers
-  constexpr std::string_view kNames[] = {"string", "hash"};
+  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
   return kNames[static_cast<size_t>(type)];
 }
 
 // How the meta row holds it.
-enum class Encoding : uint8_t { kString = 1, kInlineHash = 2, kBareHash = 3, kChunkedString = 4, kExplodedHash = 5 };
+enum class Encoding : uint8_t {
+  kString = 1,
+  kInlineHash = 2,
+  kBareHash = 3,
+  kChunkedString = 4,
+  kExplodedHash = 5,
+  kList = 6,
+  kSet = 7,
+  kSortedSet = 8,
+  kStream = 9
+};
+inline constexpr size_t kCollectionNumbersBytes = 16;  // version and count
 inline constexpr uint8_t kHasExpiry = 1;
 inline constexpr uint8_t kHasLongValues = 2;  // an exploded hash that had a long value: it may have chunk rows
 
@@ -42,12 +55,23 @@ constexpr ValueType type_of(Encoding encoding) {
   switch (encoding) {
     case Encoding::kString:
     case Encoding::kChunkedString: return ValueType::kString;
+    case Encoding::kList: return ValueType::kList;
+    case Encoding::kSet: return ValueType::kSet;
+    case Encoding::kSortedSet: return ValueType::kSortedSet;
+    case Encoding::kStream: return ValueType::kStream;
     case Encoding::kInlineHash:
     case Encoding::kBareHash:
     case Encoding::kExplodedHash: break;
   }
   return ValueType::kHash;
 }
+
+// A place in the order in which the fields of a hash expire.
+struct FieldDue {
+  uint64_t ms = 0;  // 0: no field has an expiry
+  uint32_t name_hash = 0;
+  friend auto operator<=>(const FieldDue&, const FieldDue&) = default;
+};
 
 struct MetaRow {
   Encoding encoding = Encoding::kString;
@@ -57,11 +81,15 @@ struct MetaRow {
   uint64_t count = 0;        // exploded: number of fields, at least 1; chunked: length
   uint32_t chunk_bytes = 0;  // chunked
   bool long_values = false;  // exploded: kHasLongValues
+  FieldDue first_due = {};   // exploded
 
   ValueType type() const { return type_of(encoding); }
   bool is_exploded() const { return encoding == Encoding::kExplodedHash || encoding == Encoding::kBareHash; }
+  bool is_collection() const { return encoding >= Encoding::kList; }
   // All that there is of the key besides its meta row has this version; it goes when the meta row goes.
-  bool has_more_rows() const { return is_exploded() || encoding == Encoding::kChunkedString; }
+  bool has_more_rows() const {
+    return is_exploded() || encoding == Encoding::kChunkedString || (is_collection() && version != 0);
+  }
 };
 
 // False: not a meta row of a version we know. `row.payload` points into `value`.

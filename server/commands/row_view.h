@@ -9,6 +9,8 @@
 #include <string_view>
 #include <utility>
 
+#include "server/commands/work_budget.h"
+
 namespace cairn::storage {
 struct RowPage;
 }  // namespace cairn::storage
@@ -61,12 +63,25 @@ class RowView {
   // False: the key of this meta row certainly has no element rows, so it may be overwritten without being
   // read.
   virtual bool may_be_exploded(std::string_view /*meta_key*/) { return true; }
+  // Every key of the range that has more rows also has a mark row. The filters of SSTables then tell without a read
+  // that a key has none.
+  virtual bool has_marks() const { return false; }
+  // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
+  virtual bool defer_expiry(std::string_view /*user_key*/) { return false; }
 
   // Effects. Visible to later reads of this evaluation and of later ones.
   virtual void put(std::string_view row_key, std::string_view value) = 0;
   virtual void remove(std::string_view row_key) = 0;
   virtual void remove_prefix(std::string_view prefix) = 0;
   virtual void clear_all() = 0;  // every row of the range
+
+  // Whether rows under fresh versions may fill many log entries. Only then the next two may be called. The evaluation
+  // does not read the rows under `to`, the prefix of a fresh version, afterwards.
+  virtual bool writes_bulk() const { return false; }
+  // `to` gets the rows under `from` as this evaluation has left them.
+  virtual void copy_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
+  // The same, and the rows under `from` are deleted.
+  virtual void move_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
 
   // Strings and values of fields of more bytes are kept in chunk rows.
   virtual uint64_t whole_bytes_max() const { return ~0ull; }
@@ -107,11 +122,13 @@ class RowView {
   // Milliseconds since 1970 by the leader, never before the newest applied entry. Expiry is judged and
   // stamped by it.
   virtual uint64_t now_ms() const = 0;
-  // A number drawn evenly from all. Another one when the evaluation is run again; only effects are replicated.
+  // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
   // Of a command that is done, where several make one evaluation.
   void drop_kept() { kept_.clear(); }
+
+  WorkBudget work;
 
  private:
   std::deque<std::string> kept_;

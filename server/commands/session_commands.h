@@ -17,7 +17,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only connections of this node. NO-EVICT, NO-TOUCH and UNBLOCK have no effect"},
+     .differs = "Only connections of this node. NO-EVICT and NO-TOUCH have no effect"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},
@@ -35,6 +35,17 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .arguments = "index:int",
      .summary = "Chooses the database; there is only 0", .since = "1.0.0",
      .differs = "There is only database 0"},
+});
+
+inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
+    {.name = "WAIT", .arity = 3, .flags = kNoScript, .categories = kAclSlow | kAclConnection,
+     .session = SessionCommand::kWait, .tips = "request_policy:all_shards response_policy:agg_min",
+     .arguments = "numreplicas:int timeout:int", .summary = "Waits until followers have the writes of this connection",
+     .since = "3.0.0"},
+    {.name = "WAITAOF", .arity = 4, .flags = kNoScript, .categories = kAclSlow | kAclConnection,
+     .session = SessionCommand::kWait, .tips = "request_policy:all_shards response_policy:agg_min",
+     .arguments = "numlocal:int numreplicas:int timeout:int",
+     .summary = "Waits until disks have the writes of this connection", .since = "7.2.0"},
 });
 
 inline constexpr auto kServerCommands = std::to_array<CommandSpec>({

@@ -60,8 +60,8 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
   for_each_key(key_positions(*spec), words, [&](std::string_view key) {
     if (!slot) slot = sharding::key_slot(key);
   });
-  if (!slot) return fail(ctx, kMalformed);
-  EvalContext command{ctx.rows, ctx.reply, ctx.keyspace, *slot, ctx.lookups, asks_for_keys(*spec)};
+  if (spec->place == CommandPlace::kEverywhere) return fail(ctx, kMalformed);
+  EvalContext command{ctx.rows, ctx.reply, ctx.keyspace, slot.value_or(ctx.slot), ctx.lookups, asks_for_keys(*spec)};
   return spec->evaluate(command, words);
 }
 
@@ -78,12 +78,16 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
   bool needs_rows = false;
   ctx.reply.array(argv.size() - 2);
   for (const std::string_view command : argv.subspan(2)) {
+    const size_t own_start = ctx.reply.size();
     const EvalStatus status = run_command(ctx, command);
     ctx.rows.drop_kept();
     needs_rows = status == EvalStatus::kNeedsRows || needs_rows;
     if (needs_rows) {
       ctx.reply.rollback(start);  // the rest is of no use but for the rows that it asks for
-    } else if (status == EvalStatus::kRefused || !ctx.reply.has_room(0)) {
+    } else if (status == EvalStatus::kRefused) {
+      ctx.reply.buffer().erase(start, own_start - start);  // the command's error answers the whole transaction
+      return status;
+    } else if (!ctx.reply.has_room(0)) {
       return refuse_long_reply(ctx, start);
     }
     const auto now = ctx.rows.written();

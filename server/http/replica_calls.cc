@@ -8,7 +8,7 @@ namespace cairn::server {
 namespace {
 
 // Empty: the range that is asked for is not here.
-std::vector<RangeId> replicas_of(const NodeAdmin& node, const Call& call) {
+std::vector<RangeId> replicas_of(const NodeAdmin& node, const RouteCall& call) {
   std::vector<RangeId> found;
   const auto wanted = call.number("range");
   const std::string* keyspace = call.text("keyspace");
@@ -20,7 +20,7 @@ std::vector<RangeId> replicas_of(const NodeAdmin& node, const Call& call) {
   return found;
 }
 
-Problem no_replica(const Call& call) {
+Problem no_replica(const RouteCall& call) {
   return {.status = 404,
           .detail = fmt::format("range {} has no replica on this node", call.number("range").value_or(0)),
           .hint = "/v1/ranges tells where its replicas are.",

@@ -39,7 +39,7 @@ struct Answer {
 };
 
 // What a handler gets. Lives until the reply is given.
-struct Call {
+struct RouteCall {
   AdminRequest request;
   std::map<std::string, std::string, std::less<>> parameters;  // decoded and checked
   nlohmann::json body;                                         // checked against the route's schema
@@ -58,7 +58,7 @@ struct Call {
     return number;
   }
 };
-using CallPointer = std::shared_ptr<const Call>;
+using CallPointer = std::shared_ptr<const RouteCall>;
 
 enum class Access : uint8_t { kOpen, kToken };                // kToken: with the bearer token, where one is configured
 enum class RunsOn : uint8_t { kAdminThread, kRangeLoop };     // kAdminThread: answers even when the range loop does not

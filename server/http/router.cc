@@ -109,7 +109,7 @@ std::optional<Problem> check_value(const Parameter& parameter, const std::string
   return std::nullopt;
 }
 
-std::optional<Problem> read_body(const Route& route, Call& call) {
+std::optional<Problem> read_body(const Route& route, RouteCall& call) {
   const std::string& body = call.request.body;
   if (route.body.empty()) {
     if (body.empty()) return std::nullopt;
@@ -175,7 +175,7 @@ bool Router::open(std::string_view target) const {
 }
 
 std::optional<Problem> Router::fill(const Route& route, std::string_view path, std::string_view query,
-                                    Call& call) const {
+                                    RouteCall& call) const {
   const auto take = [&](std::string_view name, std::string_view raw, bool from_path) -> std::optional<Problem> {
     const auto parameter = std::find_if(route.parameters.begin(), route.parameters.end(),
                                         [&](const Parameter& p) { return p.name == name; });
@@ -239,7 +239,7 @@ void Router::handle(AdminRequest request, AdminDone done) const {
     return done(std::move(reply));
   }
   const Route& route = **found;
-  auto call = std::make_shared<Call>();
+  auto call = std::make_shared<RouteCall>();
   call->request = std::move(request);
   std::vector<std::string_view> types;
   for (const Answer& answer : route.answers) {

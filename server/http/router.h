@@ -22,7 +22,7 @@ class Router {
 
  private:
   std::vector<const Route*> at(std::string_view path) const;
-  std::optional<Problem> fill(const Route& route, std::string_view path, std::string_view query, Call& call) const;
+  std::optional<Problem> fill(const Route& route, std::string_view path, std::string_view query, RouteCall& call) const;
 
   RouteTable routes_;
   Executor& range_loop_;

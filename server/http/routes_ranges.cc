@@ -165,7 +165,7 @@ void one_range(const AdminSources& s, RangeId id, const AdminDone& done) {
 
 bool known(const NodeAdmin& node, RangeId id) { return id == kSystemRange || node.directory().ranges().contains(id); }
 
-bool wanted(const Call& call, const json& range) {
+bool wanted(const RouteCall& call, const json& range) {
   if (const auto node = call.number("node")) {
     const json& replicas = range.at("replicas");
     if (std::none_of(replicas.begin(), replicas.end(), [&](const json& r) { return r.at("node") == *node; }))
@@ -178,7 +178,7 @@ bool wanted(const Call& call, const json& range) {
   return state == nullptr || range.at("state") == *state;
 }
 
-std::string next_link(const Call& call, uint64_t after) {
+std::string next_link(const RouteCall& call, uint64_t after) {
   std::string link = fmt::format("</v1/ranges?cursor={}", after);
   for (const auto& [name, value] : call.parameters) {
     if (name != "cursor") link += fmt::format("&{}={}", name, percent_encode(value));

@@ -386,7 +386,10 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
 void ClientServer::finish(Duration limit, Task done) {
   stop_accepting();
   finishing_ = true;
-  for (const auto& [id, connection] : connections_) mark(connection);
+  for (const auto& [id, connection] : connections_) {
+    connection->session.stop_blocking();
+    mark(connection);
+  }
   watch_end(router_.now() + limit, std::move(done));
 }
 

@@ -31,10 +31,10 @@ struct WaitingCommand {
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
-  uint64_t data_epoch = 0;                        // of `state`; see Evaluator::data_epoch()
-  std::shared_ptr<DetachedCommand> detached;      // its evaluation in the background
-  bool proposed = false;                          // the effects of that evaluation are in the log
-  bool evaluate_here = false;                     // the background could not evaluate it
+  uint64_t data_epoch = 0;                    // of `state`; see Evaluator::data_epoch()
+  std::shared_ptr<DetachedCommand> detached;  // its evaluation in the background
+  bool proposed = false;                      // the effects of that evaluation are in the log
+  bool only_reads = false;                    // its evaluation on the loop has written nothing, not even for an expiry
   uint64_t command_bytes = 0, chunked_bytes = 0;  // what CommandQueues has counted for it
 };
 

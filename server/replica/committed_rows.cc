@@ -16,6 +16,9 @@ std::string page_name(const storage::RowPage& page) {
   put_bytes(name, page.prefix);
   put_bytes(name, page.start_after);
   put_u8(name, page.start_included ? 1 : 0);
+  put_u8(name, page.reverse ? 1 : 0);
+  put_bytes(name, page.bound);
+  put_varint(name, page.value_bytes_max);
   put_varint(name, page.rows_max);
   put_varint(name, std::min(page.bytes_max, kFetchedBytesMax));
   return name;
@@ -93,20 +96,9 @@ RowState CommittedRows::visit(const storage::RowPage& page,
                               const std::function<bool(std::string_view key, std::string_view value)>& visit,
                               RowView::PageEnd& end) {
   if (fetched_ == nullptr) {
-    uint64_t rows = 0, bytes = 0;
-    const auto see = [&](std::string_view key, std::string_view value) {
-      ++rows;
-      bytes += key.size() + value.size();
-      if (page.full(rows, bytes)) end.reached = key;
-      return visit(key, value);
-    };
-    end.complete = scan_memory(page, std::ref(see));
-    if (!end.complete) {
-      miss(page);
-      return RowState::kNeedsRows;
-    }
-    end.complete = !page.full(rows, bytes);
-    return RowState::kFound;
+    if (visit_to_end(page, visit, end, [&](auto see) { return scan_memory(page, see); })) return RowState::kFound;
+    miss(page);
+    return RowState::kNeedsRows;
   }
   PageRows memory;
   const PageRows* rows = this->page(page, memory);

@@ -88,6 +88,21 @@ class CommittedRows {
   std::vector<std::shared_ptr<const void>> pins_;
 };
 
+// Runs `scan(see)`, which visits the rows of the page or returns false, and notes in `end` how far they go.
+template <class Visit, class Scan>
+bool visit_to_end(const storage::RowPage& page, const Visit& visit, RowView::PageEnd& end, Scan scan) {
+  uint64_t rows = 0, bytes = 0;
+  const auto see = [&](std::string_view key, std::string_view value) {
+    ++rows;
+    bytes += key.size() + value.size();
+    if (page.full(rows, bytes)) end.reached = key;
+    return visit(key, value);
+  };
+  const bool visited = scan(std::ref(see));
+  end.complete = visited && !page.full(rows, bytes);
+  return visited;
+}
+
 // How far `rows`, all that is committed of the page, go.
 RowView::PageEnd page_end(const storage::RowPage& page, const PageRows& rows);
 

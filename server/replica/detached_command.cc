@@ -1,98 +1,109 @@
 #include "server/replica/detached_command.h"
 
-#include <algorithm>
-#include <iterator>
 #include <utility>
 #include <vector>
 
-#include "base/codec.h"
+#include "server/commands/transaction.h"
+#include "server/replica/committed_rows.h"
+#include "server/replica/pending_rows.h"
+#include "storage/tablet/pinned_rows.h"
 
 namespace cairn::server {
+namespace {
+constexpr size_t kPiecesWorthSplitting = 4;
+constexpr size_t kEntryOperationsMax = (size_t{1} << storage::kOrdinalBits) - 1;
+constexpr std::string_view kTooManyRows =
+    "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
+}  // namespace
+
+DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
+                                 std::shared_ptr<storage::PinnedRows> rows)
+    : command_(std::move(command)),
+      facts_(facts),
+      options_(options),
+      pinned_(std::move(rows)),
+      random_(facts.seed),
+      last_version_(facts.version_counter),
+      bulk_(options.bulk_piece_bytes) {}
+
+void DetachedCommand::step() {
+  if (!std::exchange(evaluated_, true) && !stopped()) evaluate();
+  if (!effects_.empty()) piece_ = bulk_.next_piece(*pinned_);
+}
 
 void DetachedCommand::evaluate() {
-  own_.clear();
-  effects_.reset();
   put_u64(effects_.mutable_bytes(), 0);
-  reply_.clear();
-  lookups_ = {};
-  versions_ = 0;
-  random_.emplace(facts_.seed);
   std::vector<std::string_view> argv;
   const CommandCall call = command_.call(argv);
   RespWriter reply(reply_, call.proto);
   EvalContext context{*this, reply, call.place.keyspace, call.place.slot, &lookups_, asks_for_keys(*call.spec)};
   const EvalStatus status = call.spec->evaluate(context, call.argv);
   drop_kept();
-  own_.clear();
-  if (fetched_.too_large() || ++evaluations_ == kEvaluationsMax) leader_wanted_ = true;
-  if (leader_wanted_ || status == EvalStatus::kNeedsRows) return;
-  if (status == EvalStatus::kRefused) effects_.reset();
-  missing_ = {};
-  fetched_.clear();
-  done_ = true;
+  own_.drop();
+  if (status != EvalStatus::kDone || leader_wanted_) return effects_.reset();
+  const bool large = effects_.bytes().size() > kPiecesWorthSplitting * options_.bulk_piece_bytes;
+  if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, facts_.version_counter + 1);
+  if (effects_.count() + (bulk_.empty() ? 0 : 1) <= kEntryOperationsMax) return;
+  effects_.reset();
+  reply_ = kTooManyRows;
 }
 
-storage::FetchRequest DetachedCommand::take_missing(size_t rows_max) {
-  storage::FetchRequest request;
-  const size_t rows = std::min(rows_max, missing_.rows.size());
-  const auto first = missing_.rows.end() - static_cast<std::ptrdiff_t>(rows);
-  std::move(first, missing_.rows.end(), std::back_inserter(request.rows));
-  missing_.rows.erase(first, missing_.rows.end());
-  if (rows == 0 && !missing_.prefixes.empty()) {
-    request.prefixes.push_back(std::move(missing_.prefixes.back()));
-    missing_.prefixes.pop_back();
+bool DetachedCommand::stopped() const { return cancelled_ || pinned_->error(); }
+
+// Later commands of a transaction would read the rows.
+bool DetachedCommand::writes_bulk() const { return !is_exec(*command_.spec()); }
+
+// Made on demand: most large results are written last and never read.
+Overlay& DetachedCommand::own_rows() {
+  storage::BatchReader reader(
+      std::string_view(effects_.bytes()).substr(std::exchange(own_end_, effects_.bytes().size())));
+  for (storage::Op op; reader.next(op);) {
+    if (op.kind != storage::OpKind::kPrefixDelete)
+      own_.write({}, op.key, op.value, op.kind == storage::OpKind::kDelete);
   }
-  return request;
+  return own_;
 }
 
 RowResult DetachedCommand::get(std::string_view row_key) {
-  if (!own_.empty()) {
-    if (const auto own = own_.find(std::string(row_key)); own != own_.end()) {
-      if (own->second.deleted) return {RowState::kAbsent, {}};
-      return {RowState::kFound, own->second.value};
-    }
-  }
-  if (const auto* row = fetched_.row(row_key)) {
-    if (!*row) return {RowState::kAbsent, {}};
-    return {RowState::kFound, **row};
-  }
-  missing_.rows.emplace_back(row_key);
-  return {RowState::kNeedsRows, {}};
+  if (const Overlay::Row* own = own_rows().find(row_key))
+    return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
+  auto value = stopped() ? std::nullopt : pinned_->get(row_key);
+  if (!value) return {stopped() ? RowState::kNeedsRows : RowState::kAbsent, {}};
+  return {RowState::kFound, value->empty() ? std::string_view() : keep(std::move(*value))};
 }
 
-RowState DetachedCommand::scan(std::string_view prefix,
-                               const std::function<bool(std::string_view key, std::string_view value)>& visit) {
+RowState DetachedCommand::scan(std::string_view prefix, const Visit& visit) {
   PageEnd end;
-  storage::RowPage all;
-  all.prefix = prefix;
-  return page(all, visit, end);
+  return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
 }
 
-RowState DetachedCommand::page(const storage::RowPage& page,
-                               const std::function<bool(std::string_view key, std::string_view value)>& visit,
-                               PageEnd& end) {
-  if (!own_.empty()) leader_wanted_ = true;  // which lays them over the committed ones
-  const PageRows* rows = fetched_.page(page);
-  if (rows == nullptr) {
-    missing_.prefixes.push_back(page);
-    missing_.prefixes.back().bytes_max = std::min(page.bytes_max, kFetchedBytesMax);
-    return RowState::kNeedsRows;
+RowState DetachedCommand::page(const storage::RowPage& page, const Visit& visit, PageEnd& end) {
+  const auto committed = [&](const Visit& merged) {
+    const bool read = visit_to_end(page, merged, end, [&](auto see) {
+      if (!stopped()) pinned_->scan(page, see);
+      return !stopped();
+    });
+    return read ? RowState::kFound : RowState::kNeedsRows;
+  };
+  if (!own_rows().has_prefix(page.prefix)) return committed(visit);
+  uint64_t batch = 0;
+  return PendingRows(own_.sorted(), page).merge(visit, end, batch, committed);
+}
+
+// The pinned rows are copied first. What this evaluation has written under `from` is then repeated under `to`.
+void DetachedCommand::transfer(std::string_view from, std::string_view to, bool keep_source) {
+  bulk_.add_copy(from, to);
+  const std::string before = effects_.take();
+  effects_.mutable_bytes().assign(kBatchHeader, '\0');
+  own_end_ = kBatchHeader;
+  storage::BatchReader reader(std::string_view(before).substr(kBatchHeader));
+  std::string key;
+  for (storage::Op op; reader.next(op);) {
+    const bool under = op.key.starts_with(from);
+    if (keep_source || !under) effects_.add(op);
+    if (under) effects_.add({op.kind, key.assign(to).append(op.key.substr(from.size())), op.value});
   }
-  end = page_end(page, *rows);
-  (void)std::all_of(rows->begin(), rows->end(), [&](const auto& row) { return visit(row.first, row.second); });
-  return RowState::kFound;
-}
-
-void DetachedCommand::put(std::string_view row_key, std::string_view value) {
-  effects_.put(row_key, value);
-  Row& row = own_[std::string(row_key)];
-  row.deleted = false;
-  row.value = value;
-}
-
-void DetachedCommand::remove(std::string_view row_key) {
-  effects_.remove(row_key);
-  own_[std::string(row_key)].deleted = true;
+  if (!keep_source) effects_.remove_prefix(from);
 }
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view, uint64_t, std::string_view, std::string_view) {
@@ -103,11 +114,6 @@ ChunksWritten DetachedCommand::write_chunks(std::string_view, uint64_t, std::str
 RowView::Moment DetachedCommand::watch(std::string_view) {
   leader_wanted_ = true;
   return {};
-}
-
-bool DetachedCommand::changed_since(std::string_view, const Moment&) {
-  leader_wanted_ = true;
-  return true;
 }
 
 }  // namespace cairn::server

@@ -1,91 +1,94 @@
-// A command with many arguments, evaluated on a background thread: others go on meanwhile.
+// A command with many arguments or many rows, evaluated on a background thread: others go on meanwhile.
 //
-// Nobody else writes its keys until it is done, and everything written to them before is applied. It reads only rows
-// that were fetched for it: an evaluation names those that it lacks, and is repeated when they are there. Its effects
-// become one entry of the log, as those of any command.
+// Everything that was written to its keys before is applied, and it reads pinned rows. If it writes, nobody else uses
+// its keys until it is done. Its effects become one entry of the log, after its bulk rows.
 #pragma once
 
-#include <cstdint>
-#include <optional>
+#include <atomic>
+#include <memory>
 #include <string>
-#include <string_view>
-#include <unordered_map>
 
 #include "base/random.h"
+#include "server/replica/bulk_rows.h"
 #include "server/replica/command_call.h"
-#include "server/replica/committed_rows.h"
-#include "storage/rows/write_batch.h"
+#include "server/replica/data_entry.h"
+#include "server/replica/overlay.h"
+#include "server/replica/replica_options.h"
 
 namespace cairn::server {
 
-// Thread safety: one thread at a time.
+// Thread safety: one thread at a time, but for cancel().
 class DetachedCommand final : private RowView {
  public:
   // What the leader knows.
   struct Facts {
     uint64_t now_ms = 0;
-    uint64_t first_version = 0;  // for new collections; above those that its keys have had
+    uint64_t version_counter = 0;
     uint64_t seed = 0;
-    uint64_t whole_bytes_max = 0;
-    bool exploded = false;  // some collection may have rows of its own
-    uint64_t data_epoch = 0;
   };
 
-  DetachedCommand(OwnedCommand command, const Facts& facts) : command_(std::move(command)), facts_(facts) {}
+  DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
+                  std::shared_ptr<storage::PinnedRows> rows);
 
-  void evaluate();
-  bool done() const { return done_; }                    // there are a reply and effects; else rows are missing, unless
-  bool leader_wanted() const { return leader_wanted_; }  // the leader has to evaluate it as any other command
-  // At most `rows_max` rows or one page of those that are missing; empty: none.
-  storage::FetchRequest take_missing(size_t rows_max);
-  FetchedRows& fetched() { return fetched_; }
+  // The first call evaluates. Every call makes the next piece of bulk rows.
+  void step();
+  void cancel() { cancelled_ = true; }  // nobody will ask for the result
 
-  const Facts& facts() const { return facts_; }
-  const std::string& reply() const { return reply_; }
+  const storage::PinnedRows& pinned() const { return *pinned_; }  // with an error, there is no result
+  bool leader_wanted() const { return leader_wanted_; }           // the leader has to evaluate it as any other command
+  const storage::WriteBatch& piece() const { return piece_; }     // empty: only effects() are left
+  const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
+  std::string& reply() { return reply_; }
   const KeyLookups& lookups() const { return lookups_; }
-  uint64_t last_version() const { return versions_ == 0 ? 0 : facts_.first_version + versions_ - 1; }
-  storage::WriteBatch& effects() { return effects_; }  // behind 8 bytes of header
+  uint64_t last_version() const { return last_version_; }
+  storage::WriteBatch& effects() { return effects_; }  // behind a header
 
  private:
-  static constexpr int kEvaluationsMax = 8;
-  struct Row {
-    bool deleted = false;
-    std::string value;
-  };
+  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
+
+  void evaluate();
+  bool stopped() const;
+  Overlay& own_rows();
 
   RowResult get(std::string_view row_key) override;
-  RowState scan(std::string_view prefix,
-                const std::function<bool(std::string_view key, std::string_view value)>& visit) override;
-  RowState page(const storage::RowPage& page,
-                const std::function<bool(std::string_view key, std::string_view value)>& visit, PageEnd& end) override;
-  bool may_be_exploded(std::string_view) override { return facts_.exploded; }
-  void put(std::string_view row_key, std::string_view value) override;
-  void remove(std::string_view row_key) override;
+  RowState scan(std::string_view prefix, const Visit& visit) override;
+  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override;
+  bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
+  bool has_marks() const override { return last_version_ >= kMarkedVersions; }
+  void put(std::string_view row_key, std::string_view value) override { effects_.put(row_key, value); }
+  void remove(std::string_view row_key) override { effects_.remove(row_key); }
   void remove_prefix(std::string_view prefix) override { effects_.remove_prefix(prefix); }
   void clear_all() override { leader_wanted_ = true; }
-  uint64_t whole_bytes_max() const override { return facts_.whole_bytes_max; }
+  bool writes_bulk() const override;
+  void copy_bulk(std::string_view from, std::string_view to) override { transfer(from, to, true); }
+  void move_bulk(std::string_view from, std::string_view to) override { transfer(from, to, false); }
+  void transfer(std::string_view from, std::string_view to, bool keep_source);
+  uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
   ChunksWritten write_chunks(std::string_view, uint64_t, std::string_view, std::string_view) override;
   uint64_t next_owner(std::string_view) override { return next_version(); }
   Effects written() const override { return {effects_.bytes().size(), effects_.count()}; }
   Moment watch(std::string_view) override;
-  bool changed_since(std::string_view, const Moment&) override;
-  uint64_t next_version() override { return facts_.first_version + versions_++; }
+  // An EXEC has checked its watched keys on the loop, and has held them since.
+  bool changed_since(std::string_view, const Moment&) override { return false; }
+  uint64_t next_version() override { return ++last_version_; }
   uint64_t now_ms() const override { return facts_.now_ms; }
-  uint64_t random() override { return random_->next(); }
+  uint64_t random() override { return random_.next(); }
 
   const OwnedCommand command_;
   const Facts facts_;
-  FetchedRows fetched_;
-  storage::FetchRequest missing_;
-  std::unordered_map<std::string, Row> own_;  // rows that this evaluation has written
-  std::optional<SeededRandom> random_;
-  uint64_t versions_ = 0;  // given by this evaluation
-  int evaluations_ = 0;
-  bool done_ = false;
+  const ReplicaOptions options_;
+  const std::shared_ptr<storage::PinnedRows> pinned_;
+  SeededRandom random_;
+  uint64_t last_version_;
+  std::atomic<bool> cancelled_ = false;
+  bool evaluated_ = false;
   bool leader_wanted_ = false;
   std::string reply_;
   KeyLookups lookups_;
-  storage::WriteBatch effects_;
+  storage::WriteBatch effects_, piece_;
+  BulkRows bulk_;
+  Overlay own_;  // of effects_, up to this byte
+  size_t own_end_ = kBatchHeader;
 };
 
 }  // namespace cairn::server

@@ -13,7 +13,9 @@ struct EvaluationState {
   FetchedRows fetched;
   std::vector<LongString> chunked;
   std::vector<NewOwner> owners;
-  uint64_t seed = 0;  // every evaluation draws the same random numbers; 0: none was drawn
+  uint64_t seed = 0;                   // every evaluation draws the same random numbers; 0: none was drawn
+  bool on_loop = false;                // the background could not evaluate it
+  std::optional<std::string> overdue;  // a hash whose due fields are deleted first
 };
 
 }  // namespace cairn::server

@@ -1,12 +1,19 @@
 #include "server/replica/evaluator.h"
 
-#include <cstring>
 #include <utility>
 
 #include "base/codec.h"
+#include "server/commands/blocking/attempt.h"
+#include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::server {
+namespace {
+WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
+  if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
+  return !is_internal(spec.name) || is_exec(spec) ? WorkBudget(units) : WorkBudget();
+}
+}  // namespace
 
 void Evaluator::begin_leadership(Term term, uint64_t leadership, uint64_t version_counter) {
   term_ = term;
@@ -23,12 +30,13 @@ void Evaluator::end_leadership() {
 }
 
 storage::WriteBatch& Evaluator::open_batch() {
-  if (batch_.bytes().empty()) put_u64(batch_.mutable_bytes(), 0);  // for fill_header()
+  if (batch_.bytes().empty()) put_u64(batch_.mutable_bytes(), 0);  // for DataEntry::finish()
   return batch_;
 }
 
-void Evaluator::fill_header(std::string& payload) const {
-  std::memcpy(payload.data(), &version_counter_, kBatchHeader);
+std::string Evaluator::take_batch() {
+  overlay_.strike_overwritten(batch_number_, batch_.mutable_bytes());
+  return batch_.take();
 }
 
 void Evaluator::begin(EvaluationState* state) {
@@ -39,6 +47,7 @@ void Evaluator::begin(EvaluationState* state) {
   given_owners_.clear();
   chunked_bytes_ = seen_batch_ = seed_ = 0;
   random_.reset();
+  overdue_.reset();
   if (state == nullptr) return;
   seed_ = state->seed;
   for (LongString& text : state->chunked) text.used = false;
@@ -51,6 +60,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   const size_t reply_start = reply.size();
   now_ms_ = now_ms;
   begin(state);
+  work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
   EvalContext context{*this, reply, call.place.keyspace, call.place.slot, &result.lookups, asks_for_keys(*call.spec)};
   const EvalStatus status = call.spec->evaluate(context, call.argv);
@@ -58,6 +68,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   drop_kept();
   state_ = nullptr;
   result.seen_batch = seen_batch_;
+  result.wrote = batch_.count() != mark.count;
   const bool chunks = !wanted_chunks_.empty();
   if (status == EvalStatus::kDone && !chunks) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
@@ -71,6 +82,8 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (status == EvalStatus::kRefused) return result;
   reply.rollback(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
+  if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
+  if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
 }
 
@@ -98,8 +111,7 @@ bool Evaluator::write(const std::function<void(RowView&)>& effects) {
   return batch_.count() != before;
 }
 
-void Evaluator::note_detached(std::string_view operations, uint64_t last_version) {
-  version_counter_ = std::max(version_counter_, last_version);
+void Evaluator::note_detached(std::string_view operations) {
   ++evaluation_;
   if (!watched_.empty()) note_changes(operations);
 }

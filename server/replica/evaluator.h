@@ -11,6 +11,7 @@
 
 #include "base/random.h"
 #include "server/replica/command_call.h"
+#include "server/replica/data_entry.h"
 #include "server/replica/evaluation_state.h"
 #include "server/replica/overlay.h"
 #include "server/replica/replica_options.h"
@@ -20,18 +21,18 @@
 
 namespace cairn::server {
 
-// The payload of a data entry is the version counter after the entry, and then the operations.
-inline constexpr size_t kBatchHeader = sizeof(uint64_t);
-
 struct Evaluation {
   enum class Outcome : uint8_t {
     kReplied,      // the reply is written; with the other outcomes the command left no reply and no effects
     kNeedsRows,    // Evaluator::take_missing() names them
     kNeedsChunks,  // Evaluator::take_chunks() has strings that must be in the log first
+    kTooLong,      // for the loop
+    kOverdue,      // Evaluator::take_overdue() names a hash with too many due fields
   };
   Outcome outcome = Outcome::kReplied;
   size_t effect_bytes = 0;  // added to the open batch
   uint64_t seen_batch = 0;  // the newest batch whose pending effects the reply depends on; 0: none
+  bool wrote = false;       // also if that was undone
   KeyLookups lookups;
 };
 
@@ -59,21 +60,22 @@ class Evaluator final : private RowView {
   // After an evaluation without a reply. They prepare `state` for the next one.
   storage::FetchRequest take_missing(EvaluationState& state);
   uint64_t take_chunks(EvaluationState& state);  // returns the bytes of the strings that it added
+  void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
   // Effects without a command. False: there were none.
   bool write(const std::function<void(RowView&)>& effects);
-  // Effects that were evaluated elsewhere go into the log next. They gave out versions up to `last_version`.
-  void note_detached(std::string_view operations, uint64_t last_version);
+  // Effects that were evaluated elsewhere go into the log next.
+  void note_detached(std::string_view operations);
+  void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
 
   const storage::WriteBatch& batch() const { return batch_; }
   // For chunk rows, which no command can see yet: operations added here bypass the overlay.
   storage::WriteBatch& open_batch();
   uint64_t batch_number() const { return batch_number_; }
-  std::string take_batch() { return batch_.take(); }
-  void fill_header(std::string& payload) const;
+  std::string take_batch();  // with only the last write of each row
   // The log has taken a payload. Returns the number of its batch.
   uint64_t proposed() { return proposed_batch_ = batch_number_++; }
-  // The tablet has every operation up to `position`.
+  // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
   uint64_t version_counter() const { return version_counter_; }
@@ -93,7 +95,12 @@ class Evaluator final : private RowView {
   void remove_prefix(std::string_view prefix) override;
   void clear_all() override;
   // Only exploded collections and long strings get versions. A range without a version never had one of them.
-  bool may_be_exploded(std::string_view) override { return version_counter_ != 0; }
+  bool may_be_exploded(std::string_view) override { return has_given_versions(version_counter_); }
+  bool has_marks() const override { return version_counter_ >= kMarkedVersions; }
+  bool defer_expiry(std::string_view user_key) override {
+    overdue_ = user_key;
+    return true;
+  }
   Effects written() const override { return {batch_.bytes().size() + chunked_bytes_, batch_.count()}; }
   uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
   ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
@@ -108,7 +115,6 @@ class Evaluator final : private RowView {
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
   void begin(EvaluationState* state);
   void note_changes(std::string_view operations);
-  const PageRows* committed_page(const storage::RowPage& page, PageRows& memory);
   BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
   uint64_t newest_batch() const { return batch_.empty() ? proposed_batch_ : batch_number_; }
 
@@ -133,6 +139,7 @@ class Evaluator final : private RowView {
   std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not in the log yet
   std::vector<NewOwner> given_owners_;     // to collections that it makes
   uint64_t chunked_bytes_ = 0;             // of all long strings that it writes
+  std::optional<std::string> overdue_;
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;
   uint64_t seen_batch_ = 0;

@@ -3,6 +3,7 @@
 
 #include "base/plant.h"
 #include "server/replica/evaluator.h"
+#include "server/replica/pending_rows.h"
 
 namespace cairn::server {
 namespace {
@@ -42,50 +43,15 @@ RowState Evaluator::scan(std::string_view prefix, const Visit& visit) {
   return page(all, visit, end);
 }
 
-// Committed rows of the page: from memory, else as they were fetched. Null: to be fetched.
-const PageRows* Evaluator::committed_page(const storage::RowPage& page, PageRows& memory) {
-  return overlay_.clear_batch() != 0 ? &memory : committed_.page(page, memory);
-}
-
+// The reply depends only on the pending rows that the visit has reached.
 RowState Evaluator::page(const storage::RowPage& page, const Visit& visit, PageEnd& end) {
-  if (overlay_.clear_batch() == 0 && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
-  seen_batch_ = std::max(seen_batch_, newest_batch());
-  PageRows memory;
-  const PageRows* rows = committed_page(page, memory);
-  if (rows == nullptr) return RowState::kNeedsRows;
-  end = page_end(page, *rows);
-
-  const Overlay::SortedRows& sorted = overlay_.sorted();
-  auto pending = sorted.lower_bound(std::string_view(std::max(page.prefix, page.start_after)));
-  if (pending != sorted.end() && page.before(pending->newest->key)) ++pending;
-  // The next pending row up to `last`; null if there is none.
-  const auto next_pending = [&](const std::string* last) -> const Overlay::Row* {
-    while (pending != sorted.end() && pending->newest->key.starts_with(page.prefix) &&
-           (last == nullptr || pending->newest->key <= *last)) {
-      const std::string target = page.skipped_to(pending->newest->key);
-      if (target.empty()) return pending->newest;
-      pending = sorted.lower_bound(target);
-    }
-    return nullptr;
-  };
-  const auto show = [&](const Overlay::Row& row) {
-    ++pending;
-    return row.deleted || visit(row.key, page.cut(row.value));
-  };
-  // Pending rows up to a committed one go first; a pending row of the same key hides it.
-  for (const auto& [key, value] : *rows) {
-    bool hidden = false;
-    while (const auto* row = next_pending(&key)) {
-      hidden = hidden || row->key == key;
-      if (!show(*row)) return RowState::kFound;
-    }
-    if (!hidden && !visit(key, value)) return RowState::kFound;
-  }
-  while (end.complete) {
-    const auto* row = next_pending(nullptr);
-    if (row == nullptr || !show(*row)) break;
-  }
-  return RowState::kFound;
+  const bool cleared = overlay_.clear_batch() != 0;
+  if (!cleared && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
+  seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
+  return PendingRows(overlay_.sorted(), page).merge(visit, end, seen_batch_, [&](const Visit& see) {
+    end.complete = cleared;
+    return cleared ? RowState::kFound : committed_.visit(page, see, end);
+  });
 }
 
 // A term has one leader, one process, so what other processes wrote in it cannot be missing here.

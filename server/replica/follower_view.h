@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "server/replica/committed_rows.h"
+#include "server/replica/replica_options.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -18,9 +19,12 @@ class FollowerView final : public RowView {
                std::function<uint64_t()> random)
       : rows_(tablet), now_ms_(std::max(leader_ms, tablet.applied().time_ms)), random_(std::move(random)) {
     rows_.begin(fetched);
+    work = WorkBudget(ReplicaOptions().work_here_max);
   }
 
-  bool leader_wanted() const { return leader_wanted_ || (rows_.fetched() != nullptr && rows_.fetched()->too_large()); }
+  bool leader_wanted() const {
+    return leader_wanted_ || work.exceeded() || (rows_.fetched() != nullptr && rows_.fetched()->too_large());
+  }
   storage::FetchRequest take_missing() { return rows_.take_missing(); }
 
   RowResult get(std::string_view row_key) override { return rows_.get(row_key); }
@@ -36,6 +40,7 @@ class FollowerView final : public RowView {
     return rows_.visit(page, visit, end);
   }
 
+  bool defer_expiry(std::string_view) override { return leader_wanted_ = true; }
   void put(std::string_view, std::string_view) override { leader_wanted_ = true; }
   void remove(std::string_view) override { leader_wanted_ = true; }
   void remove_prefix(std::string_view) override { leader_wanted_ = true; }

@@ -35,7 +35,7 @@ const CommandSpec* find_internal_command(std::string_view name) {
   for (const CommandSpec* spec :
        {&kCountKeysCommand, &kRangeStatusCommand, &kReadIndexCommand, &kProbeCommand, &kPutRowCommand,
         &kScanRangeCommand, &kWatchCommand, &kExecCommand, &kExecDeletingCommand, &kExecReadingCommand,
-        &kMemoryUsageCommand, &kSlotKeysCommand}) {
+        &kMemoryUsageCommand, &kSlotKeysCommand, &kAttemptCommand}) {
     if (spec->name == name) return spec;
   }
   return nullptr;

@@ -50,6 +50,8 @@ void OpenChunks::applied_put(std::string_view row_key, std::string_view value) {
     case sharding::RowKind::kElement:
       if (decode_element(Encoding::kExplodedHash, value, element) && element.chunked) prefixes_.erase(element.version);
       break;
+    case sharding::RowKind::kMark:
+    case sharding::RowKind::kCollection: break;
     case sharding::RowKind::kChunk:
       if (!rest.ends_with(kFirstNumber)) break;
       if (const auto key = sharding::decode_row_key(row_key)) {

@@ -1,6 +1,8 @@
 #include "server/replica/overlay.h"
 
 #include <algorithm>
+#include <bit>
+#include <cstring>
 #include <utility>
 
 #include "base/checksum.h"
@@ -24,8 +26,8 @@ const Overlay::Row* Overlay::search(std::string_view key) { return link_of(key, 
 const Overlay::SortedRows& Overlay::sorted() {
   if (sorted_) return *sorted_;
   SortedRows& rows = sorted_.emplace();
-  for (const Write& write : writes_) {
-    if (write.newest) rows.insert({&write});
+  for (Write& write : writes_) {
+    if (write.newest) write.sorted = rows.insert({&write}).first;
   }
   return rows;
 }
@@ -62,7 +64,10 @@ Overlay::Write* Overlay::make_newest(Write& write) {
   } else {
     ++rows_;
   }
-  if (sorted_) sorted_->insert({&write}).first->newest = &write;
+  if (sorted_) {
+    write.sorted = before != nullptr ? before->sorted : sorted_->insert({&write}).first;
+    write.sorted->newest = &write;
+  }
   return before;
 }
 
@@ -71,7 +76,7 @@ void Overlay::remove(const Write& write) {
   while (*link != &write) link = &(*link)->next_in_bucket;
   *link = write.next_in_bucket;
   --rows_;
-  if (sorted_) sorted_->erase(sorted_->find(write.key));
+  if (sorted_) sorted_->erase(write.sorted);
 }
 
 void Overlay::grow() {
@@ -79,6 +84,21 @@ void Overlay::grow() {
   for (Write& write : writes_) {
     if (write.newest) write.next_in_bucket = std::exchange(buckets_[write.hash & (buckets_.size() - 1)], &write);
   }
+}
+
+// The later write stays where it is: a deleted prefix may lie between the two.
+void Overlay::strike_overwritten(uint64_t batch, std::string& payload) const {
+  if (writes_.size() == rows_) return;
+  const auto encoded = [](std::string_view bytes) { return (std::bit_width(bytes.size() | 1) + 6) / 7 + bytes.size(); };
+  size_t read = 0, kept = 0;
+  auto write = std::ranges::partition_point(writes_, [&](const Write& w) { return w.written.batch < batch; });
+  for (; write != writes_.end(); ++write) {
+    if (write->newest) continue;
+    const size_t start = write->written.end - 1 - encoded(write->key) - (write->deleted ? 0 : encoded(write->value));
+    std::memmove(&payload[kept], &payload[read], start - read);
+    kept += start - std::exchange(read, write->written.end);
+  }
+  payload.erase(kept, read - kept);
 }
 
 void Overlay::rollback() {

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -51,6 +52,8 @@ class Overlay {
   void write(BatchPosition position, std::string_view key, std::string_view value, bool deleted);
   // Everything before it is gone. Not undone by rollback(): evaluations that clear never ask for rows.
   void clear_all(BatchPosition position);
+  // Takes the operations out of the newest batch's payload whose rows it writes again later.
+  void strike_overwritten(uint64_t batch, std::string& payload) const;
 
   // One evaluation: begin(), then writes, then nothing or rollback().
   void begin() { undoable_ = 0; }
@@ -67,6 +70,7 @@ class Overlay {
     uint32_t hash = 0;
     Write* next_in_bucket = nullptr;
     Write* overwritten = nullptr;  // valid while this write can be rolled back
+    SortedRows::iterator sorted;   // of a newest write, while there are sorted rows
     std::unique_ptr<char[]> bytes;
   };
 

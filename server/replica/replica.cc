@@ -35,6 +35,7 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string des
       options_(options),
       evaluator_(tablet, bounds_, options_, [&host] { return host.random(); }),
       queues_(options, host.metrics().waiting_bytes),
+      receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
   clock_.followed(tablet.applied().time_ms, host_.now());
 }
@@ -124,6 +125,7 @@ void Replica::lose_leadership() {
     for (ParkedReply& parked : replies) sort_out(parked);
   }
   for (auto& [id, waiting] : queues_.take_all()) {
+    discard_detached(waiting);
     if (!waiting.proposed) again.emplace_back(waiting.order, std::move(waiting.command));
   }
   std::vector<ParkedReply> committed;
@@ -137,6 +139,10 @@ void Replica::lose_leadership() {
   batch_commands_.clear();
   rounds_.clear();
   detached_ready_.clear();
+  bulk_ready_.clear();
+  open_prefixes_ = {};
+  receipts_.forget_pending();
+  waiters_.dismiss_all(applied());
   fetches_waiting_.clear();
   page_fetches_ = 0;
   chunking_.clear();
@@ -152,6 +158,7 @@ void Replica::lose_leadership() {
   std::vector<std::string_view> argv;
   for (const auto& [order, command] : again) host_.redispatch(command.call(argv), range_);
   for (auto& [batch, task] : tasks) task();  // they see that the leadership they belong to is gone
+  answer_dismissed();
 }
 
 void Replica::abandon() {
@@ -161,7 +168,7 @@ void Replica::abandon() {
 void Replica::propose_batch() {
   if (evaluator_.batch().empty()) return;
   // It goes with what is evaluated next once enough is committed; meanwhile writes wait.
-  if (core().may_propose() && !core().has_room(evaluator_.batch().bytes().size())) return;
+  if (core().may_propose() && !core().has_room(open_bytes())) return;
   if (!propose(evaluator_.take_batch(), batch_replies_)) proposal_refused();
 }
 
@@ -173,7 +180,7 @@ void Replica::proposal_refused() {
 }
 
 bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
-  evaluator_.fill_header(payload);
+  DataEntry::finish(payload, evaluator_.version_counter(), receipts_.take_open());
   consensus::Propose propose;
   propose.proposal.type = consensus::EntryType::kData;
   propose.proposal.time_ms = turn_ms_;
@@ -202,6 +209,8 @@ void Replica::end_turn(bool gather) {
   if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
   if (queues_.held(WaitsFor::kMemory) > 0 && host_.admits_writes(*this) && host_.has_memory_for_large()) resume_held();
   if (!chunking_.empty() || !chunks_done_.empty()) serve_chunks();
+  if (!bulk_ready_.empty()) serve_bulk();
+  if (waiters_.has_work()) serve_waiters();
   if (leading_ && !gather) propose_batch();
   if (round_ != 0 && leading_) {
     const uint64_t round = std::exchange(round_, 0);
@@ -239,6 +248,7 @@ void Replica::end_install(bool ok, const storage::AppliedPosition& position, con
   if (!ok) return;
   parts_applied_ = part_place_ = 0;
   open_chunks_.clear();
+  receipts_.missed_up_to(position.index);
   log_.snapshot_installed();
   clock_.followed(position.time_ms, host_.now());
   consensus::SnapshotInstalled installed;

@@ -18,14 +18,17 @@
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/replica/batch_commands.h"
+#include "server/replica/bulk_rows.h"
 #include "server/replica/command_call.h"
 #include "server/replica/command_queues.h"
 #include "server/replica/evaluator.h"
 #include "server/replica/internal_commands.h"
 #include "server/replica/log_driver.h"
 #include "server/replica/range_clock.h"
+#include "server/replica/receipts.h"
 #include "server/replica/replica_host.h"
 #include "server/replica/replica_options.h"
+#include "server/replica/waiters.h"
 #include "sharding/range_descriptor.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/stats.h"
@@ -89,6 +92,11 @@ class Replica final : private LogDriverOwner {
   // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
   // has.
   bool expire_due(size_t keys_max);
+
+  // Sends blocked clients back to their nodes: those of a node that is lost, and those that were not renewed in time.
+  void dismiss_waiters(NodeId node);
+  void expire_waiters();
+  size_t waiters() const { return waiters_.size(); }
 
   // Chunks of a long string are on their way into the log.
   bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
@@ -169,6 +177,11 @@ class Replica final : private LogDriverOwner {
   // Evaluation (replica_evaluate.cc)
   void begin_turn();
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
+                WaitingCommand* waiting);
+  size_t open_bytes() const { return evaluator_.batch().bytes().size() + receipts_.open_bytes(); }
+  void expire_overdue(WaitingCommand& waiting, std::string_view key);
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
   bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order, uint64_t seen_batch);
   void park(ParkedReply parked, uint64_t wait_batch);
@@ -183,6 +196,7 @@ class Replica final : private LogDriverOwner {
   void fetch_done(uint64_t id, std::vector<std::string> row_keys, const std::vector<storage::RowPage>& pages,
                   Result<storage::FetchResult> result);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
+  static std::string read_error_reply(const Error& error);
   void run_waiting(uint64_t id);
   void run_ready();
   void run_one(WaitingCommand& waiting);
@@ -194,23 +208,38 @@ class Replica final : private LogDriverOwner {
   bool must_hold(const CommandCall& call);
   // More is proposed and not committed than the log takes beside another batch: writes wait.
   bool log_is_full() const {
-    return !detached_ready_.empty() || !core().has_room(evaluator_.batch().bytes().size() + options_.batch_bytes_max);
+    return !detached_ready_.empty() || !core().has_room(open_bytes() + options_.batch_bytes_max);
   }
   void resume_behind();
   void finish_waiting(WaitingCommand& waiting);
   void answer_waiting(WaitingCommand& waiting, std::string_view reply);
 
-  // Commands with many arguments (replica_detached.cc)
+  // Long commands (replica_detached.cc)
   bool is_detached(const CommandCall& call) const;
   void detach(WaitingCommand& waiting);
   void start_detached(WaitingCommand& waiting);
-  void evaluate_detached(WaitingCommand& waiting);
-  void detached_evaluated(WaitingCommand& waiting);
-  void fetch_detached(WaitingCommand& waiting);
+  void read_freely(WaitingCommand& waiting);
+  void step_detached(WaitingCommand& waiting);
+  void detached_stepped(WaitingCommand& waiting);
+  void discard_detached(WaitingCommand& waiting);
+  void start_again(WaitingCommand& waiting);
   void propose_detached();
   bool propose_detached(WaitingCommand& waiting);
   // `task` runs with the waiting command, if there still is one.
   std::move_only_function<void()> with_waiting(uint64_t id, void (Replica::*task)(WaitingCommand&));
+
+  // Bulk rows (replica_bulk.cc)
+  void serve_bulk();
+  void propose_piece(WaitingCommand& waiting);
+  void sweep_bulk();
+  void load_open_prefixes();
+
+  // Blocking commands (replica_blocking.cc)
+  bool evaluate_attempt(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool evaluate_wake(const CommandCall& call, const Attempt& wake, WaitingCommand* waiting);
+  bool add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply);
+  void serve_waiters();
+  void answer_dismissed();
 
   // Long strings (replica_chunks.cc)
   void start_chunks(WaitingCommand& waiting);
@@ -294,6 +323,13 @@ class Replica final : private LogDriverOwner {
   std::vector<std::string> due_keys_;  // meta rows, for expire_due()
   CommandQueues queues_;
   std::deque<uint64_t> detached_ready_;  // ids of commands whose effects are to be proposed
+  std::deque<uint64_t> bulk_ready_;      // and of those with a piece of bulk rows
+  OpenPrefixes open_prefixes_;
+  bool loading_prefixes_ = false;
+  size_t free_reads_ = 0;
+  Receipts receipts_;
+  Waiters waiters_;
+  bool serving_waiters_ = false;
   bool running_ready_ = false;
   size_t page_fetches_ = 0;                                                 // under way
   std::deque<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;  // for their end, by waiting command

@@ -84,15 +84,13 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   } else {
     clock_.followed(entry.time_ms, host_.now());
   }
-  std::string_view operations;
-  if (entry.type == consensus::EntryType::kData) {
-    if (entry.payload.size() < kBatchHeader) {
-      host_.replica_failed(*this, Error{ErrorCode::kCorruption, "an entry is too short"});
-      return true;
-    }
-    position.version_counter = std::max(position.version_counter, get_fixed<uint64_t>(entry.payload.view().data()));
-    operations = entry.payload.view().substr(kBatchHeader + part_place_);
+  const auto data = entry.type == consensus::EntryType::kData ? DataEntry::decode(entry.payload.view()) : DataEntry();
+  if (!data) {
+    host_.replica_failed(*this, Error{ErrorCode::kCorruption, "an entry is too short"});
+    return true;
   }
+  position.version_counter = std::max(position.version_counter, data->version_counter);
+  const std::string_view operations = data->operations.substr(part_place_);
   size_t count = operations_left;
   const bool whole = entry.payload.size() <= options_.applied_whole_max && part_place_ == 0;
   const std::string_view part = whole ? operations : first_part(operations, count);
@@ -107,7 +105,7 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   const bool waited = !unapplied_batches_.empty() && unapplied_batches_.front().index == entry.index;
   const bool own = leading_ && !pending_.empty() && pending_.front().index == entry.index;
   const uint64_t batch = waited ? unapplied_batches_.front().number : own ? pending_.front().number : 0;
-  if (batch != 0) evaluator_.applied({batch, kBatchHeader + part_place_ + part.size()});
+  if (batch != 0) evaluator_.applied({batch, last ? SIZE_MAX : kBatchHeader + part_place_ + part.size()});
   if (!last) {
     operations_left -= std::min(operations_left, count);
     parts_applied_ += count;
@@ -116,6 +114,7 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   }
   operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);  // about
   parts_applied_ = part_place_ = 0;
+  receipts_.applied(entry.index, position.time_ms, data->receipts);
   host_.metrics().entries_applied.add_owned();
   if (waited) {
     UnappliedBatch done = std::move(unapplied_batches_.front());

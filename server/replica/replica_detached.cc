@@ -1,14 +1,29 @@
-// Commands with many arguments: evaluated in the background (detached_command.h), proposed as an entry of their own.
+// Long commands: evaluated in the background (detached_command.h), proposed as an entry of their own.
 #include <algorithm>
 #include <utility>
 
+#include "server/commands/keys.h"
 #include "server/replica/detached_command.h"
 #include "server/replica/replica.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+#include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
-constexpr size_t kRowsAtOnce = 4096;  // of a fetch: what it brings is taken over on the loop
+constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pinned
+constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
+
+std::vector<std::string> prefixes_to_pin(const CommandCall& call) {
+  const bool unnamed_keys = is_exec(*call.spec) || reads_by_pattern(*call.spec);
+  std::vector<std::string> prefixes;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    if (prefixes.size() <= kPinnedKeysMax)
+      sharding::append_key_prefix(prefixes.emplace_back(), call.place.keyspace, sharding::key_slot(key), key);
+  });
+  return unnamed_keys || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
+}
 }  // namespace
 
 bool Replica::is_detached(const CommandCall& call) const {
@@ -27,61 +42,73 @@ std::move_only_function<void()> Replica::with_waiting(uint64_t id, void (Replica
 
 void Replica::detach(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
-  waiting.data_epoch = evaluator_.data_epoch();
   // What was written to its keys before is read from the tablet.
   after_batch(newest_batch(), with_waiting(waiting.id, &Replica::start_detached));
 }
 
 void Replica::start_detached(WaitingCommand& waiting) {
-  if (waiting.data_epoch != evaluator_.data_epoch()) return detach(waiting);  // a FLUSHALL is not applied yet
+  if (waiting.data_epoch != evaluator_.data_epoch()) return start_again(waiting);  // a FLUSHALL is not applied yet
   begin_turn();
-  DetachedCommand::Facts facts;
-  facts.now_ms = turn_ms_;
-  facts.first_version = evaluator_.version_counter() + 1;
-  facts.seed = host_.random() | 1;
-  facts.whole_bytes_max = options_.whole_bytes_max;
-  facts.exploded = evaluator_.version_counter() != 0;
-  facts.data_epoch = evaluator_.data_epoch();
-  waiting.detached = std::make_shared<DetachedCommand>(waiting.command, facts);
-  evaluate_detached(waiting);
-}
-
-void Replica::evaluate_detached(WaitingCommand& waiting) {
-  host_.run_in_background([command = waiting.detached] { command->evaluate(); },
-                          with_waiting(waiting.id, &Replica::detached_evaluated));
-}
-
-void Replica::detached_evaluated(WaitingCommand& waiting) {
+  std::vector<std::string_view> argv;
+  const DetachedCommand::Facts facts{turn_ms_, evaluator_.version_counter(), host_.random() | 1};
+  waiting.detached = std::make_shared<DetachedCommand>(waiting.command, facts, options_,
+                                                       tablet_.pin(prefixes_to_pin(waiting.command.call(argv))));
   host_.metrics().evaluations.add_owned();
-  if (waiting.detached->leader_wanted()) {
-    waiting.evaluate_here = true;
-    waiting.waits_for = WaitsFor::kNothing;
-    run_waiting(waiting.id);
-  } else if (waiting.detached->done()) {
-    detached_ready_.push_back(waiting.id);
-    host_.touch(*this);
-  } else {
-    fetch_detached(waiting);
-  }
+  if (waiting.only_reads && free_reads_ < kFreeReadsMax && core().may_serve(host_.now())) return read_freely(waiting);
+  step_detached(waiting);
 }
 
-// The rows that it lacks, some at a time; then it is evaluated again.
-void Replica::fetch_detached(WaitingCommand& waiting) {
-  storage::FetchRequest request = waiting.detached->take_missing(kRowsAtOnce);
-  if (request.rows.empty() && request.prefixes.empty()) return evaluate_detached(waiting);
-  host_.metrics().row_fetches.add_owned();
-  std::vector<std::string> rows = request.rows;
-  std::vector<storage::RowPage> pages = request.prefixes;
-  tablet_.fetch(std::move(request),
-                [this, alive = alive_, id = waiting.id, leadership = leadership_, rows = std::move(rows),
-                 pages = std::move(pages)](Result<storage::FetchResult> result) mutable {
-                  if (!*alive || leadership != leadership_) return;
-                  WaitingCommand* waiting = queues_.find(id);
-                  if (waiting == nullptr) return;
-                  if (!result) return fetch_failed(*waiting, result.error());
-                  waiting->detached->fetched().add(std::move(rows), pages, std::move(*result));
-                  fetch_detached(*waiting);
-                });
+// The lease held when the rows were pinned. The reply is right for that moment, whoever writes or leads later.
+void Replica::read_freely(WaitingCommand& waiting) {
+  ++free_reads_;
+  const auto command = std::move(waiting.detached);
+  auto done = [this, &host = host_, alive = alive_, command, target = waiting.command.target()]() mutable {
+    if (*alive) {
+      --free_reads_;
+      tablet_.report(command->pinned());
+    }
+    if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
+    host.metrics().lookups.add(command->lookups());
+    host.deliver(target, command->reply());
+    host.run_in_background([command] { std::string().swap(command->reply()); }, [] {});
+  };
+  host_.run_in_background([command] { command->step(); }, std::move(done));
+  finish_waiting(waiting);
+}
+
+void Replica::step_detached(WaitingCommand& waiting) {
+  host_.run_in_background([command = waiting.detached] { command->step(); },
+                          with_waiting(waiting.id, &Replica::detached_stepped));
+}
+
+void Replica::detached_stepped(WaitingCommand& waiting) {
+  DetachedCommand& command = *waiting.detached;
+  if (const auto& error = command.pinned().error()) {
+    tablet_.report(command.pinned());
+    return fetch_failed(waiting, *error);
+  }
+  const bool blocks =
+      is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
+  if (command.leader_wanted() || blocks) {
+    waiting.state.on_loop = true;
+    return start_again(waiting);
+  }
+  (command.piece().empty() ? detached_ready_ : bulk_ready_).push_back(waiting.id);
+  host_.touch(*this);
+}
+
+void Replica::discard_detached(WaitingCommand& waiting) {
+  if (!waiting.detached) return;
+  open_prefixes_.abandon(waiting.id);
+  waiting.detached->cancel();
+  // It may have millions of rows to free.
+  host_.run_in_background([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
+}
+
+void Replica::start_again(WaitingCommand& waiting) {
+  discard_detached(waiting);
+  waiting.waits_for = WaitsFor::kNothing;
+  run_waiting(waiting.id);
 }
 
 void Replica::propose_detached() {
@@ -96,14 +123,14 @@ void Replica::propose_detached() {
 // False: the log has no room yet.
 bool Replica::propose_detached(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
-  if (command.facts().data_epoch != evaluator_.data_epoch()) {  // it has seen what a FLUSHALL has deleted since
-    detach(waiting);
+  if (waiting.data_epoch != evaluator_.data_epoch()) {  // it has seen what a FLUSHALL has deleted since
+    start_again(waiting);
     return true;
   }
   begin_turn();
   const ReplyTarget target = waiting.command.target();
   if (command.effects().empty()) {
-    std::string bytes = command.reply();
+    std::string bytes = std::move(command.reply());
     std::vector<std::string_view> argv;
     const CommandCall call = waiting.command.call(argv);
     RespWriter reply(bytes, call.proto);
@@ -118,13 +145,23 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
   propose_batch();  // what was evaluated before comes first
   if (leadership != leadership_) return true;
   const size_t size = command.effects().bytes().size();
-  if (!evaluator_.batch().empty() || (core().may_propose() && !core().has_room(size))) return false;
+  if (!evaluator_.batch().empty() || (core().may_propose() && !core().has_room(size + 2 * Receipts::kReplyMax)))
+    return false;
 
-  evaluator_.note_detached(std::string_view(command.effects().bytes()).substr(kBatchHeader), command.last_version());
+  const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
+  evaluator_.reserve_versions(command.last_version());
+  evaluator_.note_detached(operations);
+  waiters_.changed(operations);
+  open_prefixes_.close(waiting.id, command.effects());
   host_.metrics().lookups.add(command.lookups());
   host_.wrote(*this, size);
+  std::vector<std::string_view> argv;
+  if (const auto attempt =
+          is_attempt(*waiting.command.spec()) ? Attempt::parse(waiting.command.call(argv).argv) : std::nullopt) {
+    receipts_.add(attempt->ticket, command.reply(), evaluator_.batch_number());
+  }
   std::vector<ParkedReply> replies;
-  replies.emplace_back(target, command.reply(), waiting.order).after_applied = true;
+  replies.emplace_back(target, std::move(command.reply()), waiting.order).after_applied = true;
   const uint64_t id = waiting.id, number = evaluator_.batch_number();
   waiting.proposed = true;
   if (!propose(command.effects().take(), replies)) {

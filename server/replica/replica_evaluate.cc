@@ -23,6 +23,9 @@ void Replica::begin_turn() {
     evaluator_.begin_leadership(leading_term_, leadership_, tablet_.applied().version_counter);
     for (const auto& [version, prefix] : open_chunks_.prefixes()) evaluator_.open_batch().remove_prefix(prefix);
   }
+  // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
+  if (evaluator_.version_counter() == 0 && queues_.all().empty() && host_.level() >= kCollectionsLevel)
+    evaluator_.reserve_versions(kMarkedVersions);
 }
 
 bool Replica::execute(const CommandCall& call, RespWriter& reply) {
@@ -49,7 +52,11 @@ bool Replica::execute(const CommandCall& call, RespWriter& reply) {
   const bool behind = (call.spec->flags & kWrite) != 0 && (queues_.held(WaitsFor::kLog) > 0 || log_is_full());
   const bool hold_back = !behind && must_hold(call);
   const bool detached = is_detached(call);
-  if (!behind && !hold_back && !detached && !queues_.conflicts(call)) return evaluate(call, reply, nullptr);
+  if (!behind && !hold_back && !detached && !queues_.conflicts(call)) {
+    const bool replied = evaluate(call, reply, nullptr);
+    if (!replied && waiters_.has_work()) serve_waiters();
+    return replied;
+  }
   WaitingCommand* waiting = enqueue(call);
   if (waiting == nullptr) {
     reply.error(kBusy);
@@ -83,9 +90,22 @@ bool Replica::read_at_once(const CommandCall& call, RespWriter& reply) {
 }
 
 bool Replica::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  if (is_attempt(*call.spec)) return evaluate_attempt(call, reply, waiting);
   const size_t reply_start = reply.size();
+  return conclude(call, reply, reply_start, run_evaluator(call, reply, waiting), waiting);
+}
+
+Evaluation Replica::run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const Evaluation result = evaluator_.evaluate(call, reply, turn_ms_, waiting != nullptr ? &waiting->state : nullptr);
   host_.metrics().evaluations.add_owned();
+  const std::string_view batch = evaluator_.batch().bytes();
+  if (!waiters_.empty()) waiters_.changed(batch.substr(batch.size() - result.effect_bytes));
+  return result;
+}
+
+// Lets the reply go, or has the command wait for what its evaluation needs.
+bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
+                       WaitingCommand* waiting) {
   if (result.outcome == Evaluation::Outcome::kReplied) {
     host_.metrics().lookups.add(result.lookups);
     const uint64_t order = waiting != nullptr ? waiting->order : next_order_++;
@@ -101,8 +121,16 @@ bool Replica::evaluate(const CommandCall& call, RespWriter& reply, WaitingComman
   }
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
     start_chunks(*waiting);
-  } else {
+  } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
     start_fetch(*waiting);
+  } else {
+    // Both may end the command, which its caller still looks at. So they begin in the next turn.
+    const bool overdue = result.outcome == Evaluation::Outcome::kOverdue;
+    if (overdue) evaluator_.take_overdue(waiting->state);
+    waiting->waits_for = WaitsFor::kRows;
+    waiting->state.fetched.clear();
+    waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote;
+    host_.run_later(with_waiting(waiting->id, overdue ? &Replica::start_again : &Replica::detach));
   }
   return false;
 }
@@ -113,7 +141,7 @@ void Replica::park_write(const CommandCall& call, RespWriter& reply, size_t repl
   batch_replies_.emplace_back(call.target, reply.buffer().substr(reply_start), order).number =
       batch_commands_.add(call);
   reply.rollback(reply_start);
-  if (evaluator_.batch().bytes().size() >= options_.batch_bytes_max) propose_batch();
+  if (open_bytes() >= options_.batch_bytes_max) propose_batch();
 }
 
 // Decides what the reply of a command without effects waits for. True: nothing.

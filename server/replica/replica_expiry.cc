@@ -9,6 +9,7 @@ namespace cairn::server {
 bool Replica::expire_due(size_t keys_max) {
   if (!leads()) return false;
   begin_turn();
+  sweep_bulk();
   const bool more = due_keys_.empty() && tablet_.take_due(turn_ms_, keys_max, due_keys_);
   if (due_keys_.empty()) return more;
   std::vector<std::string> keys(due_keys_.size());
@@ -22,6 +23,20 @@ bool Replica::expire_due(size_t keys_max) {
   if (replied && reply.starts_with('-')) return false;  // too much waits: they are tried again
   due_keys_.clear();
   return more;
+}
+
+// One step for a command that has met a hash with many due fields. The command holds the key meanwhile.
+void Replica::expire_overdue(WaitingCommand& waiting, std::string_view key) {
+  const std::string_view argv[] = {kExpireDueCommand.name, key};
+  std::string unused;
+  RespWriter reply(unused, 2);
+  const Evaluation result =
+      evaluator_.evaluate({&kExpireDueCommand, argv, {keyspace(), 0}, 2, {}}, reply, turn_ms_, &waiting.state);
+  if (result.outcome != Evaluation::Outcome::kReplied) return start_fetch(waiting);
+  waiting.state.overdue.reset();
+  waiting.state.fetched.clear();
+  waiting.waits_for = WaitsFor::kRows;
+  after_batch(newest_batch(), with_waiting(waiting.id, &Replica::start_again));
 }
 
 }  // namespace cairn::server

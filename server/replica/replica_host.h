@@ -51,6 +51,7 @@ class ReplicaHost {
   virtual Instant now() const = 0;
   virtual uint64_t wall_ms() const = 0;
   virtual uint64_t random() = 0;
+  virtual uint32_t level() const = 0;  // of the cluster
   virtual storage::SharedLog& log() = 0;
   // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
   virtual void touch(Replica& replica) = 0;

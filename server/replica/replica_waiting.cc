@@ -79,7 +79,11 @@ void Replica::fetch_failed(WaitingCommand& waiting, const Error& error) {
   // Whose files are damaged leads no longer, a moment from now: lose_leadership() has the command run elsewhere.
   const bool damage = error.code == ErrorCode::kCorruption;
   if (damage && core().configuration().voters.size() > 1) return;
-  answer_waiting(waiting, "-ERR reading the key from disk failed: " + to_string(error) + "\r\n");
+  answer_waiting(waiting, read_error_reply(error));
+}
+
+std::string Replica::read_error_reply(const Error& error) {
+  return "-ERR reading the key from disk failed: " + to_string(error) + "\r\n";
 }
 
 // Runs the command, unless something is missing that it waits for.
@@ -100,6 +104,7 @@ void Replica::run_ready() {
       break;
     }
     if (WaitingCommand* waiting = queues_.take_ready()) run_one(*waiting);
+    if (waiters_.has_work()) serve_waiters();
   }
   running_ready_ = false;
 }
@@ -137,7 +142,8 @@ void Replica::run_one(WaitingCommand& waiting) {
   // One whose long strings are written already only has to name them.
   const bool hold_back = waiting.state.chunked.empty() ? must_hold(call) : !host_.admits_writes(*this);
   if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
-  if (!waiting.evaluate_here && is_detached(call)) return detach(waiting);
+  if (waiting.state.overdue) return expire_overdue(waiting, *waiting.state.overdue);
+  if (!waiting.state.on_loop && is_detached(call)) return detach(waiting);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   const uint64_t leadership = leadership_;
@@ -179,7 +185,7 @@ void Replica::resume_held() {
       refuse_for_room(*waiting);
     }
   }
-  if (!chunking_.empty()) host_.touch(*this);
+  if (!chunking_.empty() || !bulk_ready_.empty()) host_.touch(*this);
 }
 
 // Some of what was proposed is committed: writes go on until the log is full again.
@@ -200,9 +206,7 @@ void Replica::answer_waiting(WaitingCommand& waiting, std::string_view reply) {
 
 void Replica::finish_waiting(WaitingCommand& waiting) {
   discard_chunks(waiting);
-  if (waiting.detached) {  // as many rows as it has arguments may be freed
-    host_.run_in_background([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
-  }
+  discard_detached(waiting);
   queues_.remove(waiting);
   run_ready();
 }

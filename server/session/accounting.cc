@@ -127,6 +127,7 @@ void Session::answered_later(const Account& account, uint64_t sequence, bool com
 }
 
 void Session::late_reply(const CommandTrace& trace, std::string_view reply) {
+  if (blocked_) return unblocked(trace, reply);
   if (!hub_.settings.timing()) return account(trace, reply, 0);
   const Instant together = hub_.replied_at;
   const Instant now = together != 0 ? together : sink_.now();

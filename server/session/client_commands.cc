@@ -194,7 +194,6 @@ void tracking(const OwnCall& call) {
   call.reply.ok();
 }
 
-// Nothing blocks a connection for long but a pause, and Redis does not unblock those either.
 void unblock(const OwnCall& call) {
   if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
   if (call.argv.size() == 4 && !equals_ignoring_case(call.argv[3], "TIMEOUT") &&
@@ -203,7 +202,8 @@ void unblock(const OwnCall& call) {
   }
   int64_t id = 0;
   if (!parse_integer(call.argv[2], id)) return call.reply.error(kNotAnInteger);
-  call.reply.integer(0);
+  const bool error = call.argv.size() == 4 && equals_ignoring_case(call.argv[3], "ERROR");
+  call.reply.integer(call.sink.unblock(static_cast<uint64_t>(id), error ? Unblock::kError : Unblock::kTimeout));
 }
 
 constexpr OwnCommand kClientAnswers[] = {
@@ -236,7 +236,7 @@ std::string Session::client_line() const {
   std::string flags;
   if (client_.transaction.open()) flags += 'x';
   if (client_.closing) flags += 'c';
-  if (postponed_) flags += 'b';
+  if (blocked()) flags += 'b';
   if (client_.read_only) flags += 'r';
   if (client_.no_evict) flags += 'e';
   if (client_.no_touch) flags += 'T';

@@ -12,6 +12,7 @@
 #include "base/types.h"
 #include "config/settings/redirect.h"
 #include "server/commands/command.h"
+#include "server/session/copy_request.h"
 
 namespace cairn::server {
 
@@ -26,6 +27,9 @@ struct ReplySlot {
   uint64_t session = 0;   // Session::id()
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
 };
+
+// Why a blocking command ends without what it waits for.
+enum class Unblock : uint8_t { kTimeout, kError, kClosed };
 
 struct TopologyNode {
   NodeId id;
@@ -79,8 +83,17 @@ class CommandSink {
   // never run, and so are later ones that would have to wait.
   virtual void client_closed(uint64_t /*session*/) {}
 
+  // Ends the blocking command of a connection. False: it has none.
+  virtual bool unblock(uint64_t /*session*/, Unblock /*reason*/) { return false; }
+  virtual int64_t certain_followers() const { return 0; }  // that have every acknowledged write
+  // The reply comes later. False: there is no range to ask, and none comes.
+  virtual bool await_copies(const CopyRequest& /*request*/, WrittenSlots /*written*/, ReplySlot /*where*/) {
+    return false;
+  }
+
   // The keys of a multi-key command may be in any slots and run as one command (`sharding: whole`).
   virtual bool whole() const = 0;
+  virtual uint32_t level() const { return kBuildLevel; }  // of the cluster
   virtual RedirectMode redirect_mode() const = 0;
   // Advertised owner of a place; `moved_to` = "host:port". True if that is this node.
   virtual bool advertised_here(KeyPlace place, std::string* moved_to) const = 0;

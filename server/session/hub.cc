@@ -69,6 +69,11 @@ void SessionHub::resume_postponed() {
   }
 }
 
+size_t SessionHub::blocked() const {
+  return static_cast<size_t>(
+      std::ranges::count_if(sessions_, [](const auto& entry) { return entry.second->blocked(); }));
+}
+
 size_t SessionHub::postponed() const {
   return static_cast<size_t>(
       std::count_if(sessions_.begin(), sessions_.end(), [](const auto& entry) { return entry.second->postponed(); }));

@@ -96,6 +96,7 @@ class SessionHub {
   bool pauses(const CommandSpec& spec) const {
     return pause_ == PauseMode::kAll || (pause_ == PauseMode::kWrites && (spec.flags & kWrite) != 0);
   }
+  size_t blocked() const;    // by a command or by a pause
   size_t postponed() const;  // connections that wait for the end of a pause
 
   // A command of `session` was answered after `took`, which is notable, at `second` since 1970.

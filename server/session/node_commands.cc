@@ -46,6 +46,13 @@ void time(const OwnCall& call) {
   }
 }
 
+// WAIT and WAITAOF where they do not block: inside MULTI, and with wrong arguments.
+void copies_now(const OwnCall& call) {
+  CopyRequest request;
+  const std::string_view error = request.parse(call.argv);
+  error.empty() ? request.answer(call.sink.certain_followers(), call.reply) : call.reply.error(error);
+}
+
 constexpr OwnCommand kNodeAnswers[] = {
     {"ACL", [](const OwnCall& c) { answer_acl(c.subcommand_name(), c.argv, !c.sink.requirepass().empty(), c.reply); }},
     {"CLUSTER", cluster},
@@ -57,6 +64,8 @@ constexpr OwnCommand kNodeAnswers[] = {
     {"MODULE", [](const OwnCall& c) { c.reply.array(0); }},
     {"SLOWLOG", [](const OwnCall& c) { answer_slowlog(c.subcommand_name(), c.argv, c.hub, c.reply); }},
     {"TIME", time},
+    {"WAIT", copies_now},
+    {"WAITAOF", copies_now},
 };
 
 }  // namespace

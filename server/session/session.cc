@@ -6,6 +6,7 @@
 #include "server/commands/command_info.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
+#include "server/commands/keys.h"
 #include "server/session/own_commands.h"
 #include "sharding/slot.h"
 
@@ -76,6 +77,7 @@ void Session::input_filled(size_t bytes) {
 void Session::on_client_end() {
   if (std::exchange(client_ended_, true)) return;
   sink_.client_closed(client_.id);
+  stop_blocking();
   if (client_.closing) return;
   if (room_ == Room::kWanted) refuse_room();
   resume();
@@ -299,6 +301,10 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
     return reject(wrong_arity(full_name(*spec, subcommand)));
   }
   if (!authenticated() && !(spec->flags & kNoAuth)) return reject("NOAUTH Authentication required.");
+  if (spec->level > kFirstLevel && spec->level > sink_.level()) {
+    return reject("ERR " + std::string(spec->name) +
+                  " is available when all nodes have run the new version for cluster.upgrade_delay");
+  }
   last_command_ = spec;
   last_subcommand_ = subcommand;
   const SessionCommand own = spec->session;
@@ -311,6 +317,8 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
   if (subcommand != nullptr && runs_in_range(*subcommand)) return execute_subcommand(*subcommand, argv);
   if (subcommand != nullptr && own == SessionCommand::kClient) switch_replies(subcommand->name, argv);
   if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
+  if (((spec->flags & kBlocking) != 0 || own == SessionCommand::kWait) && blocks(*spec, argv))
+    return execute_blocking(*spec, argv);
   switch (spec->place) {
     case CommandPlace::kRange: return execute_in_range(*spec, argv);
     case CommandPlace::kScatter: return execute_scattered(*spec, argv);
@@ -338,6 +346,7 @@ bool Session::redirected(const CommandSpec& spec, KeyPlace place) {
 }
 
 void Session::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account) {
+  if (spec.flags & kWrite) written_.add(place.slot);
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
@@ -359,7 +368,7 @@ void Session::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint
 void Session::execute_in_range(const CommandSpec& spec, Argv argv) {
   const auto place = place_of_keys(spec, argv);
   if (!place) return answer_error(kSeveralSlots);
-  if (redirected(spec, *place)) return;
+  if (redirected(spec, *place) || (reads_by_pattern(spec) && !run_alone(spec, argv))) return;
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(spec, sequence);
   hand_over(spec, argv, *place, sequence);
@@ -445,13 +454,8 @@ void Session::execute_everywhere(const CommandSpec& spec, Argv argv) {
   } else if (const std::string_view error = scan_error(spec, argv); !error.empty()) {
     return answer_error(error);
   }
-  if (!replies_.empty() && !runs_alone_) {
-    held_ = &spec;
-    held_argv_.assign(argv.begin(), argv.end());
-    return;
-  }
-  runs_alone_ = true;
-  scans_ = spec.name == kScan;
+  if (!run_alone(spec, argv)) return;
+  if (spec.flags & kWrite) written_.add_all();
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(spec, sequence);
   if (scans_ && scan_at_once(spec, argv, sequence)) return;
@@ -469,11 +473,23 @@ bool Session::scan_at_once(const CommandSpec& spec, Argv argv, uint64_t sequence
   return true;
 }
 
+bool Session::run_alone(const CommandSpec& spec, Argv argv) {
+  if (!replies_.empty() && !runs_alone_) {
+    held_ = &spec;
+    held_argv_.assign(argv.begin(), argv.end());
+    return false;
+  }
+  scans_ = spec.name == kScan;
+  return runs_alone_ = true;
+}
+
 void Session::execute_held() {
   const CommandSpec& spec = *std::exchange(held_, nullptr);
   const std::vector<std::string> owned = std::exchange(held_argv_, {});
   const std::vector<std::string_view> argv(owned.begin(), owned.end());
-  execute_everywhere(spec, argv);
+  if (spec.session == SessionCommand::kExec) return execute_exec();
+  if (reads_by_pattern(spec)) return execute_in_range(spec, argv);
+  blocks(spec, argv) ? execute_blocking(spec, argv) : execute_everywhere(spec, argv);
 }
 
 }  // namespace cairn::server

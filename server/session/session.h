@@ -110,6 +110,9 @@ class Session : private ReplyObserver {
   // A command waits for the end of a CLIENT PAUSE.
   bool postponed() const { return postponed_; }
   void resume();
+  bool blocked() const { return blocked_ || postponed_; }
+  // The node stops: blocking commands end as if their time was over.
+  void stop_blocking();
 
   size_t pending_bytes() const { return output_.size() + replies_.held_bytes(); }
   size_t outstanding_commands() const { return replies_.size(); }
@@ -180,7 +183,12 @@ class Session : private ReplyObserver {
   void hand_over_parts();
   void execute_everywhere(const CommandSpec& spec, Argv argv);
   bool scan_at_once(const CommandSpec& spec, Argv argv, uint64_t sequence);
+  bool run_alone(const CommandSpec& spec, Argv argv);  // false: it is held until the earlier replies have come
   void execute_held();
+  // session_blocking.cc
+  static bool blocks(const CommandSpec& spec, Argv argv);
+  void execute_blocking(const CommandSpec& spec, Argv argv);
+  void unblocked(const CommandTrace& trace, std::string_view reply);
   // Of all keys of a command; none: they are in several. Requires: it has keys.
   std::optional<KeyPlace> place_of_keys(const CommandSpec& spec, Argv argv) const;
   KeyPlace place_of(std::string_view key) const { return {client_.keyspace, sharding::key_slot(key)}; }
@@ -258,6 +266,9 @@ class Session : private ReplyObserver {
   bool postponed_ = false;
   bool client_ended_ = false;
   bool yields_ = false;
+  bool blocked_ = false;
+  bool may_block_ = true;
+  WrittenSlots written_;
   Duration worked_ = 0;  // in this turn
   Room room_ = Room::kNone;
   size_t upload_seen_ = 0;             // of a large command, when watch_upload() looked last; kNotSeen: it did not

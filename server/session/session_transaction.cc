@@ -43,6 +43,9 @@ std::optional<KeyPlace> Session::place_of_keys(const CommandSpec& spec, Argv arg
     one = one && (!place || *place == of_key);
     place = of_key;
   });
+  // Where malformed arguments name no key, any range can answer the error.
+  if (!place) return client_.transaction.place().value_or(place_of({}));
+  one = one && (!reads_by_pattern(spec) || patterns_stay_in_slot(spec, argv, place->slot) || sink_.whole());
   return one ? place : std::nullopt;
 }
 
@@ -111,6 +114,8 @@ void Session::execute_watch(Argv argv) {
 
 void Session::execute_exec() {
   if (!client_.transaction.open()) return answer_error("ERR EXEC without MULTI");
+  const auto by_pattern = [](const QueuedCommand& command) { return reads_by_pattern(*command.spec); };
+  if (std::ranges::any_of(client_.transaction.commands(), by_pattern) && !run_alone(*find_command("EXEC"), {})) return;
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;
@@ -173,6 +178,7 @@ void Session::answer_queued(const QueuedCommand& command, std::string& target) {
 // Later commands wait for the reply: awaits_replies().
 void Session::hand_over_awaited(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
   runs_alone_ = true;
+  written_.add(place.slot);
   awaited_.sequence = replies_.open(bytes_of(argv));
   time_reply(*account.spec, awaited_.sequence);
   std::string bytes;

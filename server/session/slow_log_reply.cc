@@ -1,5 +1,6 @@
 #include <vector>
 
+#include "server/commands/command_info.h"
 #include "server/resp/number.h"
 #include "server/session/node_commands.h"
 #include "server/session/wording.h"

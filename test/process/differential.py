@@ -45,6 +45,7 @@ class Status(bytes):
 
 Map = type("Map", (list,), {})  # of RESP3, as a list of pairs
 Set = type("Set", (list,), {})
+Double = type("Double", (bytes,), {})
 Verbatim = type("Verbatim", (bytes,), {})
 
 
@@ -92,6 +93,8 @@ class Client:
             return Set(self.read() for _ in range(int(rest)))
         if kind == b"%":
             return Map((self.read(), self.read()) for _ in range(int(rest)))
+        if kind == b",":
+            return Double(rest)
         if kind == b"_":
             return None
         raise ConnectionError("unknown reply %r from %s" % (line, self.name))
@@ -476,6 +479,8 @@ def shape(value, depth=0):
 
 
 NOT_IN_REDIS = {b"clusterscan"}  # Valkey has it
+NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
+                    b"waitaof".split())  # of later versions
 # Arguments are separated by commas.
 # Their documentation differs: Redis tells no arguments of the first two, Cairn refuses some of the third; the last is told more simply.
 OTHER_DOCS = {b"command|getkeys", b"command|getkeysandflags", b"client|tracking", b"client|kill"}

@@ -82,7 +82,9 @@ void SimClient::drop_connection() {
   session_.reset();
   machine_ = nullptr;
   received_.clear();
-  outstanding_.clear();  // their outcome stays unknown
+  for (const Pending& unknown : std::exchange(outstanding_, {})) {
+    if (unknown.done) unknown.done({});
+  }
 }
 
 void SimClient::machine_gone(SimMachine& machine) {
@@ -172,10 +174,17 @@ void SimClient::flush_now() {
   send(std::move(request.bytes), std::move(request.pending));
 }
 
+bool SimClient::ask(const std::vector<std::string>& argv, std::function<void(std::string_view)> done) {
+  if (!connect()) return false;
+  send(command_bytes(argv), {{.done = std::move(done)}});
+  return true;
+}
+
 void SimClient::send(std::string bytes, std::vector<Pending> pending) {
   for (Pending& p : pending) outstanding_.push_back(std::move(p));
   const uint64_t connection = connection_;
-  world_.after(world_.random.between(10, 200) * kMicrosecond, [this, connection, bytes = std::move(bytes)] {
+  last_request_ = std::max(last_request_ + 1, world_.now() + world_.random.between(10, 200) * kMicrosecond);
+  world_.at(last_request_, [this, connection, bytes = std::move(bytes)] {
     if (connection != connection_ || !session_) return;
     machine_->run_on_loop([this, connection, bytes] {
       if (connection != connection_ || !session_) return;
@@ -223,6 +232,7 @@ void SimClient::take_replies() {
 void SimClient::settle(const Pending& pending, std::string_view reply) {
   world_.trace("reply", hash64(reply), id_);
   for (size_t index : pending.ops) settle_operation(history_[index], pending.answer, reply);
+  if (pending.done) pending.done(reply);
   switch (pending.answer) {
     case Answer::kWatched: watching_ = reply == "+OK\r\n"; return;
     case Answer::kCount: return end_count(pending.key, reply);

@@ -47,6 +47,9 @@ class SimClient {
   void flush_now();
   // Reads of all keys, for the end; results go to the history.
   void read_everything();
+  // A command outside of the history. `done` gets the reply, or nothing if the connection breaks. False: it was not
+  // sent.
+  bool ask(const std::vector<std::string>& argv, std::function<void(std::string_view reply)> done);
   const std::vector<std::string>& keys() const { return keys_; }
   // What an iteration of SCAN missed, and cursors that cannot be.
   const std::vector<std::string>& problems() const { return problems_; }
@@ -68,6 +71,7 @@ class SimClient {
     std::vector<size_t> ops = {};  // indexes into the history (FLUSHALL, HGETALL: several)
     Answer answer = Answer::kPlain;
     std::string key = {};  // kCount: of the counter; kStable
+    std::function<void(std::string_view)> done = {};
   };
   // Commands on their way into one send().
   struct Request {
@@ -110,7 +114,7 @@ class SimClient {
   uint64_t request_ = 0;     // counts sends; a timeout belongs to one
   uint64_t connection_ = 0;  // counts connections; callbacks of an old one are recognised by it
   std::string received_;
-  Instant last_chunk_ = 0;  // a stream: bytes arrive in order
+  Instant last_chunk_ = 0, last_request_ = 0;  // a stream: bytes arrive in order
   std::deque<Pending> outstanding_;
   bool stopping_ = false;
   bool watching_ = false;                     // WATCH was answered with OK

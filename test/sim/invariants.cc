@@ -5,6 +5,7 @@
 #include "server/commands/row_format.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
+#include "test/support/row_audit.h"
 
 namespace cairn::sim {
 
@@ -76,6 +77,7 @@ std::vector<std::string> Invariants::compare_replicas(
     bool done = false;
     bool failed = false;
     std::string where;
+    std::optional<test::RowAudit> audit;  // of a leader
   };
   std::map<RangeId, std::vector<std::shared_ptr<Content>>> contents;
   size_t left = 0;
@@ -86,12 +88,15 @@ std::vector<std::string> Invariants::compare_replicas(
       auto content = std::make_shared<Content>();
       content->where = machine->address();
       contents[id].push_back(content);
+      if (replica->leads() && replica->tablet().applied().version_counter >= server::kMarkedVersions)
+        content->audit.emplace();
       ++left;
       content->index = replica->tablet().applied().index.value;
       storage::FetchRequest request;
       // Rows that are due may be there or not: compactions drop them.
       const uint64_t now_ms = replica->tablet().applied().time_ms;
       request.visit = [content, now_ms](std::string_view key, std::string_view value) {
+        if (content->audit) content->audit->see(key, value);
         const uint64_t expiry = server::row_expiry(key, value);
         if (expiry != 0 && expiry <= now_ms) return true;
         content->hash = hash64(key, content->hash);
@@ -112,6 +117,7 @@ std::vector<std::string> Invariants::compare_replicas(
   }
   for (const auto& [id, list] : contents) {
     for (const auto& a : list) {
+      if (a->audit && !a->failed && !a->audit->problem().empty()) problems.push_back(a->audit->problem());
       for (const auto& b : list) {
         if (a->index == b->index && !a->failed && !b->failed && (a->hash != b->hash || a->rows != b->rows) && a < b) {
           problems.push_back(fmt::format("range {}: {} and {} differ at index {} ({} and {} rows)", id.value, a->where,

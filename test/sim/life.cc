@@ -13,6 +13,7 @@
 #include "storage/tablet.h"
 #include "test/sim/checker_adapter.h"
 #include "test/sim/client.h"
+#include "test/sim/collection_workload.h"
 #include "test/sim/invariants.h"
 #include "test/sim/nemesis.h"
 #include "test/sim/sim_node.h"
@@ -80,6 +81,10 @@ class Life {
     if (r.chance(0.3)) {
       o.replica.applied_whole_max = r.below(200);
       o.replica.operations_at_once = r.between(1, 3);
+    }
+    if (r.chance(0.6)) {  // commands on collections leave the loop, and write bulk rows
+      o.replica.work_here_max = r.between(1, 250);
+      o.replica.bulk_piece_bytes = r.between(200, 2000);
     }
     const bool chunks = r.chance(0.4);  // nearly every value is a long one
     if (chunks) {
@@ -179,6 +184,12 @@ class Life {
     clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
     clients_.back()->stop();  // does nothing of its own accord
     for (size_t i = 0; i + 1 < clients_.size(); ++i) clients_[i]->start();
+    const bool collections = workload_.flush_all == 0 && world_.random.chance(0.7);
+    for (int i = 0; collections && i < 4; ++i) {
+      clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
+      clients_.back()->stop();
+      collections_.drive(*clients_.back());
+    }
     flusher_aims_ = cold_ && workload_.flush_all > 0;
     if (cold_) {  // rows come from disk, in the background, and take their time
       for (auto& machine : machines_) {
@@ -213,6 +224,7 @@ class Life {
       m->set_disk_slowness(1);
     }
     for (auto& client : clients_) client->stop();
+    collections_.stop();
     const Instant healed = world_.now();
     // Processes that ended themselves are started again, as a service manager would.
     const bool ready = run_until(healed + kHealLimit, [&] {
@@ -273,6 +285,10 @@ class Life {
       }
     }
     if (!invariants_->broken()) scrub_and_mend();
+    run_until(world_.now() + kSecond, [] { return false; });  // leaders go home
+    collections_.read_back(*clients_.back());
+    run_until(world_.now() + 20 * kSecond, idle);
+    run_until(world_.now() + kSecond, [] { return false; });  // XREADGROUP writes, and replicas apply that in parts
     if (!invariants_->broken()) {
       for (std::string& problem : invariants_->compare_replicas(
                [&](Instant limit, const std::function<bool()>&done) { return run_until(limit, done); })) {
@@ -325,6 +341,7 @@ class Life {
 
   void finish() {
     if (invariants_->broken()) violation(invariants_->what());
+    for (const std::string& problem : collections_.problems()) violation(problem);
     bool undecided = false;
     for (const std::string& problem : check_history(history_, &undecided)) violation(problem);
     if (undecided) ++report_.faults["(history undecided)"];
@@ -363,6 +380,7 @@ class Life {
   std::vector<std::unique_ptr<SimClient>> clients_;
   std::unique_ptr<Invariants> invariants_;
   std::unique_ptr<Nemesis> nemesis_;
+  CollectionWorkload collections_{world_};
   bool cold_ = false;
   bool flusher_aims_ = false;
   std::map<const SimMachine*, uint64_t> fetches_seen_;

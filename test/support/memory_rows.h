@@ -37,6 +37,7 @@ class MemoryRows final : public server::RowView {
     drop_kept();
     effect_bytes = 0;
     version_before_ = version_;
+    random_before_ = random_;
   }
   void rollback() {
     for (auto it = undo_.rbegin(); it != undo_.rend(); ++it) {
@@ -48,6 +49,7 @@ class MemoryRows final : public server::RowView {
     }
     undo_.clear();
     version_ = version_before_;
+    random_ = random_before_;
   }
   // Brings in what the last evaluation missed.
   void fetch() {
@@ -76,7 +78,12 @@ class MemoryRows final : public server::RowView {
     if (miss(page.prefix + page.start_after)) return server::RowState::kNeedsRows;
     uint64_t rows = 0, bytes = 0;
     auto it = rows_.lower_bound(std::max(page.prefix, page.start_after));
-    for (; it != rows_.end() && it->first.starts_with(page.prefix) && !page.full(rows, bytes);) {
+    while (page.reverse && it != rows_.begin() && page.reaches((--it)->first) && !page.full(rows, bytes)) {
+      ++rows;
+      end.reached = it->first;
+      if (!visit(it->first, page.cut(it->second))) return server::RowState::kFound;
+    }
+    for (; !page.reverse && it != rows_.end() && page.reaches(it->first) && !page.full(rows, bytes);) {
       if (const std::string next = page.skipped_to(it->first); !next.empty()) {
         it = rows_.lower_bound(next);
         continue;
@@ -171,7 +178,7 @@ class MemoryRows final : public server::RowView {
   std::map<std::string, uint64_t, std::less<>> changed_;
   uint64_t moment_ = 1;
   std::set<std::string, std::less<>> fetched_, missing_;
-  SeededRandom random_{1};
+  SeededRandom random_{1}, random_before_{1};
   uint64_t version_ = 0;
   uint64_t version_before_ = 0;
 };

@@ -4,13 +4,15 @@
 #include <string>
 #include <utility>
 
+#include "base/codec.h"
 #include "server/commands/arguments.h"
+#include "server/commands/collection/call.h"
 #include "server/commands/generic/generic_commands.h"
-#include "server/commands/hash/hash_elements.h"
 #include "server/commands/row_order.h"
 #include "server/commands/session_commands.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "storage/rows/row_page.h"
 
 namespace cairn::server {
 namespace {
@@ -41,10 +43,7 @@ EvalStatus for_each_key(EvalContext& ctx, Argv argv, bool count_corrupt, OnFound
 
 // ---- RENAME and COPY ----
 
-// The element rows of a hash travel as one log entry.
-constexpr size_t kMovedBytesMax = kStringBytesMax;
-constexpr std::string_view kTooLargeToMove = "ERR the hash is too large to be renamed or copied in one step";
-constexpr size_t kElementOverhead = 13;  // of a row key: kind, version, hash of the name
+constexpr uint64_t kCopiedPageBytes = 1u << 20;
 
 struct Pair {
   MetaRow from;  // its payload stays valid until its row is written; that of a string is all of it
@@ -68,37 +67,22 @@ Answered load_pair(EvalContext& ctx, Argv argv, Pair& pair) {
   return first ? first : second;
 }
 
-// Goes on if all rows of a hash are in memory and not too many.
-Answered check_elements(EvalContext& ctx, HashRows& hash) {
-  hash.bytes_max = kMovedBytesMax;
-  hash.too_large = kTooLargeToMove;
-  size_t bytes = 0, row_bytes = hash.key_prefix.size() + kElementOverhead;
-  const auto begin = [&](size_t) { bytes = 0; };
-  const auto add = [&](std::string_view name, std::string_view value) {
-    bytes += row_bytes + name.size() + value.size();
+void copy_rows(Call& call, const std::string& from, const std::string& to) {
+  RowView& rows = call.ctx.rows;
+  if (rows.writes_bulk()) return rows.copy_bulk(from, to);
+  const auto copy = [&](std::string_view key, std::string_view value) {
+    rows.put(to + std::string(key.substr(from.size())), value);
+    call.wrote_row();
+    return call.spend(WorkBudget::kRow * (WorkBudget::of_scanned(value.size()) - 1)) && call.ok();
   };
-  if (const Answered answered = visit_elements(ctx, hash, Values::kRead, begin, add)) return answered;
-  if (bytes > kMovedBytesMax) return fail(ctx, kTooLargeToMove);
-  return std::nullopt;
-}
-
-// Goes on with the meta row of the copy. Requires: check_elements() went on.
-Answered copy_elements(EvalContext& ctx, HashRows& from, KeyAccess& to, MetaRow& copy) {
-  copy = new_exploded_hash(ctx, to, from.meta.expire_ms, !from.texts.empty());
-  copy.count = from.meta.count;
-  return visit_elements(
-      ctx, from, Values::kRead, [](size_t) {},
-      [&](std::string_view name, std::string_view value) { put_element(ctx, to, copy, name, value); });
+  storage::RowPage page{.prefix = from, .start_after = {}, .bytes_max = kCopiedPageBytes};
+  for (RowView::PageEnd end; !end.complete && call.ok(); page.start_after = end.reached) {
+    if (rows.page(page, copy, end) == RowState::kNeedsRows) call.rows_missing();
+  }
 }
 
 // Puts what argv[1] holds, expiry included, in place of what argv[2] holds.
 Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
-  std::optional<HashRows> hash;
-  if (from.is_exploded()) {
-    std::string key_prefix;
-    sharding::append_key_prefix(key_prefix, ctx.keyspace, sharding::key_slot(argv[1]), argv[1]);
-    if (const Answered answered = check_elements(ctx, hash.emplace(std::move(key_prefix), from))) return answered;
-  }
   KeyAccess to(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, to)) return answered;
   to.drop();
@@ -106,19 +90,27 @@ Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
     to.put_string(from.payload, {}, from.expire_ms);
     return std::nullopt;
   }
-  MetaRow copy;
-  if (hash) {
-    if (const Answered answered = copy_elements(ctx, *hash, to, copy)) return answered;
+  Call call(ctx, argv);
+  std::string row;
+  append_meta_header(row, from.encoding, from.expire_ms, from.long_values);
+  std::string_view payload = from.payload;
+  if (from.has_more_rows() && call.expect(WorkBudget::kRow * from.count)) {
+    std::string source;
+    sharding::append_key_prefix(source, ctx.keyspace, sharding::key_slot(argv[1]), argv[1]);
+    const uint64_t version = ctx.rows.next_version();
+    const auto copy = [&](sharding::RowKind kind) {
+      copy_rows(call, sharding::version_prefix(source, kind, from.version),
+                sharding::version_prefix(to.key_prefix(), kind, version));
+    };
+    if (from.long_values) copy(sharding::RowKind::kChunk);  // before the rows that name them
+    if (from.is_exploded()) copy(sharding::RowKind::kElement);
+    if (from.is_collection() || from.first_due.ms != 0) copy(sharding::RowKind::kCollection);
+    mark_key(ctx, to.key_prefix());
+    put_u64(row, version);
+    payload.remove_prefix(sizeof version);
   }
-  std::string& row = value_scratch();
-  if (hash) {
-    append_exploded_meta(row, copy);
-  } else {
-    append_meta_header(row, from.encoding, from.expire_ms);
-    row += from.payload;
-  }
-  to.put_meta(row);
-  return std::nullopt;
+  to.put_meta(row += payload);
+  return call.ok() ? Answered() : call.finish();
 }
 
 EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {

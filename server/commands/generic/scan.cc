@@ -112,11 +112,6 @@ bool matches(const std::optional<std::string_view>& pattern, std::string_view te
   return !pattern || *pattern == kEveryKey || glob_matches(*pattern, text);
 }
 
-uint64_t rows_to_look_at(const ScanOptions& options) {
-  const uint64_t affordable = options.pattern ? kMatchWorkMax / (options.pattern->size() + 1) + 1 : kScanPageKeysMax;
-  return std::min({options.count, affordable, kScanPageKeysMax});
-}
-
 // ---- keys ----
 
 using SlotTag = std::array<char, 3>;
@@ -314,6 +309,11 @@ EvalStatus scan_elements(EvalContext& ctx, const KeyAccess& key, uint64_t cursor
 }
 
 }  // namespace
+
+uint64_t rows_to_look_at(const ScanOptions& options) {
+  const uint64_t affordable = options.pattern ? kMatchWorkMax / (options.pattern->size() + 1) + 1 : kScanPageKeysMax;
+  return std::min({options.count, affordable, kScanPageKeysMax});
+}
 
 std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor) {
   // What our own cursors are; the rest is as strtoull() has it.

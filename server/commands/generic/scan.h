@@ -22,6 +22,8 @@ struct ScanOptions {
   std::optional<uint16_t> slot;          // CLUSTERSCAN
 };
 
+uint64_t rows_to_look_at(const ScanOptions& options);  // for one page
+
 // Both answer an empty text, or the error in Redis' words. Cursors are read as strtoul() does.
 std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor);
 // `options`: what follows the cursor. `with_type`: TYPE is one of them.

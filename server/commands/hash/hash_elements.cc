@@ -58,6 +58,7 @@ MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expir
   hash.encoding = Encoding::kExplodedHash;
   hash.expire_ms = expire_ms;
   hash.version = long_values ? ctx.rows.next_owner(key.key_prefix()) : ctx.rows.next_version();
+  mark_key(ctx, key.key_prefix());
   return hash;
 }
 
@@ -90,6 +91,7 @@ void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, co
 
 Answered visit_elements(EvalContext& ctx, HashRows& hash, Values values, const std::function<void(size_t)>& on_count,
                         const std::function<void(std::string_view name, std::string_view value)>& on_field) {
+  if (!ctx.rows.work.spend(hash.meta.count)) return EvalStatus::kNeedsRows;
   const size_t reply_start = ctx.reply.size();
   const std::string prefix = element_prefix(hash);
   std::vector<ElementValue> unread;
@@ -114,16 +116,12 @@ Answered visit_elements(EvalContext& ctx, HashRows& hash, Values values, const s
       ++seen;
       const std::string_view name = row_key.substr(prefix.size() + kNameHashBytes);
       bytes += name.size() + (values == Values::kRead ? value.size() : 0);
-      if (bytes > hash.bytes_max) return false;
+      if (bytes > kReplyBytesMax) return false;
       visit(name, value);
       return true;
     });
     if (scanned == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    if (bytes > hash.bytes_max) {
-      ctx.reply.rollback(reply_start);
-      ctx.reply.error(hash.too_large);
-      return EvalStatus::kRefused;
-    }
+    if (bytes > kReplyBytesMax) return refuse_long_reply(ctx, reply_start);
     if (malformed || seen != hash.meta.count || !unread.empty()) ctx.reply.rollback(reply_start);
     if (malformed || seen != hash.meta.count) return fail(ctx, kCorruptRow);
   } while (!unread.empty());

@@ -36,9 +36,6 @@ struct HashRows {
   std::string key_prefix;
   MetaRow meta;
   std::map<uint64_t, std::string_view> texts;  // of long values, by version, once somebody has asked
-  // Of names and values together. Where there are more, the command is refused before long values are read.
-  uint64_t bytes_max = kReplyBytesMax;
-  std::string_view too_large = kReplyTooLong;
 };
 enum class Values : uint8_t { kSkip, kRead };
 

@@ -5,6 +5,7 @@
 #include "server/commands/command.h"
 #include "server/commands/command_info.h"
 #include "server/commands/glob.h"
+#include "server/commands/keys.h"
 #include "server/session/own_commands.h"
 
 using namespace cairn::server;
@@ -15,7 +16,7 @@ TEST_CASE("every command is found in any case, and nothing else is") {
     std::string mixed(spec.name);
     for (size_t i = 0; i < mixed.size(); i += 2) mixed[i] = static_cast<char>(std::tolower(mixed[i]));
     CHECK(find_command(mixed) == &spec);
-    CHECK(find_command(mixed + "x") == nullptr);
+    CHECK(find_command(mixed + "_") == nullptr);
   }
   CHECK(find_command("") == nullptr);
   CHECK(find_command(std::string("GET\0", 4)) == nullptr);
@@ -31,7 +32,8 @@ TEST_CASE("a connection has an answer to each of its commands, and to no other")
   }
   for (const SubcommandSpec& subcommand : subcommand_table()) {
     INFO(subcommand.container << ' ' << subcommand.name);
-    CHECK(find_answer(*find_command(subcommand.container), &subcommand) != nullptr);
+    const CommandSpec& container = *find_command(subcommand.container);
+    CHECK((container.evaluate != nullptr || find_answer(container, &subcommand) != nullptr));
   }
 }
 
@@ -44,7 +46,8 @@ TEST_CASE("the table is complete in itself") {
     CHECK(!spec.since.empty());
     CHECK(!spec.group.empty());
     const bool by_key = spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter;
-    CHECK((by_key || spec.session == SessionCommand::kWatch) == (spec.first_key != 0));
+    CHECK((by_key || spec.session == SessionCommand::kWatch) == key_positions(spec).any());
+    if (by_key && has_subcommands(spec)) continue;  // its subcommands have the key flags and categories
     if (by_key) {
       CHECK(spec.evaluate != nullptr);
       CHECK(!spec.key_flags.empty());

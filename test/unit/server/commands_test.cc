@@ -239,7 +239,7 @@ TEST_CASE("a hash whose element rows have no header, as earlier versions wrote i
   CHECK(h({"HDEL", "h", "f"}) == ":1\r\n");
   CHECK(rows_of(h) == 3);  // it stays what it is
   CHECK(h({"COPY", "h", "{h}copy"}) == ":1\r\n");
-  CHECK(rows_of(h) == 3 + 3 + 300 / 16 + 1);  // the copy is as hashes are now
+  CHECK(rows_of(h) == 3 + 3);  // and so is its copy
   CHECK(h({"HGET", "{h}copy", "i"}) == bulk(longer));
   CHECK(h({"HLEN", "{h}copy"}) == ":2\r\n");
   CHECK(h({"DEL", "h"}) == ":1\r\n");

@@ -38,7 +38,9 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   earlier.facts.reset();
   const size_t known = earlier.encode().size();
   CHECK(HealthReport::decode(earlier.encode()) == earlier);
-  for (size_t i = 0; i < bytes.size(); ++i) {
+  const auto without_level = HealthReport::decode(bytes.substr(0, bytes.size() - 1)).value_or(report);
+  CHECK(without_level.facts.value_or(NodeFacts()).level == kFirstLevel);
+  for (size_t i = 0; i + 1 < bytes.size(); ++i) {
     if (i != known) CHECK_FALSE(HealthReport::decode(std::string_view(bytes).substr(0, i)));
   }
   CHECK(HealthReport::decode(HealthReport{}.encode()) == HealthReport{});

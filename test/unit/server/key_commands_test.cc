@@ -80,13 +80,6 @@ TEST_CASE("an exploded hash moves with its fields and its expiry") {
   }
 }
 
-TEST_CASE("a hash that is too large to move stays") {
-  SessionHarness h;
-  for (int i = 0; i < 9; ++i) h({"HSET", "{t}h", std::to_string(i), std::string(4 << 20, 'x')});
-  CHECK(h({"RENAME", "{t}h", "{t}i"}) == "-ERR the hash is too large to be renamed or copied in one step\r\n");
-  CHECK(h.sink.rows.effects() == 0);
-}
-
 TEST_CASE("COPY") {
   SessionHarness h;
   CHECK(h({"COPY", "{t}a", "{t}b"}) == ":0\r\n");

@@ -81,7 +81,7 @@ TEST_CASE("what is written while a snapshot is on its way comes from the log, no
     }
     return s.c.nodes[2]->shard(0).snapshots().metrics().received.get() > 0;
   };
-  CHECK(s.crawl(received, 200 * kMillisecond, 1200 * kSecond));
+  CHECK(s.crawl(received, 100 * kMillisecond, 1200 * kSecond));
   REQUIRE(written > 50);
   s.c.wait([&] { return s.replica(2).applied() == s.replica(0).applied(); }, "the third node to catch up");
   CHECK(s.c.nodes[2]->shard(0).snapshots().metrics().received.get() == 1);

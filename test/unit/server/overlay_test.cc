@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/random.h"
+#include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 namespace {
@@ -74,3 +75,27 @@ TEST_CASE("the overlay shows the newest pending write of each row, by key and in
 
 }  // namespace
 }  // namespace cairn::server
+
+TEST_CASE("an entry keeps the last write of each row, at its place") {
+  Overlay overlay;
+  storage::WriteBatch batch, expected;
+  const auto put = [&](std::string_view key, const std::string& value) {
+    batch.put(key, value);
+    overlay.write({2, batch.bytes().size()}, key, value, false);
+  };
+  overlay.write({1, 99}, "a", "of the entry before", false);
+  put("a", std::string(200, 'x'));
+  put("b", "");
+  batch.remove_prefix("a");
+  put("a", "last");
+  overlay.begin();
+  const auto mark = batch.mark();
+  put("b", "undone");
+  overlay.rollback();
+  batch.rollback(mark);
+  overlay.strike_overwritten(2, batch.mutable_bytes());
+  expected.put("b", "");
+  expected.remove_prefix("a");
+  expected.put("a", "last");
+  CHECK(batch.bytes() == expected.bytes());
+}

@@ -145,3 +145,20 @@ TEST_CASE("slots of a node that is away, leaves or has a full disk are advertise
   CHECK(std::holds_alternative<SystemRows>(c.next()));
   CHECK(c.owned(2) == 2);
 }
+
+TEST_CASE("the level rises when all members have been able to read it for the delay") {
+  PlannedCluster c;
+  c.complete();
+  c.facts.upgrade_delay = 10 * kSecond;
+  const auto level_after = [&](Duration time) {
+    (void)c.next();
+    c.facts.now += time;
+    (void)c.next();
+    return c.directory.level();
+  };
+  c.facts.nodes[NodeId{1}].level = c.facts.nodes[NodeId{2}].level = kBuildLevel;
+  CHECK(level_after(60 * kSecond) == kFirstLevel);
+  c.facts.nodes[NodeId{3}].level = kBuildLevel;
+  CHECK(level_after(9 * kSecond) == kFirstLevel);
+  CHECK(level_after(kSecond) == kBuildLevel);
+}

@@ -1,0 +1,51 @@
+// Commands of this node's clients that wait: for an element, or for copies of their writes.
+#include <algorithm>
+
+#include "server/cluster/command_router.h"
+#include "server/cluster/shard.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+
+bool CommandRouter::block(const CommandCall& call, RangeId range) {
+  const auto wait = wait_of(*call.spec, call.argv);
+  if (wait) blocked_.add({node_.identity.node, node_.identity.incarnation.value, call.target.id}, call, *wait, range);
+  return wait.has_value();
+}
+
+bool CommandRouter::unblock(uint64_t session, Unblock reason) {
+  return blocked_.unblock(session, reason) || copy_waits_.unblock(session, reason);
+}
+
+void CommandRouter::run_after(Duration delay, Task task) { shard_.run_after(delay, std::move(task)); }
+
+LogIndex CommandRouter::known_commit(RangeId range) {
+  const Replica* replica = find_replica(range);
+  return replica == nullptr ? LogIndex{} : replica->core().commit_index();
+}
+
+// Its clients must not get elements that nobody can bring to them.
+void CommandRouter::peer_lost(NodeId peer) {
+  for (const auto& [range, replica] : shard_.ranges_.all()) replica->dismiss_waiters(peer);
+  forwarding_.peer_lost(peer);
+}
+
+int64_t CommandRouter::certain_followers() const {
+  size_t fewest = node_.directory.nodes().size();
+  for (const auto& [range, bounds] : node_.directory.ranges()) {
+    if (range.value != 0) fewest = std::min(fewest, bounds.members.size());
+  }
+  return static_cast<int64_t>(fewest / 2);
+}
+
+bool CommandRouter::await_copies(const CopyRequest& request, WrittenSlots written, ReplySlot where) {
+  std::vector<RangeId> ranges;
+  for (const auto& [range, bounds] : node_.directory.ranges()) {
+    if (range.value != 0 && written.concerns(bounds.first_slot, bounds.last_slot)) ranges.push_back(range);
+  }
+  if (!ranges.empty())
+    copy_waits_.add({ReplyTarget::Kind::kSession, {}, where.session, where.sequence}, request, ranges);
+  return !ranges.empty();
+}
+
+}  // namespace cairn::server

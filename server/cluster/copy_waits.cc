@@ -1,0 +1,72 @@
+#include "server/cluster/copy_waits.h"
+
+#include <algorithm>
+
+#include "server/replica/internal_commands.h"
+#include "server/resp/reply_parser.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kPollPauseMax = 100 * kMillisecond;
+}
+
+int64_t CopyWaits::Waiting::followers() const {
+  return std::ranges::min_element(ranges, {}, [](const auto& range) { return range.second.followers; })
+      ->second.followers;
+}
+
+void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const std::vector<RangeId>& ranges) {
+  const auto waiting = waiting_[target.id] =
+      std::make_shared<Waiting>(Waiting{target, request, host_.deadline_in(request.timeout_ms), {}});
+  for (const RangeId range : ranges) waiting->ranges[range].followers = request.certain;
+  after(0, waiting);
+}
+
+bool CopyWaits::unblock(uint64_t session, Unblock reason) {
+  const auto found = waiting_.find(session);
+  if (found != waiting_.end()) after(0, found->second, reason);
+  return found != waiting_.end();
+}
+
+void CopyWaits::after(Duration delay, const std::shared_ptr<Waiting>& waiting, std::optional<Unblock> end) {
+  host_.run_after(delay, [this, weak = std::weak_ptr(waiting), end] {
+    if (const auto still = weak.lock()) end ? finish(*still, *end) : poll(still);
+  });
+}
+
+void CopyWaits::poll(const std::shared_ptr<Waiting>& waiting) {
+  const Instant now = host_.now();
+  if (now >= waiting->deadline) return finish(*waiting, Unblock::kTimeout);
+  after(std::min(waiting->pause, waiting->deadline - now), waiting);
+  waiting->pause = std::min(2 * waiting->pause, kPollPauseMax);
+  if (waiting->asked > 0) return;
+  waiting->asked = waiting->ranges.size();
+  for (const auto& [range, known] : waiting->ranges) {
+    host_.ask({&kRangeStatusCommand, {&kRangeStatusCommand.name, 1}, {}, 2, {}}, range,
+              [this, weak = std::weak_ptr(waiting), range](std::string_view reply) {
+                if (const auto still = weak.lock()) heard(*still, range, reply);
+              });
+  }
+}
+
+void CopyWaits::heard(Waiting& waiting, RangeId range, std::string_view reply) {
+  ReplyHead head;
+  const bool bulk = read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$';
+  if (const auto status = bulk ? RangeStatus::decode(head.text) : std::nullopt) {
+    Range& known = waiting.ranges.at(range);
+    if (known.wanted.value == 0) known.wanted = status->consensus.commit;
+    known.followers =
+        std::ranges::count_if(status->consensus.peers, [&](const auto& peer) { return peer.match >= known.wanted; });
+  }
+  if (--waiting.asked == 0 && waiting.followers() >= waiting.request.followers) finish(waiting, Unblock::kTimeout);
+}
+
+void CopyWaits::finish(const Waiting& waiting, Unblock reason) {
+  std::string text;
+  RespWriter reply(text, 2);
+  reason == Unblock::kError ? reply.error(kUnblocked) : waiting.request.answer(waiting.followers(), reply);
+  waiting_.erase(waiting.target.id);
+  host_.deliver(waiting.target, text);
+}
+
+}  // namespace cairn::server

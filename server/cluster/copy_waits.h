@@ -1,0 +1,47 @@
+// WAIT and WAITAOF: connections that wait until enough followers have their writes on disk.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "server/cluster/waiting_host.h"
+#include "server/session/command_sink.h"
+
+namespace cairn::server {
+
+// The writes are committed before a wait begins. It asks the leaders until their followers have what was committed
+// then. Thread safety: on the range loop.
+class CopyWaits {
+ public:
+  explicit CopyWaits(WaitingHost& host) : host_(host) {}
+
+  // The reply goes to `target`, never inside these calls. `ranges` is not empty.
+  void add(const ReplyTarget& target, const CopyRequest& request, const std::vector<RangeId>& ranges);
+  bool unblock(uint64_t session, Unblock reason);
+
+ private:
+  struct Range {
+    LogIndex wanted;  // 0: its leader has not answered yet
+    int64_t followers = 0;
+  };
+  struct Waiting {
+    ReplyTarget target;
+    CopyRequest request;
+    Instant deadline = kNever;
+    std::map<RangeId, Range> ranges;
+    size_t asked = 0;
+    Duration pause = kMillisecond;
+
+    int64_t followers() const;
+  };
+  void poll(const std::shared_ptr<Waiting>& waiting);
+  void heard(Waiting& waiting, RangeId range, std::string_view reply);
+  void after(Duration delay, const std::shared_ptr<Waiting>& waiting, std::optional<Unblock> end = {});
+  void finish(const Waiting& waiting, Unblock reason);
+
+  WaitingHost& host_;
+  std::map<uint64_t, std::shared_ptr<Waiting>> waiting_;  // by session
+};
+
+}  // namespace cairn::server

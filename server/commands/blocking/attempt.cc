@@ -1,0 +1,93 @@
+#include "server/commands/blocking/attempt.h"
+
+#include <algorithm>
+
+#include "server/commands/stream/stream_rows.h"
+
+namespace cairn::server {
+namespace {
+
+std::optional<Ticket> decode_ticket(std::string_view bytes) {
+  Decoder in(bytes);
+  const Ticket ticket{ClientId::decode(in), in.varint(), in.varint(), static_cast<Ticket::Mode>(in.u8()),
+                      in.u8() != 0,         in.varint(), in.varint()};
+  return in.ok() && ticket.mode <= Ticket::Mode::kWithdraw ? std::optional(ticket) : std::nullopt;
+}
+
+EvalStatus answer_verdict(EvalContext& ctx, Verdict verdict, std::string_view error = {}) {
+  ctx.reply.raw(verdict_text(verdict));
+  if (!error.empty()) ctx.reply.error(error);
+  return EvalStatus::kDone;
+}
+
+// "$" means the newest entry of this moment, also under later leaders.
+EvalStatus answer_nothing(EvalContext& ctx, const Attempt& attempt) {
+  const Argv ids = attempt.argv.last(attempt.wait.keys.size());
+  if (attempt.wait.takes() || std::ranges::find(ids, "$") == ids.end()) return answer_verdict(ctx, Verdict::kNothing);
+  Call call(ctx, attempt.argv);
+  answer_verdict(ctx, Verdict::kIds);
+  for (size_t i = 0; i < ids.size(); ++i) {
+    put_bytes(ctx.reply.buffer(),
+              ids[i] == "$" ? Stream(call, attempt.wait.keys[i]).last_id().text() : std::string(ids[i]));
+  }
+  return call.finish();
+}
+
+EvalStatus try_command(EvalContext& ctx, const Attempt& attempt, bool woken) {
+  const size_t start = ctx.reply.size();
+  answer_verdict(ctx, Verdict::kReply);
+  const EvalStatus status = attempt.spec->evaluate(ctx, attempt.argv);
+  if (status != EvalStatus::kDone) return status;
+  const std::string_view reply = std::string_view(ctx.reply.buffer()).substr(start + 1);
+  const bool nothing = reply == "_\r\n" || reply == "*-1\r\n" || reply == "$-1\r\n";
+  if (!nothing && !(woken && reply.starts_with("-NOGROUP"))) return status;
+  ctx.reply.rollback(start);
+  if (nothing) return answer_nothing(ctx, attempt);
+  return answer_verdict(ctx, Verdict::kReply, "NOGROUP the consumer group this client was blocked on no longer exists");
+}
+
+EvalStatus evaluate_first_look(EvalContext& ctx, Argv argv) {
+  const auto attempt = Attempt::parse(argv);
+  return attempt ? try_command(ctx, *attempt, false) : fail(ctx, kMalformedAttempt);
+}
+
+// A key that has become another type is no error for a client that waits.
+EvalStatus evaluate_later_look(EvalContext& ctx, Argv argv) {
+  const auto attempt = Attempt::parse(argv);
+  if (!attempt) return fail(ctx, kMalformedAttempt);
+  KeyAccess key(ctx, attempt->wait.keys[0]);
+  if (const Answered answered = load_key(ctx, key)) return *answered;
+  if (key.meta().type() == attempt->wait.type) return try_command(ctx, *attempt, true);
+  if (!attempt->wait.group) return answer_verdict(ctx, Verdict::kNothing);
+  return answer_verdict(ctx, Verdict::kReply, "UNBLOCKED the stream key no longer exists");
+}
+
+}  // namespace
+
+void ClientId::encode(std::string& out) const {
+  for (const uint64_t part : {uint64_t{node.value}, life, session}) put_varint(out, part);
+}
+
+ClientId ClientId::decode(Decoder& in) { return {in.number<NodeIdTag>(), in.varint(), in.varint()}; }
+
+std::string Ticket::encode() const {
+  std::string out;
+  client.encode(out);
+  for (const uint64_t part : {command, attempt, static_cast<uint64_t>(mode), uint64_t{waited}, arrival_us, unserved_to})
+    put_varint(out, part);
+  return out;
+}
+
+std::optional<Attempt> Attempt::parse(Argv argv) {
+  const CommandSpec* spec = argv.size() > 2 ? find_command(argv[2]) : nullptr;
+  if (spec == nullptr || !arity_matches(spec->arity, argv.size() - 2)) return std::nullopt;
+  const auto ticket = decode_ticket(argv[1]);
+  const auto wait = wait_of(*spec, argv.subspan(2));
+  if (!ticket || !wait) return std::nullopt;
+  return Attempt{*ticket, spec, argv.subspan(2), *wait};
+}
+
+const CommandSpec kAttemptCommand = internal_command("\x01TRY", -3, kWrite | kBlocking, &evaluate_first_look);
+const CommandSpec kWakeCommand = internal_command("\x01WAKE", -3, kWrite | kBlocking, &evaluate_later_look);
+
+}  // namespace cairn::server

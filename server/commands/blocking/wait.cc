@@ -1,0 +1,69 @@
+#include "server/commands/blocking/wait.h"
+
+#include <cmath>
+
+#include "server/commands/arguments.h"
+#include "server/commands/keys.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kNegativeTimeout = "ERR timeout is negative";
+constexpr std::string_view kHugeTimeout = "ERR timeout is out of range";
+constexpr int64_t kTimeoutMaxMs = INT64_MAX - (int64_t{1} << 41);  // Redis adds the time of day
+
+bool parse_stream_wait(Argv argv, Wait& wait) {
+  bool blocks = false;
+  for (size_t at = 1; at + 2 * wait.keys.size() + 2 < argv.size(); ++at) {
+    if (equals_ignoring_case(argv[at], "GROUP")) {
+      wait.group = argv[at + 1];
+      at += 2;
+    } else if (equals_ignoring_case(argv[at], "BLOCK")) {
+      blocks = parse_timeout_ms(argv[++at], wait.timeout_ms).empty();
+    }
+  }
+  return blocks;
+}
+}  // namespace
+
+std::string_view parse_timeout_seconds(std::string_view text, uint64_t& ms) {
+  long double seconds = 0;
+  if (!parse_float(text, seconds)) return "ERR timeout is not a float or out of range";
+  const long double rounded = std::ceil(seconds * 1000);
+  if (rounded < 0 || rounded > INT64_MAX) return kNegativeTimeout;  // Redis' number wraps around
+  ms = static_cast<uint64_t>(rounded);
+  return rounded > kTimeoutMaxMs ? kHugeTimeout : "";
+}
+
+std::string_view parse_timeout_ms(std::string_view text, uint64_t& ms) {
+  int64_t number = 0;
+  if (!parse_integer(text, number)) return "ERR timeout is not an integer or out of range";
+  if (number < 0) return kNegativeTimeout;
+  ms = static_cast<uint64_t>(number);
+  return number > kTimeoutMaxMs ? kHugeTimeout : "";
+}
+
+std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv) {
+  if ((spec.flags & kBlocking) == 0) return std::nullopt;
+  Wait wait;
+  const bool movable = spec.first_key == 0;
+  wait.keys =
+      movable ? find_movable_keys(spec.movable_keys, argv) : argv.subspan(1, spec.last_key < 0 ? argv.size() - 2 : 1);
+  if ((spec.categories & kAclSortedSet) != 0) wait.type = ValueType::kSortedSet;
+  if ((spec.categories & kAclStream) != 0) wait.type = ValueType::kStream;
+  const bool blocks = wait.type == ValueType::kStream
+                          ? parse_stream_wait(argv, wait)
+                          : parse_timeout_seconds(movable ? argv[1] : argv.back(), wait.timeout_ms).empty();
+  return blocks && !wait.keys.empty() ? std::optional(wait) : std::nullopt;
+}
+
+std::vector<std::string_view> for_one_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key) {
+  std::vector<std::string_view> words(argv.data(), wait.keys.data());
+  Argv rest = argv.subspan(words.size() + wait.keys.size());
+  if (wait.type == ValueType::kStream) rest = rest.subspan(key, 1);  // its id
+  if (spec.movable_keys.kind == MovableKeys::Kind::kCounted) words.back() = "1";
+  words.push_back(wait.keys[key]);
+  words.insert(words.end(), rest.begin(), rest.end());
+  return words;
+}
+
+}  // namespace cairn::server

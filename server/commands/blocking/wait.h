@@ -1,0 +1,30 @@
+// What a blocking command waits for. Its evaluator never waits: it answers nil, as it does inside MULTI.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "server/commands/command.h"
+#include "server/commands/row_format.h"
+
+namespace cairn::server {
+
+struct Wait {
+  Argv keys;
+  ValueType type = ValueType::kList;
+  std::optional<std::string_view> group;  // of XREADGROUP
+  uint64_t timeout_ms = 0;                // 0: none
+
+  bool takes() const { return type != ValueType::kStream || group; }  // false for XREAD: all its clients get an entry
+};
+
+// Without a value the command does not block, or its evaluator answers an error.
+std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv);
+// The same command for only one of the keys that it waits for.
+std::vector<std::string_view> for_one_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key);
+
+// These return the error, or nothing.
+std::string_view parse_timeout_seconds(std::string_view text, uint64_t& ms);
+std::string_view parse_timeout_ms(std::string_view text, uint64_t& ms);
+
+}  // namespace cairn::server

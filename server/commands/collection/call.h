@@ -1,0 +1,111 @@
+// One evaluation of a command on lists, sets, sorted sets or streams.
+#pragma once
+
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/commands/key_access.h"
+
+namespace cairn::server {
+
+inline constexpr int64_t kIntegerMax = std::numeric_limits<int64_t>::max();
+inline constexpr std::string_view kMustBePositive = "ERR value is out of range, must be positive";
+inline constexpr std::string_view kNoSuchKey = "ERR no such key";
+
+// A call remembers its first failure, as a Decoder does. A read that fails finds nothing, and the command goes on to
+// name more missing rows. finish() then discards the reply, and the evaluator discards the effects.
+class Call {
+ public:
+  Call(EvalContext& context, Argv arguments);
+
+  bool ok() const { return !missing_ && refusal_.empty(); }
+  void rows_missing() { missing_ = true; }
+  // Ends the command, and its transaction, without effects. `error` is a constant.
+  void refuse(std::string_view error) {
+    if (ok()) refusal_ = error;
+  }
+  // What KeyAccess and the functions around it say. They return ok().
+  bool take(KeyState state);
+  bool take(Answered answered);
+  // See WorkBudget. False: the command has to leave the loop.
+  bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
+  bool expect(uint64_t units) { return ctx.rows.work.expect(units) || take(KeyState::kNeedsRows); }
+  bool hold(size_t bytes);  // of one more element that the command keeps in memory; returns ok()
+  bool fits_entry() const;  // its effects so far
+  void wrote_row();         // refuses the effects when they become too large
+  EvalStatus finish();
+
+  // Answers an error, and returns false.
+  bool reject(std::string_view error);
+  // Whether there is such an argument, and it is this word in any case.
+  bool is(size_t at, std::string_view word) const { return at < argv.size() && equals_ignoring_case(argv[at], word); }
+  // With false, these have answered an error.
+  bool integer(size_t at, int64_t& value, std::string_view error = kNotAnInteger);
+  bool at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
+  bool negatable(size_t at, int64_t& value);  // every integer but the lowest
+  bool timeout(size_t at);                    // in seconds; only the connection's node needs its value
+
+  void count(uint64_t number) { reply.integer(static_cast<int64_t>(number)); }
+  // Appends an item to a reply that may grow without a bound. False: stop.
+  bool item(std::string_view bytes);
+  // Puts the header of an array in front of what was written since `start`.
+  void close_array(size_t start, size_t items);
+
+  EvalContext& ctx;
+  RespWriter& reply;
+  const Argv argv;
+
+ private:
+  const size_t reply_start_;
+  const RowView::Effects effects_start_;
+  size_t held_bytes_ = 0;
+  bool missing_ = false;
+  std::string_view refusal_;
+};
+
+// Makes an entry of the command table out of a function.
+template <void (*Command)(Call&)>
+EvalStatus with_call(EvalContext& ctx, Argv argv) {
+  Call call(ctx, argv);
+  Command(call);
+  return call.finish();
+}
+
+// Elements by their places, which count from 0.
+struct Slice {
+  uint64_t first = 0;
+  uint64_t count = 0;
+};
+// From `start` to `stop`, both included. Negative numbers count from the end.
+Slice slice_of(int64_t start, int64_t stop, uint64_t total);
+
+// The end of a collection at which a walk, a push or a pop begins.
+enum class End : uint8_t { kLow, kHigh };
+
+// The arguments of LMPOP and ZMPOP, and of their blocking forms.
+struct MultiPop {
+  Argv keys;
+  End end = End::kLow;
+  int64_t count = 1;
+};
+// Without a value, these have answered an error.
+std::optional<MultiPop> parse_multi_pop(Call& call, bool blocking, std::string_view low_word,
+                                        std::string_view high_word);
+std::optional<End> parse_end(Call& call, size_t at, std::string_view low_word, std::string_view high_word);
+
+// Calls `pop(key, collection)` for the first key that has elements, or answers nil.
+template <class Type, class Pop>
+void pop_from_first(Call& call, Argv keys, Pop pop) {
+  for (const std::string_view key : keys) {
+    Type collection(call, key);
+    if (!call.ok()) continue;  // asks for the other keys too
+    if (!collection.usable()) return;
+    if (collection.size() > 0) return pop(key, collection);
+  }
+  call.reply.null_array();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,233 @@
+#include "server/commands/collection/collection.h"
+
+#include <algorithm>
+
+#include "base/codec.h"
+#include "sharding/key_encoding.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+namespace {
+// Every change of an inline collection replicates all of it.
+constexpr size_t kInlineRowsBytesMax = 1024;
+constexpr size_t kUsualNameBytes = 48;
+constexpr uint64_t kFirstPageBytes = 4u << 20;
+// A command runs again for each page that comes from disk, so pages grow.
+constexpr uint64_t kPageGrowth = 4;
+constexpr uint64_t kPageBoundMax = uint64_t{1} << 40;
+}  // namespace
+
+Interval names_under(std::string_view prefix) {
+  std::string behind(prefix.substr(0, prefix.find_last_not_of('\xff') + 1));
+  ++behind.back();
+  return {std::string(prefix), std::move(behind)};
+}
+
+Collection::Collection(Call& call, std::string_view key, Encoding encoding)
+    : call_(call), key_(key), encoding_(encoding) {
+  KeyAccess access(call.ctx, key);
+  key_prefix_bytes_ = access.key_prefix().size();
+  row_key_.reserve(prefix_bytes() + kUsualNameBytes);
+  row_key_ = access.key_prefix();
+  const KeyState state = access.load();
+  call.take(state);
+  if (state == KeyState::kFound) meta_ = access.meta();
+  if (exists() && !wrong_type()) decode();
+}
+
+void Collection::decode() {
+  count = meta_->count;
+  expire_ms = meta_->expire_ms;
+  set_version(meta_->version);
+  Decoder in(meta_->payload.substr(kCollectionNumbersBytes));
+  outgrown = in.u8() != 0;
+  header_ = in.bytes();
+  while (in.ok() && !in.at_end()) {
+    const std::string_view name = in.bytes();
+    inline_rows_.emplace_hint(inline_rows_.end(), name, in.bytes());
+  }
+  if (!in.ok()) call_.refuse(kCorruptRow);
+}
+
+void Collection::set_version(uint64_t version) {
+  version_ = version;
+  row_key_.resize(key_prefix_bytes_);
+  put_big_u64(row_key_ += static_cast<char>(sharding::RowKind::kCollection), version);
+}
+
+bool Collection::usable() { return call_.ok() && (!wrong_type() || call_.reject(kWrongType)); }
+
+std::string_view Collection::row_key(std::string_view name) { return row_key_.erase(prefix_bytes()).append(name); }
+
+std::string_view Collection::keep(std::string_view bytes) {
+  char* const copy = static_cast<char*>(memory_.allocate(bytes.size(), 1));
+  return {copy, bytes.copy(copy, bytes.size())};
+}
+
+std::optional<std::string_view> Collection::get(std::string_view name) {
+  if (!exploded()) {
+    const auto found = inline_rows_.find(name);
+    return found == inline_rows_.end() ? std::nullopt : std::optional(found->second);
+  }
+  if (!call_.spend(WorkBudget::kRow)) return std::nullopt;
+  const RowResult row = call_.ctx.rows.get(row_key(name));
+  if (row.state == RowState::kNeedsRows) call_.rows_missing();
+  return row.state == RowState::kFound ? std::optional(row.value) : std::nullopt;
+}
+
+bool Collection::scan(const Interval& names, const Scan& how, const Visit& visit) {
+  if (names.from >= names.to) return true;
+  if (exploded()) return scan_pages(names, how, visit);
+  auto low = inline_rows_.lower_bound(names.from), high = inline_rows_.lower_bound(names.to);
+  while (low != high) {
+    const auto& [name, value] = how.from == End::kLow ? *low++ : *--high;
+    if (!visit(name, value)) break;
+  }
+  return true;
+}
+
+bool Collection::scan_pages(const Interval& names, const Scan& how, const Visit& visit) {
+  storage::RowPage page;
+  page.prefix = row_key({});
+  page.reverse = how.from == End::kHigh;
+  page.start_after = row_key(page.reverse ? names.to : names.from);
+  page.start_included = !page.reverse;
+  page.bound = row_key(page.reverse ? names.from : names.to);
+  page.rows_max = std::clamp<uint64_t>(how.expected, 1, kPageBoundMax);
+  page.bytes_max = kFirstPageBytes;
+  if (!how.values) page.value_bytes_max = 0;
+  bool more = true;
+  const auto see = [&](std::string_view key, std::string_view value) {
+    return more = call_.spend(WorkBudget::of_scanned(key.size() + value.size())) &&
+                  visit(key.substr(prefix_bytes()), value);
+  };
+  for (;;) {
+    RowView::PageEnd end;
+    if (!call_.spend(WorkBudget::kSeek) || call_.ctx.rows.page(page, std::ref(see), end) == RowState::kNeedsRows) {
+      call_.rows_missing();
+      return false;
+    }
+    if (!more || end.complete) return true;
+    page.start_after = std::move(end.reached);
+    page.start_included = false;
+    page.rows_max = std::min(page.rows_max * kPageGrowth, kPageBoundMax);
+    page.bytes_max = std::min(page.bytes_max * kPageGrowth, kPageBoundMax);
+  }
+}
+
+std::vector<std::string> Collection::names(const Interval& names, End from, uint64_t most) {
+  std::vector<std::string> found;
+  if (most == 0) return found;
+  scan(names, {from, most, false}, [&](std::string_view name, std::string_view) {
+    found.emplace_back(name);
+    return found.size() < most;
+  });
+  return found;
+}
+
+std::optional<std::string> Collection::name_at(const Interval& names, End from, uint64_t skipped) {
+  std::optional<std::string> found;
+  scan(names, {from, skipped + 1, false}, [&](std::string_view name, std::string_view) {
+    if (skipped-- == 0) found = name;
+    return !found;
+  });
+  return found;
+}
+
+void Collection::put(std::string_view name, std::string_view value) {
+  if (!exploded()) {
+    if (call_.spend(WorkBudget::kRow / 2)) inline_rows_.insert_or_assign(keep(name), keep(value));
+  } else if (call_.ok()) {
+    call_.ctx.rows.put(row_key(name), value);
+    call_.wrote_row();
+  }
+}
+
+void Collection::remove(std::string_view name) {
+  if (!exploded()) {
+    inline_rows_.erase(name);
+  } else if (call_.ok()) {
+    call_.ctx.rows.remove(row_key(name));
+    call_.wrote_row();
+  }
+}
+
+void Collection::discard(std::string_view prefix) {
+  if (!exploded()) {
+    inline_rows_.erase(inline_rows_.lower_bound(prefix), inline_rows_.lower_bound(names_under(prefix).to));
+  } else if (call_.ok()) {
+    call_.ctx.rows.remove_prefix(row_key(prefix));
+    call_.wrote_row();
+  }
+}
+
+// At most 255 prefixes for each byte from the first one that differs.
+void Collection::discard_passed(std::string_view from, std::string_view to) {
+  const auto same = static_cast<size_t>(std::ranges::mismatch(from, to).in1 - from.begin());
+  const bool upwards = from < to;
+  for (size_t at = same; at < to.size(); ++at) {
+    std::string prefix(to.substr(0, at));
+    prefix += at == same ? from[at] : upwards ? '\x00' : '\xff';
+    for (; prefix.back() != to[at]; upwards ? ++prefix.back() : --prefix.back()) discard(prefix);
+  }
+}
+
+void Collection::drop(bool keep_expiry) {
+  if (exists() && call_.ok()) {
+    KeyAccess access(call_.ctx, key_);
+    if (access.load() == KeyState::kNeedsRows) call_.rows_missing();
+    access.drop();
+  }
+  meta_.reset();
+  inline_rows_.clear();
+  header_ = {};
+  set_version(0);
+  count = 0;
+  outgrown = false;
+  if (!keep_expiry) expire_ms = 0;
+}
+
+bool Collection::fits_inline() const {
+  size_t bytes = 0;
+  return std::ranges::all_of(inline_rows_, [&](const auto& row) {
+    bytes += 2 + row.first.size() + row.second.size();
+    return bytes <= kInlineRowsBytesMax;
+  });
+}
+
+void Collection::explode() {
+  set_version(call_.ctx.rows.next_version());
+  mark_key(call_.ctx, key_prefix());
+  for (const auto& [name, value] : inline_rows_) put(name, value);
+  inline_rows_.clear();
+}
+
+void Collection::reserve(uint64_t elements) {
+  if (elements > kInlineRowsBytesMax && call_.expect(WorkBudget::kRow * elements)) explode();
+}
+
+void Collection::save(std::string_view header) {
+  if (!call_.ok()) return;
+  if (count == 0 && encoding_ != Encoding::kStream) return drop();
+  if (!fits_inline()) {
+    explode();
+  } else if (exists() && exploded() && !call_.fits_entry() &&
+             call_.ctx.rows.writes_bulk()) {  // the changes go to a copy, which nobody sees yet
+    const std::string before(row_key({}));
+    set_version(call_.ctx.rows.next_version());
+    call_.ctx.rows.move_bulk(before, row_key({}));
+  }
+  std::string& row = value_scratch();
+  append_meta_header(row, encoding_, expire_ms);
+  put_u64(row, version_);
+  put_u64(row, count);
+  put_u8(row, outgrown);
+  put_bytes(row, header);
+  for (const auto& [name, value] : inline_rows_) {
+    put_bytes(row, name);
+    put_bytes(row, value);
+  }
+  call_.ctx.rows.put(row_key_.erase(key_prefix_bytes_) += static_cast<char>(sharding::RowKind::kMeta), row);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,99 @@
+// The rows of one list, set, sorted set or stream during one evaluation (docs/formats/collections.md).
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory_resource>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/collection/call.h"
+
+namespace cairn::server {
+
+// Names of rows, with `from` and without `to`.
+struct Interval {
+  std::string from, to;
+};
+// The lowest name above `name`.
+inline std::string next_name(std::string_view name) { return std::string(name) + '\0'; }
+// All names that begin with `prefix`, which has a byte below 0xff.
+Interval names_under(std::string_view prefix);
+
+// A sorted map from names to values. The first byte of a name is its part. A small collection keeps the map in its meta
+// row, and a large one has a row for each name; the types above do not see the difference.
+class Collection {
+ public:
+  // Returns false to stop. The views last for the call, which must not change this collection.
+  using Visit = std::function<bool(std::string_view name, std::string_view value)>;
+  struct Scan {
+    End from = End::kLow;
+    uint64_t expected = 64;  // rows to read at first
+    bool values = true;      // false: they may come empty
+  };
+
+  // Reads the meta row. A key of another type looks empty.
+  Collection(Call& call, std::string_view key, Encoding encoding);
+
+  // False: the command ends here, because rows are missing or WRONGTYPE was answered.
+  bool usable();
+  bool exists() const { return meta_.has_value(); }  // the key, with any type
+  bool wrong_type() const { return meta_ && meta_->encoding != encoding_; }
+  Encoding encoding() const { return encoding_; }
+  bool exploded() const { return version_ != 0; }
+  std::string_view header() const { return header_; }  // as the type gave it to save()
+  Call& call() const { return call_; }
+
+  // The view lasts until the row is written.
+  std::optional<std::string_view> get(std::string_view name);
+  // False: rows are missing.
+  bool scan(const Interval& names, const Scan& how, const Visit& visit);
+  // The first `count` names, and the name behind `skipped` others.
+  std::vector<std::string> names(const Interval& names, End from, uint64_t count);
+  std::optional<std::string> name_at(const Interval& names, End from, uint64_t skipped = 0);
+
+  void put(std::string_view name, std::string_view value);
+  void remove(std::string_view name);
+  // These free rows without reading them. The rows stay visible until the commit, so the type must not read them again.
+  void discard(std::string_view prefix);
+  // A bound has moved from one prefix to another of the same length. All rows on its old side may go.
+  void discard_passed(std::string_view from, std::string_view to);
+
+  // Deletes the key, of any type. What is put afterwards makes a new collection.
+  void drop(bool keep_expiry = false);
+  // Of a new collection that is certainly going to be saved with so many elements: many are not gathered in memory
+  // first.
+  void reserve(uint64_t elements);
+  // Writes the meta row, or deletes the key if it is empty and no stream. This object is not used afterwards.
+  void save(std::string_view header = {});
+
+  uint64_t count = 0;     // of elements; the type maintains it
+  bool outgrown = false;  // Redis would have given up its compact encoding
+  uint64_t expire_ms = 0;
+
+ private:
+  void decode();
+  bool scan_pages(const Interval& names, const Scan& how, const Visit& visit);
+  bool fits_inline() const;
+  void explode();
+  void set_version(uint64_t version);
+  std::string_view row_key(std::string_view name);
+  std::string_view key_prefix() const { return {row_key_.data(), key_prefix_bytes_}; }
+  size_t prefix_bytes() const { return key_prefix_bytes_ + 1 + sizeof version_; }
+  std::string_view keep(std::string_view bytes);
+
+  Call& call_;
+  const std::string_view key_;
+  const Encoding encoding_;
+  std::optional<MetaRow> meta_;
+  std::string row_key_;  // scratch; it begins with the prefix of the key, and with kind and version if exploded
+  size_t key_prefix_bytes_ = 0;
+  std::string_view header_;
+  uint64_t version_ = 0;
+  std::pmr::monotonic_buffer_resource memory_;
+  std::pmr::map<std::string_view, std::string_view> inline_rows_{&memory_};  // of any size, until save()
+};
+
+}  // namespace cairn::server

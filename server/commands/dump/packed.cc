@@ -1,0 +1,114 @@
+#include "server/commands/dump/packed.h"
+
+#include <bit>
+
+#include "base/codec.h"
+#include "server/commands/dump/rdb.h"
+
+namespace cairn::server::rdb {
+namespace {
+constexpr std::string_view kEndMark = "\xff";
+constexpr uint8_t kLongLength = 254;  // of ziplists and zipmaps: 4 bytes follow
+
+bool read_listpack_item(Decoder& in, const ItemSink& add) {
+  const size_t first = in.u8();
+  if (first < 0x80) return add(std::to_string(first));
+  if (first < 0xc0) return add(in.raw(first % 64));
+  if (first < 0xe0) return add(std::to_string(static_cast<int16_t>((first << 8 | in.u8()) << 3) / 8));  // 13 bits
+  if (first < 0xf0) return add(in.raw(first % 16 << 8 | in.u8()));
+  if (first == 0xf0) return add(in.raw(in.u32()));
+  return first <= 0xf4 && add(signed_text(in.raw(first == 0xf4 ? 8 : first - 0xef)));
+}
+
+bool read_ziplist_item(Decoder& in, const ItemSink& add) {
+  const size_t first = in.u8();
+  if (first < 0x40) return add(in.raw(first));
+  if (first < 0x80) return add(in.raw(first % 64 << 8 | in.u8()));
+  if (first < 0xc0) return add(in.raw(std::byteswap(in.u32())));
+  constexpr std::pair<size_t, size_t> kIntegerBytes[] = {{0xfe, 1}, {0xc0, 2}, {0xf0, 3}, {0xd0, 4}, {0xe0, 8}};
+  for (const auto& [code, bytes] : kIntegerBytes) {
+    if (first == code) return add(signed_text(in.raw(bytes)));
+  }
+  return first > 0xf0 && first < 0xfe && add(std::to_string(first - 0xf1));
+}
+
+size_t short_or_long_length(Decoder& in) {
+  const uint8_t first = in.u8();
+  return first == kLongLength ? in.u32() : first;
+}
+
+// The number of items, and the items up to the end mark.
+template <class ReadItem>
+bool read_counted(Decoder& in, ReadItem read_item) {
+  const size_t announced = in.u16();
+  size_t items = 0;
+  for (; in.ok() && in.rest() != kEndMark; ++items) {
+    if (!read_item()) return false;
+  }
+  return in.ok() && (announced == items || announced == UINT16_MAX);
+}
+}  // namespace
+
+std::string signed_text(std::string_view little_endian) {
+  std::string bytes(little_endian);
+  bytes.resize(sizeof(int64_t), !bytes.empty() && (bytes.back() & 0x80) != 0 ? '\xff' : '\0');
+  return std::to_string(get_fixed<int64_t>(bytes.data()));
+}
+
+bool read_listpack(std::string_view bytes, const ItemSink& add) {
+  Decoder in(bytes);
+  return in.u32() == bytes.size() && read_counted(in, [&] {
+           const size_t before = in.remaining();
+           return read_listpack_item(in, add) && !in.raw(back_length_bytes(before - in.remaining())).empty();
+         });
+}
+
+bool read_ziplist(std::string_view bytes, const ItemSink& add) {
+  Decoder in(bytes);
+  const size_t size = in.u32(), last_item = in.u32();
+  return size == bytes.size() && last_item < size && read_counted(in, [&] {
+           short_or_long_length(in);  // of the item before
+           return read_ziplist_item(in, add);
+         });
+}
+
+bool read_zipmap(std::string_view bytes, const ItemSink& add) {
+  Decoder in(bytes);
+  in.u8();  // the number of pairs, if it is small
+  while (in.ok() && in.rest() != kEndMark) {
+    if (!add(in.raw(short_or_long_length(in)))) return false;
+    const size_t length = short_or_long_length(in), unused = in.u8();
+    if (!add(in.raw(length + unused).substr(0, length))) return false;
+  }
+  return in.ok();
+}
+
+bool read_intset(std::string_view bytes, const ItemSink& add) {
+  Decoder in(bytes);
+  const size_t width = in.u32(), count = in.u32();
+  if ((width != 2 && width != 4 && width != 8) || in.remaining() != width * count) return false;
+  while (!in.at_end()) {
+    if (!add(signed_text(in.raw(width)))) return false;
+  }
+  return in.ok();
+}
+
+// A control byte announces up to 32 literal bytes, or repeats earlier output.
+bool expand_lzf(std::string_view bytes, size_t length, std::string& out) {
+  Decoder in(bytes);
+  while (!in.at_end() && out.size() <= length) {
+    const size_t control = in.u8();
+    size_t repeated = control / 32;
+    if (repeated == 0) {
+      out += in.raw(control + 1);
+      continue;
+    }
+    if (repeated == 7) repeated += in.u8();
+    const size_t distance = (control % 32 << 8 | in.u8()) + 1;
+    if (distance > out.size()) return false;
+    for (repeated += 2; repeated > 0; --repeated) out += out[out.size() - distance];
+  }
+  return in.ok() && out.size() == length;
+}
+
+}  // namespace cairn::server::rdb

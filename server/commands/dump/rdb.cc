@@ -1,0 +1,80 @@
+#include "server/commands/dump/rdb.h"
+
+#include <array>
+
+#include "base/codec.h"
+
+namespace cairn::server::rdb {
+namespace {
+// CRC-64/Jones, reflected.
+constexpr auto kCrcTable = [] {
+  std::array<uint64_t, 256> table{};
+  for (uint64_t byte = 0; byte < table.size(); ++byte) {
+    uint64_t& crc = table[byte] = byte;
+    for (int bit = 0; bit < 8; ++bit) crc = crc >> 1 ^ crc % 2 * 0x95ac9329ac4bc9b5;
+  }
+  return table;
+}();
+
+void end_item(std::string& items, size_t start) {
+  const size_t length = items.size() - start, bytes = back_length_bytes(length);
+  for (size_t i = bytes; i-- > 0;)
+    put_u8(items, static_cast<uint8_t>((length >> 7 * i) % 128 + (i + 1 < bytes ? 128 : 0)));
+}
+}  // namespace
+
+uint64_t checksum(std::string_view bytes) {
+  uint64_t crc = 0;
+  for (const char byte : bytes) crc = kCrcTable[(crc ^ static_cast<uint8_t>(byte)) % 256] ^ crc >> 8;
+  return crc;
+}
+
+void put_length(std::string& out, uint64_t length) {
+  if (length < 1u << 6) return put_u8(out, static_cast<uint8_t>(length));
+  if (length < 1u << 14) return put_big_u16(out, static_cast<uint16_t>(0x4000 | length));
+  const bool wide = length > UINT32_MAX;
+  put_u8(out, wide ? 0x81 : 0x80);
+  wide ? put_big_u64(out, length) : put_big_u32(out, static_cast<uint32_t>(length));
+}
+
+void put_string(std::string& out, std::string_view bytes) {
+  put_length(out, bytes.size());
+  out += bytes;
+}
+
+size_t back_length_bytes(size_t length) {
+  return size_t{1} + (length > 127) + (length >= 16383) + (length >= 2097151) + (length >= 268435455);
+}
+
+void put_packed(std::string& items, std::string_view bytes) {
+  const size_t start = items.size();
+  if (bytes.size() < 1u << 6) {
+    put_u8(items, static_cast<uint8_t>(0x80 | bytes.size()));
+  } else if (bytes.size() < 1u << 12) {
+    put_big_u16(items, static_cast<uint16_t>(0xe000 | bytes.size()));
+  } else {
+    put_u8(items, 0xf0);
+    put_u32(items, static_cast<uint32_t>(bytes.size()));
+  }
+  end_item(items += bytes, start);
+}
+
+void put_packed(std::string& items, int64_t number) {
+  const size_t start = items.size();
+  if (number >= 0 && number < 128) {
+    put_u8(items, static_cast<uint8_t>(number));
+  } else {
+    put_u8(items, 0xf4);
+    put_fixed(items, number);
+  }
+  end_item(items, start);
+}
+
+std::string listpack(std::string_view items) {
+  std::string out;
+  put_u32(out, static_cast<uint32_t>(sizeof(uint32_t) + sizeof(uint16_t) + items.size() + 1));
+  put_u16(out, UINT16_MAX);  // the reader counts the items
+  return out.append(items) + '\xff';
+}
+
+}  // namespace cairn::server::rdb

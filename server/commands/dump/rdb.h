@@ -1,0 +1,52 @@
+// The parts of Redis' RDB format that DUMP and RESTORE share.
+//
+//   payload: type u8 | value | RDB version u16 | CRC-64 of all before it
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace cairn::server::rdb {
+
+enum class Type : uint8_t {
+  kString = 0,
+  kList = 1,
+  kSet = 2,
+  kSortedSetText = 3,
+  kHash = 4,
+  kSortedSet = 5,
+  kHashZipmap = 9,
+  kListZiplist = 10,
+  kSetIntset = 11,
+  kSortedSetZiplist = 12,
+  kHashZiplist = 13,
+  kListZiplists = 14,
+  kStream5 = 15,
+  kHashListpack = 16,
+  kSortedSetListpack = 17,
+  kListListpacks = 18,
+  kStream = 19,
+  kSetListpack = 20,
+  kStream72 = 21,
+  kExpiringHashEarly = 22,  // of Redis 7.4 before its release, or Valkey's own form
+  kExpiringListpackEarly = 23,
+  kExpiringHash = 24,
+  kExpiringListpack = 25,
+};
+inline constexpr size_t kFooterBytes = 10;
+inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // flags of a stream's entry
+
+uint64_t checksum(std::string_view bytes);
+
+void put_length(std::string& out, uint64_t length);
+void put_string(std::string& out, std::string_view bytes);
+
+// Items of a listpack, and the listpack around them.
+void put_packed(std::string& items, std::string_view bytes);
+void put_packed(std::string& items, int64_t number);
+std::string listpack(std::string_view items);
+// Each item ends with its own length, in so many bytes.
+size_t back_length_bytes(size_t length);
+
+}  // namespace cairn::server::rdb

@@ -1,0 +1,140 @@
+// RESTORE.
+#include "server/commands/dump/rdb.h"
+#include "server/commands/dump/rdb_value.h"
+#include "server/commands/generic/value_commands.h"
+#include "server/commands/hash/hash_view.h"
+#include "server/commands/list/list_rows.h"
+#include "server/commands/set/set_rows.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+
+namespace cairn::server {
+namespace {
+
+struct RestoreOptions {
+  bool replace = false, absolute = false;
+};
+
+// Cairn evicts nothing, so IDLETIME and FREQ are only checked.
+bool parse_restore_options(Call& call, RestoreOptions& options) {
+  int64_t idle = -1, frequency = -1;
+  for (size_t at = 4; at < call.argv.size(); ++at) {
+    const bool has_value = at + 1 < call.argv.size();
+    if (call.is(at, "REPLACE")) {
+      options.replace = true;
+    } else if (call.is(at, "ABSTTL")) {
+      options.absolute = true;
+    } else if (has_value && frequency < 0 && call.is(at, "IDLETIME")) {
+      if (!call.integer(++at, idle)) return false;
+      if (idle < 0) return call.reject("ERR Invalid IDLETIME value, must be >= 0");
+    } else if (has_value && idle < 0 && call.is(at, "FREQ")) {
+      if (!call.integer(++at, frequency)) return false;
+      if (frequency < 0 || frequency > 255) return call.reject("ERR Invalid FREQ value, must be >= 0 and <= 255");
+    } else {
+      return call.reject(kSyntaxError);
+    }
+  }
+  return true;
+}
+
+// Without a value the command ends.
+std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
+  const bool string = payload.starts_with('\0');  // only the loop writes long ones
+  if (!string && !call.spend(payload.size() / 32)) return std::nullopt;
+  const size_t size = payload.size() - std::min(payload.size(), rdb::kFooterBytes);
+  Decoder footer(payload.substr(size));
+  const uint16_t version = footer.u16();
+  if (footer.u64() != rdb::checksum(payload.substr(0, size + sizeof version)) || !footer.ok()) {
+    call.reject("ERR DUMP payload version or checksum are wrong");
+    return std::nullopt;
+  }
+  auto value = rdb::read_value(payload.substr(0, size), version, [&](size_t bytes) {
+    return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
+  });
+  if (!value) call.reject("ERR Bad data format");
+  return value;
+}
+
+void restore_hash(Call& call, const rdb::Value& value, uint64_t expire_ms) {
+  HashView hash(call, call.argv[1]);
+  hash.set(std::vector<std::string_view>(value.items.begin(), value.items.end()), {});
+  for (size_t i = 0; i < value.expiries.size(); ++i) {
+    if (value.expiries[i] != 0) hash.expire(value.items[2 * i], value.expiries[i]);
+  }
+  call.wrote_row();
+  KeyAccess key(call.ctx, call.argv[1]);
+  if (expire_ms != 0 && call.take(key.load()) && key.found()) key.set_expiry(expire_ms);
+}
+
+void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
+  Stream stream(call, call.argv[1]);
+  const std::vector<std::string_view> items(value.items.begin(), value.items.end());
+  size_t at = 0;
+  for (const auto& [id, count] : value.entries)
+    stream.append(id, Argv(items).subspan(std::exchange(at, at + count), count));
+  stream.set_last_id(value.last_id);
+  stream.highest_deleted = value.highest_deleted;
+  stream.added = value.added;
+  for (const auto& [name, dumped] : value.groups) {
+    Group group(stream, name);
+    group.create();
+    group.last_id = dumped.last_id;
+    group.entries_read = dumped.entries_read;
+    for (const Delivery& delivery : dumped.deliveries) group.deliver({}, delivery);
+    for (const auto& [consumer, seen_ms] : dumped.consumers) group.see_consumer(consumer, seen_ms);
+    group.save();
+  }
+  stream.rows.expire_ms = expire_ms;
+  stream.save();
+}
+
+// The key is absent.
+void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
+  const std::string_view key = call.argv[1];
+  switch (value.type) {
+    case ValueType::kString: return KeyAccess(call.ctx, key).put_string(value.items[0], {}, expire_ms);
+    case ValueType::kHash: return restore_hash(call, value, expire_ms);
+    case ValueType::kStream: return restore_stream(call, value, expire_ms);
+    case ValueType::kList: {
+      List list(call, key);
+      list.rows().reserve(value.items.size());
+      for (const std::string& element : value.items) list.push(End::kHigh, element);
+      list.rows().expire_ms = expire_ms;
+      return list.save();
+    }
+    case ValueType::kSet: {
+      Collection set(call, key, Encoding::kSet);
+      fill_set(set, value.items);
+      set.expire_ms = expire_ms;
+      return set.save();
+    }
+    case ValueType::kSortedSet: {
+      SortedSet set(call, key);
+      set.rows.reserve(value.items.size());
+      for (size_t i = 0; i < value.items.size(); ++i) set.set(value.items[i], std::nullopt, value.scores[i]);
+      set.rows.expire_ms = expire_ms;
+      return set.save();
+    }
+  }
+}
+
+}  // namespace
+
+void run_restore(Call& call) {
+  RestoreOptions options;
+  KeyAccess key(call.ctx, call.argv[1]);
+  if (!parse_restore_options(call, options) || !call.take(key.load())) return;
+  if (key.found() && !options.replace) return call.reply.error("BUSYKEY Target key name already exists.");
+  int64_t ttl = 0;
+  if (!call.integer(2, ttl)) return;
+  if (ttl < 0) return call.reply.error("ERR Invalid TTL value, must be >= 0");
+  const auto value = read_payload(call, call.argv[3]);
+  if (!value) return;
+  const uint64_t now = call.ctx.rows.now_ms();
+  const uint64_t expire_ms =
+      std::min<uint64_t>(static_cast<uint64_t>(ttl) + (ttl == 0 || options.absolute ? 0 : now), kIntegerMax);
+  key.drop();
+  if (expire_ms == 0 || expire_ms > now) restore_value(call, *value, expire_ms);
+  call.reply.ok();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,55 @@
+// OBJECT. It names the encodings that Redis 7.0 would use, not Cairn's own.
+#include "server/commands/collection/collection.h"
+#include "server/commands/command_info.h"
+#include "server/commands/generic/value_commands.h"
+#include "server/commands/hash/hash_access.h"
+#include "server/resp/number.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kEmbeddedStringMax = 44;
+constexpr uint64_t kPackedFieldsMax = 512;
+
+std::string_view string_encoding(const KeyAccess& key) {
+  int64_t number = 0;
+  if (key.text_size() > kEmbeddedStringMax) return "raw";
+  return parse_integer(key.meta().payload, number) ? "int" : "embstr";
+}
+
+bool is_packed_hash(Call& call, KeyAccess& key) {
+  if (key.meta().count > kPackedFieldsMax || key.meta().long_values) return false;
+  size_t longest = 0;
+  call.take(visit_fields(
+      call.ctx, key, Values::kSkip, [](size_t) {},
+      [&](std::string_view name, std::string_view value) {
+        longest = std::max({longest, name.size(), value.size()});
+      }));
+  return longest <= kInlineItemBytesMax;
+}
+
+std::string_view redis_encoding(Call& call, KeyAccess& key) {
+  const auto outgrown = [&] { return Collection(call, key.user_key(), key.meta().encoding).outgrown; };
+  switch (key.meta().type()) {
+    case ValueType::kString: return string_encoding(key);
+    case ValueType::kHash: return is_packed_hash(call, key) ? "listpack" : "hashtable";
+    case ValueType::kList: return "quicklist";
+    case ValueType::kSet: return outgrown() ? "hashtable" : "intset";
+    case ValueType::kSortedSet: return outgrown() ? "skiplist" : "listpack";
+    case ValueType::kStream: break;
+  }
+  return "stream";
+}
+}  // namespace
+
+void run_object(Call& call) {
+  if (call.is(1, "HELP")) return answer_help(*find_command("OBJECT"), call.reply);
+  KeyAccess key(call.ctx, call.argv[2]);
+  if (!call.take(key.load()) || !key.found()) return call.reply.null();
+  if (call.is(1, "ENCODING")) return call.reply.bulk(redis_encoding(call, key));
+  if (!call.is(1, "FREQ")) return call.count(call.is(1, "REFCOUNT"));
+  call.reply.error(
+      "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching "
+      "between policies at runtime LRU and LFU data will take some time to adjust.");
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,165 @@
+// SORT and SORT_RO.
+#include <algorithm>
+#include <cerrno>
+#include <cmath>
+
+#include "server/commands/generic/value_commands.h"
+#include "server/commands/hash/field_expiries.h"
+#include "server/commands/hash/hash_access.h"
+#include "server/commands/list/list_rows.h"
+#include "server/commands/set/set_rows.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+
+namespace cairn::server {
+namespace {
+
+class Sort {
+ public:
+  Sort(Call& call, bool may_store) : call_(call), may_store_(may_store) {}
+
+  void run() {
+    if (!parse() || !read_elements()) return;
+    if (sorted_ && !sort()) return;
+    const auto total = static_cast<int64_t>(elements_.size());
+    const int64_t first = std::clamp<int64_t>(offset_, 0, total);
+    const int64_t count = limit_ < 0 ? total - first : std::min(limit_, total - first);
+    if (gets_.empty()) gets_.emplace_back("#");
+    std::vector<std::optional<std::string>> results;
+    for (const Element& element :
+         std::span(elements_).subspan(static_cast<size_t>(first), static_cast<size_t>(count))) {
+      for (size_t i = 0; i < gets_.size() && call_.hold(element.name.size()); ++i)
+        results.push_back(look_up(gets_[i], element.name));
+    }
+    if (target_) return store(*target_, results);
+    call_.reply.array(results.size());
+    for (const auto& result : results) result ? void(call_.item(*result)) : call_.reply.null();
+  }
+
+ private:
+  struct Element {
+    std::string name;
+    std::optional<std::string> text = {};  // what ALPHA compares
+    double number = 0;
+  };
+
+  bool parse() {
+    for (size_t at = 2; at < call_.argv.size(); ++at) {
+      const size_t left = call_.argv.size() - at - 1;
+      if (call_.is(at, "ASC") || call_.is(at, "DESC")) {
+        descending_ = call_.is(at, "DESC");
+      } else if (call_.is(at, "ALPHA")) {
+        alpha_ = true;
+      } else if (left > 1 && call_.is(at, "LIMIT")) {
+        if (!call_.integer(at + 1, offset_) || !call_.integer(at + 2, limit_)) return false;
+        at += 2;
+      } else if (left > 0 && may_store_ && call_.is(at, "STORE")) {
+        target_ = call_.argv[++at];
+      } else if (left > 0 && call_.is(at, "BY")) {
+        by_ = call_.argv[++at];
+        sorted_ &= by_.contains('*');
+      } else if (left > 0 && call_.is(at, "GET")) {
+        gets_.push_back(call_.argv[++at]);
+      } else {
+        return call_.reject(kSyntaxError);
+      }
+    }
+    return true;
+  }
+
+  bool read_elements() {
+    const auto add = [&](std::string_view name) {
+      elements_.push_back({std::string(name)});
+      return call_.spend(WorkBudget::kRow) && call_.hold(sizeof(Element) + 2 * name.size());
+    };
+    const End from = descending_ && !sorted_ ? End::kHigh : End::kLow;
+    if (List list(call_, call_.argv[1]); !list.rows().wrong_type()) {
+      list.walk(from, list.size(), [&](std::string_view, std::string_view element) { return add(element); });
+    } else if (SortedSet scored(call_, call_.argv[1]); !scored.rows.wrong_type()) {
+      scored.order.walk({.from = from, .expected = scored.size()},
+                        [&](std::string_view key) { return add(member_of(key)); });
+    } else {
+      Collection set(call_, call_.argv[1], Encoding::kSet);
+      if (!set.usable()) return false;
+      visit_set(set, add);
+      if (!sorted_ && target_) {  // Redis stores no accidental order
+        sorted_ = alpha_ = true;
+        by_ = "#";
+      }
+    }
+    return call_.ok();
+  }
+
+  bool sort() {
+    for (Element& element : elements_) {
+      element.text = look_up(by_, element.name);
+      if (!call_.ok()) return false;
+      if (alpha_ || !element.text) continue;
+      char* rest = nullptr;
+      errno = 0;
+      element.number = std::strtod(element.text->c_str(), &rest);
+      if (*rest != '\0' || errno == ERANGE || std::isnan(element.number))
+        return call_.reject("ERR One or more scores can't be converted into double");
+    }
+    const auto less = [&](const Element& a, const Element& b) {
+      return alpha_ ? a.text < b.text : std::tie(a.number, a.name) < std::tie(b.number, b.name);
+    };
+    std::ranges::stable_sort(elements_,
+                             [&](const Element& a, const Element& b) { return descending_ ? less(b, a) : less(a, b); });
+    return true;
+  }
+
+  // "#" is the element, "a*b" a string, and "a*b->field" a field of a hash.
+  std::optional<std::string> look_up(std::string_view pattern, const std::string& element) {
+    if (pattern == "#") return element;
+    const size_t star = pattern.find('*');
+    if (star == std::string_view::npos || !call_.spend(WorkBudget::kRow)) return std::nullopt;
+    std::string_view tail = pattern.substr(star + 1), field;
+    if (const size_t arrow = tail.find("->"); arrow != std::string_view::npos && arrow + 2 < tail.size()) {
+      field = tail.substr(arrow + 2);
+      tail = tail.substr(0, arrow);
+    }
+    const auto text = read_value(std::string(pattern.substr(0, star)).append(element).append(tail), field);
+    // The command does not hold these keys, so they may change between two fetches. Pinned rows do not.
+    if (!call_.ok()) call_.expect(WorkBudget::kBackground);
+    return text && call_.hold(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
+  }
+
+  std::optional<std::string_view> read_value(const std::string& name, std::string_view field) {
+    KeyAccess key(call_.ctx, name);
+    std::optional<std::string_view> text;
+    if (!call_.take(key.peek()) || !key.found()) return text;
+    if (field.empty() && key.meta().type() == ValueType::kString)
+      call_.take(key.read_part(0, key.text_size(), text.emplace()));
+    if (field.empty() || key.meta().type() != ValueType::kHash) return text;
+    const auto expiry = FieldExpiries(call_.ctx, key).find(field);
+    if (!expiry) call_.rows_missing();
+    if (expiry == 0u || expiry > call_.ctx.rows.now_ms()) call_.take(find_text(call_.ctx, key, field, text));
+    return text;
+  }
+
+  void store(std::string_view key, const std::vector<std::optional<std::string>>& results) {
+    Collection(call_, key, Encoding::kList).drop();
+    List list(call_, key);
+    if (!call_.ok()) return;
+    list.rows().reserve(results.size());
+    for (const auto& result : results) list.push(End::kHigh, result.value_or(""));
+    list.save();
+    call_.count(results.size());
+  }
+
+  Call& call_;
+  const bool may_store_;
+  bool sorted_ = true, descending_ = false, alpha_ = false;
+  int64_t offset_ = 0, limit_ = -1;
+  std::string_view by_ = "#";
+  std::vector<std::string_view> gets_;
+  std::optional<std::string_view> target_;
+  std::vector<Element> elements_;
+};
+
+}  // namespace
+
+void run_sort(Call& call) { Sort(call, true).run(); }
+void run_sort_ro(Call& call) { Sort(call, false).run(); }
+
+}  // namespace cairn::server

@@ -1,0 +1,137 @@
+#include "server/commands/geo/geometry.h"
+
+#include <algorithm>
+#include <cmath>
+#include <numbers>
+
+namespace cairn::server {
+namespace {
+constexpr int kBits = 26;
+constexpr double kEarthRadius = 6372797.560856;
+constexpr double kHalfEquator = 20037726.37;
+constexpr double kRadiansPerDegree = std::numbers::pi / 180;
+
+// A coordinate from -limit to limit, cut into 2^bits cells.
+struct Axis {
+  double limit;
+
+  uint32_t cell(double degrees, int bits) const {
+    return static_cast<uint32_t>((degrees + limit) / (2 * limit) * (1u << bits));
+  }
+  double edge(double cell, int bits) const { return -limit + cell / (1u << bits) * (2 * limit); }
+  double middle(uint32_t cell) const { return std::min((edge(cell, kBits) + edge(cell + 1.0, kBits)) / 2, limit); }
+};
+constexpr Axis kLongitude{180}, kLatitude{85.05112878};  // as far as the Web Mercator map goes
+
+// Runs of 1, 2, 4, 8, 16 and 32 set bits.
+constexpr uint64_t alternating(int run) { return ~uint64_t{0} / ((uint64_t{1} << run) + 1); }
+
+uint64_t to_even_bits(uint64_t bits) {
+  for (int run = 16; run > 0; run /= 2) bits = (bits | bits << run) & alternating(run);
+  return bits;
+}
+
+uint32_t from_even_bits(uint64_t bits) {
+#pragma GCC unroll 5
+  for (int step = 0; step < 5; ++step) {
+    bits &= alternating(1 << step);
+    bits |= bits >> (1 << step);
+  }
+  return static_cast<uint32_t>(bits);
+}
+
+uint64_t interleave(uint32_t column, uint32_t row) { return to_even_bits(column) << 1 | to_even_bits(row); }
+
+double meters_north(GeoPoint a, GeoPoint b) {
+  return kEarthRadius * std::fabs(b.latitude * kRadiansPerDegree - a.latitude * kRadiansPerDegree);
+}
+
+// An area along one axis.
+struct Extent {
+  Axis axis;
+  double center, reach;
+
+  uint32_t neighbour(int step, int bits) const {
+    const uint32_t own = axis.cell(center, bits);
+    return step == 0 ? own : (own + static_cast<uint32_t>(step)) % (1u << bits);
+  }
+  bool within_neighbours(int bits) const {
+    return axis.edge(neighbour(-1, bits), bits) <= center - reach &&
+           axis.edge(neighbour(1, bits) + 1, bits) >= center + reach;
+  }
+  bool needs(int step, int bits) const {
+    if (step == 0 || bits < 2) return true;
+    const uint32_t own = axis.cell(center, bits);
+    return step < 0 ? axis.edge(own, bits) >= center - reach : axis.edge(own + 1, bits) <= center + reach;
+  }
+};
+
+// Cells are at least about as wide as the radius. They narrow towards the poles.
+int bits_for(double radius, double latitude) {
+  int bits = -1 - (std::fabs(latitude) > 66) - (std::fabs(latitude) > 80);
+  for (; radius < kHalfEquator && bits < kBits; ++bits) radius *= 2;
+  return std::max(bits, 1);
+}
+}  // namespace
+
+bool GeoPoint::valid() const {
+  return std::fabs(longitude) <= kLongitude.limit && std::fabs(latitude) <= kLatitude.limit;
+}
+
+double GeoPoint::score() const {
+  return static_cast<double>(interleave(kLongitude.cell(longitude, kBits), kLatitude.cell(latitude, kBits)));
+}
+
+GeoPoint GeoPoint::of_score(double score) {
+  const auto bits = static_cast<uint64_t>(std::clamp(score, 0.0, 0x1p63));
+  return {kLongitude.middle(from_even_bits(bits >> 1)), kLatitude.middle(from_even_bits(bits))};
+}
+
+// The standard one reaches the poles. A score has bits for ten of its eleven letters.
+std::string GeoPoint::geohash() const {
+  constexpr std::string_view kLetters = "0123456789bcdefghjkmnpqrstuvwxyz";
+  const uint64_t bits = interleave(kLongitude.cell(longitude, kBits), Axis{90}.cell(latitude, kBits));
+  std::string text;
+  for (int shift = 2 * kBits - 5; shift >= 0; shift -= 5) text += kLetters[(bits >> shift) % kLetters.size()];
+  return text + '0';
+}
+
+// The haversine formula.
+double GeoPoint::meters_to(GeoPoint other) const {
+  const double east = std::sin((other.longitude * kRadiansPerDegree - longitude * kRadiansPerDegree) / 2);
+  if (east == 0) return meters_north(*this, other);
+  const double from = latitude * kRadiansPerDegree, to = other.latitude * kRadiansPerDegree,
+               north = std::sin((to - from) / 2);
+  return 2 * kEarthRadius *
+         std::asin(std::sqrt(std::min(1.0, north * north + std::cos(from) * std::cos(to) * east * east)));
+}
+
+std::optional<double> GeoArea::meters_to(GeoPoint point) const {
+  if (meters_north(center, point) > half_height) return std::nullopt;
+  if (box && point.meters_to({center.longitude, point.latitude}) > half_width) return std::nullopt;
+  const double meters = center.meters_to(point);
+  return box || meters <= half_width ? std::optional(meters) : std::nullopt;
+}
+
+std::vector<std::pair<double, double>> GeoArea::score_ranges() const {
+  const Extent rows{kLatitude, center.latitude, half_height / kEarthRadius / kRadiansPerDegree};
+  const double narrowest = std::cos((std::fabs(center.latitude) + rows.reach) * kRadiansPerDegree);
+  const Extent columns{kLongitude, center.longitude, half_width / kEarthRadius / narrowest / kRadiansPerDegree};
+  int bits = bits_for(box ? std::hypot(half_width, half_height) : half_width, center.latitude);
+  if (bits > 1 && !(rows.within_neighbours(bits) && columns.within_neighbours(bits))) --bits;
+  const double width = std::ldexp(1, 2 * (kBits - bits));
+  // Unsorted answers, and COUNT ANY, follow this order.
+  constexpr std::pair<int, int> kSteps[] = {{0, 0}, {0, 1},  {0, -1}, {1, 0},  {-1, 0},
+                                            {1, 1}, {-1, 1}, {1, -1}, {-1, -1}};
+  std::vector<std::pair<double, double>> ranges;
+  for (const auto& [east, north] : kSteps) {
+    if (!columns.needs(east, bits) || !rows.needs(north, bits)) continue;
+    const double first =
+        width * static_cast<double>(interleave(columns.neighbour(east, bits), rows.neighbour(north, bits)));
+    if (const std::pair range(first, first + width); std::ranges::find(ranges, range) == ranges.end())
+      ranges.push_back(range);
+  }
+  return ranges;
+}
+
+}  // namespace cairn::server

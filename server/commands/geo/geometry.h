@@ -1,0 +1,35 @@
+// Places on a sphere as scores of a sorted set. Constants and rounding are Redis', so that both give the same answers.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace cairn::server {
+
+struct GeoPoint {
+  double longitude = 0, latitude = 0;  // in degrees
+
+  bool valid() const;
+  // 26 bits of each coordinate, interleaved.
+  double score() const;
+  static GeoPoint of_score(double score);  // the middle of its cell
+  std::string geohash() const;
+  double meters_to(GeoPoint other) const;
+};
+
+// A circle, or a box along the meridians.
+struct GeoArea {
+  GeoPoint center;
+  bool box = false;
+  double half_width = 0, half_height = 0;  // in meters; both are the radius of a circle
+
+  // From the center. Without a value the point is outside.
+  std::optional<double> meters_to(GeoPoint point) const;
+  // At most nine cells that cover the area, each as its first score and the one behind its last.
+  std::vector<std::pair<double, double>> score_ranges() const;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,100 @@
+#include "server/commands/hash/field_expiries.h"
+
+#include <bit>
+#include <utility>
+#include <vector>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "server/commands/hash/hash_elements.h"
+#include "sharding/key_encoding.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+namespace {
+constexpr char kByNamePart = 'f', kByTimePart = 't';
+}
+
+std::string FieldExpiries::prefix(char part) const {
+  return sharding::version_prefix(key_.key_prefix(), sharding::RowKind::kCollection, key_.meta().version) + part;
+}
+
+std::string FieldExpiries::time_row(FieldDue due, std::string_view name) const {
+  std::string row = prefix(kByTimePart);
+  put_big_u64(row, due.ms);
+  put_big_u32(row, due.name_hash);
+  return row += name;
+}
+
+void FieldExpiries::save(const MetaRow& hash) {
+  std::string row;
+  append_exploded_meta(row, hash);
+  key_.put_meta(row);
+}
+
+std::optional<uint64_t> FieldExpiries::find(std::string_view name) {
+  if (key_.meta().first_due.ms == 0) return 0;
+  const RowResult row = ctx_.rows.get(prefix(kByNamePart) += name);
+  if (row.state == RowState::kNeedsRows) return std::nullopt;
+  return row.state == RowState::kFound ? Decoder(row.value).varint() : 0;
+}
+
+bool FieldExpiries::set(std::string_view name, uint64_t ms) {
+  const auto before = find(name);
+  if (!before || *before == ms) return before.has_value();
+  const FieldDue due{ms, hash32(name)};
+  if (*before != 0) ctx_.rows.remove(time_row({*before, due.name_hash}, name));
+  if (ms == 0) {
+    ctx_.rows.remove(prefix(kByNamePart) += name);
+    return true;
+  }
+  std::string value;
+  put_varint(value, ms);
+  ctx_.rows.put(prefix(kByNamePart) += name, value);
+  ctx_.rows.put(time_row(due, name), {});
+  if (MetaRow hash = key_.meta(); hash.first_due.ms == 0 || due < hash.first_due) {
+    hash.first_due = due;
+    save(hash);
+  }
+  return true;
+}
+
+bool FieldExpiries::delete_due(size_t most) {
+  MetaRow hash = key_.meta();
+  storage::RowPage page{.prefix = prefix(kByTimePart),
+                        .start_after = time_row(std::exchange(hash.first_due, {}), {}),
+                        .start_included = true,
+                        .rows_max = most + 1};
+  std::vector<std::pair<FieldDue, std::string>> due;
+  const auto look = [&](std::string_view row, std::string_view) {
+    Decoder in(row.substr(page.prefix.size()));
+    const FieldDue at{std::byteswap(in.u64()), std::byteswap(in.u32())};
+    const bool goes = at.ms <= ctx_.rows.now_ms() && due.size() < most;
+    goes ? void(due.emplace_back(at, in.rest())) : void(hash.first_due = at);
+    return goes;
+  };
+  for (RowView::PageEnd end; !end.complete && hash.first_due.ms == 0; page.start_included = false) {
+    if (ctx_.rows.page(page, look, end) == RowState::kNeedsRows) return false;
+    page.start_after = end.reached;
+  }
+  if (due.size() >= hash.count) {
+    key_.drop();
+    return true;
+  }
+  bool complete = true;
+  for (const auto& [at, name] : due) {
+    if (hash.long_values) {
+      const RowResult row = ctx_.rows.get(key_.element_key(hash.version, name));
+      complete = complete && row.state != RowState::kNeedsRows;
+      if (ElementValue value; decode_element(hash.encoding, row.value, value)) drop_chunks(ctx_, key_, hash, value);
+    }
+    ctx_.rows.remove(key_.element_key(hash.version, name));
+    ctx_.rows.remove(prefix(kByNamePart) += name);
+    ctx_.rows.remove(time_row(at, name));
+  }
+  hash.count -= due.size();
+  save(hash);
+  return complete;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,36 @@
+// The rows that say when the fields of an exploded hash expire (docs/formats/collections.md).
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "server/commands/key_access.h"
+
+namespace cairn::server {
+
+inline constexpr size_t kFieldsExpiredAtOnce = 500;
+
+inline bool has_due_fields(const EvalContext& ctx, const MetaRow& hash) {
+  return hash.first_due.ms != 0 && hash.first_due.ms <= ctx.rows.now_ms();
+}
+
+// Times are milliseconds since 1970, and 0 is none. Without a value, or with false, rows are missing.
+class FieldExpiries {
+ public:
+  FieldExpiries(EvalContext& ctx, KeyAccess& loaded_hash) : ctx_(ctx), key_(loaded_hash) {}
+
+  std::optional<uint64_t> find(std::string_view name);
+  // These may write the meta row, which `loaded_hash` does not notice. Removing an expiry never does.
+  bool set(std::string_view name, uint64_t ms);
+  bool delete_due(size_t most);  // the last field takes the key with it
+
+ private:
+  std::string prefix(char part) const;
+  std::string time_row(FieldDue due, std::string_view name) const;
+  void save(const MetaRow& hash);
+
+  EvalContext& ctx_;
+  KeyAccess& key_;
+};
+
+}  // namespace cairn::server

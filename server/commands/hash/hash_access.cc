@@ -1,0 +1,201 @@
+#include "server/commands/hash/hash_access.h"
+
+#include <algorithm>
+
+#include "server/commands/hash/field_expiries.h"
+#include "server/commands/row_order.h"
+
+namespace cairn::server {
+namespace {
+
+using Field = HashField;
+
+bool fits_inline(const Fields& fields) {
+  if (fields.size() > kInlineFieldsMax) return false;
+  size_t bytes = 0;
+  for (const Field& field : fields) {
+    if (field.name.size() > kInlineItemBytesMax || field.value.size() > kInlineItemBytesMax) return false;
+    bytes += 2 + field.name.size() + field.value.size();  // items this small have lengths of one byte
+  }
+  return bytes <= kInlinePayloadBytesMax;
+}
+
+void put_inline(KeyAccess& key, const Fields& fields, uint64_t expire_ms) {
+  std::string& value = value_scratch();
+  append_meta_header(value, Encoding::kInlineHash, expire_ms);
+  for (const Field& field : fields) {
+    put_bytes(value, field.name);
+    put_bytes(value, field.value);
+  }
+  key.put_meta(value);
+}
+
+void put_exploded_meta(KeyAccess& key, const MetaRow& hash) {
+  std::string& value = value_scratch();
+  append_exploded_meta(value, hash);
+  key.put_meta(value);
+}
+
+Answered set_exploded(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
+  MetaRow hash = key.meta();
+  bool needs_rows = false;
+  const RowOrder order = order_of_fields(pairs, 2);
+  for (size_t n = 0; n < pairs.size() / 2; ++n) {
+    const size_t i = 2 * order[n];
+    std::optional<ElementValue> before;
+    if (const Answered answered = find_element(ctx, key, pairs[i], before)) {
+      if (answered == EvalStatus::kDone) return answered;
+      needs_rows = true;
+      continue;
+    }
+    if (!before) ++added;
+    if (before && !how.keep_expiries && !FieldExpiries(ctx, key).set(pairs[i], 0)) needs_rows = true;
+    if (before) drop_chunks(ctx, key, hash, *before);
+    put_element(ctx, key, hash, pairs[i], pairs[i + 1]);
+  }
+  if (needs_rows) return EvalStatus::kNeedsRows;
+  hash.count += static_cast<uint64_t>(added);
+  if (added > 0 || hash.long_values != key.meta().long_values) put_exploded_meta(key, hash);
+  return std::nullopt;
+}
+
+void merge_few(Fields& fields, Argv pairs) {
+  for (size_t i = 0; i < pairs.size(); i += 2) {
+    const auto found = find_field(fields, pairs[i]);
+    if (found != fields.end()) {
+      found->value = pairs[i + 1];
+    } else {
+      fields.push_back({pairs[i], pairs[i + 1], 0});
+    }
+  }
+}
+
+// Sorts, because looking each one up in a list would take too long; by hash of the name first, as the rows lie.
+void merge_many(Fields& fields, Argv pairs) {
+  for (size_t i = 0; i < pairs.size(); i += 2) fields.push_back({pairs[i], pairs[i + 1], i + 1});
+  for (Field& field : fields) field.order |= uint64_t{hash32(field.name)} << 32;
+  std::sort(fields.begin(), fields.end(), [](const Field& a, const Field& b) {
+    if (a.order >> 32 != b.order >> 32) return a.order < b.order;
+    return a.name != b.name ? a.name < b.name : a.order < b.order;
+  });
+  size_t kept = 0;
+  for (size_t i = 0; i < fields.size(); ++i) {  // of equal names the last one counts
+    if (kept > 0 && fields[kept - 1].name == fields[i].name) {
+      fields[kept - 1] = fields[i];
+    } else {
+      fields[kept++] = fields[i];
+    }
+  }
+  fields.resize(kept);
+}
+
+Answered delete_exploded(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& removed) {
+  MetaRow hash = key.meta();
+  bool needs_rows = false;
+  const RowOrder order = order_of_fields(names);
+  for (size_t i = 0; i < names.size(); ++i) {
+    const std::string_view name = names[order[i]];
+    std::optional<ElementValue> value;
+    if (const Answered answered = find_element(ctx, key, name, value)) {
+      if (answered == EvalStatus::kDone) return answered;
+      needs_rows = true;
+    }
+    if (!value) continue;
+    ++removed;
+    needs_rows = !FieldExpiries(ctx, key).set(name, 0) || needs_rows;
+    drop_chunks(ctx, key, hash, *value);
+    ctx.rows.remove(key.element_key(hash.version, name));
+  }
+  if (needs_rows) return EvalStatus::kNeedsRows;
+  if (static_cast<uint64_t>(removed) >= hash.count) {
+    key.drop();
+  } else if (removed > 0) {
+    hash.count -= static_cast<uint64_t>(removed);
+    put_exploded_meta(key, hash);
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+Fields& fields_scratch() {
+  static thread_local Fields fields;
+  fields.clear();
+  return fields;
+}
+
+Fields::iterator find_field(Fields& fields, std::string_view name) {
+  return std::find_if(fields.begin(), fields.end(), [&](const Field& field) { return field.name == name; });
+}
+
+Answered inline_fields(EvalContext& ctx, const KeyAccess& key, Fields& fields) {
+  if (decode_fields(key.meta().payload, fields)) return std::nullopt;
+  return fail(ctx, kCorruptRow);
+}
+
+Answered find_value(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<ElementValue>& value) {
+  if (key.exploded()) return find_element(ctx, key, name, value);
+  Decoder in(key.meta().payload);
+  while (!in.at_end()) {
+    const std::string_view field = in.bytes();
+    const std::string_view held = in.bytes();
+    if (!in.ok()) return fail(ctx, kCorruptRow);
+    if (field != name) continue;
+    value.emplace().whole = held;
+    break;
+  }
+  return std::nullopt;
+}
+
+Answered find_text(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<std::string_view>& text) {
+  std::optional<ElementValue> value;
+  if (const Answered answered = find_value(ctx, key, name, value)) return answered;
+  if (!value) return std::nullopt;
+  return element_text(ctx, key.key_prefix(), key.meta().version, *value, text.emplace());
+}
+
+Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
+  if (key.exploded()) return set_exploded(ctx, key, pairs, added, how);
+  Fields& fields = fields_scratch();
+  if (const Answered answered = inline_fields(ctx, key, fields)) return answered;
+  const size_t before = fields.size();
+  if (pairs.size() / 2 <= 2 * kInlineFieldsMax) {
+    merge_few(fields, pairs);
+  } else {
+    merge_many(fields, pairs);
+  }
+  added = static_cast<int64_t>(fields.size() - before);
+  const uint64_t expire_ms = key.meta().expire_ms;
+  if (!how.explode && fits_inline(fields)) {
+    put_inline(key, fields, expire_ms);
+    return std::nullopt;
+  }
+  const bool long_values =
+      std::any_of(fields.begin(), fields.end(), [&](const Field& f) { return is_long_value(ctx, {}, f.value); });
+  MetaRow hash = new_exploded_hash(ctx, key, expire_ms, long_values);
+  for (const Field& field : fields) put_element(ctx, key, hash, field.name, field.value);
+  hash.count = fields.size();
+  put_exploded_meta(key, hash);
+  return std::nullopt;
+}
+
+Answered delete_fields(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& removed) {
+  if (!key.found()) return std::nullopt;
+  if (key.exploded()) return delete_exploded(ctx, key, names, removed);
+  Fields& fields = fields_scratch();
+  if (const Answered answered = inline_fields(ctx, key, fields)) return answered;
+  for (size_t i = 0; i < names.size() && !fields.empty(); ++i) {
+    const auto found = find_field(fields, names[i]);
+    if (found == fields.end()) continue;
+    fields.erase(found);
+    ++removed;
+  }
+  if (fields.empty()) {
+    key.drop();
+  } else if (removed > 0) {
+    put_inline(key, fields, key.meta().expire_ms);
+  }
+  return std::nullopt;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,68 @@
+// A hash within a Call: failures stick to the call, and every change is seen by the next read.
+#pragma once
+
+#include "server/commands/collection/call.h"
+#include "server/commands/hash/field_expiries.h"
+#include "server/commands/hash/hash_access.h"
+
+namespace cairn::server {
+
+inline constexpr uint64_t kFieldExpiryMax = (uint64_t{1} << 46) - 1;  // as in Redis
+
+class HashView {
+ public:
+  HashView(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) { reload(); }
+
+  bool usable() {
+    return call_.ok() && (!key_.found() || key_.meta().type() == ValueType::kHash || call_.reject(kWrongType));
+  }
+
+  bool has(std::string_view name) {
+    std::optional<ElementValue> value;
+    call_.take(find_value(call_.ctx, key_, name, value));
+    return value.has_value();
+  }
+  // False: there is no such field.
+  bool write_value(std::string_view name) {
+    std::optional<std::string_view> text;
+    call_.take(find_text(call_.ctx, key_, name, text));
+    text ? void(call_.item(*text)) : call_.reply.null();
+    return text.has_value();
+  }
+  uint64_t expiry(std::string_view name) {
+    const auto ms = FieldExpiries(call_.ctx, key_).find(name);
+    if (!ms) call_.rows_missing();
+    return ms.value_or(0);
+  }
+
+  void set(Argv pairs, SetFields how) {
+    int64_t added = 0;
+    call_.take(set_fields(call_.ctx, key_, pairs, added, how));
+    reload();
+  }
+  void erase(std::string_view name) {
+    int64_t removed = 0;
+    call_.take(delete_fields(call_.ctx, key_, {&name, 1}, removed));
+    reload();
+  }
+  void persist(std::string_view name) { set_expiry(name, 0); }
+  // Of a field that exists. False: the time has passed, and the field is deleted.
+  bool expire(std::string_view name, uint64_t ms) {
+    const bool lives = ms > call_.ctx.rows.now_ms();
+    if (lives && !key_.exploded()) set({}, {.explode = true});
+    lives ? set_expiry(name, ms) : erase(name);
+    return lives;
+  }
+
+ private:
+  void reload() { call_.take(key_.load()); }
+  void set_expiry(std::string_view name, uint64_t ms) {
+    if (!FieldExpiries(call_.ctx, key_).set(name, ms)) call_.rows_missing();
+    reload();
+  }
+
+  Call& call_;
+  KeyAccess key_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,144 @@
+// PFADD, PFCOUNT and PFMERGE. A dense sketch is a string in small chunks, so that a change replicates one of them.
+#include <algorithm>
+
+#include "base/codec.h"
+#include "server/commands/hyperloglog/hyperloglog_commands.h"
+#include "server/commands/hyperloglog/sketch.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint32_t kSketchChunkBytes = 1024;
+constexpr std::string_view kCorruptSketch = "INVALIDOBJ Corrupted HLL object detected";
+
+class StoredSketch {
+ public:
+  StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) { call.take(key_.load()); }
+
+  bool exists() const { return key_.found(); }
+
+  // These two return false if the command ends.
+  bool open() {
+    if (!call_.ok()) return false;
+    if (key_.meta().type() != ValueType::kString) return call_.reject(kWrongType);
+    if (!exists()) {
+      bytes = hll::empty_sketch();
+    } else if (in_chunks()) {
+      chunks_.resize((hll::kDenseBytes + kSketchChunkBytes - 1) / kSketchChunkBytes);
+      bytes.resize_and_overwrite(hll::kDenseBytes, [](char*, size_t) { return hll::kDenseBytes; });
+      if (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes)) read(0, bytes.size());
+    } else if (call_.take(key_.load_text())) {
+      bytes = key_.meta().payload;
+    }
+    return call_.ok() &&
+           (hll::is_sketch(bytes) || call_.reject("WRONGTYPE Key is not a valid HyperLogLog string value."));
+  }
+  bool read(size_t from, size_t to) {
+    for (size_t number = from / kSketchChunkBytes; number < chunks_.size() && number * kSketchChunkBytes < to;
+         ++number) {
+      if (!chunks_[number].empty()) continue;
+      const RowResult row = call_.ctx.rows.get(chunk_row(key_.meta().version, number));
+      if (row.state == RowState::kNeedsRows) call_.rows_missing();
+      if (row.value.size() != chunk(number).size()) call_.refuse(kCorruptRow);
+      if (call_.ok()) (chunks_[number] = row.value).copy(&bytes[number * kSketchChunkBytes], kSketchChunkBytes);
+    }
+    return call_.ok();
+  }
+
+  void save() {
+    hll::void_cached_count(bytes);
+    const uint64_t expire_ms = key_.meta().expire_ms;
+    if (!hll::is_dense(bytes)) return key_.put_string(bytes, {}, expire_ms);
+    const bool fresh = chunks_.empty();
+    const uint64_t version = fresh ? call_.ctx.rows.next_version() : key_.meta().version;
+    if (fresh) {
+      key_.drop();
+      mark_key(call_.ctx, key_.key_prefix());
+    }
+    for (size_t number = 0; number * kSketchChunkBytes < bytes.size(); ++number) {
+      if (fresh || (!chunks_[number].empty() && chunks_[number] != chunk(number)))
+        call_.ctx.rows.put(chunk_row(version, number), chunk(number));
+    }
+    std::string row;
+    append_chunked_meta(row, expire_ms, version, bytes.size(), kSketchChunkBytes);
+    key_.put_meta(row);  // behind the chunks: it says that they belong to a string
+  }
+
+  std::string bytes;  // of a sketch in chunks only what was read
+
+ private:
+  bool in_chunks() const {
+    return key_.chunked() && key_.meta().chunk_bytes == kSketchChunkBytes && key_.text_size() == hll::kDenseBytes;
+  }
+  std::string_view chunk(size_t number) const {
+    return std::string_view(bytes).substr(number * kSketchChunkBytes, kSketchChunkBytes);
+  }
+  std::string chunk_row(uint64_t version, size_t number) const {
+    std::string row = sharding::version_prefix(key_.key_prefix(), sharding::RowKind::kChunk, version);
+    put_big_u32(row, static_cast<uint32_t>(number));
+    return row;
+  }
+
+  Call& call_;
+  KeyAccess key_;
+  std::vector<std::string_view> chunks_;  // as they were read
+};
+
+struct SketchUnion {
+  hll::Registers registers{};
+  bool any_dense = false;
+};
+
+// Of all keys of the call. False: the command ends.
+bool unite_sketches(Call& call, SketchUnion& united) {
+  for (const std::string_view key : call.argv.subspan(1)) {
+    StoredSketch sketch(call, key);
+    if (!call.spend(hll::kRegisters / 64) || !sketch.open() || !sketch.read(0, hll::kDenseBytes)) {
+      if (call.ok()) return false;
+      continue;  // asks for the other keys too
+    }
+    united.any_dense |= hll::is_dense(sketch.bytes);
+    if (!hll::merge_into(united.registers, sketch.bytes)) return call.reject(kCorruptSketch);
+  }
+  return call.ok();
+}
+}  // namespace
+
+void run_pfadd(Call& call) {
+  StoredSketch sketch(call, call.argv[1]);
+  if (!sketch.open()) return;
+  bool changed = !sketch.exists();
+  for (const std::string_view element : call.argv.subspan(2)) {
+    const auto seen = hll::Observation::of(element);
+    if (!sketch.read(seen.dense_byte(), seen.dense_byte() + 2)) return void(sketch.read(0, hll::kDenseBytes));
+    const auto risen = hll::observe(sketch.bytes, seen);
+    if (!risen) return call.reply.error(kCorruptSketch);
+    changed |= *risen;
+  }
+  if (changed) sketch.save();
+  call.count(changed);
+}
+
+void run_pfcount(Call& call) {
+  if (call.argv.size() == 2) {
+    StoredSketch sketch(call, call.argv[1]);
+    if (!sketch.open()) return;
+    if (const auto count = hll::cached_count(sketch.bytes)) return call.count(*count);
+  }
+  if (SketchUnion united; unite_sketches(call, united)) call.count(hll::estimate(united.registers));
+}
+
+void run_pfmerge(Call& call) {
+  SketchUnion united;
+  if (!unite_sketches(call, united)) return;
+  StoredSketch target(call, call.argv[1]);
+  if (!target.open() || !target.read(0, hll::kDenseBytes)) return;
+  if (united.any_dense) hll::make_dense(target.bytes);
+  for (size_t index = 0; index < hll::kRegisters; ++index) {
+    if (united.registers[index] != 0) hll::observe(target.bytes, {index, united.registers[index]});
+  }
+  target.save();
+  call.reply.ok();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// A HyperLogLog in the bytes that Redis uses, so that GET, SET and DUMP move it between both.
+//
+//   "HYLL" | 0 dense, 1 sparse | 3 zero bytes | cached count u64, void if its highest bit is set | registers
+//   dense   6 bits each, from the lowest bit on
+//   sparse  runs: 00nnnnnn or 01nnnnnn nnnnnnnn for n + 1 zeros; 1vvvvvnn for n + 1 registers of v + 1
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace cairn::server::hll {
+
+inline constexpr size_t kRegisters = 16384;
+inline constexpr size_t kHeaderBytes = 16;
+inline constexpr size_t kDenseBytes = kHeaderBytes + kRegisters * 6 / 8;
+using Registers = std::array<uint8_t, kRegisters>;
+
+// What an element says: this register is at least so high.
+struct Observation {
+  size_t index = 0;
+  uint8_t value = 0;
+
+  static Observation of(std::string_view element);
+  size_t dense_byte() const { return kHeaderBytes + index * 6 / 8; }  // the register may go on in the next one
+};
+
+std::string empty_sketch();
+bool is_sketch(std::string_view bytes);
+inline bool is_dense(std::string_view head) { return head[4] == 0; }
+std::optional<uint64_t> cached_count(std::string_view head);
+inline void void_cached_count(std::string& head) { head[kHeaderBytes - 1] |= '\x80'; }
+
+// These return false, or no value, if the runs of a sparse sketch are malformed.
+bool merge_into(Registers& highest, std::string_view sketch);
+bool make_dense(std::string& sketch);
+std::optional<bool> observe(std::string& sketch, Observation seen);  // true: the register has risen
+
+uint64_t estimate(const Registers& registers);
+
+}  // namespace cairn::server::hll

@@ -1,0 +1,52 @@
+#include "server/commands/keys.h"
+
+#include "server/resp/number.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+// Calls `fn(stores, name)` for each option that a name follows. The name may look like an option.
+template <class Fn>
+void for_each_naming_option(MovableKeys movable, Argv argv, Fn fn) {
+  for (auto at = static_cast<size_t>(movable.at); at + 1 < argv.size(); ++at) {
+    const auto is = [&](std::string_view word) { return equals_ignoring_case(argv[at], word); };
+    const bool stores = is("STORE") || is("STOREDIST");
+    if (stores || is("BY") || is("GET")) fn(stores, argv.subspan(++at, 1));
+  }
+}
+}  // namespace
+
+bool patterns_stay_in_slot(const CommandSpec& spec, Argv argv, uint16_t slot) {
+  bool stay = true;
+  for_each_naming_option(spec.movable_keys, argv, [&](bool stores, Argv name) {
+    const size_t star = name[0].find('*'), open = name[0].find('{'), close = name[0].find('}', open);
+    if (!stores && star != std::string_view::npos)
+      stay &= close < star && close > open + 1 && sharding::key_slot(name[0]) == slot;
+  });
+  return stay;
+}
+
+Argv find_movable_keys(MovableKeys movable, Argv argv) {
+  if (movable.kind == MovableKeys::Kind::kStore || movable.kind == MovableKeys::Kind::kSort) {
+    Argv last;
+    for_each_naming_option(movable, argv, [&](bool stores, Argv name) { last = stores ? name : last; });
+    return last;
+  }
+  if (movable.kind == MovableKeys::Kind::kCounted) {
+    const auto at = static_cast<size_t>(movable.at);
+    int64_t count = 0;
+    const bool valid =
+        at < argv.size() && parse_integer(argv[at], count) && static_cast<size_t>(count) < argv.size() - at;
+    return valid ? argv.subspan(at + 1, static_cast<size_t>(count)) : Argv();
+  }
+  for (size_t at = 1; at < argv.size(); ++at) {
+    if (equals_ignoring_case(argv[at], "STREAMS")) {
+      const Argv rest = argv.subspan(at + 1);
+      return rest.size() % 2 == 0 ? rest.first(rest.size() / 2) : Argv();
+    }
+    if (equals_ignoring_case(argv[at], "GROUP")) at += 2;  // a group or a consumer may be called STREAMS
+  }
+  return {};
+}
+
+}  // namespace cairn::server

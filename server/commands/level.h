@@ -1,0 +1,12 @@
+// The level of a cluster says which rows, entries and commands every member can read (docs/operations.md).
+#pragma once
+
+#include <cstdint>
+
+namespace cairn::server {
+
+inline constexpr uint32_t kFirstLevel = 2;        // of builds that name no level
+inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams
+inline constexpr uint32_t kBuildLevel = kCollectionsLevel;
+
+}  // namespace cairn::server

@@ -1,0 +1,248 @@
+#include "server/commands/list/list_rows.h"
+
+#include <algorithm>
+
+#include "base/codec.h"
+
+namespace cairn::server {
+namespace {
+constexpr int kBlockLevels = 3;
+constexpr int kBlockBits = 8;  // of each level
+constexpr uint64_t kBlockSize = uint64_t{1} << kBlockBits;
+constexpr size_t kFractionAt = 9;              // behind the part and the position
+constexpr size_t kDeadElementBytesMax = 1024;  // smaller elements stay on disk until their whole block is dead
+constexpr size_t kRenumberedBytesMax = 1u << 20;
+constexpr uint64_t kRenumberedMax = 4096;
+constexpr uint64_t kAllRows = ~uint64_t{0};
+
+std::string numbered_row(char part, uint64_t number) {
+  std::string name(1, part);
+  put_big_u64(name, number);
+  return name;
+}
+std::string position_row(uint64_t position) { return numbered_row('l', position); }
+uint64_t position_of(std::string_view row) { return get_big_u64(row.data() + 1); }
+std::string block_prefix(uint64_t position) { return position_row(position).substr(0, kFractionAt - 1); }
+
+uint64_t block_width(int level) { return uint64_t{1} << (kBlockBits * level); }
+uint64_t block_start(int level, uint64_t position) { return position & ~(block_width(level) - 1); }
+std::string difference_row(int level, uint64_t position) {
+  return numbered_row(static_cast<char>('0' + level), block_start(level, position));
+}
+
+// Fractions are digits of 64 bits, and never end with 0. An empty `above` is no bound. Next to an open side the steps
+// are small, so repeated inserts beside one element need one digit.
+std::string fraction_between(std::string_view below, std::string_view above) {
+  constexpr uint64_t kStep = uint64_t{1} << 32;
+  std::string fraction;
+  for (size_t at = 0;; at += sizeof(uint64_t)) {
+    const bool has_low = at < below.size(), has_high = at < above.size();
+    const uint64_t low = has_low ? get_big_u64(below.data() + at) : 0;
+    const uint64_t high = has_high ? get_big_u64(above.data() + at) : ~uint64_t{0};
+    const uint64_t half = (high - low) / 2;
+    if (half > 0) {
+      const uint64_t step = has_low == has_high ? half : std::min(half, kStep);
+      put_big_u64(fraction, has_low ? low + step : high - step);
+      return fraction;
+    }
+    put_big_u64(fraction, low);
+    if (low != high) above = {};
+  }
+}
+}  // namespace
+
+List::List(Call& call, std::string_view key) : rows_(call, key, Encoding::kList) {
+  if (size() == 0) return;
+  Decoder in(rows_.header());
+  first_ = in.u64();
+  end_ = first_ + in.varint();
+  edited_blocks_ = in.varint();
+  large_elements_ = in.u8() != 0;
+  if (!in.ok()) call.refuse(kCorruptRow);
+}
+
+void List::save() {
+  if (new_edited_block_ && edited_blocks_ > size() && size() <= kRenumberedMax) renumber();
+  std::string header;
+  put_u64(header, first_);
+  put_varint(header, end_ - first_);
+  put_varint(header, edited_blocks_);
+  put_u8(header, large_elements_);
+  rows_.save(header);
+}
+
+// Gaps pile up behind an element that stays while others come and go, as in a worker's list of running jobs.
+void List::renumber() {
+  std::vector<std::string> elements;
+  size_t bytes = 0;
+  walk(End::kLow, size(), [&](std::string_view, std::string_view element) {
+    bytes += elements.emplace_back(element).size();
+    return bytes <= kRenumberedBytesMax;
+  });
+  if (bytes > kRenumberedBytesMax) return;
+  cut(End::kLow, size());
+  for (const std::string& element : elements) push(End::kHigh, element);
+}
+
+Interval List::live_rows() const { return {position_row(first_), position_row(end_)}; }
+
+void List::walk(End from, uint64_t expected, const Collection::Visit& visit) {
+  uint64_t left = size();
+  if (left == 0) return;
+  rows_.scan(live_rows(), {from, expected},
+             [&](std::string_view row, std::string_view element) { return visit(row, element) && --left > 0; });
+}
+
+void List::read(Slice slice, End from, const Collection::Visit& visit) {
+  if (slice.count == 0 || !rows_.call().expect(slice.count)) return;
+  const std::string start = row_at(from == End::kLow ? slice.first : slice.first + slice.count - 1);
+  if (!rows_.call().ok()) return;
+  uint64_t left = slice.count;
+  const auto see = [&](std::string_view row, std::string_view element) { return visit(row, element) && --left > 0; };
+  if (slice.count > 1) {
+    Interval rows = live_rows();
+    from == End::kLow ? rows.from = start : rows.to = next_name(start);
+    rows_.scan(rows, {from, slice.count}, see);
+  } else if (const auto element = rows_.get(start)) {
+    see(start, *element);
+  }
+  if (left > 0) rows_.call().refuse(kCorruptRow);
+}
+
+std::string List::row_at(uint64_t index) {
+  if (edited_blocks_ == 0) return position_row(first_ + index);
+  std::optional<std::string> row;
+  if (const uint64_t behind = size() - 1 - index; std::min(index, behind) < kBlockSize) {
+    row = rows_.name_at(live_rows(), index < behind ? End::kLow : End::kHigh, std::min(index, behind));
+  } else {
+    uint64_t position = first_;
+    bool edited = false;
+    for (int level = kBlockLevels; level > 0; --level) edited = descend(level, position, index);
+    if (!edited) return position_row(position + index);
+    row = rows_.name_at({position_row(position), position_row(end_)}, End::kLow, index);
+  }
+  if (!row) rows_.call().refuse(kCorruptRow);
+  return row.value_or(position_row(first_));
+}
+
+// Moves `position` to the block of this level that holds the `index`-th element from there, and lowers `index` by the
+// elements that it passes. True: that block has a difference row.
+bool List::descend(int level, uint64_t& position, uint64_t& index) {
+  bool inside = false;
+  const Interval rows{difference_row(level, position), next_name(difference_row(level, end_))};
+  rows_.scan(rows, {.expected = kBlockSize}, [&](std::string_view row, std::string_view difference) {
+    const uint64_t start = std::max(position_of(row), position), behind = position_of(row) + block_width(level);
+    if (index < start - position) return false;
+    index -= start - position;
+    position = start;
+    const uint64_t elements = behind - start + Decoder(difference).u64();
+    inside = index < elements;
+    if (inside) return false;
+    index -= elements;
+    position = behind;
+    return true;
+  });
+  if (inside) return true;
+  const uint64_t target = position + index;
+  position = std::max(position, block_start(level, target));
+  index = target - position;
+  return false;
+}
+
+void List::put(std::string_view row, std::string_view element) {
+  large_elements_ = large_elements_ || element.size() > kDeadElementBytesMax;
+  rows_.put(row, element);
+}
+
+void List::push(End end, std::string_view element) {
+  put(position_row(end == End::kLow ? --first_ : end_++), element);
+  ++rows_.count;
+}
+
+void List::set(uint64_t index, std::string_view element) { put(row_at(index), element); }
+
+// A row of level 1 stays with a difference of 0: it marks a block that may have gaps and fractions.
+void List::add_difference(uint64_t position, int64_t change) {
+  for (int level = 1; level <= kBlockLevels; ++level) {
+    const std::string row = difference_row(level, position);
+    const auto before = rows_.get(row);
+    if (level == 1 && !before) {
+      ++edited_blocks_;
+      new_edited_block_ = true;
+    }
+    const uint64_t difference = (before ? Decoder(*before).u64() : 0) + static_cast<uint64_t>(change);
+    std::string value;
+    put_u64(value, difference);
+    if (level == 1 || difference != 0) {
+      rows_.put(row, value);
+    } else if (before) {
+      rows_.remove(row);
+    }
+  }
+}
+
+void List::insert(std::string_view below, std::string_view above, std::string_view element) {
+  const uint64_t position = position_of(below);
+  const std::string_view bound = position_of(above) == position ? above.substr(kFractionAt) : "";
+  put(position_row(position) + fraction_between(below.substr(kFractionAt), bound), element);
+  add_difference(position, 1);
+  ++rows_.count;
+}
+
+void List::erase(std::span<const std::string> rows) {
+  int64_t change = 0;
+  for (size_t i = 0; i < rows.size(); ++i) {
+    rows_.remove(rows[i]);
+    --change;
+    const uint64_t block = block_start(1, position_of(rows[i]));
+    if (i + 1 < rows.size() && block_start(1, position_of(rows[i + 1])) == block) continue;
+    add_difference(block, std::exchange(change, 0));
+  }
+  rows_.count -= rows.size();
+}
+
+void List::cut(End end, uint64_t count) {
+  if (count == size()) {
+    rows_.drop(/*keep_expiry=*/true);
+    first_ = end_ = kMiddle;
+    edited_blocks_ = 0;
+    return;
+  }
+  if (count == 0) return;
+  const bool low = end == End::kLow;
+  const std::string row = row_at(low ? count : size() - 1 - count);
+  if (!rows_.call().ok()) return;
+  const uint64_t survivor = position_of(row);
+  const uint64_t from = low ? first_ : survivor + 1, to = low ? survivor : end_;  // positions that die
+  if (edited_blocks_ > 0) {
+    cut_edited_blocks(low ? Interval{position_row(from), row} : Interval{next_name(row), position_row(to)}, from, to,
+                      survivor);
+  }
+  rows_.discard_passed(block_prefix(low ? first_ : end_ - 1), block_prefix(survivor));
+  if (large_elements_ || !rows_.exploded()) {
+    const uint64_t block = block_start(1, survivor);
+    for (uint64_t at = std::max(from, block); at < std::min(to, block + kBlockSize); ++at)
+      rows_.remove(position_row(at));
+  }
+  low ? first_ = to : end_ = from;
+  rows_.count -= count;
+}
+
+// A later push overwrites a dead row only if it has no fraction. So edited blocks lose their rows one by one.
+void List::cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor) {
+  const Interval marks{difference_row(1, std::min(from, survivor)),
+                       next_name(difference_row(1, std::max(to - 1, survivor)))};
+  for (const std::string& mark : rows_.names(marks, End::kLow, kAllRows)) {
+    const uint64_t start = position_of(mark), behind = start + kBlockSize;
+    const Interval inside{std::max(rows.from, position_row(start)), std::min(rows.to, position_row(behind))};
+    const std::vector<std::string> dead = rows_.names(inside, End::kLow, kAllRows);
+    for (const std::string& row : dead) rows_.remove(row);
+    const uint64_t positions = std::min(to, behind) - std::max(from, start);
+    if (positions != dead.size()) add_difference(start, static_cast<int64_t>(positions - dead.size()));
+    if (start == block_start(1, survivor)) continue;
+    rows_.remove(mark);
+    --edited_blocks_;
+  }
+}
+
+}  // namespace cairn::server

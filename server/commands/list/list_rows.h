@@ -1,0 +1,52 @@
+// A list as rows (docs/formats/collections.md). No element moves when its neighbours change.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+
+#include "server/commands/collection/collection.h"
+
+namespace cairn::server {
+
+// An element's row is named by its position. Positions are consecutive until an edit in the middle leaves a gap or adds
+// a fraction. Difference rows then say how many elements a block of positions has more than positions.
+class List {
+ public:
+  List(Call& call, std::string_view key);
+
+  bool usable() { return rows_.usable(); }
+  Collection& rows() { return rows_; }
+  uint64_t size() const { return rows_.count; }
+
+  // These call `visit(row, element)`. The slice lies within the list.
+  void walk(End from, uint64_t expected, const Collection::Visit& visit);
+  void read(Slice slice, End from, const Collection::Visit& visit);
+
+  void push(End end, std::string_view element);
+  void cut(End end, uint64_t count);  // at most size()
+  void set(uint64_t index, std::string_view element);
+  // `below` and `above` are the rows of two neighbours.
+  void insert(std::string_view below, std::string_view above, std::string_view element);
+  void erase(std::span<const std::string> rows);
+  void save();
+
+ private:
+  static constexpr uint64_t kMiddle = uint64_t{1} << 63;
+
+  Interval live_rows() const;
+  std::string row_at(uint64_t index);
+  bool descend(int level, uint64_t& position, uint64_t& index);
+  void put(std::string_view row, std::string_view element);
+  void add_difference(uint64_t position, int64_t change);
+  void cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor);
+  void renumber();
+
+  Collection rows_;
+  uint64_t first_ = kMiddle, end_ = kMiddle;  // rows outside of these positions are dead
+  uint64_t edited_blocks_ = 0;
+  bool large_elements_ = false;  // it has had some
+  bool new_edited_block_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,162 @@
+// The commands about sets.
+#include <algorithm>
+
+#include "server/commands/row_order.h"
+#include "server/commands/set/set_commands.h"
+#include "server/commands/set/set_rows.h"
+
+namespace cairn::server {
+namespace {
+
+void change_members(Call& call, bool wanted) {
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (!set.usable()) return;
+  const Argv members = call.argv.subspan(2);
+  const RowOrder order = order_of_fields(members);
+  uint64_t changed = 0;
+  for (size_t i = 0; i < members.size(); ++i) changed += set_membership(set, members[order[i]], wanted);
+  if (changed > 0) set.save();
+  call.count(changed);
+}
+
+void answer_members(Collection& set) {
+  set.call().reply.set(set.count);
+  visit_set(set, [&](std::string_view member) { return set.call().item(member); });
+}
+
+// False: the command ends.
+bool combine_sets(Call& call, Algebra algebra, Argv keys, const std::function<bool(std::string_view)>& visit) {
+  std::deque<Collection> sets;
+  for (const std::string_view key : keys) sets.emplace_back(call, key, Encoding::kSet);
+  if (!std::ranges::all_of(sets, &Collection::usable)) return false;
+  combine(algebra, sets, [&](std::string_view member, SourceValues) { return visit(member); });
+  return call.ok();
+}
+
+void answer_combined_sets(Call& call, Algebra algebra) {
+  const size_t start = call.reply.size();
+  size_t count = 0;
+  const auto write = [&](std::string_view member) {
+    ++count;
+    return call.item(member);
+  };
+  if (!combine_sets(call, algebra, call.argv.subspan(1), write)) return;
+  std::string header;
+  RespWriter(header, call.reply.proto()).set(count);
+  call.reply.buffer().insert(start, header);
+}
+
+void store_combined_sets(Call& call, Algebra algebra) {
+  Collection target(call, call.argv[1], Encoding::kSet);
+  std::vector<std::string> members;
+  const auto collect = [&](std::string_view member) {
+    members.emplace_back(member);
+    return call.hold(member.size());
+  };
+  if (!combine_sets(call, algebra, call.argv.subspan(2), collect)) return;
+  target.drop();
+  fill_set(target, members);
+  target.save();
+  call.count(members.size());
+}
+
+}  // namespace
+
+void run_sadd(Call& call) { change_members(call, true); }
+void run_srem(Call& call) { change_members(call, false); }
+
+void run_scard(Call& call) {
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (set.usable()) call.count(set.count);
+}
+
+void run_sismember(Call& call) {
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (set.usable()) call.count(set.get(member_row(call.argv[2])).has_value());
+}
+
+void run_smismember(Call& call) {
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (!set.usable()) return;
+  call.reply.array(call.argv.size() - 2);
+  for (const std::string_view member : call.argv.subspan(2)) call.count(set.get(member_row(member)).has_value());
+}
+
+void run_smembers(Call& call) {
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (set.usable()) answer_members(set);
+}
+
+void run_smove(Call& call) {
+  Collection from(call, call.argv[1], Encoding::kSet), to(call, call.argv[2], Encoding::kSet);
+  const std::string_view member = call.argv[3];
+  if (!from.exists()) return call.count(0);
+  if (!from.usable() || !to.usable()) return;
+  if (call.argv[1] == call.argv[2]) return call.count(from.get(member_row(member)).has_value());
+  if (!set_membership(from, member, false)) return call.count(0);
+  from.save();
+  if (set_membership(to, member, true)) to.save();
+  call.count(1);
+}
+
+void run_spop(Call& call) {
+  if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
+  const bool counted = call.argv.size() == 3;
+  int64_t count = 1;
+  if (counted && !call.at_least(2, 0, count, kMustBePositive)) return;
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (!set.usable()) return;
+  if (!counted && !set.exists()) return call.reply.null();
+  const uint64_t popped = std::min(static_cast<uint64_t>(count), set.count);
+  if (counted && popped == set.count) {
+    answer_members(set);
+    return set.drop();
+  }
+  if (counted) call.reply.set(popped);
+  for (uint64_t i = 0; i < popped && call.spend(1); ++i) {
+    const uint64_t place = call.ctx.rows.random() % set.count;
+    const std::string member = member_at(set, place);
+    call.item(member);
+    remove_member(set, member, place);
+  }
+  if (popped > 0) set.save();
+}
+
+void run_srandmember(Call& call) {
+  if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
+  const bool counted = call.argv.size() == 3;
+  int64_t count = 1;
+  if (counted && !call.negatable(2, count)) return;
+  Collection set(call, call.argv[1], Encoding::kSet);
+  if (!set.usable()) return;
+  if (!counted && !set.exists()) return call.reply.null();
+  const std::vector<uint64_t> places = random_places(set, count);
+  if (counted) call.reply.array(places.size());
+  for (const uint64_t place : places) call.item(member_at(set, place));
+}
+
+void run_sscan(Call& call) {
+  scan_members(call, Encoding::kSet, 1, [&](std::string_view member, std::string_view) { return call.item(member); });
+}
+
+void run_sunion(Call& call) { answer_combined_sets(call, Algebra::kUnion); }
+void run_sinter(Call& call) { answer_combined_sets(call, Algebra::kIntersection); }
+void run_sdiff(Call& call) { answer_combined_sets(call, Algebra::kDifference); }
+void run_sunionstore(Call& call) { store_combined_sets(call, Algebra::kUnion); }
+void run_sinterstore(Call& call) { store_combined_sets(call, Algebra::kIntersection); }
+void run_sdiffstore(Call& call) { store_combined_sets(call, Algebra::kDifference); }
+
+void run_sintercard(Call& call) {
+  int64_t number = 0, limit = 0, count = 0;
+  if (!call.at_least(1, 1, number, "ERR numkeys should be greater than 0")) return;
+  const auto keys = static_cast<size_t>(number);
+  if (keys > call.argv.size() - 2) return call.reply.error("ERR Number of keys can't be greater than number of args");
+  for (size_t at = 2 + keys; at < call.argv.size(); at += 2) {
+    if (!call.is(at, "LIMIT") || at + 1 == call.argv.size()) return call.reply.error(kSyntaxError);
+    if (!call.at_least(at + 1, 0, limit, "ERR LIMIT can't be negative")) return;
+  }
+  const auto tally = [&](std::string_view) { return ++count != limit; };
+  if (combine_sets(call, Algebra::kIntersection, call.argv.subspan(2, keys), tally)) call.reply.integer(count);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,71 @@
+#include "server/commands/set/set_rows.h"
+
+#include <set>
+
+#include "base/codec.h"
+#include "server/resp/number.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kIntegerSetMax = 512;
+
+std::string place_row(uint64_t place) {
+  std::string name{'p', static_cast<char>(place >> 32)};
+  put_big_u32(name, static_cast<uint32_t>(place));
+  return name;
+}
+
+void put_member(Collection& set, std::string_view row, std::string_view member, uint64_t place) {
+  std::string value;
+  put_varint(value, place);
+  set.put(row, value);
+  set.put(place_row(place), member);
+}
+
+void add_member(Collection& set, std::string_view row, std::string_view member) {
+  put_member(set, row, member, set.count++);
+  int64_t number = 0;
+  set.outgrown = set.outgrown || set.count > kIntegerSetMax || !parse_integer(member, number);
+}
+}  // namespace
+
+bool set_membership(Collection& set, std::string_view member, bool wanted) {
+  const std::string row = member_row(member);
+  const auto place = set.get(row);
+  if (place.has_value() == wanted) return false;
+  place ? remove_member(set, member, Decoder(*place).varint()) : add_member(set, row, member);
+  return true;
+}
+
+void fill_set(Collection& set, std::span<const std::string> members) {
+  set.reserve(members.size());
+  for (const std::string& member : members) add_member(set, member_row(member), member);
+}
+
+std::string member_at(Collection& set, uint64_t place) {
+  const auto member = set.get(place_row(place));
+  if (!member) set.call().refuse(kCorruptRow);
+  return std::string(member.value_or(""));
+}
+
+void remove_member(Collection& set, std::string_view member, uint64_t place) {
+  if (place != --set.count) {
+    const std::string last = member_at(set, set.count);
+    put_member(set, member_row(last), last, place);
+  }
+  set.remove(member_row(member));
+  set.remove(place_row(set.count));
+}
+
+void visit_set(Collection& set, const std::function<bool(std::string_view)>& visit) {
+  std::set<int64_t> numbers;
+  visit_members(set, [&](std::string_view member, std::string_view) {
+    int64_t number = 0;
+    return !set.outgrown && parse_integer(member, number) ? numbers.insert(number).second : visit(member);
+  });
+  for (const int64_t number : numbers) {
+    if (!visit(std::to_string(number))) return;
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,18 @@
+// A set as rows (docs/formats/collections.md). Its members fill the places from 0 on, so a random one takes one lookup.
+#pragma once
+
+#include "server/commands/collection/members.h"
+
+namespace cairn::server {
+
+// False: the set was so already.
+bool set_membership(Collection& set, std::string_view member, bool wanted);
+// Of a new set. The members are distinct.
+void fill_set(Collection& set, std::span<const std::string> members);
+std::string member_at(Collection& set, uint64_t place);
+// The last member moves into its place.
+void remove_member(Collection& set, std::string_view member, uint64_t place);
+// A small set of integers comes in their order, as in Redis.
+void visit_set(Collection& set, const std::function<bool(std::string_view member)>& visit);
+
+}  // namespace cairn::server

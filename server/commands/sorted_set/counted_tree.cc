@@ -1,0 +1,235 @@
+#include "server/commands/sorted_set/counted_tree.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/codec.h"
+
+namespace cairn::server {
+namespace {
+constexpr char kKeysPart = 's', kCountsPart = 'n';
+constexpr size_t kFanOut = 48;
+constexpr size_t kLeafBytes = 512;  // a change replicates the whole leaf
+constexpr size_t kInnerBytes = 4096;
+
+uint64_t total_of(std::span<const TreeEntry> entries) {
+  uint64_t total = 0;
+  for (const auto& entry : entries) total += entry.count;
+  return total;
+}
+
+// The shortest string above `below` that is not above `key`.
+std::string_view separator(std::string_view below, std::string_view key) {
+  return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, below).in1 - key.begin()) + 1);
+}
+
+std::string node_row(char part, size_t level, std::string_view name) {
+  std::string row;
+  row += part;
+  row += static_cast<char>(level);
+  row += name;
+  return row;
+}
+
+std::vector<TreeEntry> toggled(const TreeNode& leaf, std::span<const std::string> keys) {
+  std::vector<TreeEntry> after;
+  after.reserve(leaf.size() + keys.size());
+  size_t next = 0;
+  for (const std::string& key : keys) {
+    const size_t above = leaf.upper_bound(key);
+    leaf.append_to(after, std::exchange(next, above), above);
+    !after.empty() && after.back().key == key ? after.pop_back() : after.push_back({key});
+  }
+  leaf.append_to(after, next, leaf.size());
+  return after;
+}
+
+// The entries of a node that a walk has still to see.
+struct Stretch {
+  const TreeNode& node;
+  End from;
+  size_t low, high;
+
+  TreeEntry take() { return node[from == End::kLow ? low++ : --high]; }
+  // Passes whole entries, and takes their keys off `keys`.
+  void skip(uint64_t& keys) {
+    if (keys == 0 || low >= high) return;
+    const uint64_t first = node.count_before(low), end = node.count_before(high), most = std::min(keys, end - first);
+    if (from == End::kLow) {
+      low = node.search([&](size_t i) { return node.count_before(i + 1) <= first + most; });
+    } else {
+      high = node.search([&](size_t i) { return node.count_before(i) < end - most; });
+    }
+    keys -= node.count_before(low) - first + end - node.count_before(high);
+  }
+};
+}  // namespace
+
+CountedTree::CountedTree(Collection& rows) : rows_(rows), stored_(rows.count), height_(Decoder(rows.header()).u8()) {}
+
+void CountedTree::clear() {
+  stored_ = height_ = 0;
+  toggled_.clear();
+}
+
+// Empty if its rows are missing. Each node is checked against the count that its parent has for it.
+TreeNode CountedTree::load(size_t level, Entry node) {
+  if (node.count == 0) return {};
+  const auto keys = rows_.get(node_row(kKeysPart, level, node.key));
+  const auto counts = level == 0 ? "" : rows_.get(node_row(kCountsPart, level, node.key));
+  const TreeNode loaded = keys && counts ? TreeNode(*keys, *counts) : TreeNode();
+  if (loaded.count_before(loaded.size()) == node.count) return loaded;
+  rows_.call().refuse(kCorruptRow);
+  return {};
+}
+
+uint64_t CountedTree::rank(std::string_view key) {
+  uint64_t lower = 0;
+  Entry entry = root();
+  for (size_t level = height_ + 1; level-- > 0;) {
+    const TreeNode node = load(level, entry);
+    const size_t below = node.lower_bound(key);
+    if (below == 0) return lower;
+    entry = node[below - 1];
+    lower += node.count_before(below - 1);
+  }
+  return lower + 1;
+}
+
+std::string CountedTree::key_at(uint64_t rank) {
+  std::string found(sizeof(double), '\0');
+  walk({.skipped = rank}, [&](std::string_view key) {
+    found = key;
+    return false;
+  });
+  return found;
+}
+
+void CountedTree::walk(Walk how, const Visit& visit) {
+  if (how.low < how.high) walk_node(height_, root(), how, visit);
+}
+
+// Once a node is missing, the walk only asks for further ones: for as many keys as were expected and passed.
+bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& visit) {
+  Call& call = rows_.call();
+  const TreeNode node = load(level, entry);
+  if (node.size() == 0 || (level == 0 && !call.ok())) return (how.expected -= std::min(how.expected, entry.count)) > 0;
+  Stretch rest{node, how.from, how.low.empty() ? 0 : node.lower_bound(how.low),
+               how.high == kAboveAll ? node.size() : node.lower_bound(how.high)};
+  if (level > 0 && rest.low > 0) --rest.low;
+  // Otherwise the first child may have keys in front of the interval.
+  if (level == 0 || (how.from == End::kLow ? how.low.empty() : how.high == kAboveAll)) rest.skip(how.skipped);
+  for (; rest.low < rest.high; rest.skip(how.skipped)) {
+    const Entry next = rest.take();
+    how.expected += level == 0;
+    const bool more = level > 0 ? walk_node(level - 1, next, how, visit)
+                                : call.spend(WorkBudget::of_scanned(next.key.size())) && visit(next.key);
+    if (!more) return false;
+  }
+  return true;
+}
+
+std::string CountedTree::write() {
+  if (!rows_.call().ok() || rows_.count == 0) return {};
+  std::ranges::sort(toggled_);
+  Entries top;
+  change(height_, root(), toggled_, top);
+  while (top.size() > 1) store(++height_, {}, std::exchange(top, {}), {}, top);
+  if (total_of(top) != rows_.count) rows_.call().refuse(kCorruptRow);
+  return {static_cast<char>(height_)};
+}
+
+// Appends the nodes that take the place of `entry`: none, itself, or several.
+void CountedTree::change(size_t level, Entry entry, Keys keys, Entries& replacement) {
+  const TreeNode node = load(level, entry);
+  if (node.size() == 0 && entry.count > 0) return;
+  Entries after;
+  if (level == 0) {
+    after = toggled(node, keys);
+  } else if (change_children(level, entry, node, keys, after)) {
+    return replacement.push_back(entry);
+  }
+  if (rows_.call().ok())
+    after.empty() ? remove_node(level, entry.key) : store(level, entry.key, after, node, replacement);
+}
+
+// True: only the count of one child has changed, as it mostly is. That is written, and `entry` has it.
+bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after) {
+  Entries made;
+  size_t next = 0;
+  for (const size_t all = keys.size(); !keys.empty(); made.clear()) {
+    // A key below all children gets a new one, with the name of this node.
+    const size_t above = node.upper_bound(keys.front());
+    const Entry child = above > 0 ? node[above - 1] : Entry{entry.key, 0};
+    const Keys taken(keys.begin(),
+                     above == node.size() ? keys.end() : std::lower_bound(keys.begin(), keys.end(), node.key(above)));
+    change(level - 1, child, taken, made);
+    if (above > 0 && taken.size() == all && made.size() == 1) {
+      const uint64_t more = made[0].count - child.count;
+      if (more == 0) return true;
+      std::string& row = value_scratch();
+      TreeNode::write_counts(node.size(), entry.count += more, row,
+                             [&](size_t i) { return node.count_before(i + 1) + (i + 1 < above ? 0 : more); });
+      rows_.put(node_row(kCountsPart, level, entry.key), row);
+      return true;
+    }
+    after.reserve(kFanOut + 1);
+    if (above > 0) node.append_to(after, std::exchange(next, above), above - 1);
+    after.insert(after.end(), made.begin(), made.end());
+    keys = keys.subspan(taken.size());
+  }
+  node.append_to(after, next, node.size());
+  return false;
+}
+
+// Halves the entries until they fit. The lowest part keeps the name, and is written last: the entries point into its
+// row.
+void CountedTree::store(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before,
+                        Entries& nodes) {
+  std::vector<std::span<const Entry>> lower;
+  const auto first = std::ssize(nodes);
+  for (;;) {
+    size_t bytes = 0;
+    for (const Entry& entry : entries) bytes += entry.key.size();
+    const bool heavy =
+        level == 0 ? bytes > kLeafBytes && entries.size() > 1 : bytes > kInnerBytes && entries.size() > 3;
+    if (heavy || entries.size() > kFanOut) {
+      entries = entries.subspan(lower.emplace_back(entries.first(entries.size() / 2)).size());
+      continue;
+    }
+    if (lower.empty()) break;
+    const std::string_view lowest = entries.front().key;
+    const auto own =
+        rows_.call().ctx.rows.keep(std::string(level == 0 ? separator(lower.back().back().key, lowest) : lowest));
+    nodes.push_back(put_node(level, own, entries, {}));
+    entries = lower.back();
+    lower.pop_back();
+  }
+  nodes.push_back(put_node(level, name, entries, before));
+  std::reverse(nodes.begin() + first, nodes.end());
+}
+
+CountedTree::Entry CountedTree::put_node(size_t level, std::string_view name, std::span<const Entry> entries,
+                                         const TreeNode& before) {
+  if (level > 0) {
+    std::string& row = value_scratch();
+    TreeNode::write_counts(entries.size(), total_of(entries), row,
+                           [&, sum = uint64_t{0}](size_t i) mutable { return sum += entries[i].count; });
+    rows_.put(node_row(kCountsPart, level, name), row);
+  }
+  bool same_keys = entries.size() == before.size();
+  for (size_t i = 0; same_keys && i < entries.size(); ++i) same_keys = entries[i].key == before.key(i);
+  if (!same_keys) {
+    std::string& row = value_scratch();
+    TreeNode::write_keys(entries, row);
+    rows_.put(node_row(kKeysPart, level, name), row);
+  }
+  return {name, total_of(entries)};
+}
+
+void CountedTree::remove_node(size_t level, std::string_view name) {
+  rows_.remove(node_row(kKeysPart, level, name));
+  if (level > 0) rows_.remove(node_row(kCountsPart, level, name));
+}
+
+}  // namespace cairn::server

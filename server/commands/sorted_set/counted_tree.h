@@ -1,0 +1,61 @@
+// A sorted set of byte strings with ranks in O(log n): a B-tree whose nodes are rows (docs/formats/collections.md).
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "server/commands/collection/collection.h"
+#include "server/commands/sorted_set/tree_node.h"
+
+namespace cairn::server {
+
+// A node is named by its level and by the lowest key that it may hold, so every step down is a lookup of a single row.
+// That costs a tenth of a scan through all runs. An inner node keeps its counts in a small row of their own, because
+// each change below it rewrites them. Nodes split when they are full and go when they are empty.
+class CountedTree {
+ public:
+  static constexpr std::string_view kAboveAll = "\xff\xff";  // every key is lower
+
+  explicit CountedTree(Collection& rows);
+
+  uint64_t rank(std::string_view key);  // the number of lower keys
+  std::string key_at(uint64_t rank);    // `rank` is below the count
+
+  using Visit = std::function<bool(std::string_view key)>;
+  struct Walk {
+    std::string_view low = {}, high = kAboveAll;  // without `high`
+    End from = End::kLow;
+    uint64_t skipped = 0;
+    uint64_t expected = 1;  // keys to fetch together
+  };
+  void walk(Walk how, const Visit& visit);
+
+  // Inserts the key, or erases it if it is there. Reads do not see that before write().
+  void toggle(std::string key) { toggled_.push_back(std::move(key)); }
+  // Returns the header of the collection, whose count the caller has updated.
+  std::string write();
+  void clear();  // after the collection was dropped
+
+ private:
+  using Entry = TreeEntry;
+  using Entries = std::vector<Entry>;
+  using Keys = std::span<const std::string>;
+
+  Entry root() const { return {{}, stored_}; }
+  TreeNode load(size_t level, Entry node);
+  bool walk_node(size_t level, Entry entry, Walk& how, const Visit& visit);
+  void change(size_t level, Entry entry, Keys keys, Entries& replacement);
+  bool change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after);
+  void store(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before,
+             Entries& nodes);
+  Entry put_node(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before);
+  void remove_node(size_t level, std::string_view name);
+
+  Collection& rows_;
+  uint64_t stored_;    // keys in the rows
+  size_t height_ = 0;  // the level of the root; leaves have 0
+  std::vector<std::string> toggled_;
+};
+
+}  // namespace cairn::server

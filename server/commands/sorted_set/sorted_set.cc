@@ -1,0 +1,162 @@
+// The commands about single members of sorted sets, and about their ends.
+#include <algorithm>
+
+#include "server/commands/arguments.h"
+#include "server/commands/collection/members.h"
+#include "server/commands/sorted_set/sorted_set_commands.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+
+namespace cairn::server {
+namespace {
+
+std::string_view add_error(const AddOptions& options, size_t arguments) {
+  if (arguments == 0 || arguments % 2 != 0) return kSyntaxError;
+  if (options.only_new && options.only_old) return "ERR XX and NX options at the same time are not compatible";
+  if (options.only_new + options.only_higher + options.only_lower > 1) {
+    return "ERR GT, LT, and/or NX options at the same time are not compatible";
+  }
+  return options.increment && arguments > 2 ? "ERR INCR option supports a single increment-element pair" : "";
+}
+
+void parse_and_add(Call& call, AddOptions options) {
+  const std::pair<std::string_view, bool*> words[] = {{"NX", &options.only_new},      {"XX", &options.only_old},
+                                                      {"GT", &options.only_higher},   {"LT", &options.only_lower},
+                                                      {"CH", &options.count_changed}, {"INCR", &options.increment}};
+  size_t at = 2;
+  for (;; ++at) {
+    const auto* word = std::ranges::find_if(words, [&](const auto& option) { return call.is(at, option.first); });
+    if (word == std::end(words)) break;
+    *word->second = true;
+  }
+  if (const auto error = add_error(options, call.argv.size() - at); !error.empty()) return call.reply.error(error);
+  std::vector<std::pair<double, std::string_view>> members;
+  for (; at < call.argv.size(); at += 2) {
+    if (!parse_score(call.argv[at], members.emplace_back(0, call.argv[at + 1]).first))
+      return call.reply.error(kNotAFloat);
+  }
+  add_scored(call, options, members);
+}
+
+void answer_scores(Call& call, bool as_array) {
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  if (as_array) call.reply.array(call.argv.size() - 2);
+  for (const std::string_view member : call.argv.subspan(2)) {
+    const auto score = set.score(member);
+    score ? write_score(call.reply, *score) : call.reply.null();
+  }
+}
+
+void answer_rank(Call& call, End from) {
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  const auto score = set.score(call.argv[2]);
+  if (!score) return call.reply.null();
+  const uint64_t rank = set.order.rank(order_key(*score, call.argv[2]));
+  call.count(from == End::kLow ? rank : set.size() - 1 - rank);
+}
+
+// Returns the order keys, from that end.
+std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
+  const uint64_t count = std::min(static_cast<uint64_t>(wanted), set.size());
+  if (count == 0) return {};
+  std::vector<std::string> popped;
+  set.order.walk({.from = end, .expected = count}, [&](std::string_view key) {
+    popped.emplace_back(key);
+    return popped.size() < count && set.rows.call().hold(key.size());
+  });
+  set.erase(popped);
+  set.save();
+  return popped;
+}
+
+void pop_from_sorted_sets(Call& call, bool blocking) {
+  const auto parsed = parse_multi_pop(call, blocking, "MIN", "MAX");
+  if (!parsed) return;
+  pop_from_first<SortedSet>(call, parsed->keys, [&call, pop = *parsed](std::string_view key, SortedSet& set) {
+    call.reply.array(2);
+    call.reply.bulk(key);
+    answer_scored(call, pop_scored(set, pop.end, pop.count), Scores::kPaired);
+  });
+}
+
+void pop_one_from_sorted_sets(Call& call, End end) {
+  if (!call.timeout(call.argv.size() - 1)) return;
+  pop_from_first<SortedSet>(call, call.argv.subspan(1, call.argv.size() - 2),
+                            [&](std::string_view key, SortedSet& set) {
+                              call.reply.array(3);
+                              call.reply.bulk(key);
+                              for (const std::string& popped : pop_scored(set, end, 1))
+                                write_scored(call, popped, Scores::kFlat);
+                            });
+}
+
+void pop_sorted_set(Call& call, End end) {
+  if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
+  const bool counted = call.argv.size() == 3;
+  int64_t count = 1;
+  if (counted && !call.at_least(2, 0, count, kMustBePositive)) return;
+  SortedSet set(call, call.argv[1]);
+  if (set.usable()) answer_scored(call, pop_scored(set, end, count), counted ? with_scores(call, true) : Scores::kFlat);
+}
+
+}  // namespace
+
+void run_zadd(Call& call) { parse_and_add(call, {}); }
+void run_zincrby(Call& call) { parse_and_add(call, {.increment = true}); }
+void run_zscore(Call& call) { answer_scores(call, false); }
+void run_zmscore(Call& call) { answer_scores(call, true); }
+void run_zrank(Call& call) { answer_rank(call, End::kLow); }
+void run_zrevrank(Call& call) { answer_rank(call, End::kHigh); }
+void run_zpopmin(Call& call) { pop_sorted_set(call, End::kLow); }
+void run_zpopmax(Call& call) { pop_sorted_set(call, End::kHigh); }
+void run_zmpop(Call& call) { pop_from_sorted_sets(call, false); }
+void run_bzmpop(Call& call) { pop_from_sorted_sets(call, true); }
+void run_bzpopmin(Call& call) { pop_one_from_sorted_sets(call, End::kLow); }
+void run_bzpopmax(Call& call) { pop_one_from_sorted_sets(call, End::kHigh); }
+
+void run_zcard(Call& call) {
+  SortedSet set(call, call.argv[1]);
+  if (set.usable()) call.count(set.size());
+}
+
+void run_zrem(Call& call) {
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  const uint64_t before = set.size();
+  for (const std::string_view member : call.argv.subspan(2)) {
+    if (const auto score = set.score(member)) set.erase(std::array{order_key(*score, member)});
+  }
+  call.count(before - set.size());
+  if (set.size() != before) set.save();
+}
+
+void run_zrandmember(Call& call) {
+  const bool counted = call.argv.size() > 2, scored = call.argv.size() > 3;
+  int64_t count = 1;
+  if (counted && !call.negatable(2, count)) return;
+  if (call.argv.size() > 4 || (scored && !call.is(3, "WITHSCORES"))) return call.reply.error(kSyntaxError);
+  if (scored && std::abs(count) > kIntegerMax / 2) return call.reply.error("ERR value is out of range");
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  if (!counted && set.size() == 0) return call.reply.null();
+  const Scores scores = with_scores(call, scored);
+  const std::vector<uint64_t> ranks = random_places(set.rows, count);
+  if (counted) call.reply.array(scored_items(ranks.size(), scores));
+  if (ranks.size() * WorkBudget::kSeek < set.size()) {
+    for (const uint64_t rank : ranks) write_scored(call, set.order.key_at(rank), scores);
+    return;
+  }
+  std::vector<std::string> all;
+  set.order.walk({.expected = set.size()},
+                 [&](std::string_view key) { return call.hold(all.emplace_back(key).size()); });
+  for (size_t i = 0; i < ranks.size() && call.ok(); ++i) write_scored(call, all[ranks[i]], scores);
+}
+
+void run_zscan(Call& call) {
+  scan_members(call, Encoding::kSortedSet, 2, [&](std::string_view member, std::string_view score) {
+    return call.item(member) && call.item(score_text(score_of(score)));
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,122 @@
+// Unions, intersections and differences of sorted sets. A member of a plain set has the score 1.
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "base/ascii.h"
+#include "server/commands/collection/members.h"
+#include "server/commands/sorted_set/sorted_set_commands.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+
+namespace cairn::server {
+namespace {
+
+enum class Wanted : uint8_t { kMembers, kStore, kCount };
+
+class ScoredAlgebra {
+ public:
+  ScoredAlgebra(Call& call, Algebra algebra, Wanted wanted)
+      : call_(call), algebra_(algebra), wanted_(wanted), at_(wanted == Wanted::kStore ? 2 : 1) {}
+
+  void run() {
+    if (!open_sources()) return;
+    while (at_ < call_.argv.size()) {
+      if (!parse_option()) return;
+    }
+    std::vector<std::string> keys;
+    int64_t count = 0;
+    combine(algebra_, sources_, [&](std::string_view member, SourceValues values) {
+      if (wanted_ == Wanted::kCount) return ++count != limit_;
+      keys.push_back(order_key(aggregate(values), member));
+      return call_.spend(WorkBudget::kRow) && call_.hold(member.size());
+    });
+    if (wanted_ == Wanted::kCount) return call_.reply.integer(count);
+    std::ranges::sort(keys);
+    if (wanted_ == Wanted::kStore) return store_scored(call_, call_.argv[1], keys);
+    answer_scored(call_, keys, with_scores(call_, scored_));
+  }
+
+ private:
+  enum class Aggregate : uint8_t { kSum, kMin, kMax };
+
+  bool open_sources() {
+    int64_t keys = 0;
+    if (!call_.integer(at_++, keys)) return false;
+    if (keys < 1)
+      return call_.reject("ERR at least 1 input key is needed for '" + ascii_lower(call_.argv[0]) + "' command");
+    if (static_cast<size_t>(keys) > call_.argv.size() - at_) return call_.reject(kSyntaxError);
+    for (; keys > 0; --keys, ++at_) {
+      if (!sources_.emplace_back(call_, call_.argv[at_], Encoding::kSortedSet).wrong_type()) continue;
+      sources_.pop_back();
+      sources_.emplace_back(call_, call_.argv[at_], Encoding::kSet);
+    }
+    weights_.assign(sources_.size(), 1);
+    by_size_.resize(sources_.size());
+    std::iota(by_size_.begin(), by_size_.end(), 0);
+    std::ranges::sort(by_size_, {}, [&](size_t i) { return std::pair(sources_[i].count, i); });
+    return std::ranges::all_of(sources_, &Collection::usable);
+  }
+
+  bool parse_option() {
+    const size_t word = at_++, left = call_.argv.size() - at_;
+    const bool weighs = algebra_ != Algebra::kDifference && wanted_ != Wanted::kCount;
+    if (weighs && left >= weights_.size() && call_.is(word, "WEIGHTS")) {
+      for (double& weight : weights_) {
+        if (!parse_score(call_.argv[at_++], weight)) return call_.reject("ERR weight value is not a float");
+      }
+      return true;
+    }
+    if (weighs && call_.is(word, "AGGREGATE")) {
+      const size_t name = at_++;
+      aggregate_ = call_.is(name, "MIN") ? Aggregate::kMin : call_.is(name, "MAX") ? Aggregate::kMax : Aggregate::kSum;
+      return aggregate_ != Aggregate::kSum || call_.is(name, "SUM") || call_.reject(kSyntaxError);
+    }
+    if (wanted_ == Wanted::kCount && left > 0 && call_.is(word, "LIMIT")) {
+      return call_.at_least(at_++, 0, limit_, "ERR LIMIT can't be negative");
+    }
+    scored_ = wanted_ == Wanted::kMembers && call_.is(word, "WITHSCORES");
+    return scored_ || call_.reject(kSyntaxError);
+  }
+
+  // Rounding and infinities make the order matter. Redis begins with the smallest source.
+  double aggregate(SourceValues values) const {
+    const auto number = [](double score) { return std::isnan(score) ? 0 : score; };
+    std::optional<double> total;
+    for (const size_t i : by_size_) {
+      if (!values[i]) continue;
+      double score = weights_[i] * (sources_[i].encoding() == Encoding::kSet ? 1 : score_of(*values[i]));
+      if (!total || algebra_ == Algebra::kUnion) score = number(score);
+      if (!total) {
+        total = score;
+      } else if (aggregate_ == Aggregate::kSum) {
+        total = number(*total + score);
+      } else {
+        total = aggregate_ == Aggregate::kMin ? std::fmin(*total, score) : std::fmax(*total, score);
+      }
+    }
+    return total.value_or(0);
+  }
+
+  Call& call_;
+  const Algebra algebra_;
+  const Wanted wanted_;
+  size_t at_;  // the next argument
+  std::deque<Collection> sources_;
+  std::vector<double> weights_;
+  std::vector<size_t> by_size_;
+  Aggregate aggregate_ = Aggregate::kSum;
+  int64_t limit_ = 0;
+  bool scored_ = false;
+};
+
+}  // namespace
+
+void run_zunion(Call& call) { ScoredAlgebra(call, Algebra::kUnion, Wanted::kMembers).run(); }
+void run_zinter(Call& call) { ScoredAlgebra(call, Algebra::kIntersection, Wanted::kMembers).run(); }
+void run_zdiff(Call& call) { ScoredAlgebra(call, Algebra::kDifference, Wanted::kMembers).run(); }
+void run_zunionstore(Call& call) { ScoredAlgebra(call, Algebra::kUnion, Wanted::kStore).run(); }
+void run_zinterstore(Call& call) { ScoredAlgebra(call, Algebra::kIntersection, Wanted::kStore).run(); }
+void run_zdiffstore(Call& call) { ScoredAlgebra(call, Algebra::kDifference, Wanted::kStore).run(); }
+void run_zintercard(Call& call) { ScoredAlgebra(call, Algebra::kIntersection, Wanted::kCount).run(); }
+
+}  // namespace cairn::server

@@ -1,0 +1,169 @@
+// The commands about ranges of sorted sets: by rank, by score and by member.
+#include <algorithm>
+#include <cmath>
+
+#include "server/commands/sorted_set/sorted_set_commands.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kRangeRowsAtFirst = 1024;
+
+enum class By : uint8_t { kRank, kScore, kMember };
+
+struct RangeQuery {
+  std::optional<By> by = {};  // without a value, options may choose
+  std::optional<End> from = {};
+  size_t key_at = 1;
+  bool scored = false;
+  int64_t offset = 0, limit = -1;
+  int64_t start = 0, stop = 0;          // by rank
+  Interval keys = {};                   // by score
+  std::string_view min = {}, max = {};  // by member
+};
+
+bool parse_score_bound(std::string_view text, End end, std::string& bound) {
+  const bool open = text.starts_with('(');
+  const std::string terminated(text.substr(open ? 1 : 0));
+  char* rest = nullptr;
+  const double score = std::strtod(terminated.c_str(), &rest);
+  if (*rest != '\0' || std::isnan(score)) return false;
+  Interval equal = names_under(order_key(score));
+  bound = std::move(open == (end == End::kLow) ? equal.to : equal.from);
+  return true;
+}
+
+bool is_member_bound(std::string_view text) {
+  return text.starts_with('(') || text.starts_with('[') || until_zero(text) == "-" || until_zero(text) == "+";
+}
+
+std::string member_bound(std::string_view text, End end, double score) {
+  if (text[0] == '-') return {};
+  if (text[0] == '+') return std::string(CountedTree::kAboveAll);
+  const std::string key = order_key(score, text.substr(1));
+  return (text[0] == '(') == (end == End::kLow) ? next_name(key) : key;
+}
+
+bool parse_range_bounds(Call& call, RangeQuery& query) {
+  const size_t at = query.key_at + 1;
+  if (query.by == By::kRank) return call.integer(at, query.start) && call.integer(at + 1, query.stop);
+  query.min = call.argv[at];
+  query.max = call.argv[at + 1];
+  if (query.from == End::kHigh) std::swap(query.min, query.max);
+  if (query.by == By::kMember) {
+    return (is_member_bound(query.min) && is_member_bound(query.max)) ||
+           call.reject("ERR min or max not valid string range item");
+  }
+  return (parse_score_bound(query.min, End::kLow, query.keys.from) &&
+          parse_score_bound(query.max, End::kHigh, query.keys.to)) ||
+         call.reject("ERR min or max is not a float");
+}
+
+bool parse_range_query(Call& call, RangeQuery& query) {
+  for (size_t at = query.key_at + 3; at < call.argv.size(); ++at) {
+    if (query.key_at == 1 && call.is(at, "WITHSCORES")) {
+      query.scored = true;
+    } else if (call.is(at, "LIMIT") && at + 2 < call.argv.size()) {
+      if (!call.integer(at + 1, query.offset) || !call.integer(at + 2, query.limit)) return false;
+      at += 2;
+    } else if (!query.from && call.is(at, "REV")) {
+      query.from = End::kHigh;
+    } else if (!query.by && (call.is(at, "BYLEX") || call.is(at, "BYSCORE"))) {
+      query.by = call.is(at, "BYLEX") ? By::kMember : By::kScore;
+    } else {
+      return call.reject(kSyntaxError);
+    }
+  }
+  query.by = query.by.value_or(By::kRank);
+  query.from = query.from.value_or(End::kLow);
+  if (query.limit != -1 && query.by == By::kRank) {
+    return call.reject("ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
+  }
+  if (query.scored && query.by == By::kMember) {
+    return call.reject("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+  }
+  return parse_range_bounds(call, query);
+}
+
+// A range by member has a meaning only if all scores are equal.
+Interval keys_of_query(SortedSet& set, const RangeQuery& query) {
+  if (query.by == By::kScore) return query.keys;
+  if (query.by == By::kRank || set.size() == 0) return {"", std::string(CountedTree::kAboveAll)};
+  const double score = score_of(set.order.key_at(0));
+  return {member_bound(query.min, End::kLow, score), member_bound(query.max, End::kHigh, score)};
+}
+
+void visit_range(SortedSet& set, const RangeQuery& query, const std::function<bool(std::string_view)>& visit) {
+  // Negative numbers become huge: such an offset leaves nothing, and such a limit is none.
+  Slice slice{static_cast<uint64_t>(query.offset), static_cast<uint64_t>(query.limit)};
+  if (query.by == By::kRank) slice = slice_of(query.start, query.stop, set.size());
+  if (slice.count == 0) return;
+  const Interval keys = keys_of_query(set, query);
+  if (!set.rows.call().ok()) return;
+  set.order.walk({keys.from, keys.to, *query.from, slice.first, std::min(slice.count, kRangeRowsAtFirst)},
+                 [&](std::string_view key) { return visit(key) && --slice.count > 0; });
+}
+
+std::vector<std::string> collect_range(SortedSet& set, const RangeQuery& query) {
+  std::vector<std::string> keys;
+  visit_range(set, query, [&](std::string_view key) {
+    keys.emplace_back(key);
+    return set.rows.call().hold(key.size());
+  });
+  return keys;
+}
+
+void answer_range(Call& call, RangeQuery query) {
+  if (!parse_range_query(call, query)) return;
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  const Scores scores = with_scores(call, query.scored);
+  const size_t start = call.reply.size();
+  size_t count = 0;
+  visit_range(set, query, [&](std::string_view key) {
+    ++count;
+    return write_scored(call, key, scores);
+  });
+  call.close_array(start, scored_items(count, scores));
+}
+
+void count_range(Call& call, RangeQuery query) {
+  if (!parse_range_query(call, query)) return;
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  const Interval keys = keys_of_query(set, query);
+  call.count(keys.from < keys.to ? set.order.rank(keys.to) - set.order.rank(keys.from) : 0);
+}
+
+void remove_range(Call& call, RangeQuery query) {
+  if (!parse_range_query(call, query)) return;
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  const std::vector<std::string> keys = collect_range(set, query);
+  call.count(keys.size());
+  if (keys.empty() || !call.ok()) return;
+  set.erase(keys);
+  set.save();
+}
+}  // namespace
+
+void run_zrange(Call& call) { answer_range(call, {}); }
+void run_zrevrange(Call& call) { answer_range(call, {By::kRank, End::kHigh}); }
+void run_zrangebyscore(Call& call) { answer_range(call, {By::kScore, End::kLow}); }
+void run_zrevrangebyscore(Call& call) { answer_range(call, {By::kScore, End::kHigh}); }
+void run_zrangebylex(Call& call) { answer_range(call, {By::kMember, End::kLow}); }
+void run_zrevrangebylex(Call& call) { answer_range(call, {By::kMember, End::kHigh}); }
+void run_zcount(Call& call) { count_range(call, {By::kScore}); }
+void run_zlexcount(Call& call) { count_range(call, {By::kMember}); }
+void run_zremrangebyrank(Call& call) { remove_range(call, {By::kRank}); }
+void run_zremrangebyscore(Call& call) { remove_range(call, {By::kScore}); }
+void run_zremrangebylex(Call& call) { remove_range(call, {By::kMember}); }
+
+void run_zrangestore(Call& call) {
+  RangeQuery query{.key_at = 2};
+  if (!parse_range_query(call, query)) return;
+  SortedSet set(call, call.argv[2]);
+  if (set.usable()) store_scored(call, call.argv[1], collect_range(set, query));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,126 @@
+#include "server/commands/sorted_set/sorted_set_rows.h"
+
+#include <bit>
+#include <cctype>
+#include <cerrno>
+#include <charconv>
+#include <cmath>
+
+#include "base/codec.h"
+#include "server/commands/collection/members.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kSignBit = uint64_t{1} << 63;
+}
+
+std::string order_key(double score, std::string_view member) {
+  const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
+  std::string key;
+  put_big_u64(key, (bits & kSignBit) != 0 ? ~bits : bits | kSignBit);
+  key += member;
+  return key;
+}
+
+double score_of(std::string_view order_key) {
+  const uint64_t bits = std::byteswap(Decoder(order_key).u64());
+  return std::bit_cast<double>((bits & kSignBit) != 0 ? bits ^ kSignBit : ~bits);
+}
+
+bool parse_score(std::string_view text, double& score) {
+  if (text.empty() || std::isspace(static_cast<unsigned char>(text[0]))) return false;
+  const auto plain = std::from_chars(text.begin(), text.end(), score);  // several times as fast
+  if (plain.ec == std::errc() && plain.ptr == text.end()) return !std::isnan(score);
+  const std::string terminated(text);
+  char* end = nullptr;
+  errno = 0;
+  score = std::strtod(terminated.c_str(), &end);
+  const bool beyond = errno == ERANGE && (std::isinf(score) || score == 0);
+  return end == terminated.c_str() + terminated.size() && !beyond && !std::isnan(score);
+}
+
+std::string score_text(double score) {
+  if (score != 0 && std::fabs(score) < 0x1p52 && score == std::trunc(score))
+    return std::to_string(static_cast<int64_t>(score));
+  char text[32];
+  return {text, std::to_chars(text, std::end(text), score, std::chars_format::general, 17).ptr};
+}
+
+void write_double(RespWriter& reply, std::string_view text) {
+  if (reply.proto() == 2) return reply.bulk(text);
+  reply.buffer().append(",").append(text).append("\r\n");
+}
+
+Scores with_scores(const Call& call, bool wanted) {
+  if (!wanted) return Scores::kWithout;
+  return call.reply.proto() == 3 ? Scores::kPaired : Scores::kFlat;
+}
+
+bool write_scored(Call& call, std::string_view order_key, Scores scores) {
+  if (scores == Scores::kPaired) call.reply.array(2);
+  if (!call.item(member_of(order_key))) return false;
+  if (scores != Scores::kWithout) write_score(call.reply, score_of(order_key));
+  return true;
+}
+
+void answer_scored(Call& call, const std::vector<std::string>& order_keys, Scores scores) {
+  call.reply.array(scored_items(order_keys.size(), scores));
+  for (const std::string& key : order_keys) write_scored(call, key, scores);
+}
+
+void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys) {
+  SortedSet target(call, key);
+  if (!call.ok() || !call.expect(3 * WorkBudget::kRow * order_keys.size())) return;
+  target.rows.drop();
+  target.order.clear();
+  target.rows.reserve(order_keys.size());
+  for (const std::string& entry : order_keys) target.set(member_of(entry), std::nullopt, score_of(entry));
+  target.save();
+  call.count(order_keys.size());
+}
+
+std::optional<double> SortedSet::score(std::string_view member) {
+  return rows.get(member_row(member)).transform(score_of);
+}
+
+void SortedSet::set(std::string_view member, std::optional<double> before, double score) {
+  before ? order.toggle(order_key(*before, member)) : void(++rows.count);
+  order.toggle(order_key(score, member));
+  rows.put(member_row(member), order_key(score));
+  rows.outgrown = rows.outgrown || size() > kInlineFieldsMax || member.size() > kInlineItemBytesMax;
+}
+
+void SortedSet::erase(std::span<const std::string> order_keys) {
+  if (order_keys.size() == size()) {
+    order.clear();
+    return rows.drop();
+  }
+  for (const std::string& key : order_keys) {
+    rows.remove(member_row(member_of(key)));
+    order.toggle(key);
+  }
+  rows.count -= order_keys.size();
+}
+
+void add_scored(Call& call, const AddOptions& options, std::span<const std::pair<double, std::string_view>> members) {
+  SortedSet set(call, call.argv[1]);
+  if (!set.usable()) return;
+  uint64_t added = 0, changed = 0;
+  std::optional<double> result;
+  for (auto [score, member] : members) {
+    const auto before = set.score(member);
+    if (before ? options.only_new : options.only_old) continue;
+    if (before && options.increment) score += *before;
+    if (std::isnan(score)) return call.reply.error("ERR resulting score is not a number (NaN)");
+    if (before && ((options.only_higher && score <= *before) || (options.only_lower && score >= *before))) continue;
+    result = score;
+    if (before == score) continue;
+    set.set(member, before, score);
+    ++(before ? changed : added);
+  }
+  if (added + changed > 0) set.save();
+  if (!options.increment) return call.count(options.count_changed ? added + changed : added);
+  result ? write_score(call.reply, *result) : call.reply.null();
+}
+
+}  // namespace cairn::server

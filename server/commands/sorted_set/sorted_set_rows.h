@@ -1,0 +1,56 @@
+// A sorted set as rows: by member, and by score with ranks (docs/formats/collections.md).
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/commands/sorted_set/counted_tree.h"
+
+namespace cairn::server {
+
+// An order key is a score and a member. Its bytes sort as the set does.
+std::string order_key(double score, std::string_view member = {});
+double score_of(std::string_view order_key);
+inline std::string_view member_of(std::string_view order_key) { return order_key.substr(sizeof(double)); }
+
+// False: NaN, beyond a double, or no number.
+bool parse_score(std::string_view text, double& score);
+std::string score_text(double score);
+void write_double(RespWriter& reply, std::string_view text);
+inline void write_score(RespWriter& reply, double score) { write_double(reply, score_text(score)); }
+
+enum class Scores : uint8_t { kWithout, kFlat, kPaired };
+// What WITHSCORES means in the protocol of the call.
+Scores with_scores(const Call& call, bool wanted);
+inline size_t scored_items(size_t members, Scores scores) { return scores == Scores::kFlat ? 2 * members : members; }
+bool write_scored(Call& call, std::string_view order_key, Scores scores);
+void answer_scored(Call& call, const std::vector<std::string>& order_keys, Scores scores);
+// Replaces the key by these distinct members, and answers their number.
+void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys);
+
+class SortedSet {
+ public:
+  SortedSet(Call& call, std::string_view key) : rows(call, key, Encoding::kSortedSet), order(rows) {}
+
+  bool usable() { return rows.usable(); }
+  uint64_t size() const { return rows.count; }
+  std::optional<double> score(std::string_view member);
+
+  void set(std::string_view member, std::optional<double> before, double score);
+  void erase(std::span<const std::string> order_keys);
+  void save() { rows.save(order.write()); }
+
+  Collection rows;
+  CountedTree order;
+};
+
+// The options of ZADD and GEOADD.
+struct AddOptions {
+  bool only_new = false, only_old = false, only_higher = false, only_lower = false;
+  bool count_changed = false, increment = false;
+};
+// Adds to the key argv[1], and answers.
+void add_scored(Call& call, const AddOptions& options, std::span<const std::pair<double, std::string_view>> members);
+
+}  // namespace cairn::server

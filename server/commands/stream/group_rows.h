@@ -1,0 +1,86 @@
+// One consumer group of a stream as rows (docs/formats/collections.md).
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/commands/stream/stream_rows.h"
+
+namespace cairn::server {
+
+// An entry that a consumer has received and not acknowledged.
+struct Delivery {
+  StreamId id;
+  std::string consumer;
+  uint64_t time_ms = 0;
+  uint64_t count = 1;
+};
+
+// The pending deliveries of a group or of a consumer.
+struct Pending {
+  uint64_t count = 0;
+  StreamId low, high;  // all lie within, so a scan passes few acknowledged ones
+};
+
+struct Consumer {
+  uint64_t seen_ms = 0;
+  Pending pending;
+};
+
+std::vector<std::string> group_names(Stream& stream);
+
+class Group {
+ public:
+  Group(Stream& stream, std::string_view name);
+
+  bool exists() const { return number_ != 0; }
+  const Pending& pending() const { return pending_; }
+  uint64_t consumer_count() const { return consumer_count_; }
+  std::optional<uint64_t> lag() const;
+  uint64_t age_ms(uint64_t time_ms) const;
+
+  const Consumer* consumer(std::string_view name) { return find(name); }  // null: there is none
+  std::map<std::string, Consumer> consumers();                            // as they were saved
+  std::optional<Delivery> delivery(StreamId id);
+  struct Filter {
+    StreamId low = kLowestId, high = kHighestId;
+    uint64_t limit = kNoLimit;
+    std::optional<std::string_view> consumer = {};
+    uint64_t idle_ms = 0;  // at least
+    End from = End::kLow;
+  };
+  std::vector<Delivery> deliveries(const Filter& filter);
+
+  void create();
+  void destroy();                                                                // needs no save()
+  void see_consumer(std::string_view name, std::optional<uint64_t> at_ms = {});  // creates it if need be
+  uint64_t remove_consumer(std::string_view name);                               // returns how many deliveries it had
+  void advance(StreamId id);                                                     // the group has read this entry
+  void deliver(const std::optional<Delivery>& before, const Delivery& now);
+  void acknowledge(const Delivery& delivery);
+  void save();  // the stream needs its own save() afterwards
+
+  StreamId last_id;
+  std::optional<uint64_t> entries_read;
+
+ private:
+  std::string prefix(char part) const;
+  Consumer* find(std::string_view name);
+  void release(const Delivery& delivery);
+
+  Stream& stream_;
+  Collection& rows_;
+  const std::string row_;
+  uint64_t number_ = 0;  // is never used again in its stream
+  uint64_t consumer_count_ = 0;
+  Pending pending_;
+  bool lowest_gone_ = false;
+  std::map<std::string, Consumer, std::less<>> loaded_;  // save() writes them
+};
+
+// The error of a command whose stream exists.
+std::string no_such_group(std::string_view key, std::string_view group);
+
+}  // namespace cairn::server

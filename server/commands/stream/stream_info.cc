@@ -1,0 +1,121 @@
+// XINFO.
+#include "server/commands/command_info.h"
+#include "server/commands/stream/group_rows.h"
+#include "server/commands/stream/stream_commands.h"
+
+namespace cairn::server {
+namespace {
+constexpr int64_t kListedByDefault = 10;
+
+void number_field(Call& call, std::string_view name, std::optional<uint64_t> value) {
+  call.reply.bulk(name);
+  value ? call.count(*value) : call.reply.null();
+}
+
+void text_field(Call& call, std::string_view name, std::string_view value) {
+  call.reply.bulk(name);
+  call.item(value);
+}
+
+void write_progress(Call& call, const Group& group) {
+  text_field(call, "last-delivered-id", group.last_id.text());
+  number_field(call, "entries-read", group.entries_read);
+  number_field(call, "lag", group.lag());
+}
+
+void answer_consumers(Call& call, Stream& stream) {
+  Group group(stream, call.argv[3]);
+  if (!group.exists()) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
+  call.reply.array(group.consumer_count());
+  for (const auto& [name, consumer] : group.consumers()) {
+    call.reply.map(3);
+    text_field(call, "name", name);
+    number_field(call, "pending", consumer.pending.count);
+    number_field(call, "idle", group.age_ms(consumer.seen_ms));
+  }
+}
+
+void answer_groups(Call& call, Stream& stream) {
+  call.reply.array(stream.groups);
+  for (const std::string& name : group_names(stream)) {
+    const Group group(stream, name);
+    call.reply.map(6);
+    text_field(call, "name", name);
+    number_field(call, "consumers", group.consumer_count());
+    number_field(call, "pending", group.pending().count);
+    write_progress(call, group);
+  }
+}
+
+void write_deliveries(Call& call, Group& group, const Pending& pending, const Group::Filter& filter) {
+  number_field(call, "pel-count", pending.count);
+  call.reply.bulk("pending");
+  const std::vector<Delivery> listed = group.deliveries(filter);
+  call.reply.array(listed.size());
+  for (const Delivery& delivery : listed) {
+    call.reply.array(filter.consumer ? 3 : 4);
+    call.reply.bulk(delivery.id.text());
+    if (!filter.consumer) call.item(delivery.consumer);
+    call.count(delivery.time_ms);
+    call.count(delivery.count);
+  }
+}
+
+void write_full_group(Call& call, Stream& stream, std::string_view group_name, uint64_t limit) {
+  Group group(stream, group_name);
+  call.reply.map(7);
+  text_field(call, "name", group_name);
+  write_progress(call, group);
+  write_deliveries(call, group, group.pending(), {.limit = limit});
+  call.reply.bulk("consumers");
+  call.reply.array(group.consumer_count());
+  for (const auto& [name, consumer] : group.consumers()) {
+    call.reply.map(4);
+    text_field(call, "name", name);
+    number_field(call, "seen-time", consumer.seen_ms);
+    write_deliveries(call, group, consumer.pending, {.limit = limit, .consumer = name});
+  }
+}
+
+void answer_stream(Call& call, Stream& stream) {
+  const bool full = call.argv.size() > 3, counted = call.argv.size() > 4;
+  if ((full && !call.is(3, "FULL")) || (counted && (call.argv.size() != 6 || !call.is(4, "COUNT")))) {
+    return call.reply.error(odd_arguments("XINFO", call.argv[1]));
+  }
+  int64_t count = kListedByDefault;
+  if (counted && !call.integer(5, count)) return;
+  call.reply.map(full ? 9 : 10);
+  number_field(call, "length", stream.size());
+  number_field(call, "radix-tree-keys", 0);
+  number_field(call, "radix-tree-nodes", 0);
+  text_field(call, "last-generated-id", stream.last_id().text());
+  text_field(call, "max-deleted-entry-id", stream.highest_deleted.text());
+  number_field(call, "entries-added", stream.added);
+  text_field(call, "recorded-first-entry-id", stream.first_id().text());
+  if (!full) {
+    number_field(call, "groups", stream.groups);
+    for (const End end : {End::kLow, End::kHigh}) {
+      call.reply.bulk(end == End::kLow ? "first-entry" : "last-entry");
+      if (stream.write_entries(kLowestId, kHighestId, end, 1).empty()) call.reply.null();
+    }
+    return;
+  }
+  const uint64_t limit = count == 0 ? kNoLimit : static_cast<uint64_t>(count < 0 ? kListedByDefault : count);
+  call.reply.bulk("entries");
+  stream.answer_entries(kLowestId, kHighestId, End::kLow, limit);
+  call.reply.bulk("groups");
+  call.reply.array(stream.groups);
+  for (const std::string& name : group_names(stream)) write_full_group(call, stream, name, limit);
+}
+}  // namespace
+
+void run_xinfo(Call& call) {
+  if (call.is(1, "HELP")) return answer_help(*find_command("XINFO"), call.reply);
+  Stream stream(call, call.argv[2]);
+  if (!stream.usable()) return;
+  if (!stream.exists()) return call.reply.error(kNoSuchKey);
+  if (call.is(1, "CONSUMERS")) return answer_consumers(call, stream);
+  call.is(1, "GROUPS") ? answer_groups(call, stream) : answer_stream(call, stream);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,218 @@
+// The commands about pending deliveries: XACK, XPENDING, XCLAIM and XAUTOCLAIM.
+#include <algorithm>
+
+#include "server/commands/stream/group_rows.h"
+#include "server/commands/stream/stream_commands.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kLookedAtPerClaim = 10;
+constexpr int64_t kAutoClaimsMax = kIntegerMax / 16;
+
+uint64_t not_below_zero(int64_t number) { return static_cast<uint64_t>(std::max<int64_t>(number, 0)); }
+
+// The group argv[2] of the stream argv[1].
+struct NamedGroup {
+  explicit NamedGroup(Call& call) : stream(call, call.argv[1]), group(stream, call.argv[2]) {}
+
+  bool usable() {
+    if (!stream.usable()) return false;
+    Call& call = stream.rows.call();
+    return group.exists() || call.reject("NOGROUP No such key '" + std::string(until_zero(call.argv[1])) +
+                                         "' or consumer group '" + std::string(until_zero(call.argv[2])) + "'");
+  }
+  void save() {
+    group.save();
+    stream.save();
+  }
+
+  Stream stream;
+  Group group;
+};
+
+void answer_pending_summary(Call& call, Group& group) {
+  call.reply.array(4);
+  call.count(group.pending().count);
+  for (const End end : {End::kLow, End::kHigh}) {
+    const auto outer = group.deliveries({.limit = 1, .from = end});
+    outer.empty() ? call.reply.null() : call.reply.bulk(outer[0].id.text());
+  }
+  if (group.pending().count == 0) return call.reply.null_array();
+  auto consumers = group.consumers();
+  std::erase_if(consumers, [](const auto& named) { return named.second.pending.count == 0; });
+  call.reply.array(consumers.size());
+  for (const auto& [name, consumer] : consumers) {
+    call.reply.array(2);
+    call.item(name);
+    call.reply.bulk(std::to_string(consumer.pending.count));
+  }
+}
+
+bool parse_pending_filter(Call& call, Group::Filter& filter) {
+  if (call.argv.size() < 6 || call.argv.size() > 9) return call.reject(kSyntaxError);
+  int64_t idle = 0, limit = 0;
+  const size_t at = call.is(3, "IDLE") ? 5 : 3;
+  if (at == 5 && !call.integer(4, idle)) return false;
+  if (call.argv.size() < at + 3) return call.reject(kSyntaxError);
+  if (!call.integer(at + 2, limit)) return false;
+  filter.idle_ms = not_below_zero(idle);
+  filter.limit = not_below_zero(limit);
+  if (at + 3 < call.argv.size()) filter.consumer = call.argv[at + 3];
+  return read_id_bound(call, at, End::kLow, filter.low) && read_id_bound(call, at + 1, End::kHigh, filter.high);
+}
+
+struct Claim {
+  int64_t idle_ms = 0;  // at least
+  uint64_t time_ms = 0;
+  int64_t count = -1;  // of deliveries; negative: count on
+  bool force = false, ids_only = false;
+  StreamId last_id = {};
+};
+
+enum class Claimed : uint8_t { kNo, kYes, kEntryGone };
+
+// For the consumer argv[3]. Writes a claimed entry to the reply.
+Claimed claim_entry(Call& call, NamedGroup& named, const Claim& claim, StreamId id,
+                    const std::optional<Delivery>& before) {
+  if (!before && !claim.force) return Claimed::kNo;
+  const auto fields = named.stream.fields(id);
+  if (!fields && !before) return Claimed::kNo;
+  if (!fields) {
+    named.group.acknowledge(*before);
+    return Claimed::kEntryGone;
+  }
+  if (before && named.group.age_ms(before->time_ms) < not_below_zero(claim.idle_ms)) return Claimed::kNo;
+  claim.ids_only ? call.reply.bulk(id.text()) : named.stream.write_entry(id, fields);
+  const uint64_t counted_on = (before ? before->count : 1) + (claim.ids_only ? 0 : 1);
+  named.group.deliver(before, {id, std::string(call.argv[3]), claim.time_ms,
+                               claim.count < 0 ? counted_on : not_below_zero(claim.count)});
+  return Claimed::kYes;
+}
+
+bool parse_claim_options(Call& call, size_t at, Claim& claim) {
+  const uint64_t now = claim.time_ms;
+  for (; at < call.argv.size(); ++at) {
+    const auto takes = [&](std::string_view word) { return at + 1 < call.argv.size() && call.is(at, word); };
+    int64_t number = 0;
+    if (call.is(at, "FORCE")) {
+      claim.force = true;
+    } else if (call.is(at, "JUSTID")) {
+      claim.ids_only = true;
+    } else if (takes("IDLE")) {
+      if (!call.integer(++at, number, "ERR Invalid IDLE option argument for XCLAIM")) return false;
+      claim.time_ms = now - static_cast<uint64_t>(number);
+    } else if (takes("TIME")) {
+      if (!call.integer(++at, number, "ERR Invalid TIME option argument for XCLAIM")) return false;
+      claim.time_ms = static_cast<uint64_t>(number);
+    } else if (takes("RETRYCOUNT")) {
+      if (!call.integer(++at, claim.count, "ERR Invalid RETRYCOUNT option argument for XCLAIM")) return false;
+    } else if (takes("LASTID")) {
+      if (!read_id(call, ++at, claim.last_id)) return false;
+    } else {
+      return call.reject("ERR Unrecognized XCLAIM option '" + std::string(until_zero(call.argv[at])) + "'");
+    }
+  }
+  claim.time_ms = std::min(claim.time_ms, now);  // a time before 1970 has wrapped around, and means now too
+  return true;
+}
+
+bool parse_auto_claim(Call& call, Claim& claim, StreamId& start, int64_t& wanted) {
+  constexpr std::string_view kBadCount = "ERR COUNT must be > 0";
+  if (!call.integer(4, claim.idle_ms, "ERR Invalid min-idle-time argument for XAUTOCLAIM")) return false;
+  if (!read_id_bound(call, 5, End::kLow, start)) return false;
+  for (size_t at = 6; at < call.argv.size(); ++at) {
+    if (call.is(at, "JUSTID")) {
+      claim.ids_only = true;
+      continue;
+    }
+    if (!call.is(at, "COUNT") || at + 1 == call.argv.size()) return call.reject(kSyntaxError);
+    if (!call.at_least(++at, 1, wanted, kBadCount)) return false;
+    if (wanted > kAutoClaimsMax) return call.reject(kBadCount);
+  }
+  return true;
+}
+}  // namespace
+
+void run_xack(Call& call) {
+  NamedGroup named(call);
+  if (!named.stream.usable()) return;
+  if (!named.group.exists()) return call.count(0);
+  std::vector<StreamId> ids;
+  for (size_t at = 3; at < call.argv.size(); ++at) {
+    if (!read_id(call, at, ids.emplace_back())) return;
+  }
+  const uint64_t before = named.group.pending().count;
+  for (const StreamId id : ids) {
+    if (const auto delivery = named.group.delivery(id)) named.group.acknowledge(*delivery);
+  }
+  call.count(before - named.group.pending().count);
+  if (before != named.group.pending().count) named.save();
+}
+
+void run_xpending(Call& call) {
+  Group::Filter filter;
+  const bool summary = call.argv.size() == 3;
+  if (!summary && !parse_pending_filter(call, filter)) return;
+  NamedGroup named(call);
+  if (!named.usable()) return;
+  if (summary) return answer_pending_summary(call, named.group);
+  const std::vector<Delivery> found = named.group.deliveries(filter);
+  call.reply.array(found.size());
+  for (const Delivery& delivery : found) {
+    call.reply.array(4);
+    call.reply.bulk(delivery.id.text());
+    call.item(delivery.consumer);
+    call.count(named.group.age_ms(delivery.time_ms));
+    call.count(delivery.count);
+  }
+}
+
+void run_xclaim(Call& call) {
+  NamedGroup named(call);
+  Claim claim{.time_ms = call.ctx.rows.now_ms()};
+  if (!named.usable() || !call.integer(4, claim.idle_ms, "ERR Invalid min-idle-time argument for XCLAIM")) return;
+  std::vector<StreamId> ids;
+  for (const std::string_view argument : call.argv.subspan(5)) {
+    const auto id = parse_stream_id(argument);
+    if (!id) break;
+    ids.push_back(*id);
+  }
+  if (!parse_claim_options(call, 5 + ids.size(), claim)) return;
+  named.group.last_id = std::max(named.group.last_id, claim.last_id);
+  const size_t start = call.reply.size();
+  size_t claimed = 0;
+  for (const StreamId id : ids)
+    claimed += claim_entry(call, named, claim, id, named.group.delivery(id)) == Claimed::kYes;
+  call.close_array(start, claimed);
+  named.save();
+}
+
+void run_xautoclaim(Call& call) {
+  Claim claim{.time_ms = call.ctx.rows.now_ms()};
+  StreamId low;
+  int64_t number = 100;
+  if (!parse_auto_claim(call, claim, low, number)) return;
+  NamedGroup named(call);
+  if (!named.usable()) return;
+  const uint64_t wanted = not_below_zero(number), looked_max = wanted * kLookedAtPerClaim;
+  const std::vector<Delivery> pending = named.group.deliveries({.low = low, .limit = looked_max + 1});
+  const size_t start = call.reply.size();
+  std::vector<StreamId> gone;
+  size_t claimed = 0, next = 0;
+  for (; next < pending.size() && next < looked_max && claimed + gone.size() < wanted; ++next) {
+    const Claimed result = claim_entry(call, named, claim, pending[next].id, pending[next]);
+    claimed += result == Claimed::kYes;
+    if (result == Claimed::kEntryGone) gone.push_back(pending[next].id);
+  }
+  std::string head;
+  RespWriter front(head, call.reply.proto());
+  front.array(3);
+  front.bulk((next < pending.size() ? pending[next].id : kLowestId).text());
+  front.array(claimed);
+  call.reply.buffer().insert(start, head);
+  call.reply.array(gone.size());
+  for (const StreamId id : gone) call.reply.bulk(id.text());
+  if (claimed + gone.size() > 0) named.save();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,157 @@
+// XREAD and XREADGROUP.
+#include <algorithm>
+
+#include "server/commands/blocking/wait.h"
+#include "server/commands/stream/group_rows.h"
+#include "server/commands/stream/stream_commands.h"
+
+namespace cairn::server {
+namespace {
+
+class StreamRead {
+ public:
+  StreamRead(Call& call, bool grouped) : call_(call), grouped_(grouped) {}
+
+  void run() {
+    if (!parse()) return;
+    std::vector<std::optional<StreamId>> after(keys_.size());  // without a value: ">"
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      if (!resolve(i, after[i]) && call_.ok()) return;
+    }
+    if (!call_.ok()) return;
+    const size_t start = call_.reply.size();
+    size_t served = 0;
+    for (size_t i = 0; i < keys_.size(); ++i) served += serve(keys_[i], after[i]);
+    if (served == 0) return call_.reply.null_array();
+    call_.close_array(start, served);
+    if (call_.reply.proto() == 3) call_.reply.buffer()[start] = '%';
+  }
+
+ private:
+  bool only_grouped(const std::string& option) {
+    return grouped_ ||
+           call_.reject("ERR The " + option + " option is only supported by XREADGROUP. You called XREAD instead.");
+  }
+
+  bool parse() {
+    for (size_t at = 1; at < call_.argv.size(); ++at) {
+      const size_t left = call_.argv.size() - at - 1;
+      int64_t number = 0;
+      if (left > 0 && call_.is(at, "STREAMS")) return parse_streams(call_.argv.subspan(at + 1));
+      if (left > 0 && call_.is(at, "BLOCK")) {
+        uint64_t ms = 0;
+        if (const auto error = parse_timeout_ms(call_.argv[++at], ms); !error.empty()) return call_.reject(error);
+      } else if (left > 0 && call_.is(at, "COUNT")) {
+        if (!call_.integer(++at, number)) return false;
+        limit_ = number > 0 ? static_cast<uint64_t>(number) : kNoLimit;
+      } else if (left > 1 && call_.is(at, "GROUP")) {
+        if (!only_grouped("GROUP")) return false;
+        group_ = call_.argv[++at];
+        consumer_ = call_.argv[++at];
+      } else if (call_.is(at, "NOACK")) {
+        if (!only_grouped("NOACK")) return false;
+        acknowledged_ = true;
+      } else {
+        break;
+      }
+    }
+    return call_.reject(kSyntaxError);
+  }
+
+  bool parse_streams(Argv rest) {
+    if (rest.size() % 2 != 0) {
+      return call_.reject("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+    }
+    keys_ = rest.first(rest.size() / 2);
+    return !grouped_ || group_ || call_.reject("ERR Missing GROUP option for XREADGROUP");
+  }
+
+  bool resolve(size_t i, std::optional<StreamId>& after) {
+    Stream stream(call_, keys_[i]);
+    if (!stream.usable()) return false;
+    if (group_ && !Group(stream, *group_).exists()) {
+      return call_.reject("NOGROUP No such key '" + std::string(until_zero(keys_[i])) + "' or consumer group '" +
+                          std::string(until_zero(*group_)) + "' in XREADGROUP with GROUP option");
+    }
+    const size_t at = call_.argv.size() - keys_.size() + i;
+    if (call_.is(at, ">")) {
+      return grouped_ || call_.reject(
+                             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
+                             "<consumer> option.");
+    }
+    if (!call_.is(at, "$")) return read_id(call_, at, after.emplace());
+    after = stream.last_id();
+    return !grouped_ || call_.reject(
+                            "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
+                            "this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
+                            "would just return an empty result set.");
+  }
+
+  // False: the stream has no part in the reply.
+  bool serve(std::string_view key, std::optional<StreamId> after) {
+    Stream stream(call_, key);
+    const size_t start = call_.reply.size();
+    if (call_.reply.proto() == 2) call_.reply.array(2);
+    call_.reply.bulk(key);
+    const size_t entries_start = call_.reply.size();
+    const bool history = grouped_ && after && after != kHighestId;
+    const size_t count = !grouped_ ? write_after(stream, *after).size()
+                         : history ? write_history(stream, *after)
+                                   : write_new(stream);
+    call_.close_array(entries_start, count);
+    if (count > 0 || history) return true;
+    call_.reply.rollback(start);
+    return false;
+  }
+
+  std::vector<StreamId> write_after(Stream& stream, StreamId after) {
+    if (after == kHighestId) return {};
+    return stream.write_entries(after.next(), kHighestId, End::kLow, limit_);
+  }
+
+  // A poll that finds nothing writes nothing.
+  size_t write_new(Stream& stream) {
+    Group group(stream, *group_);
+    const std::vector<StreamId> ids = write_after(stream, group.last_id);
+    if (ids.empty()) return 0;
+    for (const StreamId id : ids) {
+      group.advance(id);
+      if (!acknowledged_) group.deliver(group.delivery(id), {id, consumer_, call_.ctx.rows.now_ms()});
+    }
+    save(stream, group);
+    return ids.size();
+  }
+
+  size_t write_history(Stream& stream, StreamId after) {
+    Group group(stream, *group_);
+    const auto held = group.deliveries({.low = after.next(), .limit = limit_, .consumer = consumer_});
+    for (const Delivery& before : held) {
+      const auto fields = stream.fields(before.id);
+      stream.write_entry(before.id, fields);
+      if (fields) group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.count + 1});
+    }
+    save(stream, group);
+    return held.size();
+  }
+
+  void save(Stream& stream, Group& group) {
+    group.see_consumer(consumer_);
+    group.save();
+    stream.save();
+  }
+
+  Call& call_;
+  const bool grouped_;
+  Argv keys_;
+  std::optional<std::string_view> group_;
+  std::string consumer_;
+  uint64_t limit_ = kNoLimit;
+  bool acknowledged_ = false;
+};
+
+}  // namespace
+
+void run_xread(Call& call) { StreamRead(call, false).run(); }
+void run_xreadgroup(Call& call) { StreamRead(call, true).run(); }
+
+}  // namespace cairn::server

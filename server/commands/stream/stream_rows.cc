@@ -1,0 +1,171 @@
+#include "server/commands/stream/stream_rows.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/commands/transaction.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kIdBytes = 16;
+constexpr uint64_t kEntriesAtFirst = 1024;
+constexpr uint64_t kTrimmedOneByOne = 1024;  // more entries go by prefixes, which are about as many
+}  // namespace
+
+std::string id_row(std::string prefix, StreamId id) {
+  prefix.reserve(prefix.size() + kIdBytes + 1);
+  put_big_u64(prefix, id.ms);
+  put_big_u64(prefix, id.sequence);
+  return prefix;
+}
+
+StreamId id_of_row(std::string_view row) {
+  const char* id = row.substr(row.size() - kIdBytes).data();
+  return {get_big_u64(id), get_big_u64(id + sizeof(uint64_t))};
+}
+
+void put_id(std::string& out, StreamId id) {
+  put_varint(out, id.ms);
+  put_varint(out, id.sequence);
+}
+
+StreamId get_id(Decoder& in) { return {in.varint(), in.varint()}; }
+
+Stream::Stream(Call& call, std::string_view key) : rows(call, key, Encoding::kStream) {
+  if (!exists() || rows.wrong_type()) return;
+  Decoder in(rows.header());
+  for (StreamId* id : {&first_, &last_, &highest_deleted}) *id = get_id(in);
+  for (uint64_t* number : {&added, &groups, &groups_made, &generation_}) *number = in.varint();
+  if (!in.ok()) call.refuse(kCorruptRow);
+}
+
+void Stream::save() {
+  std::string header;
+  for (const StreamId id : {first_, last_, highest_deleted}) put_id(header, id);
+  for (const uint64_t number : {added, groups, groups_made, generation_}) put_varint(header, number);
+  rows.save(header);
+}
+
+std::string Stream::entry_prefix() const {
+  std::string prefix = "x";
+  put_varint(prefix, generation_);
+  return prefix;
+}
+
+Interval Stream::entries(StreamId low, StreamId high) const {
+  if (size() == 0) return {};
+  return {id_row(entry_prefix(), std::max(low, first_)), next_name(id_row(entry_prefix(), std::min(high, last_)))};
+}
+
+std::optional<StreamId> Stream::newest_entry() {
+  return rows.name_at(entries(first_, last_), End::kHigh).transform(id_of_row);
+}
+
+std::optional<std::string_view> Stream::fields(StreamId id) {
+  if (size() == 0 || id < first_ || id > last_) return std::nullopt;
+  return rows.get(id_row(entry_prefix(), id));
+}
+
+void Stream::visit_all(const std::function<bool(StreamId, Argv)>& visit) {
+  std::vector<std::string_view> words;
+  rows.scan(entries(first_, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
+    Decoder in(fields);
+    const uint64_t items = in.varint();
+    if (!read_words(in.rest(), words) || words.size() != items) rows.call().refuse(kCorruptRow);
+    return rows.call().ok() && visit(id_of_row(row), words);
+  });
+}
+
+void Stream::write_entry(StreamId id, std::optional<std::string_view> fields) {
+  Call& call = rows.call();
+  call.reply.array(2);
+  call.reply.bulk(id.text());
+  if (!fields) return call.reply.null_array();
+  Decoder in(*fields);
+  uint64_t items = in.varint();
+  call.reply.array(items);
+  for (; items > 0 && in.ok(); --items) call.item(in.bytes());
+  if (!in.ok()) call.refuse(kCorruptRow);
+}
+
+std::vector<StreamId> Stream::write_entries(StreamId low, StreamId high, End from, uint64_t limit) {
+  std::vector<StreamId> ids;
+  rows.scan(entries(low, high), {from, std::min(limit, kEntriesAtFirst)},
+            [&](std::string_view row, std::string_view fields) {
+              write_entry(ids.emplace_back(id_of_row(row)), fields);
+              return ids.size() < limit && rows.call().ok();
+            });
+  return ids;
+}
+
+void Stream::answer_entries(StreamId low, StreamId high, End from, uint64_t limit) {
+  const size_t start = rows.call().reply.size();
+  rows.call().close_array(start, write_entries(low, high, from, limit).size());
+}
+
+void Stream::append(StreamId id, Argv fields) {
+  std::string& value = value_scratch();
+  put_varint(value, fields.size());
+  for (const std::string_view item : fields) put_bytes(value, item);
+  rows.put(id_row(entry_prefix(), id), value);
+  if (rows.count++ == 0) first_ = id;
+  last_ = id;
+  ++added;
+}
+
+void Stream::set_first(const std::optional<std::string>& row) {
+  if (!row && size() > 0) rows.call().refuse(kCorruptRow);
+  if (rows.call().ok()) first_ = row ? id_of_row(*row) : kLowestId;
+}
+
+bool Stream::erase(StreamId id) {
+  if (!fields(id)) return false;
+  rows.remove(id_row(entry_prefix(), id));
+  --rows.count;
+  highest_deleted = std::max(highest_deleted, id);
+  if (id == first_) set_first(rows.name_at(entries(id, last_), End::kLow));
+  return true;
+}
+
+uint64_t Stream::count_below(StreamId id, uint64_t limit) {
+  if (id <= first_) return 0;
+  if (id > last_) return std::min(size(), limit);
+  uint64_t count = 0;
+  rows.scan(entries(first_, id.previous()), {.values = false},
+            [&](std::string_view, std::string_view) { return ++count < limit; });
+  return count;
+}
+
+void Stream::trim(uint64_t count) {
+  // In a busy stream the next entry is of the same millisecond, and a lookup finds it faster than a scan.
+  for (; count > 0 && count <= kTrimmedOneByOne && fields(first_.next()); --count, --rows.count)
+    rows.remove(id_row(entry_prefix(), std::exchange(first_, first_.next())));
+  if (count == 0) return;
+  const Interval all = entries(first_, last_);
+  rows.count -= count;
+  std::optional<std::string> survivor;
+  if (count <= kTrimmedOneByOne) {
+    const std::vector<std::string> oldest = rows.names(all, End::kLow, count + 1);
+    for (size_t i = 0; i < std::min<size_t>(count, oldest.size()); ++i) rows.remove(oldest[i]);
+    if (oldest.size() > count) survivor = oldest.back();
+  } else if (size() == 0) {
+    rows.discard(entry_prefix());
+  } else {
+    survivor = count < size() ? rows.name_at(all, End::kLow, count) : rows.name_at(all, End::kHigh, size() - 1);
+    if (survivor) rows.discard_passed(all.from, *survivor);
+  }
+  set_first(survivor);
+}
+
+void Stream::set_last_id(StreamId id) {
+  if (size() == 0 && id < last_) ++generation_;
+  last_ = id;
+}
+
+std::optional<uint64_t> Stream::ordinal(StreamId id) const {
+  if (added == 0 || id == last_ || (size() == 0 && id < last_)) return added;
+  if (id > first_ || has_gaps_from(kLowestId)) return std::nullopt;
+  return added - size() + (id == first_ ? 1 : 0);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,66 @@
+// The entries of a stream as rows (docs/formats/collections.md).
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/codec.h"
+#include "server/commands/collection/collection.h"
+#include "server/commands/stream/stream_id.h"
+
+namespace cairn::server {
+
+inline constexpr uint64_t kNoLimit = ~uint64_t{0};
+
+std::string id_row(std::string prefix, StreamId id);
+StreamId id_of_row(std::string_view row);
+void put_id(std::string& out, StreamId id);
+StreamId get_id(Decoder& in);
+
+class Stream {
+ public:
+  Stream(Call& call, std::string_view key);
+
+  bool usable() { return rows.usable(); }
+  bool exists() const { return rows.exists(); }
+  uint64_t size() const { return rows.count; }
+  StreamId first_id() const { return first_; }  // of an entry; kLowestId without entries
+  StreamId last_id() const { return last_; }    // its entry may be gone
+  std::optional<StreamId> newest_entry();
+  std::optional<std::string_view> fields(StreamId id);
+  void visit_all(const std::function<bool(StreamId, Argv fields)>& visit);
+
+  // These write to the reply. `low` and `high` are included.
+  void write_entry(StreamId id, std::optional<std::string_view> fields);
+  std::vector<StreamId> write_entries(StreamId low, StreamId high, End from,
+                                      uint64_t limit);  // without an array around them
+  void answer_entries(StreamId low, StreamId high, End from, uint64_t limit);
+
+  void append(StreamId id, Argv fields);
+  bool erase(StreamId id);
+  uint64_t count_below(StreamId id, uint64_t limit);
+  void trim(uint64_t count);  // the oldest entries, at most size()
+  void set_last_id(StreamId id);
+  void save();
+
+  // How many entries had been added with this one. Deletions in the middle hide that.
+  std::optional<uint64_t> ordinal(StreamId id) const;
+  bool has_gaps_from(StreamId id) const { return size() > 0 && highest_deleted >= first_ && highest_deleted >= id; }
+
+  Collection rows;
+  StreamId highest_deleted;
+  uint64_t added = 0;
+  uint64_t groups = 0;
+  uint64_t groups_made = 0;
+
+ private:
+  std::string entry_prefix() const;
+  Interval entries(StreamId low, StreamId high) const;
+  void set_first(const std::optional<std::string>& row);
+
+  StreamId first_, last_;    // rows below the first are dead
+  uint64_t generation_ = 0;  // rises when ids start lower again, so that no dead row returns
+};
+
+}  // namespace cairn::server

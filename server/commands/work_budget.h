@@ -1,0 +1,41 @@
+// How much work one evaluation may do on the event loop. A command that needs more runs again in the background.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace cairn::server {
+
+// The unit is one small row of a scan, about 0.1 us.
+class WorkBudget {
+ public:
+  static constexpr uint64_t kRow = 8;                         // to look one up, or to write one
+  static constexpr uint64_t kSeek = 16;                       // to begin a scan
+  static constexpr uint64_t kBackground = uint64_t{1} << 40;  // more than any loop allows
+  static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
+  static constexpr uint64_t of_scanned(size_t bytes) { return 1 + bytes / 256; }
+
+  WorkBudget() = default;
+  explicit WorkBudget(uint64_t units) : left_(units), per_argument_(units / 256) {}
+
+  // With false, the evaluator gives up as if rows were missing.
+  bool expect(uint64_t units) {
+    exceeded_ = exceeded_ || units > left_;
+    return !exceeded_;
+  }
+  bool spend(uint64_t units) {
+    if (expect(units)) left_ -= units;
+    return !exceeded_;
+  }
+  // A command with some hundred arguments may do as much as a pipeline of as many commands.
+  void allow_arguments(size_t count) { left_ += per_argument_ * (count < kArgumentsMax ? count : kArgumentsMax); }
+  bool exceeded() const { return exceeded_; }
+
+ private:
+  static constexpr size_t kArgumentsMax = 2048;
+  uint64_t left_ = kUnlimited;
+  uint64_t per_argument_ = 0;
+  bool exceeded_ = false;
+};
+
+}  // namespace cairn::server

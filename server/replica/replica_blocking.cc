@@ -1,0 +1,130 @@
+// Blocking commands on the leader (docs/decisions/blocking.md).
+#include "base/plant.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kWakesAtOnce = 1000;  // then others have their turn
+
+bool found_nothing(const Evaluation& result, std::string_view reply) {
+  return result.outcome == Evaluation::Outcome::kReplied && reply == verdict_text(Verdict::kNothing);
+}
+bool has_taken(const Evaluation& result, std::string_view reply) {
+  return result.effect_bytes > 0 && reply.starts_with(verdict_text(Verdict::kReply)) &&
+         !CAIRN_PLANTED("pop-without-receipt");
+}
+}  // namespace
+
+bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  const size_t start = reply.size();
+  const auto answer = [&](std::string_view text, uint64_t batch = 0) {
+    reply.raw(text);
+    return settle_read(call, reply, start, next_order_++, batch);
+  };
+  auto attempt = Attempt::parse(call.argv);
+  if (!attempt) return answer("-" + std::string(kMalformedAttempt) + "\r\n");
+  if (call.spec == &kWakeCommand) return evaluate_wake(call, *attempt, waiting);
+  Ticket& ticket = attempt->ticket;
+  const Receipt* receipt = receipts_.find(ticket.client);
+  if (receipt != nullptr && receipt->command == ticket.command) return answer(receipt->reply, receipt->batch);
+  if (!waiters_.admit(ticket) || (receipt != nullptr && receipt->command > ticket.command))
+    return answer(verdict_text(Verdict::kAgain));
+
+  if (Waiter* earlier = waiters_.find(ticket.client)) {
+    if (earlier->ticket.command == ticket.command) {  // this attempt takes its place
+      ticket.waited = true;
+      ticket.arrival_us = earlier->ticket.arrival_us;
+      ticket.unserved_to = Ticket::kNeverServed;
+    }
+    waiters_.dismiss(*earlier, applied());
+  }
+  if (!receipts_.complete_for(ticket)) return answer(verdict_text(Verdict::kUnknown));
+  if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(host_.wall_ms());
+
+  const bool waits = ticket.mode == Ticket::Mode::kWait;
+  if (waits && (ticket.waited || waiters_.has_rival(keyspace(), attempt->wait)))
+    return add_waiter(call, *attempt, true, reply);
+  if (ticket.waited || ticket.mode == Ticket::Mode::kWithdraw)
+    return answer(verdict_text(Verdict::kNothing), newest_batch());
+  const Evaluation result = run_evaluator(call, reply, waiting);
+  const std::string_view text = std::string_view(reply.buffer()).substr(start);
+  if (waits && found_nothing(result, text)) {
+    reply.rollback(start);
+    return add_waiter(call, *attempt, false, reply);
+  }
+  if (has_taken(result, text)) receipts_.add(ticket, text, evaluator_.batch_number());
+  return conclude(call, reply, start, result, waiting);
+}
+
+bool Replica::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
+  const bool full = waiters_.bytes() >= options_.waiting_bytes_max;
+  full ? reply.error("BUSY too many clients are blocked in this range")
+       : waiters_.add(call, attempt, look, host_.now());
+  return full;
+}
+
+// Nobody waits for the reply of `call` itself. What it finds answers the attempt that is in the queue.
+bool Replica::evaluate_wake(const CommandCall& call, const Attempt& wake, WaitingCommand* waiting) {
+  Waiter* waiter = waiters_.find(wake.ticket.client);
+  if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return false;
+  std::string text;
+  RespWriter reply(text, call.proto);
+  const Evaluation result = run_evaluator(call, reply, waiting);
+  if (result.outcome == Evaluation::Outcome::kTooLong) {  // the client's attempt goes to the background, with this key
+    const std::string ticket = waiter->ticket.encode();
+    std::vector<std::string_view> words{kAttemptCommand.name, ticket};
+    words.insert(words.end(), wake.argv.begin(), wake.argv.end());
+    const CommandCall attempt{&kAttemptCommand, words, call.place, call.proto, waiters_.remove(*waiter).target()};
+    if (conclude(attempt, reply, 0, result, waiting)) host_.deliver(attempt.target, text);
+    if (waiting != nullptr) waiting->command = OwnedCommand(attempt);
+    return false;
+  }
+  if (result.outcome != Evaluation::Outcome::kReplied) return conclude(call, reply, 0, result, waiting);
+  if (found_nothing(result, text)) {
+    waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
+    return false;
+  }
+  if (has_taken(result, text)) receipts_.add(waiter->ticket, text, evaluator_.batch_number());
+  const OwnedCommand attempt = waiters_.remove(*waiter);
+  std::vector<std::string_view> argv;
+  if (conclude(attempt.call(argv), reply, 0, result, nullptr)) host_.deliver(attempt.target(), text);
+  return false;
+}
+
+// Runs behind the command that has changed a key, so that the push and the pop share a log entry.
+void Replica::serve_waiters() {
+  if (std::exchange(serving_waiters_, true)) return;
+  answer_dismissed();
+  for (size_t served = 0; served < kWakesAtOnce && leads(); ++served) {
+    const auto [waiter, key] = waiters_.next_woken();
+    if (waiter == nullptr) break;
+    const OwnedCommand command = waiter->command;  // the waiter may leave while it runs
+    std::vector<std::string_view> argv;
+    const CommandCall call = command.call(argv);
+    const auto attempt = Attempt::parse(call.argv);
+    if (!attempt) continue;
+    std::vector<std::string_view> words = for_one_key(*attempt->spec, attempt->argv, attempt->wait, key);
+    words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});
+    std::string unused;  // if the wake is refused, the next renewal looks again
+    RespWriter reply(unused, call.proto);
+    execute({&kWakeCommand, words, call.place, call.proto, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, reply);
+  }
+  serving_waiters_ = false;
+  if (waiters_.has_work() && leads()) go_on_later();
+}
+
+void Replica::answer_dismissed() {
+  for (const auto& [target, reply] : waiters_.take_dismissed()) host_.deliver(target, reply);
+}
+
+void Replica::dismiss_waiters(NodeId node) {
+  waiters_.dismiss_all(applied(), node);
+  if (waiters_.has_work()) host_.touch(*this);
+}
+
+void Replica::expire_waiters() {
+  waiters_.expire(host_.now(), applied());
+  if (waiters_.has_work()) host_.touch(*this);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,26 @@
+#!/usr/bin/env python3
+"""collections_seeds.py FOLDER: writes inputs of collections_fuzz. redis-server makes their DUMP values."""
+import random
+import shutil
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "process"))
+from collection_grammar import TEMPLATES, Grammar  # noqa: E402
+from differential import Client, start_redis  # noqa: E402
+from run_collections import ask  # noqa: E402
+
+server, port, directory = start_redis("redis-server")
+try:
+    for family in TEMPLATES:
+        for seed in range(12):
+            grammar = Grammar(random.Random(seed), family, 4 if seed % 2 else 70)
+            value = ask(Client("127.0.0.1", port), [["CONFIG", "SET", "rdbcompression", "no" if seed % 3 else "yes"], ["FLUSHALL"],
+                        *grammar.filling(), ["XGROUP", "CREATE", "{c}a", "g", "0"],
+                        "XREADGROUP GROUP g g COUNT 2 STREAMS {c}a >".split(), ["DUMP", "{c}a"]])[-1] or b""
+            lines = "".join(" ".join(grammar.next()) + "\n" for _ in range(15))
+            Path(sys.argv[1], "%s-%d" % (family, seed)).write_bytes(lines.encode("latin1") + b"\n" + value[:-10])
+finally:
+    server.terminate()
+    server.wait()
+    shutil.rmtree(directory)

@@ -1,0 +1,81 @@
+// Blocked clients in whole nodes, where messages are lost. test/process/run_blocking.py compares with Redis.
+#include <catch2/catch.hpp>
+
+#include "test/support/node_cluster.h"
+
+namespace cairn::server {
+namespace {
+
+struct BlockedClient : test::NodeCluster {
+  BlockedClient() {
+    waiter.on_input("BLPOP q 0\r\n");
+    h.run_for(kSecond);
+  }
+  void cut(const test::HarnessNode& from, const test::HarnessNode& to) {
+    h.cut.emplace(from.options.addresses.peer, to.options.addresses.peer);
+  }
+  void isolate(const test::HarnessNode& node) {
+    for (const test::HarnessNode* other : nodes) {
+      cut(node, *other);
+      cut(*other, node);
+    }
+  }
+
+  test::HarnessNode& leader = leader_of("q");
+  test::HarnessNode& follower = *nodes[&leader == nodes[0]];
+  Session &waiter = client(follower), &pusher = client(leader);
+};
+
+TEST_CASE_METHOD(BlockedClient, "a client keeps its place for minutes, and a push wakes only the first") {
+  std::vector<Session*> later(100);
+  for (Session*& session : later) (session = &client(leader))->on_input("BLPOP q 0\r\n");
+  h.run_for(130 * kSecond);
+  const ReplicaMetrics& metrics = leader.node->shard(0).counters().replica;
+  const uint64_t evaluations = metrics.evaluations.get(), entries = metrics.entries_proposed.get();
+  CHECK(ask(pusher, {"RPUSH", "q", "a", "b"}) == ":2\r\n");
+  CHECK(metrics.evaluations.get() - evaluations == 4);
+  CHECK(metrics.entries_proposed.get() - entries == 1);
+  h.run_for(kMillisecond);
+  CHECK(take(waiter) == test::request({"q", "a"}));
+  CHECK(take(*later[0]) == test::request({"q", "b"}));
+}
+
+TEST_CASE_METHOD(BlockedClient, "the next leader gives the element whose reply was lost") {
+  cut(leader, follower);
+  REQUIRE(ask(pusher, {"RPUSH", "q", "a", "b"}) == ":2\r\n");
+  isolate(leader);
+  REQUIRE(take(waiter).empty());
+  h.run_for(5 * kSecond);
+  CHECK(take(waiter) == test::request({"q", "a"}));
+  CHECK(ask(waiter, {"LRANGE", "q", "0", "-1"}) == test::request({"b"}));
+}
+
+TEST_CASE_METHOD(BlockedClient,
+                 "the client of a node that is cut off takes nothing, and is told that nobody can tell") {
+  isolate(follower);
+  h.run_for(3 * kSecond);
+  ask(pusher, {"RPUSH", "q", "a"});
+  CHECK(ask(pusher, {"LLEN", "q"}) == ":1\r\n");
+  h.run_for(30 * kSecond);
+  CHECK(take(waiter).starts_with("-INDETERMINATE"));
+}
+
+TEST_CASE("receipts know from where on they are complete") {
+  Receipts receipts(LogIndex{10});
+  Ticket ticket{.client = {NodeId{1}, 1, 1}, .command = 7, .unserved_to = 9};
+  CHECK_FALSE(receipts.complete_for(ticket));
+  ticket.unserved_to = 10;
+  receipts.add(ticket, "Rx", 1);
+  receipts.applied(LogIndex{11}, 1000, receipts.take_open());
+  receipts.forget_pending();
+  REQUIRE(receipts.find(ticket.client) != nullptr);
+  CHECK(receipts.find(ticket.client)->reply == "Rx");
+  CHECK(receipts.complete_for(ticket));
+  receipts.applied(LogIndex{12}, 1001 + Receipts::kKeptMs, {});
+  CHECK(receipts.find(ticket.client) == nullptr);
+  CHECK_FALSE(receipts.complete_for(ticket));
+}
+
+}  // namespace
+
+}  // namespace cairn::server
