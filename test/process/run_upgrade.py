@@ -1,0 +1,64 @@
+#!/usr/bin/env python3
+"""The level of a cluster rises only when every node runs this build, and then keeps the released build out.
+CAIRND_RELEASED names a cairnd of commit 82ce15c."""
+import os
+
+from cluster import BINARY, Cluster, Node, Runner, expect, free_base, wait_for
+
+RELEASED = os.environ.get("CAIRND_RELEASED")
+
+
+def ask(node, *argv):
+    with node.client_connection() as client:
+        return client(*argv)
+
+
+def has_level(node):
+    with open(os.path.join(node.directory, "data", "IDENTITY")) as identity:
+        return "level 3\n" in identity.read()
+
+
+def upgrade(workspace):
+    cluster = Cluster(workspace.path, binary=RELEASED).start()
+    first, second, third = cluster.nodes
+    ask(first, "SET", "old", "value")
+
+    def replace(node, binary):
+        node.terminate()
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [], binary)
+        cluster.wait_ready()
+
+    for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
+        replace(node, binary)
+        reply = ask(first, "LPUSH", "list", "a")
+        expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
+    replace(second, BINARY)
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 3 on all nodes")
+    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 3")
+    expect(ask(third, "GET", "old") == b"value", "the released build's key")
+
+    third.terminate()
+    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 3")
+    third.start(binary=BINARY).wait_ready()
+    late = Node(workspace.sub("late"), free_base(), 4, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
+    expect(late.process.wait(20) != 0 and "newer version" in late.tail(), "the released build joins: " + late.tail())
+
+
+def new_cluster(workspace):
+    cluster = Cluster(workspace.path).start()
+    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 3 on all nodes")
+
+
+def main():
+    runner = Runner(__doc__)
+    runner.check("level_of_new_cluster", new_cluster)
+    if RELEASED:
+        runner.check("upgrade", upgrade)
+    else:
+        print("SKIP upgrade: CAIRND_RELEASED is not set")
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
