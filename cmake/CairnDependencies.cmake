@@ -5,6 +5,8 @@ pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(URING REQUIRED IMPORTED_TARGET liburing)
+# The build as C++ raises errors as exceptions, so destructors run.
+pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-c++)
 pkg_check_modules(JEMALLOC IMPORTED_TARGET jemalloc)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)

@@ -1,0 +1,69 @@
+#include "server/lua/engine.h"
+
+#include "server/lua/interpreter.h"
+#include "server/lua/run_state.h"
+#include "server/lua/shebang.h"
+
+namespace cairn::server::lua {
+namespace {
+constexpr uint64_t kLibraryStepsMax = 1'500'000;  // for running its text; compiling has a bound of its own
+constexpr std::string_view kNoMemoryMessage = "the script needs more than 67108864 bytes of memory";
+static_assert(kMemoryBytesMax == 67108864);
+
+thread_local std::optional<Interpreter> interpreter_of_thread;
+
+template <class Work>
+Halt with_interpreter(Host& host, Work work) {
+  std::optional<Interpreter>& interpreter = interpreter_of_thread;
+  if (!interpreter) interpreter.emplace();
+  const Halt halt = interpreter->perform(host, [&] { work(*interpreter); });
+  if (!interpreter->is_reusable()) interpreter.reset();
+  return halt;
+}
+
+// While a text is checked, nothing can call out.
+class CheckingHost final : public Host {
+ public:
+  bool call(Words, int, std::string&) override { return false; }
+  bool spend(uint64_t steps) override { return !run_state.loading || (steps_ += steps) <= kLibraryStepsMax; }
+  void log(int, std::string_view) override {}
+  std::string check_command(Words) override { return {}; }
+  uint64_t random() override { return 0; }
+
+ private:
+  uint64_t steps_ = 0;
+};
+}  // namespace
+
+Outcome run(const Program& program, Words keys, Words arguments, Host& host, RespWriter& reply) {
+  const size_t start = reply.size();
+  const Halt halt = with_interpreter(host, [&](Interpreter& lua) { lua.run(program, keys, arguments, reply); });
+  if (halt == Halt::kNone) return Outcome::kReplied;
+  reply.rollback(start);
+  if (halt == Halt::kByHost) return Outcome::kStopped;
+  reply.error(halt == Halt::kLongReply ? std::string(kReplyTooLong) : refusal(kNoMemoryMessage).message);
+  return Outcome::kRefused;
+}
+
+Result<uint8_t> check_script(std::string_view text) {
+  CAIRN_TRY(const uint8_t flags, read_script_flags(text));
+  CheckingHost host;
+  Result<void> loaded;
+  const Halt halt = with_interpreter(host, [&](Interpreter& lua) { loaded = lua.load_script(text); });
+  if (halt != Halt::kNone) return refusal(kNoMemoryMessage);
+  CAIRN_TRY_VOID(loaded);
+  return flags;
+}
+
+Result<Library> check_library(std::string_view text) {
+  CAIRN_TRY(std::string name, read_library_name(text));
+  CheckingHost host;
+  Result<Library> library;
+  const Halt halt = with_interpreter(host, [&](Interpreter& lua) { library = lua.load_library(text); });
+  if (halt == Halt::kByHost) return refusal("Error registering functions: ERR FUNCTION LOAD timeout");
+  if (halt != Halt::kNone) return refusal(kNoMemoryMessage);
+  if (library) library->name = std::move(name);
+  return library;
+}
+
+}  // namespace cairn::server::lua

@@ -1,0 +1,207 @@
+#include "server/lua/interpreter.h"
+
+#include <algorithm>
+
+#include "base/ascii.h"
+#include "server/lua/compiler.h"
+#include "server/lua/replies.h"
+#include "server/lua/run_state.h"
+#include "server/lua/sandbox.h"
+#include "server/lua/shebang.h"
+
+namespace cairn::server::lua {
+namespace {
+// Some instructions take long, such as comparing two large strings. A host with a clock should hear of them soon.
+constexpr int kInstructionsPerHook = 200;
+constexpr size_t kCacheBytesMax = 2u << 20;  // of scripts, and again of libraries. A full cache is emptied.
+constexpr size_t kCacheEntryBytes = 512;
+constexpr size_t kKeptStateBytesMax = 12u << 20;
+constexpr size_t kCollectionGapBytesMin = 1u << 20;
+
+void* allocate_for_lua(void*, void* block, size_t old_bytes, size_t new_bytes) {
+  return reallocate(block, old_bytes, new_bytes);
+}
+
+void count_instructions(lua_State* state, lua_Debug*) {
+  meter.steps_pending += kInstructionsPerHook;
+  report_steps();
+  if (meter.used_bytes < meter.collect_at_bytes) return;
+  // Lua 5.1 cannot collect when an allocation fails, and by itself it waits until the memory has doubled.
+  collect(state);
+  const size_t room = meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes);
+  meter.collect_at_bytes = meter.used_bytes + std::max(room / 2, kCollectionGapBytesMin);
+}
+
+struct ErasedWork {
+  void (*call)(void*);
+  void* work;
+};
+
+int call_erased_work(lua_State* state) {
+  const auto [call, work] = *static_cast<ErasedWork*>(lua_touserdata(state, 1));
+  lua_settop(state, 0);
+  call(work);
+  if (meter.halt != Halt::kNone) return 0;
+  meter.steps_pending += kInstructionsPerHook;  // the hook has not seen the last ones
+  report_steps();
+  return 0;
+}
+
+// Calls the function below the arguments. Its result or its error takes their place. Returns Lua's status.
+int call_described(lua_State* state, int arguments) {
+  const int handler = lua_gettop(state) - arguments;
+  push_slot(state, kErrorHandlerSlot);
+  lua_insert(state, handler);
+  const int status = lua_pcall(state, arguments, 1, handler);
+  lua_remove(state, handler);
+  return status;
+}
+
+void push_words(lua_State* state, Words words) {
+  lua_createtable(state, static_cast<int>(words.size()), 0);
+  for (int number = 0; const std::string_view word : words) {
+    push_text(state, word);
+    lua_rawseti(state, -2, ++number);
+  }
+}
+
+void set_script_global(lua_State* state, Slot name, Words words) {
+  push_slot(state, kScriptGlobalsSlot);
+  push_slot(state, name);
+  push_words(state, words);
+  lua_rawset(state, -3);
+  lua_pop(state, 1);
+}
+
+// FCALL ignores case, but a library may have two names that differ only in that.
+std::optional<int> callback_number(const std::vector<Function>& functions, std::string_view name) {
+  auto found = std::ranges::find(functions, name, &Function::name);
+  if (found == functions.end()) {
+    found = std::ranges::find(functions, ascii_lower(name), [](const Function& f) { return ascii_lower(f.name); });
+  }
+  if (found == functions.end()) return std::nullopt;
+  return static_cast<int>(found - functions.begin()) + 1;
+}
+
+Error refusal_with_top(lua_State* state, std::string_view context) {
+  return refusal(std::string(context).append(until_nul(text_at(state, -1))));
+}
+}  // namespace
+
+Interpreter::Interpreter() : state_(lua_newstate(allocate_for_lua, nullptr)) {
+  build_sandbox(state_);
+  lua_pushcfunction(state_, call_erased_work);  // stays at the bottom of the stack
+}
+
+Interpreter::~Interpreter() { lua_close(state_); }
+
+Halt Interpreter::perform(Host& host, void (*call)(void*), void* work) {
+  ErasedWork erased{call, work};
+  run_state = {};
+  lua_sethook(state_, count_instructions, LUA_MASKCOUNT, kInstructionsPerHook);
+  lua_pushvalue(state_, 1);
+  lua_pushlightuserdata(state_, &erased);
+  start_meter(host);
+  const int status = lua_pcall(state_, 1, 0, 0);
+  stop_meter();
+  lua_settop(state_, 1);
+  const Halt halt = status != 0 && meter.halt == Halt::kNone ? Halt::kNoMemory : meter.halt;
+  reusable_ = halt != Halt::kNoMemory && !meter.halted_in_allocation && meter.used_bytes <= kKeptStateBytesMax;
+  return halt;
+}
+
+void Interpreter::enter(Scope scope) {
+  if (scope_ != scope) enter_scope(state_, scope);
+  scope_ = scope;
+}
+
+Result<void> Interpreter::load_script(std::string_view text) {
+  if (compile(state_, without_shebang(text), "@user_script")) return {};
+  return refusal_with_top(state_, "Error compiling script (new function): ");
+}
+
+Result<Library> Interpreter::load_library(std::string_view text) {
+  Library library;
+  if (!compile(state_, without_shebang(text), "@user_function")) {
+    return refusal_with_top(state_, "Error compiling function: ");
+  }
+  lua_newtable(state_);
+  pop_to_slot(state_, kCallbacksSlot);
+  enter(Scope::kLoading);
+  run_state.loading = &library;
+  const int status = call_described(state_, 0);
+  run_state.loading = nullptr;
+  pass_on_halt(status);
+  if (status != 0) {
+    if (lua_istable(state_, -1)) push_raw_field(state_, lua_gettop(state_), "err");
+    return refusal_with_top(state_, "Error registering functions: ");
+  }
+  if (library.functions.empty()) return refusal("No functions registered");
+  lua_pop(state_, 1);
+  push_slot(state_, kCallbacksSlot);
+  lua_sethook(state_, count_instructions, LUA_MASKCOUNT, kInstructionsPerHook);  // count as if it had been cached
+  return library;
+}
+
+Result<const Interpreter::Compiled*> Interpreter::find_or_load(const Program& program, Cache& cache) {
+  if (const auto found = cache.by_sha.find(program.sha); found != cache.by_sha.end()) {
+    spend(found->second.steps);
+    return &found->second;
+  }
+  const Meter before = meter;
+  Compiled compiled;
+  if (program.function.empty()) {
+    CAIRN_TRY_VOID(load_script(program.text));
+  } else {
+    CAIRN_TRY(Library library, load_library(program.text));
+    compiled.functions = std::move(library.functions);
+  }
+  compiled.steps = meter.steps_reported + meter.steps_pending - before.steps_reported - before.steps_pending;
+  meter.allocation_steps_free = before.allocation_steps_free;
+  // The collector may have run meanwhile, so the growth alone can be too low.
+  const size_t growth = meter.used_bytes - std::min(meter.used_bytes, before.used_bytes);
+  const size_t bytes = kCacheEntryBytes + std::max(growth, program.text.size());
+  if (cache.bytes + bytes > kCacheBytesMax) {
+    lua_newtable(state_);
+    pop_to_slot(state_, cache.slot);
+    cache = {cache.slot};
+  }
+  cache.bytes += bytes;
+  compiled.number = static_cast<int>(cache.by_sha.size()) + 1;
+  push_slot(state_, cache.slot);
+  lua_insert(state_, -2);
+  lua_rawseti(state_, -2, compiled.number);
+  lua_pop(state_, 1);
+  return &cache.by_sha.emplace(program.sha, std::move(compiled)).first->second;
+}
+
+Result<void> Interpreter::push_program(const Program& program) {
+  Cache& cache = program.function.empty() ? scripts_ : libraries_;
+  CAIRN_TRY(const Compiled* compiled, find_or_load(program, cache));
+  push_slot(state_, cache.slot);
+  lua_rawgeti(state_, -1, compiled->number);
+  if (program.function.empty()) return {};
+  const auto number = callback_number(compiled->functions, program.function);
+  if (!number) return refusal("Function not found");
+  lua_rawgeti(state_, -1, *number);
+  return {};
+}
+
+void Interpreter::run(const Program& program, Words keys, Words arguments, RespWriter& reply) {
+  if (const Result<void> pushed = push_program(program); !pushed) return reply.error(pushed.error().message);
+  const bool is_script = program.function.empty();
+  enter(is_script ? Scope::kScript : Scope::kFunction);
+  if (is_script) {
+    set_script_global(state_, kKeysNameSlot, keys);
+    set_script_global(state_, kArgumentsNameSlot, arguments);
+  } else {
+    push_words(state_, keys);
+    push_words(state_, arguments);
+  }
+  const int status = call_described(state_, is_script ? 0 : 2);
+  if (meter.halt != Halt::kNone) return;  // throwing once more would double what a stop costs
+  pass_on_halt(status);
+  status == 0 ? write_result(state_, reply) : write_failure(state_, is_script ? program.sha : program.function, reply);
+}
+
+}  // namespace cairn::server::lua

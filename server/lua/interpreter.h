@@ -1,0 +1,63 @@
+// One Lua state with what it has compiled.
+//
+// Thread safety: it belongs to the thread that made it, which has no other.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/lua/libraries.h"
+
+namespace cairn::server::lua {
+
+class Interpreter {
+ public:
+  Interpreter();
+  Interpreter(const Interpreter&) = delete;
+  Interpreter& operator=(const Interpreter&) = delete;
+  ~Interpreter();
+
+  // Calls `work` as one run: under the meter, with the default settings, and where errors of Lua are caught. The other
+  // functions are for `work` to call.
+  template <class Work>
+  Halt perform(Host& host, Work work) {
+    return perform(
+        host, [](void* erased) { (*static_cast<Work*>(erased))(); }, &work);
+  }
+  bool is_reusable() const { return reusable_; }
+
+  void run(const Program& program, Words keys, Words arguments, RespWriter& reply);
+  // Pushes the compiled script.
+  Result<void> load_script(std::string_view text);
+  // Pushes the table of the callbacks.
+  Result<Library> load_library(std::string_view text);
+
+ private:
+  struct Compiled {
+    int number = 0;      // in the table of its cache
+    uint64_t steps = 0;  // that loading took. Every run spends them, so that it does not matter what the cache has.
+    std::vector<Function> functions;
+  };
+  struct Cache {
+    Slot slot;
+    std::map<std::string, Compiled, std::less<>> by_sha{};
+    size_t bytes = 0;
+  };
+
+  Halt perform(Host& host, void (*call)(void*), void* work);
+  void enter(Scope scope);
+  Result<const Compiled*> find_or_load(const Program& program, Cache& cache);
+  // Pushes what is to be called.
+  Result<void> push_program(const Program& program);
+
+  lua_State* state_;
+  bool reusable_ = true;
+  std::optional<Scope> scope_;
+  Cache scripts_{kScriptsSlot};
+  Cache libraries_{kLibrariesSlot};
+};
+
+}  // namespace cairn::server::lua

@@ -1,0 +1,7 @@
+#include "server/lua/libraries.h"
+
+namespace cairn::server::lua {
+
+void push_msgpack_library(lua_State* state) { lua_newtable(state); }
+
+}  // namespace cairn::server::lua

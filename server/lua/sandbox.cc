@@ -1,0 +1,106 @@
+#include "server/lua/sandbox.h"
+
+#include "server/lua/read_only.h"
+
+namespace cairn::server::lua {
+namespace {
+// Pops a table and makes it a read-only field of the table below it.
+void add_read_only(lua_State* state, const char* name) {
+  make_read_only(state);
+  lua_setfield(state, -2, name);
+}
+
+void push_copy(lua_State* state, int table) {
+  lua_newtable(state);
+  for (lua_pushnil(state); lua_next(state, table);) {
+    lua_pushvalue(state, -2);
+    lua_insert(state, -2);
+    lua_rawset(state, -4);
+  }
+}
+
+// Adds `string` to the table at the top, and gives its functions to all strings as methods.
+void add_strings(lua_State* state) {
+  const int globals = lua_gettop(state);
+  lua_pushliteral(state, "");
+  lua_newtable(state);
+  push_string_library(state);
+  lua_pushvalue(state, -1);
+  make_read_only(state);
+  lua_setfield(state, globals, "string");
+  lua_setfield(state, -2, "__index");
+  lua_newtable(state);
+  lua_getfield(state, globals, "string");
+  lua_setfield(state, -2, "__index");
+  add_read_only(state, "__metatable");
+  lua_setmetatable(state, -2);
+  lua_pop(state, 1);
+}
+
+void push_common_globals(lua_State* state) {
+  constexpr std::pair<const char*, void (*)(lua_State*)> kLibraries[] = {
+      {"bit", push_bit_library},    {"cjson", push_json_library},    {"cmsgpack", push_msgpack_library},
+      {"math", push_math_library},  {"struct", push_struct_library}, {"coroutine", push_coroutine_library},
+      {"table", push_table_library}};
+  push_base_library(state);
+  add_strings(state);
+  for (const auto& [name, push_library] : kLibraries) {
+    push_library(state);
+    add_read_only(state, name);
+  }
+}
+
+Slot globals_slot(Scope scope) {
+  if (scope == Scope::kLoading) return kLoadingGlobalsSlot;
+  return scope == Scope::kScript ? kScriptGlobalsSlot : kFunctionGlobalsSlot;
+}
+
+// Pops the globals of a scope.
+void finish_scope(lua_State* state, Scope scope) {
+  push_redis_library(state, scope);
+  if (scope == Scope::kLoading) refuse_unknown_names(state);
+  add_read_only(state, "redis");
+  refuse_unknown_names(state);
+  pop_to_slot(state, globals_slot(scope));
+}
+}  // namespace
+
+void build_sandbox(lua_State* state) {
+  for (const Slot slot : {kContentsSlot, kScriptsSlot, kLibrariesSlot}) {
+    lua_newtable(state);
+    pop_to_slot(state, slot);
+  }
+  lua_pushliteral(state, "KEYS");
+  pop_to_slot(state, kKeysNameSlot);
+  lua_pushliteral(state, "ARGV");
+  pop_to_slot(state, kArgumentsNameSlot);
+  lua_pushcfunction(state, describe_error);
+  pop_to_slot(state, kErrorHandlerSlot);
+
+  // Scripts never see these tables. Single functions are borrowed from them.
+  for (const lua_CFunction open : {luaopen_base, luaopen_math, luaopen_string, luaopen_table}) {
+    lua_pushcfunction(state, open);
+    lua_call(state, 0, 0);
+  }
+  push_common_globals(state);
+  const int common = lua_gettop(state);
+  lua_newtable(state);
+  make_read_only(state);
+  lua_pushvalue(state, -1);
+  lua_replace(state, LUA_GLOBALSINDEX);
+  lua_setfield(state, common, "_G");
+
+  push_copy(state, common);
+  set_functions(state, {{"__redis__err__handler", describe_error}});
+  finish_scope(state, Scope::kScript);
+  finish_scope(state, Scope::kFunction);
+  lua_newtable(state);
+  finish_scope(state, Scope::kLoading);
+}
+
+void enter_scope(lua_State* state, Scope scope) {
+  push_slot(state, globals_slot(scope));
+  set_contents(state, LUA_GLOBALSINDEX);
+}
+
+}  // namespace cairn::server::lua

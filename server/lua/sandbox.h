@@ -1,0 +1,12 @@
+// The globals that scripts see. All code shares one read-only table of globals, whose contents depend on the scope.
+#pragma once
+
+#include "server/lua/libraries.h"
+
+namespace cairn::server::lua {
+
+// Once, for a new state.
+void build_sandbox(lua_State* state);
+void enter_scope(lua_State* state, Scope scope);
+
+}  // namespace cairn::server::lua

@@ -1,0 +1,26 @@
+// The first line of a script or a library: `#!lua flags=no-writes`, `#!lua name=mine`.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+
+namespace cairn::server::lua {
+
+// The line break stays, so that lines keep their numbers.
+std::string_view without_shebang(std::string_view text);
+Result<uint8_t> read_script_flags(std::string_view text);
+Result<std::string> read_library_name(std::string_view text);
+
+std::optional<uint8_t> flag_named(std::string_view name);
+// Of libraries and functions.
+bool is_valid_name(std::string_view name);
+inline constexpr std::string_view kInvalidName =
+    "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
+
+inline Error refusal(std::string_view message) { return {ErrorCode::kInvalidArgument, "ERR " + std::string(message)}; }
+
+}  // namespace cairn::server::lua
