@@ -2,9 +2,9 @@
 cairn_library(cairn_server_core
   DIRS resp commands commands/string commands/bitmap commands/hash commands/generic commands/collection commands/list
     commands/set commands/sorted_set commands/stream commands/blocking commands/geo commands/hyperloglog commands/dump
-    lua session replica cluster
+    commands/messages commands/scripting lua session replica cluster
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO
-  PLANTED "follower_(reads|pressure)|evaluator_rows|replica_(blocking|chunks|evaluate|waiting)|session_transaction")
+  PLANTED "follower_(reads|pressure)|evaluator_rows|replica_(blocking|chunks|evaluate|scripts|waiting)|session_transaction")
 
 file(GLOB shell_sources CONFIGURE_DEPENDS runtime/*.cc net/*.cc http/*.cc observe/*.cc cli/*.cc)
 if(shell_sources AND NOT CAIRN_FUZZ)

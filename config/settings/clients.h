@@ -31,7 +31,11 @@ struct SharedSettings {
   uint64_t slowlog_max_len = 128;
   Duration latency_threshold = 0;           // of the latency monitor; below 1 ms: off
   uint64_t query_buffer_max = 64ull << 20;  // bytes of one connection that wait to be read as commands
-  std::string second_password;              // accepted like requirepass; empty: there is none
+  // As output_hard, output_soft and output_soft_time, for subscribers and monitors. The first also holds for tracking.
+  uint64_t listener_output_hard = 32u << 20;
+  uint64_t listener_output_soft = 8u << 20;
+  Duration listener_output_soft_time = 60 * kSecond;
+  std::string second_password;  // accepted like requirepass; empty: there is none
 
   uint64_t latency_threshold_ms() const { return latency_threshold / kMillisecond; }
   // For the slow log or the latency monitor.

@@ -31,6 +31,8 @@ CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
       large_commands_(node.options.large_commands_bytes,
                       [this](uint64_t session, size_t bytes) { room_granted(session, bytes); }) {
   hub_.output_ready = shard_.env_.session_output;
+  hub_.peers = &shard_.messaging_;
+  hub_.shared = &shard_.shared_rows_;
   hub_.cluster_client_met = [this](std::string_view host, std::string_view library) {
     tell_cluster_client(host, library);
   };
@@ -39,7 +41,7 @@ CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
 
 void CommandRouter::tick(Instant now) {
   end_stalls();
-  for (const auto& [range, replica] : shard_.ranges_.all()) replica->expire_waiters();
+  for (const auto& [range, replica] : shard_.ranges_.all()) replica->tick();
   if (forwarding_.waiting() > 0) forwarding_.pump_all();
   follower_reads_.expire();
   large_commands_.tick(now);
@@ -156,13 +158,7 @@ void CommandRouter::room_granted(uint64_t session, size_t bytes) {
 
 void CommandRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
-    case ReplyTarget::Kind::kSession: {
-      Session* session = hub_.find(target.id);
-      if (session == nullptr) return;  // the client is gone
-      session->deliver(target.sequence, reply);
-      shard_.env_.session_output(target.id);
-      return;
-    }
+    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply);
     case ReplyTarget::Kind::kPeer: return reply_to_peer(target, reply);
     case ReplyTarget::Kind::kCallback: {
       const auto found = callbacks_.find(target.id);
@@ -352,7 +348,8 @@ bool CommandRouter::route(const CommandCall& call, Instant deadline) {
 
 bool CommandRouter::read_only(uint64_t session) const {
   const Session* found = hub_.find(session);
-  return found != nullptr && found->read_only();
+  // A follower could answer with a value whose invalidation has left already.
+  return found != nullptr && found->read_only() && !hub_.listeners.tracking.tracks(session);
 }
 
 void CommandRouter::leader_changed(const Replica& replica) {

@@ -23,6 +23,7 @@ void CommandRouter::on_frame(const PeerIdentity& from, const SharedBytes& frame)
   switch (static_cast<FrameKind>(frame_kind(frame.view()))) {
     case FrameKind::kForward: on_forward(from, frame); return;
     case FrameKind::kWithdraw: on_withdraw(from, frame); return;
+    case FrameKind::kNotices: shard_.messaging_.on_frame(from, frame.view()); return;
     case FrameKind::kForwardPiece:
       if (const auto piece = ForwardPieceFrame::decode(frame.view())) forwarding_.on_piece(from.node, *piece);
       return;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/checksum.h"
 #include "base/codec.h"
 #include "sharding/slot.h"
 
@@ -13,6 +14,8 @@ constexpr char kNodeRow = 'n';
 constexpr char kRangeRow = 'r';
 constexpr char kSlotMapRow = 's';
 constexpr char kKeyspaceRow = 'k';
+constexpr char kLibrariesRow = 'f';
+constexpr char kEventClassesRow = 'e';
 constexpr KeyspaceId kDefaultKeyspace{0};
 
 std::string numbered(char kind, uint64_t id) {
@@ -166,6 +169,10 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
       keyspace_ = *record;
       return true;
     }
+    case kLibrariesRow:
+    case kEventClassesRow:
+      shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
+      return true;
     default: return false;
   }
 }
@@ -179,6 +186,12 @@ void Directory::rebuild_nodes() {
 const sharding::RangeMap& Directory::range_map() const {
   if (!range_map_) range_map_.emplace(ranges_);
   return *range_map_;
+}
+
+const Directory::Shared& Directory::shared(char key) const {
+  static const Shared kNothing;
+  const auto found = shared_.find(key);
+  return found == shared_.end() ? kNothing : found->second;
 }
 
 const NodeRecord* Directory::node_by_uuid(std::string_view uuid) const {

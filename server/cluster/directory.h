@@ -79,6 +79,12 @@ class Directory {
   consensus::Protocol protocol(KeyspaceId /*keyspace*/) const { return consensus::Protocol::kRaft; }
   const KeyspaceRecord& keyspace() const { return keyspace_; }
 
+  // What clients have set for the cluster (SharedValues), by the one letter of its key. Empty: nothing.
+  struct Shared {
+    std::string bytes;
+    uint64_t hash = 0;
+  };
+  const Shared& shared(char key) const;
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;
@@ -94,6 +100,7 @@ class Directory {
   std::map<RangeId, sharding::RangeDescriptor> ranges_;
   sharding::SlotMap slot_map_;
   KeyspaceRecord keyspace_;
+  std::map<char, Shared> shared_;
   std::map<RangeId, NodeId> owners_;                     // of slot_map_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made
 };

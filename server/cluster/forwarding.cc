@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/resp/reply_limit.h"
 #include "server/session/command_sink.h"
 
@@ -371,7 +372,8 @@ void Forwarding::pump_all() {
 
 // Until when the leader may take to answer what was sent to it.
 Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
-  const Duration patience = std::max(2 * wait_for_leader_, kAnswerMin);
+  const bool behind_script = (stream.items.front().command.spec()->flags & kRunsScripts) != 0;
+  const Duration patience = std::max(2 * wait_for_leader_, kAnswerMin) + (behind_script ? kScriptTimeMax : 0);
   const Instant due = std::max(item.sent, stream.heard) + patience;
   if (!item.large()) return due;
   const Duration longer = patience + item.command.size() * kAnswerForByte;

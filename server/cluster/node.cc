@@ -32,6 +32,7 @@ Node::~Node() {
 void Node::tick() {
   if (stopped_) return;
   const Instant now = env_.clock->now();
+  next_session_ = std::max(next_session_, state_.identity.node.value << kSessionBits);
   for (const auto& shard : shards_) shard->tick(now);
   joining_.announce();
   planner_.tick();

@@ -51,6 +51,7 @@ struct ShardEnvironment {
   Executor* loop = nullptr;  // everything of the shard runs here
   BackgroundExecutor* background = nullptr;
   BackgroundExecutor* long_commands = nullptr;  // their slices take seconds; null: `background`
+  BackgroundExecutor* long_scripts = nullptr;   // likewise
   storage::FileSystem* fs = nullptr;
   storage::DurableWriter* writer = nullptr;
   storage::AsyncReader* reader = nullptr;                // of rows; null: background threads

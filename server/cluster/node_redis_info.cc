@@ -18,13 +18,23 @@ namespace {
 struct ClientTotals {
   uint64_t connected = 0, blocked = 0, waiters = 0, input_max = 0, output_max = 0;
   uint64_t closed_query_buffer = 0, closed_output_buffer = 0, closed_idle = 0, closed_login = 0;
+  uint64_t tracked = 0, tracked_keys = 0, scripts = 0, long_scripts = 0, channels = 0, patterns = 0, shard_channels = 0;
   uint64_t hits = 0, misses = 0, expired = 0;
 
   void add(const Shard& shard) {
     const SessionHub& hub = shard.router().hub();
     connected += hub.sessions().size();
     blocked += hub.blocked();
-    for (const auto& [range, replica] : shard.ranges().all()) waiters += replica->waiters();
+    for (const auto& [range, replica] : shard.ranges().all()) {
+      waiters += replica->waiters();
+      long_scripts += replica->long_scripts();
+    }
+    tracked += hub.listeners.tracking.connections();
+    tracked_keys += hub.listeners.tracking.keys();
+    scripts += hub.scripts.size();
+    channels += hub.listeners.subscriptions().names(Topic::kChannel).size();
+    patterns += hub.listeners.subscriptions().names(Topic::kPattern).size();
+    shard_channels += hub.listeners.subscriptions().names(Topic::kShardChannel).size();
     for (const auto& [id, session] : hub.sessions()) {
       input_max = std::max<uint64_t>(input_max, session->input_bytes());
       output_max = std::max<uint64_t>(output_max, session->pending_bytes());
@@ -121,12 +131,14 @@ InfoSections Node::info_sections() const {
                                         {"client_recent_max_input_buffer", std::to_string(clients.input_max)},
                                         {"client_recent_max_output_buffer", std::to_string(clients.output_max)},
                                         {"blocked_clients", std::to_string(clients.blocked)},
-                                        {"tracking_clients", "0"},
+                                        {"tracking_clients", std::to_string(clients.tracked)},
                                         {"clients_in_timeout_table", "0"},
+                                        {"long_scripts", std::to_string(clients.long_scripts)},
                                         {"waiters_at_leaders", std::to_string(clients.waiters)}}));
   sections.push_back(fields("memory", {}));
   auto& memory = sections.back().second;
   memory.emplace_back("mem_clients_normal", std::to_string(used.connections));
+  memory.emplace_back("number_of_cached_scripts", std::to_string(clients.scripts));
   memory.emplace_back("mem_memtables", std::to_string(used.memtables));
   memory.emplace_back("mem_block_cache", std::to_string(used.block_cache));
   memory.emplace_back("mem_log_entries", std::to_string(used.log_entries));
@@ -158,6 +170,10 @@ InfoSections Node::info_sections() const {
   counters.emplace_back("expired_keys", std::to_string(clients.expired));
   counters.emplace_back("keyspace_hits", std::to_string(clients.hits));
   counters.emplace_back("keyspace_misses", std::to_string(clients.misses));
+  counters.emplace_back("pubsub_channels", std::to_string(clients.channels));
+  counters.emplace_back("pubsub_patterns", std::to_string(clients.patterns));
+  counters.emplace_back("pubsubshard_channels", std::to_string(clients.shard_channels));
+  counters.emplace_back("tracking_total_keys", std::to_string(clients.tracked_keys));
   sections.push_back(fields("replication", {{"role", "master"},
                                             {"connected_slaves", "0"},
                                             {"master_failover_state", "no-failover"},

@@ -29,6 +29,7 @@ enum class FrameKind : uint8_t {
   kRelay = 24,      // relay.h
   kRelayLost = 25,  // relay.h
   kLeaving = 26,
+  kNotices = 27,  // messaging.h
   kSnapshotBegin = 32,
   kSnapshotChunk = 33,
   kSnapshotReply = 34,

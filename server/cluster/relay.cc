@@ -22,6 +22,7 @@ bool may_be_passed_on(std::string_view frame) {
     case FrameKind::kForwardReply:
     case FrameKind::kForwardPiece:
     case FrameKind::kWithdraw:
+    case FrameKind::kNotices:
     case FrameKind::kUnderstands: return true;
     default: return false;
   }
@@ -105,11 +106,14 @@ void Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
   }
   // One hop only. The sender is the origin: nobody speaks for others.
   if (relay->origin.node != from.node) return;
-  const bool large = frame.size() > kLargeFrameBytes;
+  const bool notices =
+      frame_kind(relay->inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
+  const bool large = frame.size() > kLargeFrameBytes && !notices;
   const bool answer = is_answer(relay->inner.view());
   const uint64_t queued = shard_.env_.data->queued_bytes(relay->to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
   if (queued > kQueueMax || (!answer && !node_.peer(relay->to).reachable)) {
+    if (notices) return;  // their receiver notices the gap
     // Who has sent the command has to know.
     const NodeId sender = answer ? relay->to : from.node, other = answer ? from.node : relay->to;
     return shard_.send_data(sender, RelayLostFrame{other}.encode(), false);

@@ -27,7 +27,7 @@ void Shard::end_turn() {
   ending_turn_ = true;
   router_.withdraw_closed();
   FollowerReads& follower_reads = router_.follower_reads();
-  while (!touched_.empty() || follower_reads.gathering()) {
+  for (messaging_.send_homewards(); !touched_.empty() || follower_reads.gathering(); messaging_.send_homewards()) {
     follower_reads.ask();
     std::vector<RangeId> ranges = std::exchange(touched_, {});
     std::ranges::sort(ranges);
@@ -53,6 +53,7 @@ void Shard::end_turn() {
     transport_dirty_ = false;
     log_->flush();
   }
+  messaging_.end_turn();
   if (transport_dirty_) env_.data->flush();
   transport_dirty_ = false;
   ending_turn_ = false;
@@ -119,6 +120,7 @@ bool Shard::log_moves() const { return log_->durable() >= log_->end() || now() <
 void Shard::tick(Instant now) {
   snapshots_.tick(now);
   router_.tick(now);
+  messaging_.tick(now);
   for (RangeId range : log_->pinning_groups(node_.options.log_budget_bytes)) {
     if (Replica* replica = find_replica(range)) {
       replica->tablet().flush();
@@ -152,14 +154,17 @@ void Shard::run_later(Task task) { env_.loop->post(unless_stopped(std::move(task
 
 void Shard::run_after(Duration delay, Task task) { env_.loop->run_after(delay, unless_stopped(std::move(task))); }
 
-void Shard::run_in_background(Task work, Task done) {
-  BackgroundExecutor& threads = env_.long_commands != nullptr ? *env_.long_commands : *env_.background;
-  threads.submit(JobPriority::kHigh,  // a client waits
-                 [loop = env_.loop, work = std::move(work), then = unless_stopped(std::move(done))]() mutable {
-                   work();
-                   loop->post(std::move(then));
-                   return false;
-                 });
+void Shard::run_in_background(Task work, Task done) { run_on(env_.long_commands, std::move(work), std::move(done)); }
+void Shard::run_long_script(Task work, Task done) { run_on(env_.long_scripts, std::move(work), std::move(done)); }
+
+void Shard::run_on(BackgroundExecutor* threads, Task work, Task done) {
+  if (threads == nullptr) threads = env_.background;
+  threads->submit(JobPriority::kHigh,  // a client waits
+                  [loop = env_.loop, work = std::move(work), then = unless_stopped(std::move(done))]() mutable {
+                    work();
+                    loop->post(std::move(then));
+                    return false;
+                  });
 }
 
 }  // namespace cairn::server

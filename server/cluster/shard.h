@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/cluster/command_router.h"
+#include "server/cluster/messaging.h"
 #include "server/cluster/node_state.h"
 #include "server/cluster/ranges.h"
 #include "server/cluster/relay.h"
@@ -17,6 +18,7 @@
 #include "server/cluster/shard_host.h"
 #include "server/cluster/shard_metrics.h"
 #include "server/cluster/shard_paths.h"
+#include "server/cluster/shared_rows.h"
 #include "server/cluster/snapshots.h"
 #include "storage/tablet/write_pacer.h"
 
@@ -84,6 +86,12 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
   uint32_t level() const override { return router_.level(); }
   void run_in_background(Task work, Task done) override;
+  void run_long_script(Task work, Task done) override;
+  std::shared_ptr<const Audience> audience() const override { return messaging_.shared_audience(); }
+  void send_notices(RangeId range, NodeId client_node, Notices notices) override {
+    messaging_.send(range, client_node, std::move(notices));
+  }
+  bool takes_messages() const override { return !messaging_.congested(); }
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { router_.deliver(target, reply); }
   void deliver_together(Instant now) override { router_.deliver_together(now); }
@@ -108,6 +116,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
 
   void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
   Task unless_stopped(Task task);
+  void run_on(BackgroundExecutor* threads, Task work, Task done);
   void on_log_durable(LogPosition position);
   void arm_deadline_timer();
   void follow_keyspace();
@@ -117,9 +126,11 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
 
   // The parts of a shard.
   friend class CommandRouter;
+  friend class Messaging;
   friend class Ranges;
   friend class Relay;
   friend class Repairs;
+  friend class SharedRows;
 
   const size_t number_;
   const ShardEnvironment env_;
@@ -131,6 +142,8 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   ShardMetrics metrics_;
   Repairs repairs_{*this, node_};
   Relay relay_{*this, node_};
+  Messaging messaging_{*this, node_};
+  SharedRows shared_rows_{*this, node_};
   std::unique_ptr<storage::SharedLog> log_;
   std::unique_ptr<storage::TabletStore> store_;
   Snapshots snapshots_{*this, env_, node_.options};

@@ -87,6 +87,7 @@ void Shard::liveness_changed(NodeId peer, bool met) {
   relay_.reachable(peer, node_.peer(peer).reachable);
   if (met) {
     send_data(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode(), false);
+    messaging_.met(peer);
     if (node_.draining) send_data(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode(), false);
   }
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});

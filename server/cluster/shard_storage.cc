@@ -91,6 +91,7 @@ void Shard::directory_changed() {
     map_version_ = version;
     router_.hub().cluster_clients.map_changed(now());
   }
+  shared_rows_.follow_directory();
   follow_keyspace();
   ranges_.reconcile();
 }

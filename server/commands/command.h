@@ -53,6 +53,8 @@ enum class CommandPlace : uint8_t {
   kScatter,     // over several slots: split by slot, run as kRange each, replies merged (MGET, DEL, EXISTS)
   kEverywhere,  // on every range: DBSIZE, FLUSHALL
   kWalk,        // on one range after another: SCAN, KEYS, RANDOMKEY
+  kScript,      // as kRange, after the session has found its text: EVAL, FCALL
+  kHome,        // on the home of its channel: PUBLISH
 };
 
 enum CommandFlag : uint32_t {
@@ -71,6 +73,12 @@ enum CommandFlag : uint32_t {
   kSkipSlowlog = 1u << 12,
   kBlocking = 1u << 13,
   kMovableKeys = 1u << 14,  // follows from CommandSpec::movable_keys
+  kPubsub = 1u << 15,
+  kSkipMonitor = 1u << 16,
+  kNoMandatoryKeys = 1u << 17,
+  // COMMAND does not show these. While such a command waits in a range, later ones of its connection wait too.
+  kRunsScripts = 1u << 18,    // it may use keys that it does not name
+  kSendsMessages = 1u << 19,  // it may publish
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.
@@ -94,6 +102,8 @@ enum AclCategory : uint32_t {
   kAclBlocking = 1u << 16,
   kAclHyperloglog = 1u << 17,
   kAclGeo = 1u << 18,
+  kAclPubsub = 1u << 19,
+  kAclScripting = 1u << 20,
 };
 
 // Which of the session's own commands this is (CommandPlace::kConnection).
@@ -111,6 +121,7 @@ enum class SessionCommand : uint8_t {
   kReadwrite,
   kReset,
   kSelect,
+  kSubscription,
   kWait,
   kMulti,  // from here to kWatch: never queued
   kDiscard,
@@ -120,7 +131,7 @@ enum class SessionCommand : uint8_t {
 
 // It may be run again after EvalStatus::kNeedsRows. So it keeps nothing but scratch memory between runs, and it asks
 // for all the rows that it can name before it gives up: they are fetched together. It replies in the words of
-// Redis 7.0.15. No evaluator runs another. They may run on several threads at once.
+// Redis 7.0.15. Only transactions and scripts run other evaluators. They may run on several threads at once.
 using EvaluateFn = EvalStatus (*)(EvalContext&, Argv);
 
 struct Deprecation {

@@ -22,13 +22,16 @@ constexpr auto kFlagNames = std::to_array<Named>({
     {kReadOnly, "readonly"},
     {kDenyOom, "denyoom"},
     {kAdmin, "admin"},
+    {kPubsub, "pubsub"},
     {kNoScript, "noscript"},
     {kBlocking, "blocking"},
     {kLoading, "loading"},
     {kStale, "stale"},
+    {kSkipMonitor, "skip_monitor"},
     {kSkipSlowlog, "skip_slowlog"},
     {kFast, "fast"},
     {kNoAuth, "no_auth"},
+    {kNoMandatoryKeys, "no_mandatory_keys"},
     {kAllowBusy, "allow_busy"},
     {kMovableKeys, "movablekeys"},
 });
@@ -45,6 +48,7 @@ constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclHyperloglog, "@hyperloglog"},
     {kAclGeo, "@geo"},
     {kAclStream, "@stream"},
+    {kAclPubsub, "@pubsub"},
     {kAclAdmin, "@admin"},
     {kAclFast, "@fast"},
     {kAclSlow, "@slow"},
@@ -52,6 +56,7 @@ constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclDangerous, "@dangerous"},
     {kAclConnection, "@connection"},
     {kAclTransaction, "@transaction"},
+    {kAclScripting, "@scripting"},
 });
 
 constexpr std::string_view kSlotsAreAssigned = "ERR slots are assigned by the cluster itself; see /v1/ranges";
@@ -77,7 +82,7 @@ constexpr std::pair<std::string_view, std::string_view> kClusterRefusals[] = {
 
 template <size_t N>
 void write_bits(RespWriter& reply, uint32_t bits, const std::array<Named, N>& names) {
-  reply.set(static_cast<size_t>(std::popcount(bits)));
+  reply.set(static_cast<size_t>(std::ranges::count_if(names, [&](const Named& named) { return bits & named.first; })));
   for (const auto& [bit, name] : names) {
     if (bits & bit) reply.status(name);
   }
@@ -337,13 +342,14 @@ void answer_getkeys(Argv command, bool with_flags, RespWriter& reply) {
   const SubcommandSpec* sub = container ? find_subcommand(spec->name, command[1]) : nullptr;
   if (spec == nullptr || (container && sub == nullptr)) return reply.error("ERR Invalid command specified");
   const KeyPositions keys = sub != nullptr ? key_positions(*sub) : key_positions(*spec);
-  if (!keys.any()) return reply.error("ERR The command has no key arguments");
+  if (!keys.any() || keys.flags == "not_key") return reply.error("ERR The command has no key arguments");
   if (!arity_matches(sub != nullptr ? sub->arity : spec->arity, command.size())) {
     return reply.error("ERR Invalid number of arguments specified for command");
   }
   std::vector<std::string_view> found;
   for_each_key(keys, command, [&](std::string_view key) { found.push_back(key); });
-  if (found.empty()) return reply.error("ERR Invalid arguments specified for command");
+  if (found.empty() && (spec->flags & kNoMandatoryKeys) == 0)
+    return reply.error("ERR Invalid arguments specified for command");
   const auto specs = split(keys.flags, '|');
   reply.array(found.size());
   for (size_t i = 0; i < found.size(); ++i) {

@@ -12,6 +12,8 @@
 #include "server/commands/hash/hash_expiry_commands.h"
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
 #include "server/commands/list/list_commands.h"
+#include "server/commands/messages/message_commands.h"
+#include "server/commands/scripting/script_commands.h"
 #include "server/commands/session_commands.h"
 #include "server/commands/set/set_commands.h"
 #include "server/commands/sorted_set/sorted_set_commands.h"
@@ -28,7 +30,8 @@ constexpr auto kCommands = [] {
                               kClusterCommands.size() + kTransactionsCommands.size() + kListCommands.size() +
                               kSetCommands.size() + kSortedSetCommands.size() + kStreamCommands.size() +
                               kGeoCommands.size() + kHyperloglogCommands.size() + kHashExpiryCommands.size() +
-                              kValueCommands.size() + kWaitCommands.size()>
+                              kValueCommands.size() + kWaitCommands.size() + kMessageCommands.size() +
+                              kMonitorCommands.size() + kScriptCommands.size()>
       all{};
   size_t count = 0;
   const auto add = [&](std::string_view group, const auto& commands, uint32_t level = kFirstLevel) {
@@ -50,6 +53,9 @@ constexpr auto kCommands = [] {
   add("hyperloglog", kHyperloglogCommands, kCollectionsLevel);
   add("hash", kHashExpiryCommands, kCollectionsLevel);
   add("generic", kValueCommands, kCollectionsLevel);
+  add("pubsub", kMessageCommands, kCollectionsLevel);
+  add("server", kMonitorCommands, kCollectionsLevel);
+  add("scripting", kScriptCommands, kCollectionsLevel);
   add("generic", kWaitCommands);
   add("generic", kGenericCommands);
   add("connection", kConnectionCommands);

@@ -15,9 +15,11 @@ namespace {
 
 std::string_view scope(const CommandSpec& spec) {
   switch (spec.place) {
-    case CommandPlace::kConnection: return spec.first_key == 0 ? "node" : "one slot";  // WATCH has keys
+    case CommandPlace::kConnection: return spec.session == SessionCommand::kWatch ? "one slot" : "node";
+    case CommandPlace::kScript:
     case CommandPlace::kRange: return "one slot";
     case CommandPlace::kScatter: return "any slots";
+    case CommandPlace::kHome:
     case CommandPlace::kEverywhere:
     case CommandPlace::kWalk: return "cluster";
   }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/commands/command.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
@@ -60,7 +61,7 @@ void for_each_key(const CommandSpec& spec, Argv argv, Fn fn) {
   }
   for (size_t i = 2; i < argv.size(); ++i) {
     if (!read_words(argv[i], words) || words.empty()) continue;
-    if (const CommandSpec* inner = find_command(words[0])) for_each_key(key_positions(*inner), words, fn);
+    if (const CommandSpec* inner = find_queued_command(words[0])) for_each_key(key_positions(*inner), words, fn);
   }
 }
 

@@ -6,7 +6,7 @@
 namespace cairn::server {
 
 inline constexpr uint32_t kFirstLevel = 2;        // of builds that name no level
-inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams
+inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams; scripts and messages
 inline constexpr uint32_t kBuildLevel = kCollectionsLevel;
 
 }  // namespace cairn::server

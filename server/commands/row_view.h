@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "server/commands/messages/notice.h"
 #include "server/commands/work_budget.h"
 
 namespace cairn::storage {
@@ -16,6 +17,8 @@ struct RowPage;
 }  // namespace cairn::storage
 
 namespace cairn::server {
+
+class Audience;
 
 enum class RowState : uint8_t {
   kFound,
@@ -125,10 +128,19 @@ class RowView {
   // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
+  // For scripts. They call use_key() before each use of a key. False: another command holds it, so they give up.
+  virtual bool use_key(std::string_view /*key*/) { return true; }
+  virtual bool cancelled() const { return false; }               // nobody will ask for the result
+  virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
+
   // Of a command that is done, where several make one evaluation.
   void drop_kept() { kept_.clear(); }
 
   WorkBudget work;
+
+  const Audience* audience = nullptr;  // null: nobody listens
+  uint32_t events = 0;                 // see notify()
+  Notices notices;                     // of this evaluation; they leave when its reply may
 
  private:
   std::deque<std::string> kept_;

@@ -2,6 +2,7 @@
 
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/script_call.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -54,7 +55,7 @@ Answered find_changes(EvalContext& ctx, std::string_view watched, bool& changed)
 
 EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
   std::vector<std::string_view> words;
-  const CommandSpec* spec = read_words(bytes, words) && !words.empty() ? find_command(words[0]) : nullptr;
+  const CommandSpec* spec = read_words(bytes, words) && !words.empty() ? find_queued_command(words[0]) : nullptr;
   if (spec == nullptr || spec->evaluate == nullptr) return fail(ctx, kMalformed);
   std::optional<uint16_t> slot;  // of the first key
   for_each_key(key_positions(*spec), words, [&](std::string_view key) {
@@ -126,6 +127,7 @@ std::optional<WatchMark> WatchMark::decode(std::string_view bytes) {
 bool is_exec(const CommandSpec& spec) { return spec.evaluate == &exec; }
 
 const CommandSpec& exec_command(uint32_t flags) {
+  if ((flags & (kRunsScripts | kSendsMessages)) != 0) return kExecScriptingCommand;
   if ((flags & kWrite) == 0) return kExecReadingCommand;
   return (flags & kDenyOom) == 0 ? kExecDeletingCommand : kExecCommand;
 }
@@ -139,6 +141,10 @@ const CommandSpec kExecDeletingCommand = internal_command(
     "\x01"
     "EXECDEL",
     -2, kWrite, &exec);
+const CommandSpec kExecScriptingCommand = internal_command(
+    "\x01"
+    "EXECLUA",
+    -2, kWrite | kDenyOom | kRunsScripts | kSendsMessages, &exec);
 const CommandSpec kExecReadingCommand = internal_command(
     "\x01"
     "EXECGET",

@@ -37,6 +37,7 @@ extern const CommandSpec kWatchCommand;
 extern const CommandSpec kExecCommand;
 extern const CommandSpec kExecDeletingCommand;
 extern const CommandSpec kExecReadingCommand;
+extern const CommandSpec kExecScriptingCommand;   // with scripts or messages
 const CommandSpec& exec_command(uint32_t flags);  // `flags`: those of all its commands, or-ed
 
 // For one argument: key and mark of each, or the words of a command.

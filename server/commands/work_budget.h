@@ -16,7 +16,7 @@ class WorkBudget {
   static constexpr uint64_t of_scanned(size_t bytes) { return 1 + bytes / 256; }
 
   WorkBudget() = default;
-  explicit WorkBudget(uint64_t units) : left_(units), per_argument_(units / 256) {}
+  explicit WorkBudget(uint64_t units) : left_(units), steps_left_(units * kStepsOfUnit), per_argument_(units / 256) {}
 
   // With false, the evaluator gives up as if rows were missing.
   bool expect(uint64_t units) {
@@ -27,13 +27,22 @@ class WorkBudget {
     if (expect(units)) left_ -= units;
     return !exceeded_;
   }
+  // Steps of Lua have an account of their own, which no argument fills.
+  bool spend_steps(uint64_t steps) {
+    per_argument_ = per_argument_ < kRow ? per_argument_ : kRow;
+    exceeded_ = exceeded_ || steps > steps_left_;
+    if (!exceeded_) steps_left_ -= steps;
+    return !exceeded_;
+  }
   // A command with some hundred arguments may do as much as a pipeline of as many commands.
   void allow_arguments(size_t count) { left_ += per_argument_ * (count < kArgumentsMax ? count : kArgumentsMax); }
   bool exceeded() const { return exceeded_; }
 
  private:
   static constexpr size_t kArgumentsMax = 2048;
+  static constexpr uint64_t kStepsOfUnit = 20;
   uint64_t left_ = kUnlimited;
+  uint64_t steps_left_ = kUnlimited;
   uint64_t per_argument_ = 0;
   bool exceeded_ = false;
 };

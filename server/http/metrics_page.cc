@@ -151,6 +151,11 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_writes_held_total", "Writes that had to wait because flushes lagged.", replica.writes_held);
   page.counter("cairn_writes_behind_total",
                "Writes that had to wait because too much was proposed and not committed yet.", replica.writes_behind);
+  page.counter("cairn_messages_total", "Messages that this node has sent to their subscribers.", shard.own.messages);
+  page.counter("cairn_messages_dropped_total", "Times that messages could not reach the home of their channel.",
+               shard.own.messages_dropped);
+  page.counter("cairn_notice_gaps_total", "Times that messages or invalidations from another node may have been lost.",
+               shard.own.notice_gaps);
   page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", shard.own.handovers);
   const auto& snapshots = shard.snapshots;
   page.counter("cairn_replica_repairs_total", "Damaged replicas that a snapshot from their leader has mended.",

@@ -313,7 +313,7 @@ Counter* ClientServer::broken_limit(Connection& connection, Instant now) {
   const auto over = [&](Duration limit, Instant since) { return limit != 0 && now > since && now - since >= limit; };
   if (over_output_limit(connection, now)) return &limits.output_buffer;
   if (!session.authenticated() && over(options_.login_timeout, session.created())) return &limits.login;
-  if (session.outstanding_commands() == 0 && !session.postponed() &&
+  if (session.outstanding_commands() == 0 && !session.postponed() && !session.listens() &&
       over(options_.idle_timeout, session.last_input())) {
     return &limits.idle;
   }
@@ -333,7 +333,10 @@ bool ClientServer::over_output_limit(Connection& connection, Instant now) {
   const uint64_t held = connection.session.output().size();
   if (!connection.session.authenticated() && held > options_.unauthenticated_output) return true;
   if (options_.output_hard != 0 && held > options_.output_hard) return true;
-  if (options_.output_soft == 0 || held <= options_.output_soft) {
+  const SharedSettings& shared = router_.hub().settings;
+  const bool listens = connection.session.listens();
+  const uint64_t soft = listens ? shared.listener_output_soft : options_.output_soft;
+  if (soft == 0 || held <= soft) {
     connection.soft_since = 0;
     return false;
   }
@@ -341,8 +344,9 @@ bool ClientServer::over_output_limit(Connection& connection, Instant now) {
     connection.soft_since = now;
     connection.soft_taken = 0;
   }
-  if (now - connection.soft_since < options_.output_soft_time) return false;
-  if (connection.soft_taken < options_.output_soft) return true;
+  if (now - connection.soft_since < (listens ? shared.listener_output_soft_time : options_.output_soft_time))
+    return false;
+  if (connection.soft_taken < soft) return true;
   connection.soft_since = now;
   connection.soft_taken = 0;
   return false;

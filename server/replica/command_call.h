@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,10 +28,14 @@ struct ReplyTarget {
   uint64_t id = 0;
   uint64_t sequence = 0;  // kPeer: the session over there
   uint64_t epoch = 0;     // kPeer: of its stream
+
+  uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
 };
 
 // Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
 using ClosedClients = std::map<std::pair<NodeId, uint64_t>, bool>;
+
+using KeyNames = std::set<std::string, std::less<>>;
 
 // Views: valid while the caller's bytes are.
 struct CommandCall {

@@ -23,6 +23,13 @@ WaitingCommand* CommandQueues::add(const CommandCall& call) {
   return &waiting;
 }
 
+bool CommandQueues::claim(const WaitingCommand& waiting, const KeyNames& keys) {
+  std::vector<uint64_t> overtaken;
+  const bool first = keys_.claim(waiting.id, keys, overtaken);
+  for (const uint64_t id : overtaken) commands_.at(id).data_epoch = 0;
+  return first && overtaken.empty();
+}
+
 WaitingCommand* CommandQueues::find(uint64_t id) {
   const auto found = commands_.find(id);
   return found == commands_.end() ? nullptr : &found->second;
@@ -86,8 +93,7 @@ std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) 
     const ReplyTarget& target = waiting.command.target();
     const bool has_written = waiting.waits_for == WaitsFor::kChunks || waiting.proposed;
     if (has_written || target.kind == ReplyTarget::Kind::kCallback) continue;
-    const bool peer = target.kind == ReplyTarget::Kind::kPeer;
-    const auto client = clients.find({target.node, peer ? target.sequence : target.id});
+    const auto client = clients.find({target.node, target.session()});
     if (client != clients.end() && (held || client->second)) ids.push_back(id);
   }
   return ids;

@@ -51,6 +51,14 @@ class CommandQueues {
   bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.conflicts(call); }
   // Null: too many bytes wait already.
   WaitingCommand* add(const CommandCall& call);
+  // For scripts, which use keys that they do not name. `waiting` is null for one that has not had to wait.
+  bool may_use(const WaitingCommand* waiting, std::string_view key) const {
+    return commands_.empty() || (waiting != nullptr && holds(*waiting, key)) || keys_.is_free(key);
+  }
+  bool holds(const WaitingCommand& waiting, std::string_view key) const { return keys_.holds(waiting.id, key); }
+  // The script takes its place in the queues of these keys. What later commands have read of them becomes void. True:
+  // no other command had any of them.
+  bool claim(const WaitingCommand& waiting, const KeyNames& keys);
   WaitingCommand* find(uint64_t id);  // null: it has left
   const Commands& all() const { return commands_; }
   void set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes);

@@ -3,8 +3,10 @@
 #include <utility>
 #include <vector>
 
+#include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "server/replica/committed_rows.h"
+#include "server/replica/long_strings.h"
 #include "server/replica/pending_rows.h"
 #include "storage/tablet/pinned_rows.h"
 
@@ -24,7 +26,10 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       pinned_(std::move(rows)),
       random_(facts.seed),
       last_version_(facts.version_counter),
-      bulk_(options.bulk_piece_bytes) {}
+      bulk_(options.bulk_piece_bytes) {
+  audience = facts_.audience.get();
+  events = audience->events();
+}
 
 void DetachedCommand::step() {
   if (!std::exchange(evaluated_, true) && !stopped()) evaluate();
@@ -40,18 +45,22 @@ void DetachedCommand::evaluate() {
   const EvalStatus status = call.spec->evaluate(context, call.argv);
   drop_kept();
   own_.drop();
-  if (status != EvalStatus::kDone || leader_wanted_) return effects_.reset();
+  if (status != EvalStatus::kDone || leader_wanted_) {
+    notices.clear();
+    return effects_.reset();
+  }
   const bool large = effects_.bytes().size() > kPiecesWorthSplitting * options_.bulk_piece_bytes;
   if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, facts_.version_counter + 1);
   if (effects_.count() + (bulk_.empty() ? 0 : 1) <= kEntryOperationsMax) return;
   effects_.reset();
+  notices.clear();
   reply_ = kTooManyRows;
 }
 
 bool DetachedCommand::stopped() const { return cancelled_ || pinned_->error(); }
 
-// Later commands of a transaction would read the rows.
-bool DetachedCommand::writes_bulk() const { return !is_exec(*command_.spec()); }
+// Later commands of a transaction or a script would read the rows.
+bool DetachedCommand::writes_bulk() const { return !is_exec(*command_.spec()) && !runs_scripts(); }
 
 // Made on demand: most large results are written last and never read.
 Overlay& DetachedCommand::own_rows() {
@@ -106,7 +115,21 @@ void DetachedCommand::transfer(std::string_view from, std::string_view to, bool 
   if (!keep_source) effects_.remove_prefix(from);
 }
 
-ChunksWritten DetachedCommand::write_chunks(std::string_view, uint64_t, std::string_view, std::string_view) {
+ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                                            std::string_view tail) {
+  if (runs_scripts()) {  // it may never go back to the loop
+    LongString text;
+    text.key_prefix = key_prefix;
+    text.owner = owner;
+    text.version = next_version();
+    text.bytes.append(head).append(tail);
+    for (size_t at = 0; at < text.bytes.size(); at += options_.chunk_bytes) {
+      std::string key = text.rows_prefix();
+      put_big_u32(key, static_cast<uint32_t>(at / options_.chunk_bytes));
+      put(key, std::string_view(text.bytes).substr(at, options_.chunk_bytes));
+    }
+    return {text.version, options_.chunk_bytes};
+  }
   leader_wanted_ = true;
   return {kChunksToCome, 1};
 }

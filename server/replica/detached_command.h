@@ -7,6 +7,7 @@
 #include <atomic>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "base/random.h"
 #include "server/replica/bulk_rows.h"
@@ -17,7 +18,7 @@
 
 namespace cairn::server {
 
-// Thread safety: one thread at a time, but for cancel().
+// Thread safety: one thread at a time, but for cancel() and time_passed().
 class DetachedCommand final : private RowView {
  public:
   // What the leader knows.
@@ -25,6 +26,7 @@ class DetachedCommand final : private RowView {
     uint64_t now_ms = 0;
     uint64_t version_counter = 0;
     uint64_t seed = 0;
+    std::shared_ptr<const Audience> audience;
   };
 
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
@@ -34,12 +36,18 @@ class DetachedCommand final : private RowView {
   void step();
   void cancel() { cancelled_ = true; }  // nobody will ask for the result
 
+  void time_passed(Duration since_start) {
+    passed_us_ = since_start / kMicrosecond;
+  }  // a script may wait for the clock
+
   const storage::PinnedRows& pinned() const { return *pinned_; }  // with an error, there is no result
   bool leader_wanted() const { return leader_wanted_; }           // the leader has to evaluate it as any other command
   const storage::WriteBatch& piece() const { return piece_; }     // empty: only effects() are left
   const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
   std::string& reply() { return reply_; }
   const KeyLookups& lookups() const { return lookups_; }
+  KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // by its scripts
+  Notices take_notices() { return std::exchange(notices, {}); }
   uint64_t last_version() const { return last_version_; }
   storage::WriteBatch& effects() { return effects_; }  // behind a header
 
@@ -64,7 +72,8 @@ class DetachedCommand final : private RowView {
   void move_bulk(std::string_view from, std::string_view to) override { transfer(from, to, false); }
   void transfer(std::string_view from, std::string_view to, bool keep_source);
   uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
-  ChunksWritten write_chunks(std::string_view, uint64_t, std::string_view, std::string_view) override;
+  ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                             std::string_view tail) override;
   uint64_t next_owner(std::string_view) override { return next_version(); }
   Effects written() const override { return {effects_.bytes().size(), effects_.count()}; }
   Moment watch(std::string_view) override;
@@ -73,6 +82,15 @@ class DetachedCommand final : private RowView {
   uint64_t next_version() override { return ++last_version_; }
   uint64_t now_ms() const override { return facts_.now_ms; }
   uint64_t random() override { return random_.next(); }
+  bool use_key(std::string_view key) override {
+    if (!used_keys_.contains(key)) used_keys_.emplace(key);
+    return true;
+  }
+  bool cancelled() const override { return stopped(); }
+  uint64_t script_time_us() override {
+    return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
+  }
+  bool runs_scripts() const { return (command_.spec()->flags & kRunsScripts) != 0; }
 
   const OwnedCommand command_;
   const Facts facts_;
@@ -81,6 +99,9 @@ class DetachedCommand final : private RowView {
   SeededRandom random_;
   uint64_t last_version_;
   std::atomic<bool> cancelled_ = false;
+  std::atomic<uint64_t> passed_us_ = 0;
+  uint64_t script_us_ = 0;
+  KeyNames used_keys_;
   bool evaluated_ = false;
   bool leader_wanted_ = false;
   std::string reply_;

@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "server/commands/blocking/attempt.h"
+#include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
 
@@ -11,7 +12,8 @@ namespace cairn::server {
 namespace {
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
-  return !is_internal(spec.name) || is_exec(spec) ? WorkBudget(units) : WorkBudget();
+  return !is_internal(spec.name) || is_exec(spec) || (spec.flags & kRunsScripts) != 0 ? WorkBudget(units)
+                                                                                      : WorkBudget();
 }
 }  // namespace
 
@@ -48,6 +50,9 @@ void Evaluator::begin(EvaluationState* state) {
   chunked_bytes_ = seen_batch_ = seed_ = 0;
   random_.reset();
   overdue_.reset();
+  used_keys_.clear();
+  notices.clear();
+  events = audience->events();
   if (state == nullptr) return;
   seed_ = state->seed;
   for (LongString& text : state->chunked) text.used = false;
@@ -69,6 +74,8 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   state_ = nullptr;
   result.seen_batch = seen_batch_;
   result.wrote = batch_.count() != mark.count;
+  // A script may write another string each time that it runs. In the background it writes its chunks itself.
+  if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
   const bool chunks = !wanted_chunks_.empty();
   if (status == EvalStatus::kDone && !chunks) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
@@ -78,6 +85,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   batch_.rollback(mark);
   overlay_.rollback();
   result.lookups = {};
+  notices.clear();
   if (!chunks) version_counter_ = counter;  // otherwise a new collection keeps its version
   if (status == EvalStatus::kRefused) return result;
   reply.rollback(reply_start);
@@ -85,6 +93,17 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
+}
+
+bool Evaluator::use_key(std::string_view key) {
+  put_bytes(used_keys_, key);
+  return may_use_(key);
+}
+
+KeyNames Evaluator::take_used_keys() {
+  KeyNames keys;
+  for (Decoder in(used_keys_); !in.at_end();) keys.emplace(in.bytes());
+  return keys;
 }
 
 storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {

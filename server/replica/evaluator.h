@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/random.h"
@@ -62,6 +63,16 @@ class Evaluator final : private RowView {
   uint64_t take_chunks(EvaluationState& state);  // returns the bytes of the strings that it added
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
+  KeyNames take_used_keys();  // by its scripts
+  // After an evaluation with a reply.
+  Notices take_notices() { return std::exchange(notices, {}); }
+
+  // Before the first evaluation. `may_use` says whether the script that runs may use a key.
+  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use) {
+    audience = &listening;
+    may_use_ = std::move(may_use);
+  }
+
   // Effects without a command. False: there were none.
   bool write(const std::function<void(RowView&)>& effects);
   // Effects that were evaluated elsewhere go into the log next.
@@ -111,6 +122,8 @@ class Evaluator final : private RowView {
   uint64_t next_version() override { return ++version_counter_; }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
+  bool use_key(std::string_view key) override;
+  uint64_t script_time_us() override { return script_us_ = std::max(script_us_ + 1, now_ms_ * 1000); }
 
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
   void begin(EvaluationState* state);
@@ -130,6 +143,8 @@ class Evaluator final : private RowView {
   uint64_t version_counter_ = 0;
   uint64_t data_epoch_ = 1;
   Term term_;
+  std::function<bool(std::string_view)> may_use_;
+  uint64_t script_us_ = 0;
   uint64_t leadership_ = 0;
 
   // The present evaluation
@@ -143,6 +158,7 @@ class Evaluator final : private RowView {
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;
   uint64_t seen_batch_ = 0;
+  std::string used_keys_;  // as words
 };
 
 }  // namespace cairn::server

@@ -1,9 +1,12 @@
 // The commands that nodes send to each other, by name.
 #include <initializer_list>
 
+#include "base/checksum.h"
 #include "base/codec.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 #include "server/replica/replica.h"
 
@@ -19,6 +22,18 @@ EvalStatus run_put_row(EvalContext& context, Argv argv) {
   context.reply.ok();
   return EvalStatus::kDone;
 }
+EvalStatus run_swap_row(EvalContext& context, Argv argv) {
+  const RowResult present = context.rows.get(argv[1]);
+  if (present.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+  if (std::to_string(hash64(present.value)) != argv[2]) {
+    context.reply.integer(0);
+    return EvalStatus::kDone;
+  }
+  context.rows.put(argv[1], argv[3]);
+  context.reply.ok();
+  return EvalStatus::kDone;
+}
+
 }  // namespace
 
 // Those without a function are answered by Replica::execute.
@@ -30,15 +45,17 @@ const CommandSpec kRangeStatusCommand = internal_command("\x01STATUS", 1, kReadO
 const CommandSpec kReadIndexCommand = internal_command("\x01READINDEX", 1, kReadOnly, nullptr);
 const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite, &run_probe);
 const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite, &run_put_row);
+const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite, &run_swap_row, true);
 
 const CommandSpec* find_internal_command(std::string_view name) {
   for (const CommandSpec* spec :
        {&kCountKeysCommand, &kRangeStatusCommand, &kReadIndexCommand, &kProbeCommand, &kPutRowCommand,
         &kScanRangeCommand, &kWatchCommand, &kExecCommand, &kExecDeletingCommand, &kExecReadingCommand,
-        &kMemoryUsageCommand, &kSlotKeysCommand, &kAttemptCommand}) {
+        &kMemoryUsageCommand, &kSlotKeysCommand, &kAttemptCommand, &kPublishCommand, &kExecScriptingCommand,
+        &kKillScriptsCommand, &kSwapRowCommand}) {
     if (spec->name == name) return spec;
   }
-  return nullptr;
+  return find_queued_command(name);
 }
 
 const CommandSpec* find_any_command(std::string_view name) {

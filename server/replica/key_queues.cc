@@ -9,12 +9,48 @@
 namespace cairn::server {
 
 bool KeyQueues::conflicts(const CommandCall& call) const {
-  bool found = false;
-  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
-    found = found || queues_.contains(key) ||
-            std::ranges::any_of(many_, [&](const auto& many) { return many.second->contains(key); });
-  });
+  bool found = ordering_.contains(connection_of(call));
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) { found = found || !is_free(key); });
   return found;
+}
+
+bool KeyQueues::is_free(std::string_view key) const {
+  return !queues_.contains(key) &&
+         std::ranges::none_of(many_, [&](const auto& many) { return many.second->contains(key); });
+}
+
+bool KeyQueues::holds(uint64_t id, std::string_view key) const {
+  const Place& place = places_.at(id);
+  return std::ranges::binary_search(place.keys, key, std::less<>()) || (place.many && place.many->contains(key));
+}
+
+bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken) {
+  Place& place = places_.at(id);
+  const size_t before = place.before;
+  const auto overtake = [&](uint64_t later) {
+    ++places_.at(later).before;
+    overtaken.push_back(later);
+  };
+  std::vector<std::string> added;
+  for (const std::string& key : keys) {
+    if (holds(id, key)) continue;
+    std::list<uint64_t>& queue = queues_[added.emplace_back(key)];
+    const auto at = std::ranges::upper_bound(queue, id);
+    if (at != queue.begin()) {
+      ++place.before;
+    } else if (at != queue.end()) {
+      overtake(*at);
+    }
+    queue.insert(at, id);
+    for (const auto& [other, many] : many_) {
+      if (!many->contains(key)) continue;
+      places_.at(std::min(id, other)).successors.push_back(std::max(id, other));
+      other < id ? void(++place.before) : overtake(other);
+    }
+  }
+  const auto middle = place.keys.insert(place.keys.end(), added.begin(), added.end());
+  std::inplace_merge(place.keys.begin(), middle, place.keys.end());
+  return place.before == before;
 }
 
 void KeyQueues::add(uint64_t id, const CommandCall& call) {
@@ -25,6 +61,13 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
     earlier.successors.push_back(id);
     ++place.before;
   };
+  // Nobody knows which keys a script is going to use, and a message has none.
+  const Connection connection = connection_of(call);
+  if (const auto last = ordering_.find(connection); last != ordering_.end()) follow(places_.at(last->second));
+  if ((call.spec->flags & (kRunsScripts | kSendsMessages)) != 0 && connection.second != 0) {
+    ordering_[connection] = id;
+    place.leads = connection;
+  }
   if (count > keys_max_) {
     place.many = std::make_unique<KeySet>(count);
     const KeySet& many = *place.many;
@@ -79,6 +122,9 @@ void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
     }
   }
   many_.erase(id);
+  if (const auto last = place.leads ? ordering_.find(*place.leads) : ordering_.end();
+      last != ordering_.end() && last->second == id)
+    ordering_.erase(last);
   for (const uint64_t successor : place.successors) {
     const auto later = places_.find(successor);
     if (later != places_.end() && --later->second.before == 0) next.push_back(successor);
@@ -90,6 +136,7 @@ void KeyQueues::clear() {
   places_.clear();
   queues_.clear();
   many_.clear();
+  ordering_.clear();
 }
 
 }  // namespace cairn::server

@@ -33,11 +33,13 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string des
       tablet_(tablet),
       log_(host, static_cast<LogDriverOwner&>(*this), range, id, std::move(core)),
       options_(options),
+      audience_(host.audience()),
       evaluator_(tablet, bounds_, options_, [&host] { return host.random(); }),
       queues_(options, host.metrics().waiting_bytes),
       receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
   clock_.followed(tablet.applied().time_ms, host_.now());
+  evaluator_.connect(*audience_, [this](std::string_view key) { return queues_.may_use(evaluating_, key); });
 }
 
 Replica::~Replica() { *alive_ = false; }
@@ -70,6 +72,7 @@ void Replica::release(ParkedReply& parked) {
 void Replica::read_ready(const consensus::ReadReady& ready) {
   if (!ready.ok || !leading_) return;  // leadership is gone or going: lose_leadership() takes care of the replies
   done_round_ = std::max(done_round_, ready.id);
+  release_notices();
   while (!rounds_.empty() && rounds_.begin()->first <= done_round_) {
     auto replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
@@ -141,6 +144,8 @@ void Replica::lose_leadership() {
   detached_ready_.clear();
   bulk_ready_.clear();
   open_prefixes_ = {};
+  long_scripts_ = {};
+  outbox_.clear();
   receipts_.forget_pending();
   waiters_.dismiss_all(applied());
   fetches_waiting_.clear();

@@ -24,6 +24,8 @@
 #include "server/replica/evaluator.h"
 #include "server/replica/internal_commands.h"
 #include "server/replica/log_driver.h"
+#include "server/replica/long_scripts.h"
+#include "server/replica/outbox.h"
 #include "server/replica/range_clock.h"
 #include "server/replica/receipts.h"
 #include "server/replica/replica_host.h"
@@ -93,9 +95,9 @@ class Replica final : private LogDriverOwner {
   // has.
   bool expire_due(size_t keys_max);
 
-  // Sends blocked clients back to their nodes: those of a node that is lost, and those that were not renewed in time.
-  void dismiss_waiters(NodeId node);
-  void expire_waiters();
+  void dismiss_waiters(NodeId node);  // the blocked clients of a node that is lost
+  void tick();                        // ends waits that were not renewed, and scripts that have run for too long
+  size_t long_scripts() const { return long_scripts_.size(); }
   size_t waiters() const { return waiters_.size(); }
 
   // Chunks of a long string are on their way into the log.
@@ -183,7 +185,8 @@ class Replica final : private LogDriverOwner {
   size_t open_bytes() const { return evaluator_.batch().bytes().size() + receipts_.open_bytes(); }
   void expire_overdue(WaitingCommand& waiting, std::string_view key);
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
-  bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order, uint64_t seen_batch);
+  bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order, uint64_t seen_batch,
+                   Notices notices = {});
   void park(ParkedReply parked, uint64_t wait_batch);
   void count_keys(const CommandCall& call);
   void after_batch(uint64_t batch, Task task);
@@ -241,6 +244,19 @@ class Replica final : private LogDriverOwner {
   void serve_waiters();
   void answer_dismissed();
 
+  // Scripts (replica_scripts.cc)
+  bool claim_keys(WaitingCommand& waiting, const KeyNames& keys);
+  void run_again_later(WaitingCommand& waiting);
+  void start_again_when_applied(WaitingCommand& waiting);
+  bool validate_script(WaitingCommand& waiting);
+  size_t end_scripts(Instant begun_by, std::string_view reply);
+  bool kill_scripts(RespWriter& reply);
+  void watch_scripts();
+
+  // Notices (replica_notices.cc)
+  void note_effects(const ReplyTarget& target, std::string_view operations, Notices notices);
+  void release_notices();
+
   // Long strings (replica_chunks.cc)
   void start_chunks(WaitingCommand& waiting);
   void serve_chunks();
@@ -277,6 +293,7 @@ class Replica final : private LogDriverOwner {
   LogDriver log_;
   storage::WritePacer pacer_{kMillisecond};
   const Options options_;
+  const std::shared_ptr<const Audience> audience_;
 
   bool touched_ = false;
   Instant served_at_ = 0;
@@ -330,6 +347,9 @@ class Replica final : private LogDriverOwner {
   Receipts receipts_;
   Waiters waiters_;
   bool serving_waiters_ = false;
+  const WaitingCommand* evaluating_ = nullptr;  // null also for a command that has not had to wait
+  LongScripts long_scripts_;
+  Outbox outbox_;
   bool running_ready_ = false;
   size_t page_fetches_ = 0;                                                 // under way
   std::deque<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;  // for their end, by waiting command

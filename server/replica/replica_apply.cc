@@ -131,6 +131,7 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
 
 void Replica::batch_committed(PendingBatch& batch) {
   done_batch_ = batch.number;
+  release_notices();
   const Instant now = host_.now();
   host_.metrics().commit_duration.record_owned(now - batch.proposed_at);
   pending_bytes_ -= batch.bytes;

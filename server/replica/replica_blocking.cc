@@ -122,7 +122,8 @@ void Replica::dismiss_waiters(NodeId node) {
   if (waiters_.has_work()) host_.touch(*this);
 }
 
-void Replica::expire_waiters() {
+void Replica::tick() {
+  if (!long_scripts_.empty()) watch_scripts();
   waiters_.expire(host_.now(), applied());
   if (waiters_.has_work()) host_.touch(*this);
 }

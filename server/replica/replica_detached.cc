@@ -15,8 +15,11 @@ namespace {
 constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pinned
 constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
 
+bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
+
 std::vector<std::string> prefixes_to_pin(const CommandCall& call) {
-  const bool unnamed_keys = is_exec(*call.spec) || reads_by_pattern(*call.spec);
+  const bool unnamed_keys =
+      is_exec(*call.spec) || reads_by_pattern(*call.spec) || (call.spec->flags & kRunsScripts) != 0;
   std::vector<std::string> prefixes;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) {
     if (prefixes.size() <= kPinnedKeysMax)
@@ -42,6 +45,7 @@ std::move_only_function<void()> Replica::with_waiting(uint64_t id, void (Replica
 
 void Replica::detach(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
+  if (runs_scripts(waiting)) long_scripts_.begin_run(waiting.id, host_.now());
   // What was written to its keys before is read from the tablet.
   after_batch(newest_batch(), with_waiting(waiting.id, &Replica::start_detached));
 }
@@ -50,7 +54,7 @@ void Replica::start_detached(WaitingCommand& waiting) {
   if (waiting.data_epoch != evaluator_.data_epoch()) return start_again(waiting);  // a FLUSHALL is not applied yet
   begin_turn();
   std::vector<std::string_view> argv;
-  const DetachedCommand::Facts facts{turn_ms_, evaluator_.version_counter(), host_.random() | 1};
+  const DetachedCommand::Facts facts{turn_ms_, evaluator_.version_counter(), host_.random() | 1, audience_};
   waiting.detached = std::make_shared<DetachedCommand>(waiting.command, facts, options_,
                                                        tablet_.pin(prefixes_to_pin(waiting.command.call(argv))));
   host_.metrics().evaluations.add_owned();
@@ -77,8 +81,8 @@ void Replica::read_freely(WaitingCommand& waiting) {
 }
 
 void Replica::step_detached(WaitingCommand& waiting) {
-  host_.run_in_background([command = waiting.detached] { command->step(); },
-                          with_waiting(waiting.id, &Replica::detached_stepped));
+  const auto run = runs_scripts(waiting) ? &ReplicaHost::run_long_script : &ReplicaHost::run_in_background;
+  (host_.*run)([command = waiting.detached] { command->step(); }, with_waiting(waiting.id, &Replica::detached_stepped));
 }
 
 void Replica::detached_stepped(WaitingCommand& waiting) {
@@ -87,6 +91,7 @@ void Replica::detached_stepped(WaitingCommand& waiting) {
     tablet_.report(command.pinned());
     return fetch_failed(waiting, *error);
   }
+  if (runs_scripts(waiting) && !validate_script(waiting)) return;
   const bool blocks =
       is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
   if (command.leader_wanted() || blocks) {
@@ -134,7 +139,7 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
     std::vector<std::string_view> argv;
     const CommandCall call = waiting.command.call(argv);
     RespWriter reply(bytes, call.proto);
-    if (settle_read(call, reply, 0, waiting.order, 0)) {
+    if (settle_read(call, reply, 0, waiting.order, 0, command.take_notices())) {
       answer_waiting(waiting, bytes);
     } else {
       finish_waiting(waiting);
@@ -151,7 +156,7 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   evaluator_.reserve_versions(command.last_version());
   evaluator_.note_detached(operations);
-  waiters_.changed(operations);
+  note_effects(target, operations, command.take_notices());
   open_prefixes_.close(waiting.id, command.effects());
   host_.metrics().lookups.add(command.lookups());
   host_.wrote(*this, size);

@@ -3,12 +3,15 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
 constexpr size_t kExpiredBeforeCount = 1000;  // keys that are due and shall not count
+constexpr uint32_t kScriptRoundsMax = 64;     // of fetches; then it reads from the disk in the background
 }  // namespace
 
 void Replica::begin_turn() {
@@ -22,6 +25,8 @@ void Replica::begin_turn() {
     evaluator_leads_ = true;
     evaluator_.begin_leadership(leading_term_, leadership_, tablet_.applied().version_counter);
     for (const auto& [version, prefix] : open_chunks_.prefixes()) evaluator_.open_batch().remove_prefix(prefix);
+    // The leader before may have committed writes without telling the caches.
+    if (range_.value != 0) host_.send_notices(range_, {}, {{.kind = Notice::Kind::kAllChanged}});
   }
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && host_.level() >= kCollectionsLevel)
@@ -44,6 +49,11 @@ bool Replica::execute(const CommandCall& call, RespWriter& reply) {
     reply.bulk(ReadIndex{core().commit_index(), turn_ms_}.encode());
     host_.metrics().read_indexes.add_owned();
     return settle_read(call, reply, start, next_order_++, 0);
+  }
+  if (call.spec == &kKillScriptsCommand) return kill_scripts(reply);
+  if (call.spec == &kPublishCommand && !host_.takes_messages()) {
+    reply.error("BUSY a node takes messages more slowly than they come; the message was not sent");
+    return true;
   }
   if ((call.spec->flags & kDenyOom) != 0 && !can_store()) {
     reply.error(no_room_error());
@@ -96,10 +106,12 @@ bool Replica::evaluate(const CommandCall& call, RespWriter& reply, WaitingComman
 }
 
 Evaluation Replica::run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  evaluating_ = waiting;
   const Evaluation result = evaluator_.evaluate(call, reply, turn_ms_, waiting != nullptr ? &waiting->state : nullptr);
   host_.metrics().evaluations.add_owned();
   const std::string_view batch = evaluator_.batch().bytes();
-  if (!waiters_.empty()) waiters_.changed(batch.substr(batch.size() - result.effect_bytes));
+  if (result.effect_bytes > 0)
+    note_effects(call.target, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   return result;
 }
 
@@ -109,7 +121,8 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
   if (result.outcome == Evaluation::Outcome::kReplied) {
     host_.metrics().lookups.add(result.lookups);
     const uint64_t order = waiting != nullptr ? waiting->order : next_order_++;
-    if (result.effect_bytes == 0) return settle_read(call, reply, reply_start, order, result.seen_batch);
+    if (result.effect_bytes == 0)
+      return settle_read(call, reply, reply_start, order, result.seen_batch, evaluator_.take_notices());
     host_.wrote(*this, result.effect_bytes);
     park_write(call, reply, reply_start, order);
     return false;
@@ -119,9 +132,12 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
     reply.error(kBusy);
     return true;
   }
+  const bool script = (call.spec->flags & kRunsScripts) != 0;
+  if (script && !claim_keys(*waiting, evaluator_.take_used_keys())) return false;
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
     start_chunks(*waiting);
-  } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
+  } else if (result.outcome == Evaluation::Outcome::kNeedsRows &&
+             (!script || ++waiting->state.rounds <= kScriptRoundsMax)) {
     start_fetch(*waiting);
   } else {
     // Both may end the command, which its caller still looks at. So they begin in the next turn.
@@ -129,7 +145,7 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
     if (overdue) evaluator_.take_overdue(waiting->state);
     waiting->waits_for = WaitsFor::kRows;
     waiting->state.fetched.clear();
-    waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote;
+    waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script;
     host_.run_later(with_waiting(waiting->id, overdue ? &Replica::start_again : &Replica::detach));
   }
   return false;
@@ -146,18 +162,25 @@ void Replica::park_write(const CommandCall& call, RespWriter& reply, size_t repl
 
 // Decides what the reply of a command without effects waits for. True: nothing.
 bool Replica::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
-                          uint64_t seen_batch) {
-  const uint64_t wait_batch = seen_batch > done_batch_ ? seen_batch : 0;
+                          uint64_t seen_batch, Notices notices) {
   // The value was taken above; now the clock is asked. In this order the check is the linearization point.
   served_at_ = host_.now();
   const bool leased = core().may_serve(served_at_);
-  if (leased && wait_batch == 0) {
+  if (!leased && round_ == 0 && !CAIRN_PLANTED("uncommitted-read")) round_ = ++last_round_;
+  uint64_t round = leased ? 0 : round_;
+  if (!notices.empty()) {  // they leave exactly if the reply does
+    const Outbox::Parcel& parcel = outbox_.add({seen_batch, round, call.target.node, std::move(notices)});
+    seen_batch = parcel.batch;
+    round = parcel.round > done_round_ ? parcel.round : 0;
+    release_notices();
+  }
+  const uint64_t wait_batch = seen_batch > done_batch_ ? seen_batch : 0;
+  if (round == 0 && wait_batch == 0) {
     host_.metrics().reads_by_lease.add_owned();
     return true;
   }
   if (CAIRN_PLANTED("uncommitted-read")) return true;
-  if (!leased && round_ == 0) round_ = ++last_round_;
-  park({call, std::string_view(reply.buffer()).substr(reply_start), order, leased ? 0 : round_}, wait_batch);
+  park({call, std::string_view(reply.buffer()).substr(reply_start), order, round}, wait_batch);
   reply.rollback(reply_start);
   return false;
 }

@@ -33,10 +33,13 @@ void Replica::expire_overdue(WaitingCommand& waiting, std::string_view key) {
   const Evaluation result =
       evaluator_.evaluate({&kExpireDueCommand, argv, {keyspace(), 0}, 2, {}}, reply, turn_ms_, &waiting.state);
   if (result.outcome != Evaluation::Outcome::kReplied) return start_fetch(waiting);
+  const std::string_view batch = evaluator_.batch().bytes();
+  if (result.effect_bytes > 0)
+    note_effects({}, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   waiting.state.overdue.reset();
   waiting.state.fetched.clear();
   waiting.waits_for = WaitsFor::kRows;
-  after_batch(newest_batch(), with_waiting(waiting.id, &Replica::start_again));
+  start_again_when_applied(waiting);
 }
 
 }  // namespace cairn::server

@@ -60,6 +60,11 @@ class ReplicaHost {
   virtual void run_later(Task task) = 0;
   // Runs `work` on a background thread, then `done` as run_later() does.
   virtual void run_in_background(Task work, Task done) = 0;
+  virtual void run_long_script(Task work, Task done) = 0;  // likewise; one that never ends holds up no long command
+  virtual std::shared_ptr<const Audience> audience() const = 0;
+  // In the order of the evaluations. `client_node`: see Outbox. It calls no replica.
+  virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
+  virtual bool takes_messages() const = 0;  // false: PUBLISH is refused
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                     const consensus::Message& message) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;

@@ -207,6 +207,7 @@ void Replica::answer_waiting(WaitingCommand& waiting, std::string_view reply) {
 void Replica::finish_waiting(WaitingCommand& waiting) {
   discard_chunks(waiting);
   discard_detached(waiting);
+  long_scripts_.end(waiting.id);
   queues_.remove(waiting);
   run_ready();
 }

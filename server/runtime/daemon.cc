@@ -187,6 +187,7 @@ class Daemon {
     admin_thread.join();
     http_.close();
     data_net_.close_all();
+    long_scripts_.stop();
     long_commands_.stop();
     pool_.stop();
     log_line(LogLevel::kInfo, "stopped");
@@ -278,6 +279,7 @@ class Daemon {
     env.loop = &loop_;
     env.background = &pool_;
     env.long_commands = &long_commands_;
+    env.long_scripts = &long_scripts_;
     env.fs = fs_.get();
     env.writer = writer_.get();
     reader_ = UringReader::create(loop_, thread_reader_);
@@ -455,7 +457,7 @@ class Daemon {
   std::unique_ptr<storage::FileSystem> fs_;  // tasks that loops and pool forget at their end may still close files
   EventLoop loop_, link_loop_, admin_loop_;
   BackgroundPool pool_;
-  BackgroundPool long_commands_{2, 0};
+  BackgroundPool long_commands_{2, 0}, long_scripts_{2, 0};
   std::unique_ptr<storage::DurableWriter> writer_;
   storage::BackgroundReader thread_reader_{pool_, loop_};
   std::unique_ptr<UringReader> reader_;

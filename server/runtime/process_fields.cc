@@ -103,8 +103,6 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("stats", "instantaneous_output_kbps", fmt::format("{:.2f}", rate(last_.bytes_out, before_.bytes_out) / 1024));
   add("stats", "rejected_connections", std::to_string(net.rejected.get()));
   add("stats", "evicted_keys", "0");
-  add("stats", "pubsub_channels", "0");
-  add("stats", "pubsub_patterns", "0");
   add("stats", "slowlog_length", std::to_string(s_.slow_log->entries().size()));
   add("cpu", "used_cpu_sys", fmt::format("{:.6f}", process.cpu_system_s));
   add("cpu", "used_cpu_user", fmt::format("{:.6f}", process.cpu_user_s));

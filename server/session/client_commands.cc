@@ -10,26 +10,27 @@
 namespace cairn::server {
 namespace {
 
-constexpr std::string_view kNoTracking =
-    "ERR client side caching is not supported by this server; connect without CLIENT TRACKING";
-
-bool is_normal(std::string_view type) { return equals_ignoring_case(type, "NORMAL"); }
+bool is_of_type(const Session& session, std::string_view type) {
+  return equals_ignoring_case(type, session.subscribed() ? "PUBSUB" : "NORMAL");
+}
 bool is_client_type(std::string_view type) {
-  return is_normal(type) || equals_ignoring_case(type, "MASTER") || equals_ignoring_case(type, "REPLICA") ||
-         equals_ignoring_case(type, "SLAVE") || equals_ignoring_case(type, "PUBSUB");
+  return equals_ignoring_case(type, "NORMAL") || equals_ignoring_case(type, "MASTER") ||
+         equals_ignoring_case(type, "REPLICA") || equals_ignoring_case(type, "SLAVE") ||
+         equals_ignoring_case(type, "PUBSUB");
 }
 
-// Which connections CLIENT KILL means. Every connection is of type normal and of user default.
+// Which connections CLIENT KILL means. Every connection is of user default.
 struct KillFilter {
   std::optional<uint64_t> id;
   std::optional<std::string_view> peer;
   std::optional<std::string_view> local;
-  bool none = false;  // a type that no connection has
+  std::optional<std::string_view> type;
   bool skip_me = true;
 
   bool matches(const Session& session, uint64_t me) const {
-    return !none && (!id || session.id() == *id) && (!peer || session.peer_address() == *peer) &&
-           (!local || session.local_address() == *local) && !(skip_me && session.id() == me);
+    return (!type || is_of_type(session, *type)) && (!id || session.id() == *id) &&
+           (!peer || session.peer_address() == *peer) && (!local || session.local_address() == *local) &&
+           !(skip_me && session.id() == me);
   }
 };
 
@@ -48,7 +49,7 @@ bool parse_kill_filter(Argv options, KillFilter& filter, RespWriter& reply) {
       filter.id = static_cast<uint64_t>(id);
     } else if (equals_ignoring_case(options[i], "TYPE")) {
       if (!is_client_type(value)) return fail(quoted_error("ERR Unknown client type '", value));
-      filter.none = filter.none || !is_normal(value);
+      filter.type = value;
     } else if (equals_ignoring_case(options[i], "ADDR")) {
       filter.peer = value;
     } else if (equals_ignoring_case(options[i], "LADDR")) {
@@ -72,26 +73,10 @@ void on_or_off(const OwnCall& call, bool& flag) {
   call.reply.ok();
 }
 
-void caching(const OwnCall& call) {
-  call.reply.error(
-      "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled");
-}
-
 void getname(const OwnCall& call) { call.client.name.empty() ? call.reply.null() : call.reply.bulk(call.client.name); }
 
 void setname(const OwnCall& call) {
   if (set_client_name(call, call.argv[2])) call.reply.ok();
-}
-
-void trackinginfo(const OwnCall& call) {
-  call.reply.map(3);
-  call.reply.bulk("flags");
-  call.reply.set(1);
-  call.reply.bulk("off");
-  call.reply.bulk("redirect");
-  call.reply.integer(-1);
-  call.reply.bulk("prefixes");
-  call.reply.array(0);
 }
 
 void unpause(const OwnCall& call) {
@@ -119,7 +104,8 @@ void list(const OwnCall& call) {
     listed = hub.in_order();
   } else if (call.argv.size() == 4 && equals_ignoring_case(call.argv[2], "TYPE")) {
     if (!is_client_type(call.argv[3])) return call.reply.error(quoted_error("ERR Unknown client type '", call.argv[3]));
-    if (is_normal(call.argv[3])) listed = hub.in_order();
+    listed = hub.in_order();
+    std::erase_if(listed, [&](const Session* session) { return !is_of_type(*session, call.argv[3]); });
   } else if (call.argv.size() > 3 && equals_ignoring_case(call.argv[2], "ID")) {
     for (const std::string_view text : call.argv.subspan(3)) {
       int64_t id = 0;
@@ -187,13 +173,6 @@ void reply(const OwnCall& call) {
   call.reply.error(kSyntaxError);
 }
 
-void tracking(const OwnCall& call) {
-  const bool on = equals_ignoring_case(call.argv[2], "ON");
-  if (!on && !equals_ignoring_case(call.argv[2], "OFF")) return call.reply.error(kSyntaxError);
-  if (on) return call.reply.error(kNoTracking);
-  call.reply.ok();
-}
-
 void unblock(const OwnCall& call) {
   if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
   if (call.argv.size() == 4 && !equals_ignoring_case(call.argv[3], "TIMEOUT") &&
@@ -207,9 +186,7 @@ void unblock(const OwnCall& call) {
 }
 
 constexpr OwnCommand kClientAnswers[] = {
-    {"CLIENT CACHING", caching},
     {"CLIENT GETNAME", getname},
-    {"CLIENT GETREDIR", [](const OwnCall& c) { c.reply.integer(-1); }},
     {"CLIENT ID", [](const OwnCall& c) { c.reply.integer(static_cast<int64_t>(c.client.id)); }},
     {"CLIENT INFO", [](const OwnCall& c) { c.reply.verbatim(c.session.client_line() + "\n"); }},
     {"CLIENT KILL", kill},
@@ -220,8 +197,6 @@ constexpr OwnCommand kClientAnswers[] = {
     {"CLIENT REPLY", reply},
     {"CLIENT SETINFO", setinfo},
     {"CLIENT SETNAME", setname},
-    {"CLIENT TRACKING", tracking},
-    {"CLIENT TRACKINGINFO", trackinginfo},
     {"CLIENT UNBLOCK", unblock},
     {"CLIENT UNPAUSE", unpause},
 };
@@ -234,17 +209,27 @@ std::string Session::client_line() const {
   const Instant now = sink_.now();
   const auto seconds = [&](Instant since) { return std::to_string((now - std::min(now, since)) / kSecond); };
   std::string flags;
+  const Tracking::Mode* tracked = hub_.listeners.tracking.find(client_.id);
+  const auto subscriptions = [&](Topic topic) {
+    return std::to_string(hub_.listeners.subscriptions().of(client_.id, topic).size());
+  };
+  if (client_.monitor) flags += 'O';
+  if (client_.subscribed) flags += 'P';
   if (client_.transaction.open()) flags += 'x';
   if (client_.closing) flags += 'c';
   if (blocked()) flags += 'b';
+  if (tracked != nullptr) flags += 't';
+  if (tracked != nullptr && tracked->redirect_broken) flags += 'R';
+  if (tracked != nullptr && tracked->broadcast) flags += 'B';
   if (client_.read_only) flags += 'r';
   if (client_.no_evict) flags += 'e';
   if (client_.no_touch) flags += 'T';
   if (flags.empty()) flags = "N";
-  std::string line = "id=" + std::to_string(client_.id) + " addr=" + client_.peer_address +
-                     " laddr=" + client_.local_address + " fd=" + std::to_string(options_.fd) +
-                     " name=" + client_.name + " age=" + seconds(created_) + " idle=" + seconds(last_input_) +
-                     " flags=" + flags + " db=0 sub=0 psub=0 ssub=0 multi=";
+  std::string line =
+      "id=" + std::to_string(client_.id) + " addr=" + client_.peer_address + " laddr=" + client_.local_address +
+      " fd=" + std::to_string(options_.fd) + " name=" + client_.name + " age=" + seconds(created_) +
+      " idle=" + seconds(last_input_) + " flags=" + flags + " db=0 sub=" + subscriptions(Topic::kChannel) +
+      " psub=" + subscriptions(Topic::kPattern) + " ssub=" + subscriptions(Topic::kShardChannel) + " multi=";
   line += client_.transaction.open() ? std::to_string(client_.transaction.commands().size()) : "-1";
   line += " watch=" + std::to_string(client_.transaction.watched().size());
   line += " qbuf=" + std::to_string(input_.size());
@@ -255,7 +240,8 @@ std::string Session::client_line() const {
   line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(replies_.held_bytes());
   line += " tot-mem=" + std::to_string(memory_bytes());
   line += " events=r cmd=" + (last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_));
-  line += " user=default redir=-1 resp=" + std::to_string(client_.proto);
+  line += " user=default redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
+          " resp=" + std::to_string(client_.proto);
   line += " lib-name=" + client_.library_name + " lib-ver=" + client_.library_version;
   return line;
 }

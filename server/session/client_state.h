@@ -28,6 +28,7 @@ struct ClientState {
   bool no_evict = false, no_touch = false;
   bool replies_off = false;  // CLIENT REPLY OFF
   bool skip_next = false;    // CLIENT REPLY SKIP was the last command
+  bool subscribed = false, monitor = false;
   Transaction transaction;
 
   // See cluster_clients.h.

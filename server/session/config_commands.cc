@@ -2,15 +2,19 @@
 #include <set>
 
 #include "server/commands/glob.h"
+#include "server/commands/messages/events.h"
 #include "server/session/own_commands.h"
 #include "server/session/wording.h"
 
 namespace cairn::server {
 namespace {
 
+const std::string kEventsParameter = "notify-keyspace-events";  // of the whole cluster
+
 // A name without wildcards is answered as it was asked for; each parameter once, whatever patterns it matches.
 void get(const OwnCall& call) {
-  const auto parameters = call.hub.parameters().list();
+  auto parameters = call.hub.parameters().list();
+  parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
     for (const std::string_view pattern : call.argv.subspan(2)) {
@@ -31,6 +35,7 @@ void set(const OwnCall& call) {
   if (call.argv.size() % 2 != 0) return call.reply.error(kSyntaxError);
   Parameters::Changes changes;
   std::set<std::string> seen;
+  std::optional<uint32_t> events;
   for (size_t i = 2; i < call.argv.size(); i += 2) {
     std::string name(call.argv[i]);
     for (char& c : name) {
@@ -40,12 +45,24 @@ void set(const OwnCall& call) {
       return call.reply.error(quoted_error("ERR CONFIG SET failed (possibly related to argument '", call.argv[i],
                                            "') - duplicate parameter"));
     }
-    changes.emplace_back(std::move(name), call.argv[i + 1]);
+    if (name != kEventsParameter) {
+      changes.emplace_back(std::move(name), call.argv[i + 1]);
+    } else if (events = parse_event_classes(call.argv[i + 1]); !events) {
+      return call.reply.error("ERR CONFIG SET failed (possibly related to argument '" + name +
+                              "') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+    }
   }
-  if (const auto done = call.hub.parameters().set(changes); !done) {
+  const bool old_level = call.sink.level() < kCollectionsLevel;
+  if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter));
+  if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {
     return call.reply.error("ERR " + done.error().message);
   }
-  call.reply.ok();
+  if (!events || old_level) return call.reply.ok();
+  call.answer_later([&shared = *call.hub.shared, text = event_classes_text(*events)](ReplyDone done) {
+    shared.change(
+        SharedValues::Name::kEventClasses, [text](std::string_view) { return Result<std::string>(text); },
+        std::move(done));
+  });
 }
 
 void resetstat(const OwnCall& call) {

@@ -100,6 +100,11 @@ void hello(const OwnCall& call) {
 
 void ping(const OwnCall& call) {
   if (call.argv.size() > 2) return call.reply.error("ERR wrong number of arguments for 'ping' command");
+  if (call.client.subscribed && call.client.proto == 2) {
+    call.reply.array(2);
+    call.reply.bulk("pong");
+    return call.reply.bulk(call.argv.size() == 2 ? call.argv[1] : "");
+  }
   return call.argv.size() == 2 ? call.reply.bulk(call.argv[1]) : call.reply.status("PONG");
 }
 
@@ -109,6 +114,7 @@ void quit(const OwnCall& call) {
 }
 
 void reset(const OwnCall& call) {
+  call.hub.listeners.forget(call.client.id);
   ClientState fresh;
   fresh.id = call.client.id;
   fresh.peer_address = std::move(call.client.peer_address);

@@ -28,7 +28,17 @@ void SessionHub::set_settings(const SharedSettings& changed) {
 
 void SessionHub::add(Session& session) { sessions_.emplace(session.id(), &session); }
 
-void SessionHub::remove(uint64_t id) { sessions_.erase(id); }
+void SessionHub::remove(uint64_t id) {
+  sessions_.erase(id);
+  listeners.forget(id);
+}
+
+void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply) {
+  Session* session = find(id);
+  if (session == nullptr) return;
+  session->deliver(sequence, reply);
+  if (output_ready) output_ready(id);
+}
 
 Session* SessionHub::find(uint64_t id) const {
   const auto found = sessions_.find(id);

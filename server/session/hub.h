@@ -22,6 +22,9 @@
 #include "server/session/command_stats.h"
 #include "server/session/input_buffer.h"
 #include "server/session/latency.h"
+#include "server/session/listeners.h"
+#include "server/session/peers.h"
+#include "server/session/script_cache.h"
 #include "server/session/slow_log.h"
 
 namespace cairn::server {
@@ -70,10 +73,14 @@ class SessionHub {
   ClientLimitMetrics limits;
   InputMemory input_memory;
   ClusterClients cluster_clients;
+  Listeners listeners{*this};
+  ScriptCache scripts;
   Instant served_at = 0;   // when the clock was asked for the newest reply that came at once from a range
   Instant replied_at = 0;  // of the replies that come just now; 0: each has a time of its own
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
+  Peers* peers = nullptr;                     // the node sets these two
+  SharedValues* shared = nullptr;
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
@@ -88,13 +95,15 @@ class SessionHub {
   void remove(uint64_t id);
   const std::unordered_map<uint64_t, Session*>& sessions() const { return sessions_; }
   Session* find(uint64_t id) const;
-  std::vector<Session*> in_order() const;  // by id
+  void deliver(uint64_t id, uint64_t sequence, std::string_view reply);  // unless the client is gone
+  std::vector<Session*> in_order() const;                                // by id
 
   // Commands wait from now on: writes, or all but those about connections. A pause replaces the one before.
   void pause(PauseMode mode, Instant until, Instant now);
   void unpause();
+  void resume_postponed();
   bool pauses(const CommandSpec& spec) const {
-    return pause_ == PauseMode::kAll || (pause_ == PauseMode::kWrites && (spec.flags & kWrite) != 0);
+    return pause_ == PauseMode::kAll || (pause_ == PauseMode::kWrites && (spec.flags & (kWrite | kSendsMessages)) != 0);
   }
   size_t blocked() const;    // by a command or by a pause
   size_t postponed() const;  // connections that wait for the end of a pause
@@ -104,8 +113,6 @@ class SessionHub {
                 uint64_t second);
 
  private:
-  void resume_postponed();
-
   mutable FixedParameters fixed_;
   Parameters* parameters_ = &fixed_;
   std::unordered_map<uint64_t, Session*> sessions_;

@@ -9,8 +9,7 @@ void OutputBuffer::cut() {
   // What grew byte by byte may have twice the room that it needs.
   if (tail_.capacity() > tail_.size() + tail_.size() / 4) tail_.shrink_to_fit();
   segment_bytes_ += tail_.size();
-  segment_capacity_ += tail_.capacity();
-  segments_.push_back(std::exchange(tail_, {}));
+  segments_.emplace_back(std::exchange(tail_, {}));
 }
 
 void OutputBuffer::append(std::string segment) {
@@ -19,15 +18,21 @@ void OutputBuffer::append(std::string segment) {
   cut();
 }
 
+void OutputBuffer::append(SharedBytes segment) {
+  if (!tail_.empty()) cut();
+  segment_bytes_ += segment.size();
+  segments_.push_back(std::move(segment));
+}
+
 size_t OutputBuffer::pieces(std::span<iovec> out) const {
   size_t count = 0;
   size_t skip = sent_;
-  const auto add = [&](const std::string& piece) {
+  const auto add = [&](std::string_view piece) {
     if (count == out.size() || piece.size() == skip) return;
     out[count++] = {const_cast<char*>(piece.data()) + skip, piece.size() - skip};  // sendmsg() does not write there
     skip = 0;
   };
-  for (size_t i = first_; i < segments_.size() && count < out.size(); ++i) add(segments_[i]);
+  for (size_t i = first_; i < segments_.size() && count < out.size(); ++i) add(segments_[i].view());
   add(tail_);
   return count;
 }
@@ -41,10 +46,9 @@ std::string_view OutputBuffer::front() const {
 void OutputBuffer::consume(size_t bytes) {
   sent_ += bytes;
   while (first_ < segments_.size() && sent_ >= segments_[first_].size()) {
-    const std::string left = std::exchange(segments_[first_++], {});
+    const SharedBytes left = std::exchange(segments_[first_++], {});
     sent_ -= left.size();
     segment_bytes_ -= left.size();
-    segment_capacity_ -= left.capacity();
   }
   if (first_ == segments_.size()) {
     segments_.clear();
@@ -70,9 +74,9 @@ std::string OutputBuffer::take() {
 }
 
 void OutputBuffer::clear() {
-  std::vector<std::string>().swap(segments_);
+  std::vector<SharedBytes>().swap(segments_);
   std::string().swap(tail_);
-  first_ = segment_bytes_ = segment_capacity_ = sent_ = 0;
+  first_ = segment_bytes_ = sent_ = 0;
 }
 
 }  // namespace cairn::server

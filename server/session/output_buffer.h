@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <vector>
+#include "base/bytes.h"
 
 namespace cairn::server {
 
@@ -18,7 +19,7 @@ class OutputBuffer {
   std::string& tail() { return tail_; }  // its end may be taken back while a command writes; the rest only by consume()
   size_t size() const { return segment_bytes_ + tail_.size() - sent_; }
   bool empty() const { return size() == 0; }
-  size_t capacity() const { return segment_capacity_ + tail_.capacity(); }
+  size_t capacity() const { return segment_bytes_ + tail_.capacity(); }
 
   // Between two commands: a large tail becomes a segment.
   void set_aside() {
@@ -26,6 +27,7 @@ class OutputBuffer {
   }
   // Behind everything that is there, without copying it.
   void append(std::string segment);
+  void append(SharedBytes segment);
   // The pieces from the front, as many as there is room for; how many. Valid until the next call that is not const.
   size_t pieces(std::span<iovec> out) const;
   std::string_view front() const;  // the first of them
@@ -44,10 +46,9 @@ class OutputBuffer {
 
   void cut();
 
-  std::vector<std::string> segments_;  // from first_ on
+  std::vector<SharedBytes> segments_;  // from first_ on
   size_t first_ = 0;
   size_t segment_bytes_ = 0;
-  size_t segment_capacity_ = 0;
   std::string tail_;
   size_t sent_ = 0;  // of the first piece
 };

@@ -14,7 +14,8 @@ struct Answers {
   std::vector<AnswerFn> of_subcommand = std::vector<AnswerFn>(subcommand_table().size());
 
   Answers() {
-    for (const auto family : {connection_answers(), client_answers(), config_answers(), node_answers()}) {
+    for (const auto family : {connection_answers(), client_answers(), config_answers(), node_answers(),
+                              subscription_answers(), tracking_answers(), script_answers()}) {
       for (const auto& [name, answer] : family) *place(name) = answer;
     }
   }
@@ -33,6 +34,23 @@ struct Answers {
 void help(const OwnCall& call) { answer_help(call.spec, call.reply); }
 
 }  // namespace
+
+void OwnCall::answer_later(std::function<void(ReplyDone)> start) const {
+  if (late != nullptr) {
+    late->start = std::move(start);
+  } else {
+    reply.error("ERR this form of " + std::string(spec.name) +
+                " concerns all nodes and cannot be part of a transaction");
+  }
+}
+
+void OwnCall::answer_when_heard(std::string text, bool alone) const {
+  if (late == nullptr) return reply.raw(text);
+  late->alone = alone;
+  late->start = [&peers = *hub.peers, text = std::move(text)](ReplyDone done) mutable {
+    peers.when_heard([text = std::move(text), done = std::move(done)] { done(text); });
+  };
+}
 
 AnswerFn find_answer(const CommandSpec& spec, const SubcommandSpec* subcommand) {
   static Answers answers;

@@ -13,6 +13,12 @@ namespace cairn::server {
 
 class Session;
 
+// The reply of a command that has to ask other nodes.
+struct LateAnswer {
+  std::function<void(ReplyDone)> start;  // null: there is none
+  bool alone = true;                     // later commands of the connection wait for it
+};
+
 // One such command. Its name, its subcommand and the number of its arguments are right.
 struct OwnCall {
   Session& session;
@@ -24,6 +30,11 @@ struct OwnCall {
   const SubcommandSpec* subcommand;  // null: it has none
   Argv argv;
   RespWriter& reply;
+  LateAnswer* late;  // null inside a transaction
+
+  // A transaction cannot wait: there the first refuses the command, and the second answers at once.
+  void answer_later(std::function<void(ReplyDone)> start) const;
+  void answer_when_heard(std::string text, bool alone) const;  // see Peers::when_heard()
 
   std::string_view subcommand_name() const { return subcommand == nullptr ? std::string_view{} : subcommand->name; }
 };
@@ -35,10 +46,13 @@ struct OwnCommand {
 };
 
 // A table for each family.
-std::span<const OwnCommand> connection_answers();  // connection_commands.cc
-std::span<const OwnCommand> client_answers();      // client_commands.cc
-std::span<const OwnCommand> config_answers();      // config_commands.cc
-std::span<const OwnCommand> node_answers();        // node_commands.cc
+std::span<const OwnCommand> connection_answers();    // connection_commands.cc
+std::span<const OwnCommand> client_answers();        // client_commands.cc
+std::span<const OwnCommand> config_answers();        // config_commands.cc
+std::span<const OwnCommand> node_answers();          // node_commands.cc
+std::span<const OwnCommand> subscription_answers();  // subscription_commands.cc
+std::span<const OwnCommand> tracking_answers();      // tracking_commands.cc
+std::span<const OwnCommand> script_answers();        // script_commands.cc
 
 // False: an error was written.
 bool set_client_name(const OwnCall& call, std::string_view name);

@@ -1,6 +1,7 @@
 #include "server/session/reply_queue.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "server/resp/reply_limit.h"
 #include "server/resp/reply_parser.h"
@@ -55,6 +56,13 @@ std::string& ReplyQueue::immediate() {
     --waiting_;
   }
   return at(head_ + count_ - 1).bytes;
+}
+
+void ReplyQueue::append_behind(std::string_view push) {
+  const bool muted = std::exchange(muted_, false);
+  immediate().append(push);
+  settle();
+  muted_ = muted;
 }
 
 void ReplyQueue::settle() {

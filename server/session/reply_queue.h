@@ -70,6 +70,8 @@ class ReplyQueue {
   // Where a reply that is known now is to be written: the output, or behind what is waiting. Call settle()
   // afterwards.
   std::string& immediate();
+  void append_behind(std::string_view push);  // behind all replies so far, muted or not
+
   // Reserves the place of a reply that may come later. `request_bytes` counts until it comes.
   uint64_t open(size_t request_bytes);
   // Where the reply of `sequence` may be written at once: the output if nothing is ahead of it. Requires:

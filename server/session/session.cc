@@ -8,6 +8,7 @@
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/session/own_commands.h"
+#include "server/session/wording.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -86,6 +87,7 @@ void Session::on_client_end() {
 
 void Session::deliver(uint64_t sequence, std::string_view bytes) {
   const bool awaited = awaited_.kind != Awaited::Kind::kNone && awaited_.sequence == sequence;
+  if (awaited && send_script_on(bytes)) return;
   if (awaited ? replies_.deliver(sequence, take_awaited(bytes)) : replies_.deliver(sequence, bytes)) {
     if (!processing_) output_.set_aside();
     process();
@@ -168,12 +170,19 @@ bool Session::step() {
   if (step.status == ParseStatus::kCommand) {
     const CommandSpec* spec = find_command(parser_.argv()[0]);
     if (runs_alone_ && !joins_scans(spec)) return false;  // it stays in the input, and is parsed again
+    auto libraries = SharedValues::Currency::kCurrent;
     if (spec != nullptr && pauses(*spec) && acceptable(*spec, parser_.argv())) {
       if (!client_ended_) {
         postponed_ = true;  // likewise
         return false;
       }
-      refuse_waiting(*spec);
+      refuse_waiting(*spec, kClientClosed);
+    } else if (spec != nullptr && (spec->categories & kAclScripting || spec->session == SessionCommand::kContainer) &&
+               (libraries = libraries_for(*spec, parser_.argv())) != SharedValues::Currency::kCurrent) {
+      postponed_ = libraries == SharedValues::Currency::kAsking;
+      if (postponed_) return false;
+      refuse_waiting(
+          *spec, "CLUSTERDOWN this node cannot tell whether its functions are current; the command was not applied");
     } else {
       std::shared_ptr<LongCommand>& shared = hub_.long_command;
       if (parser_.long_command()) shared = parser_.long_command();
@@ -209,8 +218,8 @@ bool Session::acceptable(const CommandSpec& spec, Argv argv) const {
          (authenticated() || (spec.flags & kNoAuth) != 0);
 }
 
-// The command would wait for the end of a pause, and its client may be gone.
-void Session::refuse_waiting(const CommandSpec& spec) {
+// The command would have to wait, and cannot.
+void Session::refuse_waiting(const CommandSpec& spec, std::string_view error) {
   ++commands_;
   replies_.set_muted(client_.replies_off || std::exchange(client_.skip_next, false));
   if (options_.stats != nullptr) {
@@ -222,7 +231,7 @@ void Session::refuse_waiting(const CommandSpec& spec) {
   } else {
     client_.transaction.fail();
   }
-  answer_error(kClientClosed);
+  answer_error(error);
 }
 
 bool Session::pauses(const CommandSpec& spec) const {
@@ -244,10 +253,11 @@ void Session::answer_error(std::string_view text) {
   replies_.settle();
 }
 
-void Session::answer(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, RespWriter& reply) {
+void Session::answer(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, RespWriter& reply,
+                     LateAnswer* late) {
   const AnswerFn answer = find_answer(spec, subcommand);
   if (answer == nullptr) return reply.error("ERR internal error: this command has no answer");
-  answer({*this, client_, sink_, hub_, options_.stats, spec, subcommand, argv, reply});
+  answer({*this, client_, sink_, hub_, options_.stats, spec, subcommand, argv, reply, late});
   parser_.set_authenticated(client_.authenticated);
 }
 
@@ -301,9 +311,10 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
     return reject(wrong_arity(full_name(*spec, subcommand)));
   }
   if (!authenticated() && !(spec->flags & kNoAuth)) return reject("NOAUTH Authentication required.");
-  if (spec->level > kFirstLevel && spec->level > sink_.level()) {
-    return reject("ERR " + std::string(spec->name) +
-                  " is available when all nodes have run the new version for cluster.upgrade_delay");
+  if (spec->level > kFirstLevel && spec->level > sink_.level()) return reject(needs_level(spec->name));
+  if (client_.subscribed && !may_run_subscribed(*spec)) {
+    return reject("ERR Can't execute '" + full_name(*spec, subcommand) +
+                  "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");
   }
   last_command_ = spec;
   last_subcommand_ = subcommand;
@@ -313,6 +324,8 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
     return queue_command(*spec, subcommand, argv);
   }
   if (stats != nullptr) stats->of(*spec, subcommand).calls.add_owned();
+  if (hub_.listeners.monitored()) show_to_monitors(*spec, subcommand, argv);
+  if (any_tracked()) begin_tracked(*spec);
   if (transactional) return execute_transaction(own, argv);
   if (subcommand != nullptr && runs_in_range(*subcommand)) return execute_subcommand(*subcommand, argv);
   if (subcommand != nullptr && own == SessionCommand::kClient) switch_replies(subcommand->name, argv);
@@ -324,14 +337,27 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
     case CommandPlace::kScatter: return execute_scattered(*spec, argv);
     case CommandPlace::kEverywhere:
     case CommandPlace::kWalk: return execute_everywhere(*spec, argv);
-    case CommandPlace::kConnection: break;
+    case CommandPlace::kScript: return execute_script(*spec, argv);
+    case CommandPlace::kHome: return execute_publish(*spec, argv);
+    case CommandPlace::kConnection: return execute_own(*spec, subcommand, argv);
   }
+}
+
+void Session::execute_own(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv) {
   std::string& target = replies_.immediate();
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
-  answer(*spec, subcommand, argv, reply);
-  answered({spec, subcommand, argv, nullptr}, std::string_view(target).substr(std::min(start, target.size())));
+  LateAnswer late;
+  const Account account{&spec, subcommand, argv, nullptr};
+  answer(spec, subcommand, argv, reply, &late);
+  if (!late.start) answered(account, std::string_view(target).substr(std::min(start, target.size())));
   replies_.settle();
+  if (!late.start) return;
+  const uint64_t sequence = replies_.open(bytes_of(argv));
+  answered_later(account, sequence);
+  runs_alone_ = late.alone;
+  scans_ = false;
+  late.start([&hub = hub_, id = client_.id, sequence](std::string_view text) { hub.deliver(id, sequence, text); });
 }
 
 bool Session::redirected(const CommandSpec& spec, KeyPlace place) {
@@ -347,6 +373,7 @@ bool Session::redirected(const CommandSpec& spec, KeyPlace place) {
 
 void Session::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account) {
   if (spec.flags & kWrite) written_.add(place.slot);
+  if (any_tracked()) track_reads(spec, argv, sequence);
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);

@@ -26,6 +26,8 @@
 
 namespace cairn::server {
 
+struct LateAnswer;
+
 struct SessionLimits {
   ParserLimits parser;
   // When either is reached no further command is read until replies have left: the bound of a pipeline.
@@ -84,6 +86,13 @@ class Session : private ReplyObserver {
   // The late reply of a command given to the sink. May go on with commands that had to wait, and so call the
   // sink before it returns. A sequence that is unknown or was answered before is ignored.
   void deliver(uint64_t sequence, std::string_view bytes);
+
+  // A message or an invalidation, never while a command of this connection runs. `shared` has the same bytes, or is
+  // null. A client that has not taken client.pubsub_hard_bytes is killed.
+  void push(std::string_view bytes, bool behind_replies, const SharedBytes* shared = nullptr);
+  bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest(); }
+  bool subscribed() const { return client_.subscribed; }
+  bool listens() const { return client_.subscribed || client_.monitor; }
 
   // True: read nothing more from the client for now.
   bool paused() const { return loaded() || awaits_replies() || yields_; }
@@ -149,11 +158,11 @@ class Session : private ReplyObserver {
   bool awaits_replies() const { return (runs_alone_ || held_ != nullptr) && !replies_.empty(); }
   // A reply that is not for the client as it comes.
   struct Awaited {
-    enum class Kind : uint8_t { kNone, kWatch, kExec };
+    enum class Kind : uint8_t { kNone, kWatch, kExec, kScript };
     Kind kind = Kind::kNone;
     uint64_t sequence = 0;
     KeyPlace place;
-    std::vector<std::string> keys;        // kWatch
+    std::vector<std::string> keys;        // kWatch; the words of a kScript
     std::vector<QueuedCommand> commands;  // kExec
   };
   // Memory for a large command: one of a session at a time, until it has its reply.
@@ -176,7 +185,7 @@ class Session : private ReplyObserver {
   void note_time();  // the clock, between two commands
   // False: execute() answers it with an error, whatever the state of the node is.
   bool acceptable(const CommandSpec& spec, Argv argv) const;
-  void refuse_waiting(const CommandSpec& spec);
+  void refuse_waiting(const CommandSpec& spec, std::string_view error);
   void execute(const CommandSpec* spec, Argv argv);  // null: unknown
   void execute_in_range(const CommandSpec& spec, Argv argv);
   void execute_scattered(const CommandSpec& spec, Argv argv);
@@ -201,6 +210,20 @@ class Session : private ReplyObserver {
     const std::vector<QueuedCommand>* commands = nullptr;  // of EXEC
   };
 
+  // session_scripts.cc
+  Result<const CommandSpec*> resolve_script(const CommandSpec& spec, Argv argv, uint8_t options, std::string& header,
+                                            std::vector<std::string_view>& words);
+  void execute_script(const CommandSpec& spec, Argv argv);
+  bool send_script_on(std::string_view reply);
+  std::string queued_script(const QueuedCommand& command);
+  SharedValues::Currency libraries_for(const CommandSpec& spec, Argv argv);
+  void execute_publish(const CommandSpec& spec, Argv argv);
+  // session_listening.cc
+  bool may_run_subscribed(const CommandSpec& spec) const;
+  void show_to_monitors(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv);
+  void begin_tracked(const CommandSpec& spec);
+  void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
+  bool any_tracked() const { return hub_.listeners.tracking.connections() != 0; }
   // session_transaction.cc
   void execute_transaction(SessionCommand command, Argv argv);
   void execute_watch(Argv argv);
@@ -233,7 +256,9 @@ class Session : private ReplyObserver {
   void answer_error(std::string_view text);
   void answer_unknown(Argv argv);
   // The answers to commands of CommandPlace::kConnection.
-  void answer(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, RespWriter& reply);
+  void answer(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, RespWriter& reply,
+              LateAnswer* late = nullptr);
+  void execute_own(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv);
   // CLIENT REPLY says whether its own answer is sent, too.
   void switch_replies(std::string_view subcommand, Argv argv);
   // cluster_clients.cc

@@ -1,5 +1,6 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH (docs/decisions/transactions.md).
 #include <algorithm>
+#include <list>
 
 #include "base/plant.h"
 #include "server/commands/key_access.h"
@@ -76,7 +77,11 @@ void Session::queue_command(const CommandSpec& spec, const SubcommandSpec* subco
                   " cannot be part of a transaction");
   }
   if (too_much(argv)) return client_.transaction.fail();
-  if (spec.evaluate != nullptr) {
+  // A script that it loads may run later in the same transaction.
+  if (spec.name == "SCRIPT" && subcommand->name == "LOAD") (void)hub_.scripts.load(argv[2]);
+  bool has_keys = false;
+  if (spec.place != CommandPlace::kConnection) for_each_key(spec, argv, [&](std::string_view) { has_keys = true; });
+  if (has_keys) {
     KeyPlace place;
     if (!join_transaction(spec, argv, place)) return client_.transaction.fail();
     client_.transaction.use_place(place);
@@ -125,23 +130,26 @@ void Session::execute_exec() {
   }
   std::vector<std::string_view> argv{{}, watched};
   uint32_t flags = 0;
+  std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
-    argv.push_back(command.words);
+    const bool script = command.spec->place == CommandPlace::kScript;
+    argv.push_back(script ? scripts.emplace_back(queued_script(command)) : command.words);
     flags |= command.spec->flags;
   }
   if (argv.size() == 2 && watched.empty()) return answer_exec(transaction.commands());
   const CommandSpec& spec = exec_command(flags);
   const Account account{find_command("EXEC"), nullptr, {}, &transaction.commands()};
   argv[0] = spec.name;
+  const KeyPlace place = transaction.place().value_or(place_of({}));
   if (argv.size() - 2 < transaction.commands().size()) {
     awaited_ = {.kind = Awaited::Kind::kExec, .place = {}, .keys = {}, .commands = transaction.commands()};
-    return hand_over_awaited(spec, argv, *transaction.place(), account);
+    return hand_over_awaited(spec, argv, place, account);
   }
-  if (CAIRN_PLANTED("multi-split-in-two") && argv.size() > 3) return hand_over_halves(spec, argv, *transaction.place());
+  if (CAIRN_PLANTED("multi-split-in-two") && argv.size() > 3) return hand_over_halves(spec, argv, place);
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(*account.spec, sequence);
-  hand_over(spec, argv, *transaction.place(), sequence, account);
+  hand_over(spec, argv, place, sequence, account);
 }
 
 // The bug of the zoo: each half is atomic.
@@ -178,9 +186,11 @@ void Session::answer_queued(const QueuedCommand& command, std::string& target) {
 // Later commands wait for the reply: awaits_replies().
 void Session::hand_over_awaited(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
   runs_alone_ = true;
+  scans_ = false;
   written_.add(place.slot);
   awaited_.sequence = replies_.open(bytes_of(argv));
   time_reply(*account.spec, awaited_.sequence);
+  if (any_tracked()) track_reads(spec, argv, awaited_.sequence);
   std::string bytes;
   RespWriter reply(bytes, client_.proto);
   const uint64_t sequence = awaited_.sequence;
@@ -193,7 +203,7 @@ void Session::hand_over_awaited(const CommandSpec& spec, Argv argv, KeyPlace pla
 std::string Session::take_awaited(std::string_view bytes) {
   const Awaited awaited = std::exchange(awaited_, {});
   ReplyHead head;
-  if (bytes.empty() || bytes[0] == '-') return std::string(bytes);
+  if (bytes.empty() || bytes[0] == '-' || awaited.kind == Awaited::Kind::kScript) return std::string(bytes);
   std::string out;
   RespWriter reply(out, client_.proto);
   if (read_reply_head(bytes, head) != ReplyState::kComplete) {

@@ -18,7 +18,7 @@ struct QueuedCommand {
   const SubcommandSpec* subcommand = nullptr;
   std::string words;  // as append_words() writes them
 
-  bool in_range() const { return spec->evaluate != nullptr; }  // else the connection answers it
+  bool in_range() const { return spec->place != CommandPlace::kConnection; }  // else the connection answers it
 };
 
 inline constexpr std::string_view kSeveralSlots = "CROSSSLOT Keys in request don't hash to the same slot";

@@ -13,6 +13,7 @@
 #include "server/session/hub.h"
 #include "server/session/info_reply.h"
 #include "sharding/key_encoding.h"
+#include "test/support/lone_peers.h"
 #include "test/support/memory_rows.h"
 
 namespace cairn::test {
@@ -25,7 +26,14 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
     std::string bytes;
   };
 
+  MemorySink() {
+    shared.peers = &peers;
+    shared.shared = &peers;
+    rows.audience = &peers.audience();
+  }
+
   MemoryRows rows;
+  LonePeers peers;
   bool is_whole = false;
   server::RedirectMode redirect = server::RedirectMode::kAuto;
   bool late = false;  // replies wait in `queue` until the test hands them over

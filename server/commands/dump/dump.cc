@@ -65,8 +65,7 @@ class Dump {
     }
     if (!call_.ok() || !call_.spend(out_.size() / 32)) return;
     const auto type = static_cast<rdb::Type>(out_[0]);
-    put_u16(out_, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
-    put_u64(out_, rdb::checksum(out_));
+    rdb::put_footer(out_, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
     call_.item(out_);
   }
 

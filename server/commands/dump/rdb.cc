@@ -29,6 +29,19 @@ uint64_t checksum(std::string_view bytes) {
   return crc;
 }
 
+void put_footer(std::string& payload, uint16_t version) {
+  put_u16(payload, version);
+  put_u64(payload, checksum(payload));
+}
+
+std::optional<Payload> check_footer(std::string_view payload) {
+  const size_t size = payload.size() - std::min(payload.size(), kFooterBytes);
+  Decoder footer(payload.substr(size));
+  const uint16_t version = footer.u16();
+  if (footer.u64() != checksum(payload.substr(0, size + sizeof version)) || !footer.ok()) return std::nullopt;
+  return Payload{payload.substr(0, size), version};
+}
+
 void put_length(std::string& out, uint64_t length) {
   if (length < 1u << 6) return put_u8(out, static_cast<uint8_t>(length));
   if (length < 1u << 14) return put_big_u16(out, static_cast<uint16_t>(0x4000 | length));

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -35,9 +36,16 @@ enum class Type : uint8_t {
   kExpiringListpack = 25,
 };
 inline constexpr size_t kFooterBytes = 10;
+inline constexpr uint8_t kLibrary = 245;                              // in front of each text of FUNCTION DUMP
 inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // flags of a stream's entry
 
 uint64_t checksum(std::string_view bytes);
+void put_footer(std::string& payload, uint16_t version);
+struct Payload {
+  std::string_view body;
+  uint16_t version = 0;
+};
+std::optional<Payload> check_footer(std::string_view payload);  // none: the checksum is wrong
 
 void put_length(std::string& out, uint64_t length);
 void put_string(std::string& out, std::string_view bytes);

@@ -36,6 +36,13 @@ class ValueReader {
     return in_.ok() ? std::optional(std::move(value_)) : std::nullopt;
   }
 
+  std::optional<std::vector<std::string>> read_libraries() {
+    while (in_.ok() && !in_.at_end()) {
+      if (need(in_.u8() == kLibrary)) add(text());
+    }
+    return in_.ok() ? std::optional(std::move(value_.items)) : std::nullopt;
+  }
+
  private:
   using Container = bool (*)(std::string_view, const ItemSink&);
 
@@ -241,6 +248,11 @@ class ValueReader {
 
 std::optional<Value> read_value(std::string_view bytes, uint16_t version, const std::function<bool(size_t)>& admit) {
   return ValueReader(bytes, version, admit).read();
+}
+
+std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max) {
+  size_t taken = 0;  // a compressed text counts twice
+  return ValueReader(bytes, 0, [&](size_t more) { return (taken += more) <= 2 * bytes_max; }).read_libraries();
 }
 
 }  // namespace cairn::server::rdb

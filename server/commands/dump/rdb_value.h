@@ -34,4 +34,7 @@ struct Value {
 std::optional<Value> read_value(std::string_view bytes, uint16_t version,
                                 const std::function<bool(size_t bytes)>& admit);
 
+// The texts of the libraries in a payload of FUNCTION DUMP, without its footer. Without a value it is malformed.
+std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max);
+
 }  // namespace cairn::server::rdb

@@ -40,14 +40,12 @@ bool parse_restore_options(Call& call, RestoreOptions& options) {
 std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
   const bool string = payload.starts_with('\0');  // only the loop writes long ones
   if (!string && !call.spend(payload.size() / 32)) return std::nullopt;
-  const size_t size = payload.size() - std::min(payload.size(), rdb::kFooterBytes);
-  Decoder footer(payload.substr(size));
-  const uint16_t version = footer.u16();
-  if (footer.u64() != rdb::checksum(payload.substr(0, size + sizeof version)) || !footer.ok()) {
+  const auto checked = rdb::check_footer(payload);
+  if (!checked) {
     call.reject("ERR DUMP payload version or checksum are wrong");
     return std::nullopt;
   }
-  auto value = rdb::read_value(payload.substr(0, size), version, [&](size_t bytes) {
+  auto value = rdb::read_value(checked->body, checked->version, [&](size_t bytes) {
     return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
   });
   if (!value) call.reject("ERR Bad data format");

@@ -1,0 +1,52 @@
+#include "server/commands/messages/events.h"
+
+#include <algorithm>
+
+#include "server/commands/messages/audience.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint32_t kAllEvents = kGenericEvent | kStringEvent | kListEvent | kSetEvent | kHashEvent | kSortedSetEvent |
+                                kExpiredEvent | kEvictedEvent | kStreamEvent | kModuleEvent;
+// In the order in which Redis writes them.
+constexpr std::pair<char, uint32_t> kEventLetters[] = {
+    {'A', kAllEvents},         {'g', kGenericEvent},   {'$', kStringEvent},    {'l', kListEvent},
+    {'s', kSetEvent},          {'h', kHashEvent},      {'z', kSortedSetEvent}, {'x', kExpiredEvent},
+    {'e', kEvictedEvent},      {'t', kStreamEvent},    {'d', kModuleEvent},    {'n', kNewKeyEvent},
+    {'K', kOnKeyspaceChannel}, {'E', kOnEventChannel}, {'m', kKeyMissEvent}};
+}  // namespace
+
+std::optional<uint32_t> parse_event_classes(std::string_view letters) {
+  uint32_t classes = 0;
+  for (const char letter : letters) {
+    const auto* found = std::ranges::find(kEventLetters, letter, &std::pair<char, uint32_t>::first);
+    if (found == std::end(kEventLetters)) return std::nullopt;
+    classes |= found->second;
+  }
+  return classes;
+}
+
+std::string event_classes_text(uint32_t classes) {
+  std::string letters;
+  for (const auto& [letter, bits] : kEventLetters) {
+    if ((classes & bits) != bits) continue;
+    letters += letter;
+    classes &= ~bits;
+  }
+  return letters;
+}
+
+void send_event(EvalContext& ctx, std::string_view event, std::string_view key) {
+  const auto send = [&](EventClass on, std::string_view prefix, std::string_view name, std::string_view data) {
+    if ((ctx.rows.events & on) == 0) return;
+    std::string channel = std::string(prefix).append(name);
+    if (ctx.rows.audience->receivers(Notice::Kind::kMessage, channel) == 0) return;
+    ctx.rows.notices.push_back(
+        {.name = std::move(channel), .data = std::string(data), .slot = sharding::key_slot(key)});
+  };
+  send(kOnKeyspaceChannel, "__keyspace@0__:", key, event);
+  send(kOnEventChannel, "__keyevent@0__:", event, key);
+}
+
+}  // namespace cairn::server

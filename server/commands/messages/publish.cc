@@ -1,0 +1,45 @@
+#include "server/commands/messages/publish.h"
+
+#include "server/commands/key_access.h"
+#include "server/commands/messages/audience.h"
+#include "server/commands/messages/message_commands.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+int64_t send_message(EvalContext& ctx, Notice message) {
+  const Audience* audience = ctx.rows.audience;
+  const uint64_t receivers = audience == nullptr ? 0 : audience->receivers(message.kind, message.name);
+  if (receivers > 0) ctx.rows.notices.push_back(std::move(message));
+  return static_cast<int64_t>(receivers);
+}
+
+EvalStatus publish_at_home(EvalContext& ctx, Argv argv) {
+  int64_t receivers = 0;
+  for (Decoder in(argv.back()); !in.at_end();) {
+    auto message = Notice::decode(in);
+    if (!message || (message->kind != Notice::Kind::kMessage && message->kind != Notice::Kind::kShardMessage))
+      return fail(ctx, "ERR internal error: the message could not be read");
+    receivers = send_message(ctx, std::move(*message));
+  }
+  return answer(ctx, receivers);
+}
+
+}  // namespace
+
+uint16_t home_slot(const Notice& message) {
+  return message.kind == Notice::Kind::kShardMessage ? sharding::key_slot(message.name) : 0;
+}
+
+Notice message_of(Argv publish) {
+  const bool sharded = equals_ignoring_case(publish[0], "SPUBLISH");
+  return {sharded ? Notice::Kind::kShardMessage : Notice::Kind::kMessage, std::string(publish[1]),
+          std::string(publish[2])};
+}
+
+EvalStatus evaluate_publish(EvalContext& ctx, Argv argv) { return answer(ctx, send_message(ctx, message_of(argv))); }
+
+const CommandSpec kPublishCommand = internal_command("\x01PUBLISH", 2, kSendsMessages, &publish_at_home);
+
+}  // namespace cairn::server

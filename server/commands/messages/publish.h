@@ -1,0 +1,18 @@
+// A message goes through the home of its channel, the leader of one range. That gives all subscribers one order.
+#pragma once
+
+#include "server/commands/command.h"
+#include "server/commands/messages/notice.h"
+
+namespace cairn::server {
+
+// The slot whose range is the home. All channels of PUBLISH have one, so a publisher's order holds across channels.
+uint16_t home_slot(const Notice& message);
+
+Notice message_of(Argv publish);  // PUBLISH or SPUBLISH with its arguments
+
+// For the home. Argument: encoded messages. Reply: the receivers of the last one. It may be sent again, for nodes drop
+// a message whose sender and number they have seen.
+extern const CommandSpec kPublishCommand;
+
+}  // namespace cairn::server

@@ -1,0 +1,59 @@
+#include "server/commands/scripting/script_call.h"
+
+#include "server/commands/key_access.h"
+#include "server/commands/scripting/script_run.h"
+#include "server/resp/number.h"
+
+namespace cairn::server {
+namespace {
+constexpr int kKeyCountAt = 3;
+
+EvalStatus evaluate_script(EvalContext& ctx, Argv argv) {
+  const auto call = ScriptCall::parse(argv);
+  if (!call) return fail(ctx, "ERR internal error: the script could not be read");
+  if ((call->options & ScriptCall::kFailed) != 0) return fail(ctx, call->program.text);
+  return run_script(ctx, *call);
+}
+
+constexpr CommandSpec carrier(std::string_view name, uint32_t flags) {
+  CommandSpec spec = internal_command(name, -4, flags | kRunsScripts, &evaluate_script);
+  spec.movable_keys = {MovableKeys::Kind::kCounted, kKeyCountAt};
+  return spec;
+}
+}  // namespace
+
+std::string ScriptCall::header() const {
+  std::string out;
+  out.reserve(3 + program.sha.size() + program.function.size());
+  put_u8(out, options);
+  put_bytes(out, program.sha);
+  put_bytes(out, program.function);
+  return out;
+}
+
+std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
+  int64_t keys = 0;
+  if (argv.size() <= kKeyCountAt || !parse_integer(argv[kKeyCountAt], keys)) return std::nullopt;
+  const Argv rest = argv.subspan(kKeyCountAt + 1);
+  Decoder in(argv[1]);
+  ScriptCall call{in.u8(), {argv[2], in.bytes(), in.bytes()}};
+  if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
+  call.keys = rest.first(static_cast<size_t>(keys));
+  call.arguments = rest.subspan(call.keys.size());
+  return call;
+}
+
+const CommandSpec kScriptCommand = carrier("\x01SCRIPT", kWrite | kDenyOom);
+const CommandSpec kScriptDeletingCommand = carrier("\x01SCRIPTDEL", kWrite);
+const CommandSpec kScriptReadingCommand = carrier("\x01SCRIPTGET", kReadOnly);
+const CommandSpec kKillScriptsCommand = internal_command("\x01KILLSCRIPTS", 1, kReadOnly, nullptr);
+
+const CommandSpec* find_queued_command(std::string_view name) {
+  if (!is_internal(name)) return find_command(name);
+  for (const CommandSpec* spec : {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand}) {
+    if (spec->name == name) return spec;
+  }
+  return nullptr;
+}
+
+}  // namespace cairn::server

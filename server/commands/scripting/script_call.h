@@ -1,0 +1,46 @@
+// A script on its way to the leader of its range (docs/decisions/scripts.md). It carries its text, so no leader can
+// lack that, and no second attempt can overtake other commands of the connection.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/commands/command.h"
+#include "server/lua/engine.h"
+
+namespace cairn::server {
+
+inline constexpr Duration kScriptTimeMax = 60 * kSecond;
+
+struct ScriptCall {
+  enum Option : uint8_t {
+    kOnlyReads = 1,
+    kAnySlot = 2,   // the range has all keys
+    kUnplaced = 4,  // it names no key: the first one that it uses decides the slot
+    kFailed = 8,    // the text is an error to answer; for a place in a transaction
+  };
+  uint8_t options = 0;
+  lua::Program program;
+  Argv keys = {}, arguments = {};
+
+  // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
+  std::string header() const;
+  static std::optional<ScriptCall> parse(Argv argv);
+};
+
+extern const CommandSpec kScriptCommand;
+extern const CommandSpec kScriptDeletingCommand;  // `allow-oom`: it runs on a full disk too
+extern const CommandSpec kScriptReadingCommand;
+
+// The reply to an unplaced script that has to run elsewhere begins so. The slot follows.
+inline constexpr std::string_view kRunsInSlot = "-\x01SLOT ";
+
+// For the leader of a range: ends its long scripts. Reply: their number.
+extern const CommandSpec kKillScriptsCommand;
+
+// Among the commands of a transaction: one of clients, or one of the three above. Null: unknown.
+const CommandSpec* find_queued_command(std::string_view name);
+
+}  // namespace cairn::server

@@ -1,0 +1,156 @@
+#include "server/commands/scripting/script_run.h"
+
+#include "server/commands/command_info.h"
+#include "server/commands/key_access.h"
+#include "server/commands/keys.h"
+#include "server/commands/messages/audience.h"
+#include "server/commands/scripting/keyless_commands.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr uint64_t kStepsOfCommand = 150;
+constexpr uint64_t kBytesInStep = 4;
+constexpr size_t kNoticeBytesMax = 64u << 20;
+constexpr size_t kLogLineMax = 1024;
+
+class ScriptRun final : private lua::Host {
+ public:
+  ScriptRun(EvalContext& ctx, const ScriptCall& call)
+      : ctx_(ctx), call_(call), effects_start_(ctx.rows.written()), notices_counted_(ctx.rows.notices.size()) {}
+
+  EvalStatus run() {
+    const lua::Outcome outcome = lua::run(call_.program, call_.keys, call_.arguments, *this, ctx_.reply);
+    if (outcome != lua::Outcome::kStopped)
+      return outcome == lua::Outcome::kReplied ? EvalStatus::kDone : EvalStatus::kRefused;
+    if (!refusal_.empty()) {
+      ctx_.reply.raw(refusal_);
+      return EvalStatus::kRefused;
+    }
+    // The keys that it has named come with the same fetch.
+    if (!ctx_.rows.work.exceeded()) {
+      for (const std::string_view key : call_.keys) (void)KeyAccess(ctx_, key).peek();
+    }
+    return EvalStatus::kNeedsRows;
+  }
+
+ private:
+  bool call(Argv argv, int proto, std::string& text) override {
+    if (!spend(kStepsOfCommand)) return false;
+    RespWriter reply(text, proto);
+    const size_t start = reply.size(), written = ctx_.rows.written().bytes;
+    const CommandSpec* spec = find_command(argv[0]);
+    if (const std::string_view error = objection(spec, argv); !error.empty()) {
+      reply.error(error);
+      return true;
+    }
+    show(argv);
+    EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec)};
+    if (!use_keys(*spec, argv, inner.slot)) return false;
+    const bool on_keys = spec->evaluate != nullptr && spec->place != CommandPlace::kEverywhere;
+    const EvalStatus status =
+        on_keys ? spec->evaluate(inner, argv) : evaluate_keyless(inner, *spec, argv, has(ScriptCall::kAnySlot));
+    ctx_.rows.drop_kept();
+    if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
+    return status == EvalStatus::kDone && within_limits() &&
+           spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
+  }
+
+  bool spend(uint64_t steps) override { return ctx_.rows.work.spend_steps(steps) && !ctx_.rows.cancelled(); }
+
+  void log(int level, std::string_view text) override {
+    if (!within_limits()) return;
+    ctx_.rows.notices.push_back({.kind = Notice::Kind::kLogLine,
+                                 .data = std::string(text.substr(0, kLogLineMax)),
+                                 .number = static_cast<uint64_t>(level)});
+  }
+
+  std::string check_command(Argv argv) override {
+    return find_in_table(find_command(argv[0]), argv) ? "" : "ERR Invalid command passed to redis.acl_check_cmd()";
+  }
+
+  uint64_t random() override { return ctx_.rows.random(); }
+
+  bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
+
+  // Arity and flags of the command or of its subcommand.
+  static std::optional<std::pair<int, uint32_t>> find_in_table(const CommandSpec* spec, Argv argv) {
+    if (spec == nullptr) return std::nullopt;
+    if (!has_subcommands(*spec) || argv.size() == 1) return std::pair(spec->arity, spec->flags);
+    const SubcommandSpec* sub = find_subcommand(spec->name, argv[1]);
+    return sub == nullptr ? std::nullopt : std::optional(std::pair(sub->arity, sub->flags));
+  }
+
+  std::string_view objection(const CommandSpec* spec, Argv argv) const {
+    const auto found = find_in_table(spec, argv);
+    if (!found) return "ERR Unknown Redis command called from script";
+    const auto [arity, flags] = *found;
+    if (!arity_matches(arity, argv.size())) return "ERR Wrong number of args calling Redis command from script";
+    if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
+    if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
+      return "ERR Write commands are not allowed from read-only scripts.";
+    return {};
+  }
+
+  void show(Argv argv) {
+    if (ctx_.rows.audience == nullptr || !ctx_.rows.audience->any(Topic::kCommands)) return;
+    append_words(ctx_.rows.notices.emplace_back(Notice{.kind = Notice::Kind::kCommand}).data, argv);
+  }
+
+  // `slot` becomes that of the command's first key. False: the run ends.
+  bool use_keys(const CommandSpec& spec, Argv argv, uint16_t& slot) {
+    if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
+    const SubcommandSpec* sub = spec.name == "MEMORY" ? find_subcommand(spec.name, argv[1]) : nullptr;
+    bool first = true, free = true, elsewhere = false;
+    for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
+      const uint16_t own = sharding::key_slot(key);
+      if (std::exchange(first, false)) slot = own;
+      elsewhere = elsewhere || own != ctx_.slot;
+      if (has(ScriptCall::kAnySlot) || !elsewhere) free = ctx_.rows.use_key(key) && free;
+    });
+    elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in_slot(spec, argv, ctx_.slot));
+    if (has(ScriptCall::kAnySlot) || !elsewhere) {
+      placed_ = placed_ || !first;
+      return free;
+    }
+    if (has(ScriptCall::kUnplaced) && !placed_) {
+      refusal_ = std::string(kRunsInSlot) + std::to_string(slot) + "\r\n";
+      return false;
+    }
+    return refuse(
+        "ERR Script attempted to access keys that do not hash to the same slot: give them one {tag}; nothing was "
+        "changed");
+  }
+
+  bool within_limits() {
+    const Notices& notices = ctx_.rows.notices;
+    for (; notices_counted_ < notices.size(); ++notices_counted_) notice_bytes_ += notices[notices_counted_].bytes();
+    if (notice_bytes_ > kNoticeBytesMax)
+      return refuse("ERR the script sends more than 67108864 bytes of messages; nothing was changed");
+    const RowView::Effects now = ctx_.rows.written();
+    return (now.bytes - effects_start_.bytes <= kTransactionEffectBytesMax &&
+            now.count - effects_start_.count <= kTransactionEffectsMax) ||
+           refuse("ERR the script would write more than 41943040 bytes or 500000 rows; nothing was changed");
+  }
+
+  bool refuse(std::string_view error) {
+    refusal_.clear();
+    RespWriter(refusal_, 2).error(error);
+    return false;
+  }
+
+  EvalContext& ctx_;
+  const ScriptCall& call_;
+  const RowView::Effects effects_start_;
+  size_t notices_counted_;
+  size_t notice_bytes_ = 0;
+  bool placed_ = false;  // it has used a key
+  std::string refusal_;  // a whole reply
+};
+
+}  // namespace
+
+EvalStatus run_script(EvalContext& ctx, const ScriptCall& call) { return ScriptRun(ctx, call).run(); }
+
+}  // namespace cairn::server

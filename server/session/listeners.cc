@@ -1,0 +1,123 @@
+#include "server/session/listeners.h"
+
+#include <fmt/format.h>
+
+#include "server/commands/glob.h"
+#include "server/session/session.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kSharedFrom = 4096;         // bytes: of a longer message all subscribers have one copy
+constexpr size_t kShownBytesMax = 1u << 20;  // of one command
+
+// As redis-cli quotes.
+void append_quoted(std::string& out, std::string_view word) {
+  constexpr std::string_view kSpecial = "\\\"\n\r\t\a\b", kLetters = "\\\"nrtab";
+  out += " \"";
+  for (const char c : word) {
+    if (const size_t at = kSpecial.find(c); at != std::string_view::npos) {
+      out += {'\\', kLetters[at]};
+    } else if (c >= ' ' && c <= '~') {
+      out += c;
+    } else {
+      out += fmt::format("\\x{:02x}", static_cast<uint8_t>(c));
+    }
+  }
+  out += '"';
+}
+
+// The place from which on the words may be passwords.
+size_t first_secret(Argv argv) {
+  if (equals_ignoring_case(argv[0], "AUTH") || equals_ignoring_case(argv[0], "MIGRATE")) return 1;
+  return equals_ignoring_case(argv[0], "HELLO") ? 2 : argv.size();
+}
+
+}  // namespace
+
+bool Listeners::subscribe(uint64_t session, Topic topic, std::string_view name) {
+  if (!subscriptions_.add(session, topic, name)) return false;
+  hub_.peers->listen(topic, name, subscriptions_.listeners(topic, name));
+  return true;
+}
+
+void Listeners::unsubscribe(uint64_t session, Topic topic, std::string_view name) {
+  if (!subscriptions_.of(session, topic).contains(name)) return;
+  hub_.peers->listen(topic, name, subscriptions_.listeners(topic, name) - 1);
+  subscriptions_.remove(session, topic, name);
+}
+
+void Listeners::monitor(uint64_t session) {
+  monitors_.insert(session);
+  hub_.peers->listen(Topic::kCommands, {}, monitors_.size());
+}
+
+void Listeners::forget(uint64_t session) {
+  for (const Topic topic : {Topic::kChannel, Topic::kPattern, Topic::kShardChannel}) {
+    while (!subscriptions_.of(session, topic).empty())
+      unsubscribe(session, topic, *subscriptions_.of(session, topic).begin());
+  }
+  if (monitors_.erase(session) != 0) hub_.peers->listen(Topic::kCommands, {}, monitors_.size());
+  tracking.closed(session);
+}
+
+void Listeners::show(uint64_t wall_us, std::string_view client, Argv argv) {
+  std::string line = fmt::format("+{}.{:06} [0 {}]", wall_us / 1'000'000, wall_us % 1'000'000, client);
+  const size_t secret = first_secret(argv);
+  for (size_t i = 0; i < argv.size(); ++i) {
+    if (line.size() + argv[i].size() > kShownBytesMax) {
+      append_quoted(line, fmt::format("... ({} more arguments)", argv.size() - i));
+      break;
+    }
+    append_quoted(line, i < secret ? argv[i] : "(redacted)");
+  }
+  post({.kind = Notice::Kind::kCommand, .data = std::move(line += "\r\n")});
+}
+
+void Listeners::deliver() {
+  for (; !inbox_.empty(); inbox_.pop_front()) {
+    const auto& [notice, foreign] = inbox_.front();
+    if (notice.kind == Notice::Kind::kMessage || notice.kind == Notice::Kind::kShardMessage) {
+      publish(notice, foreign);
+    } else if (notice.kind != Notice::Kind::kCommand) {
+      tracking.take(notice);
+    } else {
+      for (const uint64_t id : monitors_) {
+        if (Session* session = hub_.find(id)) session->push(notice.data, true);
+      }
+    }
+  }
+}
+
+void Listeners::publish(const Notice& message, bool foreign) {
+  const bool sharded = message.kind == Notice::Kind::kShardMessage;
+  const auto& channels = subscriptions_.names(sharded ? Topic::kShardChannel : Topic::kChannel);
+  if (const auto found = channels.find(message.name); found != channels.end()) {
+    const std::string_view words[] = {sharded ? "smessage" : "message", message.name, message.data};
+    send_to(found->second, words, foreign);
+  }
+  if (sharded) return;
+  for (const auto& [pattern, sessions] : subscriptions_.names(Topic::kPattern)) {
+    const std::string_view words[] = {"pmessage", pattern, message.name, message.data};
+    if (glob_matches(pattern, message.name)) send_to(sessions, words, foreign);
+  }
+}
+
+void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, bool foreign) {
+  SharedBytes by_proto[2];
+  for (const uint64_t id : sessions) {
+    Session* session = hub_.find(id);
+    if (session == nullptr || (foreign && session->of_cluster_client())) continue;
+    SharedBytes& bytes = by_proto[session->proto() - 2];
+    if (bytes.size() == 0) {
+      std::string text;
+      RespWriter push(text, session->proto());
+      push.push(words.size());
+      for (const std::string_view word : words) push.bulk(word);
+      bytes = SharedBytes(std::move(text));
+    }
+    session->push(bytes.view(), true, bytes.size() >= kSharedFrom ? &bytes : nullptr);
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,47 @@
+// The connections of a node that get more than replies: subscribers, monitors and those with a cache.
+#pragma once
+
+#include <deque>
+#include <set>
+#include <string_view>
+
+#include "server/commands/command.h"
+#include "server/session/subscriptions.h"
+#include "server/session/tracking.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop.
+class Listeners {
+ public:
+  explicit Listeners(SessionHub& hub) : tracking(hub), hub_(hub) {}
+
+  // These tell the other nodes.
+  bool subscribe(uint64_t session, Topic topic, std::string_view name);  // false: a limit is reached
+  void unsubscribe(uint64_t session, Topic topic, std::string_view name);
+  void monitor(uint64_t session);
+  void forget(uint64_t session);  // all that it listens to
+
+  const Subscriptions& subscriptions() const { return subscriptions_; }
+  bool monitored() const { return !monitors_.empty(); }
+  // A command for the monitors. `client`: its address, or "lua".
+  void show(uint64_t wall_us, std::string_view client, Argv argv);
+
+  // A notice waits for deliver(), which the node calls between commands: a connection may be writing a reply now.
+  // `foreign`: it is about a slot that cluster clients expect on another node.
+  void post(Notice notice, bool foreign = false) { inbox_.emplace_back(std::move(notice), foreign); }
+  void deliver();
+
+  Tracking tracking;
+
+ private:
+  void publish(const Notice& message, bool foreign);
+  void send_to(const Subscriptions::Sessions& sessions, Argv words, bool foreign);
+
+  SessionHub& hub_;
+  Subscriptions subscriptions_;
+  std::set<uint64_t> monitors_;
+  std::deque<std::pair<Notice, bool>> inbox_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,60 @@
+// What the connections of a node need of the other nodes, beside the ranges.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "base/executor.h"
+#include "base/result.h"
+#include "server/commands/messages/audience.h"
+
+namespace cairn::server {
+
+class Libraries;
+
+using ReplyDone = std::function<void(std::string_view reply)>;
+
+// The id of a connection begins with that of its node, or with 0 while the node does not know its own.
+inline constexpr int kSessionBits = 40;
+
+// Thread safety: on the range loop.
+class Peers {
+ public:
+  virtual ~Peers() = default;
+  virtual NodeId self() const = 0;
+  virtual const Audience& audience() const = 0;
+  // This node has so many listeners now. The others are told.
+  virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
+  // Best effort, and in order. Node 0: all others.
+  virtual void tell(NodeId node, const Notice& notice) = 0;
+  // `done` runs when all nodes within reach have what they were told so far, 200 ms later at most; perhaps in this
+  // call.
+  virtual void when_heard(Task done) = 0;
+  // Gives a message the sender and the number by which a repetition is known.
+  virtual void stamp(Notice& message, uint64_t session) = 0;
+  // Ends the long scripts of all ranges. `done` gets their number, or an error.
+  virtual void kill_scripts(ReplyDone done) = 0;
+};
+
+// Values that clients set for the whole cluster. Thread safety: on the range loop.
+class SharedValues {
+ public:
+  enum class Name : char { kLibraries = 'f', kEventClasses = 'e' };
+  enum class Currency : uint8_t {
+    kCurrent,
+    kAsking,  // SessionHub::resume_postponed() is called when that is over
+    kUnknown,
+  };
+  // Makes the next value of the present one, or an error for the client. It may be called several times.
+  using Change = std::function<Result<std::string>(std::string_view present)>;
+
+  virtual ~SharedValues() = default;
+  virtual Currency currency() = 0;  // whether the next two calls show every change that was acknowledged
+  virtual std::string_view value(Name name) const = 0;
+  virtual const Libraries& libraries() = 0;
+  // `done` gets +OK when no node shows the earlier value as current, or an error.
+  virtual void change(Name name, Change change, ReplyDone done) = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// The other nodes, for sessions of a node that has none.
+#pragma once
+
+#include <map>
+
+#include "server/commands/scripting/libraries.h"
+#include "server/resp/writer.h"
+#include "server/session/peers.h"
+
+namespace cairn::test {
+
+class LonePeers final : public server::Peers, public server::SharedValues {
+ public:
+  NodeId self() const override { return {1}; }
+  const server::Audience& audience() const override { return audience_; }
+  void listen(server::Topic topic, std::string_view name, uint64_t listeners) override {
+    audience_.set(self(), topic, name, listeners);
+  }
+  void tell(NodeId, const server::Notice&) override {}
+  void when_heard(Task done) override { done(); }
+  void stamp(server::Notice&, uint64_t) override {}
+  void kill_scripts(server::ReplyDone done) override { done(":0\r\n"); }
+
+  Currency currency() override { return Currency::kCurrent; }
+  std::string_view value(Name name) const override { return values_[name]; }
+  const server::Libraries& libraries() override { return libraries_; }
+  void change(Name name, Change change, server::ReplyDone done) override {
+    const auto next = change(value(name));
+    if (next) values_[name] = *next;
+    libraries_ = server::Libraries::decode(value(Name::kLibraries));
+    std::string text;
+    server::RespWriter reply(text, 2);
+    next ? reply.ok() : reply.error(next.error().message);
+    done(text);
+  }
+
+ private:
+  server::Audience audience_;
+  mutable std::map<Name, std::string> values_;
+  server::Libraries libraries_;
+};
+
+}  // namespace cairn::test
