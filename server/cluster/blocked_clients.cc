@@ -18,7 +18,7 @@ void BlockedClients::add(const ClientId& client, const CommandCall& call, const 
   blocked.ticket = {.client = client,
                     .command = last_attempt_ + 1,
                     .arrival_us = host_.wall_us(),
-                    .unserved_to = host_.known_commit(range).value};
+                    .unserved_to = host_.last_applied(range).first.value};
   blocked.words.assign(call.argv.begin(), call.argv.end());
   blocked.call = {&kAttemptCommand, {}, call.place, call.proto, call.target};
   blocked.range = range;
@@ -31,6 +31,8 @@ void BlockedClients::add(const ClientId& client, const CommandCall& call, const 
 void BlockedClients::send(Blocked& blocked) {
   Ticket ticket = blocked.ticket;
   ticket.attempt = ++last_attempt_;
+  uint64_t& term = terms_[blocked.range];
+  ticket.term = term = std::max(term, host_.last_applied(blocked.range).second.value);
   const bool first = ticket.attempt == ticket.command;
   if (first) ticket.arrival_us = 0;
   if (!blocked.takes || (!blocked.unsure && blocked.under_way == 0)) ticket.unserved_to = Ticket::kNeverServed;
@@ -77,6 +79,8 @@ void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
     blocked.ticket.arrival_us = in.varint();
     blocked.ticket.waited = true;
     blocked.losses = 0;
+  } else if (is_verdict(reply, Verdict::kTerm)) {
+    terms_[blocked.range] = std::max(terms_[blocked.range], Decoder(reply.substr(1)).varint());
   } else if (is_verdict(reply, Verdict::kIds)) {
     std::vector<std::string_view> ids;
     if (!read_words(reply.substr(1), ids) || ids.size() > blocked.words.size() ||

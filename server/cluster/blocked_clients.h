@@ -41,7 +41,7 @@ class BlockedClients {
 
   void send(Blocked& blocked);
   void answered(uint64_t session, uint64_t command, std::string_view reply);
-  static void take_note(Blocked& blocked, std::string_view reply);
+  void take_note(Blocked& blocked, std::string_view reply);
   static std::string last_word(const Blocked& blocked);
   void finish(Blocked& blocked, std::string_view reply);
   void schedule(Blocked& blocked, Instant due);
@@ -51,6 +51,7 @@ class BlockedClients {
   WaitingHost& host_;
   std::map<uint64_t, Blocked> blocked_;  // by session
   std::set<std::pair<Instant, uint64_t>> due_;
+  std::map<RangeId, uint64_t> terms_;  // the latest in which each range is known to have had a leader
   Instant armed_ = kNever;
   uint64_t last_attempt_ = 0;
   bool stopped_ = false;

@@ -146,7 +146,7 @@ class CommandRouter final : public CommandSink,
 
   // WaitingHost
   void run_after(Duration delay, Task task) override;
-  LogIndex known_commit(RangeId range) override;
+  std::pair<LogIndex, Term> last_applied(RangeId range) override;
 
   static constexpr uint64_t kSystemSessions = uint64_t{1} << 63;  // stream ids of the node's own commands
 

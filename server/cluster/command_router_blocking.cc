@@ -4,6 +4,7 @@
 #include "server/cluster/command_router.h"
 #include "server/cluster/shard.h"
 #include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 
@@ -19,9 +20,10 @@ bool CommandRouter::unblock(uint64_t session, Unblock reason) {
 
 void CommandRouter::run_after(Duration delay, Task task) { shard_.run_after(delay, std::move(task)); }
 
-LogIndex CommandRouter::known_commit(RangeId range) {
-  const Replica* replica = find_replica(range);
-  return replica == nullptr ? LogIndex{} : replica->core().commit_index();
+std::pair<LogIndex, Term> CommandRouter::last_applied(RangeId range) {
+  Replica* replica = find_replica(range);
+  if (replica == nullptr) return {};
+  return {replica->applied(), replica->tablet().applied().term};
 }
 
 // Its clients must not get elements that nobody can bring to them.

@@ -27,6 +27,11 @@ bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, Waiti
   Ticket& ticket = attempt->ticket;
   const Receipt* receipt = receipts_.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) return answer(receipt->reply, receipt->batch);
+  if (ticket.term != leading_term_.value) {
+    std::string verdict = verdict_text(Verdict::kTerm);
+    put_varint(verdict, leading_term_.value);
+    return answer(verdict);
+  }
   if (!waiters_.admit(ticket) || (receipt != nullptr && receipt->command > ticket.command))
     return answer(verdict_text(Verdict::kAgain));
 

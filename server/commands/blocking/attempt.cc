@@ -10,7 +10,7 @@ namespace {
 std::optional<Ticket> decode_ticket(std::string_view bytes) {
   Decoder in(bytes);
   const Ticket ticket{ClientId::decode(in), in.varint(), in.varint(), static_cast<Ticket::Mode>(in.u8()),
-                      in.u8() != 0,         in.varint(), in.varint()};
+                      in.u8() != 0,         in.varint(), in.varint(), in.varint()};
   return in.ok() && ticket.mode <= Ticket::Mode::kWithdraw ? std::optional(ticket) : std::nullopt;
 }
 
@@ -73,7 +73,8 @@ ClientId ClientId::decode(Decoder& in) { return {in.number<NodeIdTag>(), in.vari
 std::string Ticket::encode() const {
   std::string out;
   client.encode(out);
-  for (const uint64_t part : {command, attempt, static_cast<uint64_t>(mode), uint64_t{waited}, arrival_us, unserved_to})
+  for (const uint64_t part :
+       {command, attempt, static_cast<uint64_t>(mode), uint64_t{waited}, arrival_us, unserved_to, term})
     put_varint(out, part);
   return out;
 }

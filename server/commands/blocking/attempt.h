@@ -36,6 +36,7 @@ struct Ticket {
   bool waited = false;       // a leader has found nothing for it before
   uint64_t arrival_us = 0;   // its place in the queues; 0: behind all others
   uint64_t unserved_to = 0;  // no log entry up to this index has served it
+  uint64_t term = 0;         // the only one in which it may run: a delayed attempt must not reach a later leader
 
   std::string encode() const;
 };
@@ -50,6 +51,7 @@ enum class Verdict : char {
   kNothing = 'N',  // it was not served, and waits no longer
   kAgain = 'A',    // this attempt has not served it; `unserved_to` and `arrival_us` follow as varints
   kIds = 'I',      // nothing yet; the ids of an XREAD follow as words, with "$" replaced
+  kTerm = 'T',     // it has not run, for the range has another term; that follows as a varint
   kUnknown = 'U',  // it may have been served
 };
 inline std::string verdict_text(Verdict verdict) { return {static_cast<char>(verdict)}; }
