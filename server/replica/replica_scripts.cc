@@ -17,7 +17,7 @@ constexpr std::string_view kScriptKilled = "-ERR Script killed by user with SCRI
 
 // False: other commands have the keys, or had them. The script runs again when it is its turn.
 bool Replica::claim_keys(WaitingCommand& waiting, const KeyNames& keys) {
-  if (queues_.claim(waiting, keys) || CAIRN_PLANTED("script-ignores-queues")) return true;
+  if (CAIRN_PLANTED("script-ignores-queues") || queues_.claim(waiting, keys)) return true;
   run_again_later(waiting);
   return false;
 }

@@ -216,9 +216,10 @@ void SimClient::take_replies() {
     received_ += bytes;
     for (;;) {
       size_t length = 0;
-      if (outstanding_.empty() || server::reply_length(received_, length) != server::ReplyState::kComplete) break;
-      const Pending pending = std::move(outstanding_.front());
-      outstanding_.pop_front();
+      if (outstanding_.empty() && !on_push) break;
+      if (server::reply_length(received_, length) != server::ReplyState::kComplete) break;
+      const Pending pending = outstanding_.empty() ? Pending{.done = on_push} : std::move(outstanding_.front());
+      if (!outstanding_.empty()) outstanding_.pop_front();
       settle(pending, std::string_view(received_).substr(0, length));
       received_.erase(0, length);
     }

@@ -50,6 +50,8 @@ class SimClient {
   // A command outside of the history. `done` gets the reply, or nothing if the connection breaks. False: it was not
   // sent.
   bool ask(const std::vector<std::string>& argv, std::function<void(std::string_view reply)> done);
+  bool connected() const { return session_ != nullptr; }
+  std::function<void(std::string_view)> on_push;  // gets what is no reply
   const std::vector<std::string>& keys() const { return keys_; }
   // What an iteration of SCAN missed, and cursors that cannot be.
   const std::vector<std::string>& problems() const { return problems_; }

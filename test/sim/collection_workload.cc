@@ -106,8 +106,15 @@ void CollectionWorkload::read_queue(SimClient& client, Queue& queue) {
   });
 }
 
+void CollectionWorkload::prepare_reading(SimClient& client) {
+  const auto done = [this, &client](std::string_view reply) {
+    prepared_ = reply == "+OK\r\n" || reply.starts_with("-BUSYGROUP");
+    if (!prepared_) world_.after(kSecond, [this, &client] { prepare_reading(client); });
+  };
+  if (!client.ask(kMakeGroup, done)) done({});
+}
+
 void CollectionWorkload::read_back(SimClient& client) {
-  client.ask(kMakeGroup, [](std::string_view) {});
   for (Queue& queue : queues_) read_queue(client, queue);
   // ZRANGE adds up every count of the tree anew. ZDIFF sorts the rows by member.
   for (const std::string key : {"{z}0", "{z}1"}) {

@@ -17,7 +17,10 @@ class CollectionWorkload {
 
   void drive(SimClient& client);  // until stop()
   void stop() { stopping_ = true; }
-  // After the healing. The problems are complete when the client is idle again.
+  // After the healing. A disk counts as full for some seconds more, so this asks until it has worked.
+  void prepare_reading(SimClient& client);
+  bool prepared() const { return prepared_; }
+  // Then. The problems are complete when the client is idle again.
   void read_back(SimClient& client);
   const std::vector<std::string>& problems() const { return problems_; }
 
@@ -37,7 +40,7 @@ class CollectionWorkload {
   World& world_;
   std::array<Queue, 2> queues_{{{false}, {true}}};
   uint64_t last_number_ = 0;
-  bool stopping_ = false;
+  bool stopping_ = false, prepared_ = false;
   std::vector<std::string> problems_;
 };
 

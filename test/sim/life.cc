@@ -16,6 +16,7 @@
 #include "test/sim/collection_workload.h"
 #include "test/sim/invariants.h"
 #include "test/sim/nemesis.h"
+#include "test/sim/script_workload.h"
 #include "test/sim/sim_node.h"
 
 namespace cairn::sim {
@@ -185,11 +186,16 @@ class Life {
     clients_.back()->stop();  // does nothing of its own accord
     for (size_t i = 0; i + 1 < clients_.size(); ++i) clients_[i]->start();
     const bool collections = workload_.flush_all == 0 && world_.random.chance(0.7);
-    for (int i = 0; collections && i < 4; ++i) {
+    const auto driven_client = [&]() -> SimClient& {
       clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
       clients_.back()->stop();
-      collections_.drive(*clients_.back());
+      return *clients_.back();
+    };
+    if (workload_.flush_all == 0 && world_.random.chance(0.5)) {
+      scripts_.listen(driven_client());
+      for (int i = 0; i < 4; ++i) scripts_.drive(driven_client());
     }
+    for (int i = 0; collections && i < 4; ++i) collections_.drive(driven_client());
     flusher_aims_ = cold_ && workload_.flush_all > 0;
     if (cold_) {  // rows come from disk, in the background, and take their time
       for (auto& machine : machines_) {
@@ -225,6 +231,7 @@ class Life {
     }
     for (auto& client : clients_) client->stop();
     collections_.stop();
+    scripts_.stop();
     const Instant healed = world_.now();
     // Processes that ended themselves are started again, as a service manager would.
     const bool ready = run_until(healed + kHealLimit, [&] {
@@ -286,6 +293,9 @@ class Life {
     }
     if (!invariants_->broken()) scrub_and_mend();
     run_until(world_.now() + kSecond, [] { return false; });  // leaders go home
+    collections_.prepare_reading(*clients_.back());
+    run_until(world_.now() + 10 * kSecond, [&] { return collections_.prepared(); });
+    scripts_.read_back(*clients_.back());
     collections_.read_back(*clients_.back());
     run_until(world_.now() + 20 * kSecond, idle);
     run_until(world_.now() + kSecond, [] { return false; });  // XREADGROUP writes, and replicas apply that in parts
@@ -342,6 +352,7 @@ class Life {
   void finish() {
     if (invariants_->broken()) violation(invariants_->what());
     for (const std::string& problem : collections_.problems()) violation(problem);
+    for (const std::string& problem : scripts_.problems()) violation(problem);
     bool undecided = false;
     for (const std::string& problem : check_history(history_, &undecided)) violation(problem);
     if (undecided) ++report_.faults["(history undecided)"];
@@ -381,6 +392,7 @@ class Life {
   std::unique_ptr<Invariants> invariants_;
   std::unique_ptr<Nemesis> nemesis_;
   CollectionWorkload collections_{world_};
+  ScriptWorkload scripts_{world_};
   bool cold_ = false;
   bool flusher_aims_ = false;
   std::map<const SimMachine*, uint64_t> fetches_seen_;

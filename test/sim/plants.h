@@ -30,7 +30,9 @@ inline std::vector<std::string_view> plants() {
           "follower-read-without-index",
           "chunks-survive-clear",
           "readmitted-at-once",
-          "pop-without-receipt"};
+          "pop-without-receipt",
+          "script-ignores-queues",
+          "long-script-unchecked"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
