@@ -237,7 +237,7 @@ std::string Session::client_line() const {
   line += " argv-mem=0 multi-mem=" + std::to_string(client_.transaction.bytes());
   line += " rbs=" + std::to_string(output_.capacity());
   line += " rbp=0 obl=" + std::to_string(output_.size());
-  line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(replies_.held_bytes());
+  line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(pending_bytes());
   line += " tot-mem=" + std::to_string(memory_bytes());
   line += " events=r cmd=" + (last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_));
   line += " user=default redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +

@@ -14,7 +14,8 @@ const std::string kEventsParameter = "notify-keyspace-events";  // of the whole 
 // A name without wildcards is answered as it was asked for; each parameter once, whatever patterns it matches.
 void get(const OwnCall& call) {
   auto parameters = call.hub.parameters().list();
-  parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
+  if (call.hub.shared != nullptr)
+    parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
     for (const std::string_view pattern : call.argv.subspan(2)) {
@@ -52,6 +53,7 @@ void set(const OwnCall& call) {
                               "') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     }
   }
+  if (events && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
   const bool old_level = call.sink.level() < kCollectionsLevel;
   if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter));
   if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {

@@ -79,7 +79,7 @@ class SessionHub {
   Instant replied_at = 0;  // of the replies that come just now; 0: each has a time of its own
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
-  Peers* peers = nullptr;                     // the node sets these two
+  Peers* peers = nullptr;                     // the node sets these two when it has loaded
   SharedValues* shared = nullptr;
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;

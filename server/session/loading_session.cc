@@ -5,11 +5,11 @@
 #include <algorithm>
 
 #include "server/commands/command_info.h"
+#include "server/session/wording.h"
 
 namespace cairn::server {
 namespace {
 
-constexpr std::string_view kLoadingError = "LOADING cairn is loading the dataset in memory";
 // Stands for a command that is refused, so that it is answered in its order and as the connection wants.
 constexpr std::string_view kAnyCommand = "*2\r\n$3\r\nGET\r\n$1\r\nx\r\n";
 
@@ -20,11 +20,21 @@ const SubcommandSpec* subcommand_of(const CommandSpec& spec, Argv argv) {
 bool answers_while_loading(const CommandSpec& spec, const SubcommandSpec* subcommand) {
   // There are no keys to watch; a pause would end with the loading.
   if (spec.session == SessionCommand::kWatch) return false;
+  if ((spec.flags & kPubsub) != 0 || spec.name == "PUBSUB") return false;
   if (subcommand != nullptr && spec.session == SessionCommand::kClient &&
       (subcommand->name == "PAUSE" || subcommand->name == "UNPAUSE")) {
     return false;
   }
   return ((subcommand != nullptr ? subcommand->flags : spec.flags) & kLoading) != 0;
+}
+
+// A listener that connects again asks for this at once, and few try again after an error.
+bool begins_to_listen(Argv argv) {
+  const CommandSpec* spec = find_command(argv[0]);
+  if (spec == nullptr) return false;
+  const SubcommandSpec* subcommand = subcommand_of(*spec, argv);
+  return spec->session == SessionCommand::kSubscription || spec->name == "MONITOR" ||
+         (subcommand != nullptr && subcommand->name == "TRACKING");
 }
 
 }  // namespace
@@ -63,6 +73,8 @@ void LoadingSession::on_input(std::string_view bytes) {
       waits_ = true;  // what is left of it is skipped by whoever says so
       break;
     }
+    waits_ = step.status == ParseStatus::kCommand && session_.authenticated() && begins_to_listen(parser_.argv());
+    if (waits_) break;
     const std::string_view command = std::string_view(input_).substr(0, step.consumed);
     if (step.status == ParseStatus::kCommand) run(command);
     input_.erase(0, step.consumed);

@@ -81,7 +81,7 @@ class LoadingSession {
   Session session_;
   RequestParser parser_;
   std::string input_, output_;
-  bool waits_ = false;  // a command that is too large waits for the session that follows
+  bool waits_ = false;  // a command that is too large, or that begins to listen, waits for the session that follows
   std::vector<std::pair<std::string, std::string>> settings_;  // name and command, the newest last
   std::string transaction_;                                    // since MULTI
 };

@@ -11,6 +11,7 @@
 namespace cairn::server {
 
 inline constexpr std::string_view kDefaultUser = "default";
+inline constexpr std::string_view kLoadingError = "LOADING cairn is loading the dataset in memory";
 
 inline std::string needs_level(std::string_view what) {
   return "ERR " + std::string(what) + " is available when all nodes have run the new version for cluster.upgrade_delay";

@@ -1,6 +1,7 @@
 // What a client gets while the node loads its data, and what the session that follows knows of it.
 #include <catch2/catch.hpp>
 
+#include "server/commands/command_info.h"
 #include "server/session/loading_session.h"
 #include "test/support/node_harness.h"
 
@@ -53,6 +54,28 @@ TEST_CASE("while a node loads, commands about the connection are answered and al
   CHECK(e.send(request({"CLIENT", "REPLY", "SKIP"}) + request({"GET", "a"}) + request({"ECHO", "b"})) == bulk("b"));
   CHECK(e.ask({"QUIT"}) == "+OK\r\n");
   CHECK(e.session.wants_close());
+}
+
+TEST_CASE("a listener waits until the node has loaded") {
+  const std::string listen = GENERATE("SUBSCRIBE c\r\n", "MONITOR\r\n", "CLIENT TRACKING ON\r\n");
+  Early e;
+  CHECK(e.ask({"PUBLISH", "c", "x"}) == kLoadingReply);
+  CHECK(e.ask({"PUBSUB", "CHANNELS"}) == kLoadingReply);
+  CHECK(e.ask({"CONFIG", "SET", "notify-keyspace-events", "KA"}) == kLoadingReply);
+  CHECK(e.send(listen + "ECHO a\r\n").empty());
+  CHECK(e.session.take().input == listen + "ECHO a\r\n");
+}
+
+TEST_CASE("every command is answered or waits while a node loads") {
+  const auto check = [](std::vector<std::string> argv, int arity) {
+    argv.resize(std::max<size_t>(argv.size(), std::abs(arity)), "1");
+    Early e;
+    INFO(request(argv));
+    CHECK(e.ask(argv).empty() == e.session.paused());
+  };
+  for (const CommandSpec& spec : command_table()) check({std::string(spec.name)}, spec.arity);
+  for (const SubcommandSpec& sub : subcommand_table())
+    check({std::string(sub.container), std::string(sub.name)}, sub.arity);
 }
 
 TEST_CASE("a password is asked for while a node loads") {
