@@ -213,7 +213,6 @@ TEST_CASE("CLIENT: what is only noted, and what is refused") {
   CHECK(h({"CLIENT", "GETREDIR"}) == ":-1\r\n");
   CHECK(h({"CLIENT", "TRACKING", "off"}) == kOk);
   CHECK(h({"CLIENT", "TRACKING", "foo"}) == err("syntax error"));
-  CHECK(h({"CLIENT", "TRACKING", "ON"}).starts_with("-ERR client side caching is not supported"));
   CHECK(h({"CLIENT", "CACHING", "YES"}).starts_with("-ERR CLIENT CACHING can be called only when"));
   CHECK(h({"CLIENT", "UNBLOCK", "x"}) == err("value is not an integer or out of range"));
   CHECK(h({"CLIENT", "UNBLOCK", "1", "foo"}) == err("CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));

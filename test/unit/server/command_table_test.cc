@@ -46,7 +46,9 @@ TEST_CASE("the table is complete in itself") {
     CHECK(!spec.since.empty());
     CHECK(!spec.group.empty());
     const bool by_key = spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter;
-    CHECK((by_key || spec.session == SessionCommand::kWatch) == key_positions(spec).any());
+    const bool by_shard_channel = (spec.flags & kPubsub) != 0 && spec.summary.contains("shard");
+    CHECK((by_key || by_shard_channel || spec.place == CommandPlace::kScript ||
+           spec.session == SessionCommand::kWatch) == key_positions(spec).any());
     if (by_key && has_subcommands(spec)) continue;  // its subcommands have the key flags and categories
     if (by_key) {
       CHECK(spec.evaluate != nullptr);
@@ -55,7 +57,7 @@ TEST_CASE("the table is complete in itself") {
     }
     CHECK((spec.place == CommandPlace::kConnection) == (spec.session != SessionCommand::kNone));
     if (spec.flags & kWrite) CHECK((spec.categories & kAclWrite) != 0);
-    if (spec.flags & kReadOnly) CHECK((spec.categories & kAclRead) != 0);
+    if (spec.flags & kReadOnly) CHECK((spec.categories & (kAclRead | kAclScripting)) != 0);
   }
   for (const SubcommandSpec& sub : subcommand_table()) {
     const CommandSpec* spec = find_command(sub.container);

@@ -1,0 +1,105 @@
+// Messages and invalidations in whole nodes, where frames are lost. test/process/run_messages.py compares with Redis.
+#include <catch2/catch.hpp>
+
+#include "test/support/node_cluster.h"
+
+namespace cairn::server {
+namespace {
+
+const std::string kAllInvalid = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
+
+struct Listening : test::NodeCluster {
+  void cut(const test::HarnessNode& from, const test::HarnessNode& to) {
+    h.cut.emplace(from.options.addresses.peer, to.options.addresses.peer);
+  }
+  void isolate(const test::HarnessNode& node) {
+    for (const test::HarnessNode* other : nodes) {
+      cut(node, *other);
+      cut(*other, node);
+    }
+  }
+  Session& subscriber(test::HarnessNode& node) {
+    Session& session = client(node);
+    ask(session, {"SUBSCRIBE", "c"});
+    return session;
+  }
+  Session& caching(test::HarnessNode& node) {
+    Session& session = client(node);
+    ask(session, {"HELLO", "3"});
+    REQUIRE(ask(session, {"CLIENT", "TRACKING", "ON"}) == "+OK\r\n");
+    REQUIRE(ask(session, {"GET", "{}"}) == "_\r\n");
+    return session;
+  }
+  static std::string message(const std::string& text) { return test::request({"message", "c", text}); }
+
+  test::HarnessNode& home = leader_of("");
+  test::HarnessNode &near = *nodes[&home == nodes[0]], &far = *nodes[&home == nodes[2] ? 1 : 2];
+};
+
+TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and arrives once") {
+  Session &listener = subscriber(far), &publisher = client(near);
+  cut(home, near);
+  publisher.on_input("PUBLISH c once\r\n");
+  h.run_for(10 * kMillisecond);
+  REQUIRE(take(listener) == message("once"));
+  isolate(home);
+  h.run_for(4 * kSecond);
+  CHECK(take(publisher) == ":1\r\n");
+  CHECK(take(listener).empty());
+}
+
+TEST_CASE_METHOD(Listening, "the message of a script leaves with its commit, or never") {
+  Session &listener = subscriber(home), &writer = client(home);
+  isolate(home);
+  CHECK(ask(writer, {"EVAL", "redis.call('SET', KEYS[1], 1) redis.call('PUBLISH', 'c', 'x')", "1", ""})
+            .starts_with("-INDETERMINATE"));
+  h.cut.clear();
+  h.run_for(5 * kSecond);
+  CHECK(take(listener).empty());
+}
+
+TEST_CASE_METHOD(Listening, "messages reach a node that only a third node reaches") {
+  Session &listener = subscriber(far), &publisher = client(near);
+  cut(home, far);
+  cut(far, home);
+  h.run_for(3 * kSecond);
+  CHECK(ask(publisher, {"PUBLISH", "c", "around"}) == ":1\r\n");
+  h.run_for(10 * kMillisecond);
+  CHECK(take(listener) == message("around"));
+}
+
+TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgotten, and known again afterwards") {
+  subscriber(far);
+  Session& asking = client(home);
+  isolate(far);
+  h.run_for(2 * kSecond);
+  CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":0\r\n"));
+  ask(client(far), {"SUBSCRIBE", "c"});
+  h.cut.clear();
+  h.run_for(2 * kSecond);
+  CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":2\r\n"));
+}
+
+TEST_CASE_METHOD(Listening, "a cache is dropped within a second when its node hears nothing of a leader") {
+  Session& reader = caching(far);
+  isolate(far);
+  h.run_for(800 * kMillisecond);
+  CHECK(take(reader).starts_with(kAllInvalid));
+}
+
+TEST_CASE_METHOD(Listening, "an invalidation passes late replies, but not the one that it concerns") {
+  Session &reader = caching(leader_of("{}")), &writer = client(leader_of("{}"));
+  const std::string invalid = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$2\r\n{}\r\n";
+  reader.on_input("WAIT 9 100\r\n");
+  ask(writer, {"SET", "{}", "1"});
+  CHECK(take(reader) == invalid);
+  h.run_for(kSecond);
+  take(reader);
+  writer.on_input("SET {} 2\r\n");
+  reader.on_input("GET {}\r\nFLUSHALL\r\n");
+  h.run_for(kSecond);
+  CHECK(take(reader).starts_with("$1\r\n2\r\n"));
+}
+
+}  // namespace
+}  // namespace cairn::server
