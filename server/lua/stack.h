@@ -17,6 +17,9 @@ inline constexpr uint64_t kStepsPerCall = 12;     // of a function that is writt
 inline constexpr uint64_t kStepsPerElement = 10;  // to read or write one value of a table
 inline constexpr uint64_t kStepsPerNumber = 100;  // between a number and its digits
 
+// For one more level of a recursion in C. An error would have to unwind it, which takes about a microsecond.
+inline void spend_on_level(int depth) { spend(depth > 16 ? 400 : kStepsPerElement); }
+
 // Fixed places in Lua's registry.
 enum Slot : int {
   kContentsSlot = 1,  // read-only table -> the table that has its contents
