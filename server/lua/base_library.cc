@@ -95,7 +95,12 @@ int read_pieces(lua_State* state) {
     spend(2 * kStepsPerCall);
     lua_pushvalue(state, 1);
     lua_call(state, 0, 1);
-    if (!lua_isnil(state, -1) && !lua_isstring(state, -1)) raise_text(state, "reader function must return a string");
+    if (!lua_isnil(state, -1) && !lua_isstring(state, -1)) {
+      luaL_where(state, 3);  // behind pcall and load
+      push_text(state, "reader function must return a string");
+      lua_concat(state, 2);
+      raise_top(state);
+    }
     const std::string_view piece = text_at(state, -1);
     if (piece.empty()) break;
     text.append(piece);
@@ -127,7 +132,7 @@ int base_collectgarbage(lua_State* state) {
   const int option = luaL_checkoption(state, 1, "collect", kOptions);
   const int value = luaL_optint(state, 2, 0);
   double result = 0;
-  if (option == kCollect) collect(state);
+  if (option == kCollect) collect_garbage(state);
   if (option == kCount) result = lua_gc(state, LUA_GCCOUNT, 0) + lua_gc(state, LUA_GCCOUNTB, 0) / 1024.0;
   if (option == kSetPause) result = std::exchange(run_state.collector_pause, value);
   if (option == kSetStep) result = std::exchange(run_state.collector_step, value);
@@ -140,12 +145,6 @@ int base_collectgarbage(lua_State* state) {
   return 1;
 }
 }  // namespace
-
-void collect(lua_State* state) {
-  spend(meter.used_bytes / 3);
-  report_steps();
-  lua_gc(state, LUA_GCCOLLECT, 0);
-}
 
 void push_base_library(lua_State* state) {
   lua_newtable(state);

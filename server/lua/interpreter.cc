@@ -11,25 +11,12 @@
 
 namespace cairn::server::lua {
 namespace {
-// Some instructions take long, such as comparing two large strings. A host with a clock should hear of them soon.
-constexpr int kInstructionsPerHook = 200;
 constexpr size_t kCacheBytesMax = 2u << 20;  // of scripts, and again of libraries. A full cache is emptied.
 constexpr size_t kCacheEntryBytes = 512;
 constexpr size_t kKeptStateBytesMax = 12u << 20;
-constexpr size_t kCollectionGapBytesMin = 1u << 20;
 
 void* allocate_for_lua(void*, void* block, size_t old_bytes, size_t new_bytes) {
   return reallocate(block, old_bytes, new_bytes);
-}
-
-void count_instructions(lua_State* state, lua_Debug*) {
-  meter.steps_pending += kInstructionsPerHook;
-  report_steps();
-  if (meter.used_bytes < meter.collect_at_bytes) return;
-  // Lua 5.1 cannot collect when an allocation fails, and by itself it waits until the memory has doubled.
-  collect(state);
-  const size_t room = meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes);
-  meter.collect_at_bytes = meter.used_bytes + std::max(room / 2, kCollectionGapBytesMin);
 }
 
 struct ErasedWork {
@@ -98,10 +85,9 @@ Interpreter::~Interpreter() { lua_close(state_); }
 Halt Interpreter::perform(Host& host, void (*call)(void*), void* work) {
   ErasedWork erased{call, work};
   run_state = {};
-  lua_sethook(state_, count_instructions, LUA_MASKCOUNT, kInstructionsPerHook);
   lua_pushvalue(state_, 1);
   lua_pushlightuserdata(state_, &erased);
-  start_meter(host);
+  start_meter(host, state_);
   const int status = lua_pcall(state_, 1, 0, 0);
   stop_meter();
   lua_settop(state_, 1);
@@ -139,7 +125,7 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   if (library.functions.empty()) return refusal("No functions registered");
   lua_pop(state_, 1);
   push_slot(state_, kCallbacksSlot);
-  lua_sethook(state_, count_instructions, LUA_MASKCOUNT, kInstructionsPerHook);  // count as if it had been cached
+  count_instructions_of(state_);  // count as if it had been cached
   return library;
 }
 

@@ -30,8 +30,6 @@ void add_register_function(lua_State* state);
 int describe_error(lua_State* state);
 // Raises {err = "ERR message"}, as the functions of `redis` do.
 [[noreturn]] void raise_redis_error(lua_State* state, std::string_view message);
-// Collects all garbage.
-void collect(lua_State* state);
 
 // A function of Lua's own libraries that scripts get.
 struct Borrowed {

@@ -37,6 +37,15 @@ int math_randomseed(lua_State* state) {
   run_state.random = rand48_state(static_cast<uint32_t>(luaL_checkinteger(state, 1)));
   return 0;
 }
+
+// It takes a round for each bit between the two numbers.
+int prepare_fmod(lua_State* state) {
+  int dividend = 0, divisor = 0;
+  std::frexp(lua_tonumber(state, 1), &dividend);
+  std::frexp(lua_tonumber(state, 2), &divisor);
+  spend(2 * static_cast<uint64_t>(std::abs(dividend - divisor)));
+  return 0;
+}
 }  // namespace
 
 void push_math_library(lua_State* state) {
@@ -44,9 +53,12 @@ void push_math_library(lua_State* state) {
   for (const char* name : {"abs", "ceil", "deg", "floor", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt"}) {
     borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .steps_per_argument = 3}});
   }
-  for (const char* name : {"acos", "asin", "atan", "atan2", "cos", "cosh", "exp", "fmod", "log", "log10", "mod", "pow",
-                           "sin", "sinh", "tan", "tanh"}) {
+  for (const char* name :
+       {"acos", "asin", "atan", "atan2", "cos", "cosh", "exp", "log", "log10", "pow", "sin", "sinh", "tan", "tanh"}) {
     borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
+  }
+  for (const char* name : {"fmod", "mod"}) {
+    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = prepare_fmod}});
   }
   set_functions(state, {{"random", math_random}, {"randomseed", math_randomseed}});
   lua_pushnumber(state, std::numbers::pi);

@@ -10,12 +10,16 @@
 
 #include "server/lua/engine.h"
 
+struct lua_State;
+
 namespace cairn::server::lua {
 
 enum class Halt : uint8_t { kNone, kByHost, kNoMemory, kLongReply };
 
 struct Meter {
-  Host* host = nullptr;  // null: nothing is limited
+  Host* host = nullptr;          // null: nothing is limited
+  lua_State* running = nullptr;  // the coroutine, or the main state
+  int instructions_per_hook = 0;
   uint64_t steps_reported = 0;
   uint64_t steps_pending = 0;
   uint64_t allocation_steps_free = 0;
@@ -27,11 +31,15 @@ struct Meter {
 };
 inline constinit thread_local Meter meter;
 
+inline constexpr int kInstructionsPerHook = 200;  // at most
 inline constexpr uint64_t kStepsPerReport = 1000;
 inline constexpr size_t kCopiedBytesPerStep = 8;
 
-void start_meter(Host& host);
+void start_meter(Host& host, lua_State* state);
 void stop_meter();
+// For the coroutine that runs from now on. Its count starts anew.
+void count_instructions_of(lua_State* state);
+void collect_garbage(lua_State* state);
 
 [[noreturn]] void halt(Halt reason);
 void pass_on_halt(int status);

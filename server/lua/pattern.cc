@@ -55,9 +55,9 @@ std::optional<size_t> Matcher::match_at(size_t start) {
 
 void Matcher::push_capture(size_t number) {
   if (number == 0 && count_ == 0) return push_text(state_, whole_);
-  if (number >= count_) raise_text(state_, "invalid capture index");
+  if (number >= count_) fail("invalid capture index");
   const auto [start, length] = captures_[number];
-  if (length == kOpen) raise_text(state_, "unfinished capture");
+  if (length == kOpen) fail("unfinished capture");
   if (length == kPosition) return lua_pushinteger(state_, static_cast<lua_Integer>(start + 1));
   push_text(state_, subject_.substr(start, length));
 }
@@ -67,6 +67,11 @@ int Matcher::push_captures() {
   luaL_checkstack(state_, static_cast<int>(count), "too many captures");
   for (size_t i = 0; i < count; ++i) push_capture(i);
   return static_cast<int>(count);
+}
+
+void Matcher::fail(std::string_view message) const {
+  spend(800 * static_cast<uint64_t>(depth_));  // for unwinding
+  raise_text(state_, message);
 }
 
 size_t Matcher::match(size_t at, size_t item) {
@@ -84,7 +89,7 @@ size_t Matcher::match(size_t at, size_t item) {
       item += 2;
     } else if (first == '%' && second == 'f') {
       item += 2;
-      if (pattern_at(item) != '[') raise_text(state_, "missing '[' after '%f' in pattern");
+      if (pattern_at(item) != '[') fail("missing '[' after '%f' in pattern");
       const size_t end = end_of_class(item);
       if (class_has(at > 0 ? subject_[at - 1] : '\0', item, end)) return kNoMatch;
       if (!class_has(at < subject_.size() ? subject_[at] : '\0', item, end)) return kNoMatch;
@@ -109,14 +114,14 @@ size_t Matcher::match(size_t at, size_t item) {
 }
 
 size_t Matcher::match_deeper(size_t at, size_t item) {
-  if (++depth_ > kBacktrackingDepthMax) raise_text(state_, "pattern too complex");
+  if (++depth_ > kBacktrackingDepthMax) fail("pattern too complex");
   const size_t end = match(at, item);
   --depth_;
   return end;
 }
 
 size_t Matcher::open_capture(size_t at, size_t item) {
-  if (count_ == captures_.size()) raise_text(state_, "too many captures");
+  if (count_ == captures_.size()) fail("too many captures");
   const bool position = pattern_at(item) == ')';
   captures_[count_++] = {at, position ? kPosition : kOpen};
   const size_t end = match_deeper(at, item + position);
@@ -132,7 +137,7 @@ size_t Matcher::close_capture(size_t at, size_t item) {
     if (end == kNoMatch) captures_[i].length = kOpen;
     return end;
   }
-  raise_text(state_, "invalid pattern capture");
+  fail("invalid pattern capture");
 }
 
 size_t Matcher::match_longest(size_t at, size_t item, size_t item_end) {
@@ -152,7 +157,7 @@ size_t Matcher::match_shortest(size_t at, size_t item, size_t item_end) {
 }
 
 size_t Matcher::skip_balanced(size_t at, size_t item) {
-  if (item + 2 > pattern_.size()) raise_text(state_, "unbalanced pattern");
+  if (item + 2 > pattern_.size()) fail("unbalanced pattern");
   const char opener = pattern_[item], closer = pattern_[item + 1];
   if (at == subject_.size() || subject_[at] != opener) return kNoMatch;
   for (size_t open = 1; ++at < subject_.size();) {
@@ -168,7 +173,7 @@ size_t Matcher::skip_balanced(size_t at, size_t item) {
 
 size_t Matcher::skip_captured(size_t at, char digit) {
   const auto number = static_cast<size_t>(digit - '1');
-  if (number >= count_ || captures_[number].length == kOpen) raise_text(state_, "invalid capture index");
+  if (number >= count_ || captures_[number].length == kOpen) fail("invalid capture index");
   const auto [start, length] = captures_[number];
   if (length == kPosition) return kNoMatch;
   spend_on_copy(length);
@@ -177,7 +182,7 @@ size_t Matcher::skip_captured(size_t at, char digit) {
 
 size_t Matcher::end_of_class(size_t item) {
   if (pattern_[item] == '%') {
-    if (item + 1 == pattern_.size()) raise_text(state_, "malformed pattern (ends with '%')");
+    if (item + 1 == pattern_.size()) fail("malformed pattern (ends with '%')");
     return item + 2;
   }
   if (pattern_[item] != '[') return item + 1;
@@ -188,7 +193,7 @@ size_t Matcher::end_of_class(size_t item) {
     spend(i - item);
     return i + 1;
   }
-  raise_text(state_, "malformed pattern (missing ']')");
+  fail("malformed pattern (missing ']')");
 }
 
 bool Matcher::class_has(char c, size_t item, size_t item_end) const {

@@ -33,6 +33,8 @@ class Matcher {
     size_t length;
   };
 
+  [[noreturn]] void fail(std::string_view message) const;
+
   // `at` is a place in the subject, `item` one in the pattern. They return the end of the match, or kNoMatch.
   size_t match(size_t at, size_t item);
   size_t match_deeper(size_t at, size_t item);

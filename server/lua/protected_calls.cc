@@ -3,7 +3,7 @@
 
 namespace cairn::server::lua {
 namespace {
-constexpr uint64_t kStepsPerResume = 250;  // the hook misses the last instructions of a coroutine
+constexpr uint64_t kStepsPerResume = 2 * kInstructionsPerHook;  // what the hook misses on either side
 
 // An exception takes about a microsecond for each frame of C that it passes. Any level of Lua may have some.
 void spend_on_unwinding(lua_State* failed) {
@@ -77,7 +77,9 @@ bool resume_with(lua_State* state, lua_State* coroutine, int first) {
   if (!lua_checkstack(coroutine, arguments)) raise_text(state, "too many arguments to resume");
   lua_xmove(state, coroutine, arguments);
   lua_setlevel(state, coroutine);
+  count_instructions_of(coroutine);
   const int status = lua_resume(coroutine, arguments);
+  count_instructions_of(state);
   if (status < 0) lua_pop(coroutine, 1);  // not a value: whatever lay there before
   pass_on_halt(status);
   const bool succeeded = status == 0 || status == LUA_YIELD;
@@ -106,7 +108,6 @@ int resume_wrapped(lua_State* state) {
   raise_top(state);
 }
 
-// The new coroutine inherits the hook that counts instructions.
 int coroutine_create(lua_State* state) {
   spend(kStepsPerCall);
   if (!lua_isfunction(state, 1) || lua_iscfunction(state, 1)) raise_bad_argument(state, 1, "Lua function expected");
