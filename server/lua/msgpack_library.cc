@@ -35,7 +35,7 @@ void put_tagged(Text& out, uint64_t tag, uint64_t value = 0, int bytes = 0) {
 
 // With the narrowest tag of the family that has room for `bits`.
 void put_narrowest(Text& out, uint64_t tag, int bytes, uint64_t value, uint64_t bits) {
-  for (; static_cast<uint64_t>(8 * bytes) < bits; bytes *= 2) ++tag;
+  for (; 8 * static_cast<uint64_t>(bytes) < bits; bytes *= 2) ++tag;
   put_tagged(out, tag, value, bytes);
 }
 
