@@ -130,7 +130,7 @@ class RowView {
 
   // For scripts. They call use_key() before each use of a key. False: another command holds it, so they give up.
   virtual bool use_key(std::string_view /*key*/) { return true; }
-  virtual bool cancelled() const { return false; }               // nobody will ask for the result
+  virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
   virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
 
   // Of a command that is done, where several make one evaluation.

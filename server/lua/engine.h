@@ -43,8 +43,8 @@ class Host {
   virtual ~Host() = default;
   // redis.call and redis.pcall. Appends one reply of protocol `proto`, perhaps an error. `argv` is not empty.
   virtual bool call(Words argv, int proto, std::string& reply) = 0;
-  // The run has done, or is about to do, so much work. A step is one instruction of Lua, about 3 ns. The steps of a run
-  // do not depend on earlier runs.
+  // The run has done, or is about to do, so much work. A step is one instruction of Lua, about 3 ns. A few instructions
+  // take far longer, so a host needs a clock too. The steps of a small run do not depend on earlier runs.
   virtual bool spend(uint64_t steps) = 0;
   virtual void log(int level, std::string_view text) = 0;  // redis.log: 0 debug, 1 verbose, 2 notice, 3 warning
   virtual std::string check_command(Words argv) = 0;       // redis.acl_check_cmd: the error to raise, or nothing

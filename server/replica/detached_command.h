@@ -86,7 +86,7 @@ class DetachedCommand final : private RowView {
     if (!used_keys_.contains(key)) used_keys_.emplace(key);
     return true;
   }
-  bool cancelled() const override { return stopped(); }
+  bool script_may_go_on() override { return !stopped(); }
   uint64_t script_time_us() override {
     return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
   }

@@ -10,6 +10,8 @@
 
 namespace cairn::server {
 namespace {
+constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
+
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
   return !is_internal(spec.name) || is_exec(spec) || (spec.flags & kRunsScripts) != 0 ? WorkBudget(units)
@@ -51,12 +53,21 @@ void Evaluator::begin(EvaluationState* state) {
   random_.reset();
   overdue_.reset();
   used_keys_.clear();
+  scripts_began_.reset();
   notices.clear();
   events = audience->events();
   if (state == nullptr) return;
   seed_ = state->seed;
   for (LongString& text : state->chunked) text.used = false;
   for (NewOwner& owner : state->owners) owner.used = false;
+}
+
+// Steps do not bound the time: one instruction of Lua may read a long string.
+bool Evaluator::script_may_go_on() {
+  if (!clock_) return true;
+  const Instant now = clock_();
+  if (!scripts_began_) scripts_began_ = now;
+  return now < *scripts_began_ + kScriptTimeOnLoop || work.expect(WorkBudget::kBackground);
 }
 
 Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {

@@ -68,7 +68,9 @@ class Evaluator final : private RowView {
   Notices take_notices() { return std::exchange(notices, {}); }
 
   // Before the first evaluation. `may_use` says whether the script that runs may use a key.
-  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use) {
+  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use,
+               std::function<Instant()> clock) {
+    clock_ = std::move(clock);
     audience = &listening;
     may_use_ = std::move(may_use);
   }
@@ -123,6 +125,7 @@ class Evaluator final : private RowView {
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
   bool use_key(std::string_view key) override;
+  bool script_may_go_on() override;
   uint64_t script_time_us() override { return script_us_ = std::max(script_us_ + 1, now_ms_ * 1000); }
 
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
@@ -145,6 +148,8 @@ class Evaluator final : private RowView {
   Term term_;
   std::function<bool(std::string_view)> may_use_;
   uint64_t script_us_ = 0;
+  std::function<Instant()> clock_;
+  std::optional<Instant> scripts_began_;  // in this evaluation
   uint64_t leadership_ = 0;
 
   // The present evaluation

@@ -39,7 +39,9 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string des
       receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
   clock_.followed(tablet.applied().time_ms, host_.now());
-  evaluator_.connect(*audience_, [this](std::string_view key) { return queues_.may_use(evaluating_, key); });
+  evaluator_.connect(
+      *audience_, [this](std::string_view key) { return queues_.may_use(evaluating_, key); },
+      [&host] { return host.now(); });
 }
 
 Replica::~Replica() { *alive_ = false; }

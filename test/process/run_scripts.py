@@ -63,7 +63,8 @@ def without_end(workspace):
     terms = [r["term"] for r in cluster.ranges()]
     loops = ["while true do end", "while true do pcall(function() while true do end end) end",
              "while true do redis.call('get', KEYS[1]) end",
-             "string.find(string.rep('a', 5000), '.-.-.-.-b')", "coroutine.wrap(function() while true do end end)()"]
+             "string.find(string.rep('a', 5000), '.-.-.-.-b')", "coroutine.wrap(function() while true do end end)()",
+             "local s = string.rep('1', 1e5) while true do local n = s + 1 end"]
     for turn, loop in enumerate(loops):
         looping, other, behind = (Client(cluster.ports()[(turn + i) % 3]) for i in range(3))
         other("SET", "{k}", 1)

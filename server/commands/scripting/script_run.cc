@@ -57,7 +57,7 @@ class ScriptRun final : private lua::Host {
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
   }
 
-  bool spend(uint64_t steps) override { return ctx_.rows.work.spend_steps(steps) && !ctx_.rows.cancelled(); }
+  bool spend(uint64_t steps) override { return ctx_.rows.work.spend_steps(steps) && ctx_.rows.script_may_go_on(); }
 
   void log(int level, std::string_view text) override {
     if (!within_limits()) return;
