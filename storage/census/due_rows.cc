@@ -97,6 +97,12 @@ bool DueRows::take(uint64_t now_ms, size_t rows_max, std::vector<std::string>& k
 
 void DueRows::forget_before(uint64_t ms) { (void)look(ms - std::min<uint64_t>(ms, 1), kForgottenAtOnce, nullptr); }
 
+uint64_t DueRows::untaken_from_ms() const {
+  if (slots_.empty()) return complete_until_ms_;
+  const uint64_t first = slots_.begin()->first;
+  return std::min(complete_until_ms_, first - std::min(first, kPreciseMs));
+}
+
 void DueRows::clear() {
   slots_.clear();
   bytes_ = 0;

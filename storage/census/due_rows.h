@@ -30,6 +30,9 @@ class DueRows {
   // Rows that have expired before `ms` go; a bounded number of them with each call.
   void forget_before(uint64_t ms);
 
+  // No row that is still to be taken expires before this, whether it is in the index or not.
+  uint64_t untaken_from_ms() const;
+
   // Somebody goes through all rows and adds those to another index that expire from complete_until_ms() on. What is
   // written meanwhile comes here. fill() puts both together.
   void fill_begun() { complete_until_ms_ = kForEver; }

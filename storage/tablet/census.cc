@@ -110,6 +110,7 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
       reads_(reads),
       counts_(tables, reads.mutable_id()),
       due_(due_bytes, tables && tables->expiring == 0 ? DueRows::kForEver : 0),
+      asked_(reads.store().env().clock->now()),
       self_(std::make_shared<TabletCensus*>(this)) {
   if (!tables) arm(kLookAfter);
 }
@@ -245,6 +246,7 @@ void TabletCensus::scan() {
   counts_.count_begun();
   const uint64_t due_from_ms = due_.complete_until_ms();
   filling_ = due_from_ms != DueRows::kForEver;
+  fill_from_ms_ = due_from_ms;
   if (filling_) due_.fill_begun();
   const uint64_t now_ms = std::max(taken_ms_, tablet_.applied().time_ms);
   const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify, due_.bytes_max(),
@@ -285,8 +287,14 @@ void TabletCensus::scanned(RowScan& scan) {
 
 bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {
   taken_ms_ = std::max(taken_ms_, now_ms);
+  asked_ = reads_.store().env().clock->now();
   if (now_ms + kFillAheadMs >= due_.complete_until_ms()) scan();
   return due_.take(now_ms, rows_max, keys);
+}
+
+uint64_t TabletCensus::awaited_from_ms(Duration patience) const {
+  if (reads_.store().env().clock->now() >= asked_ + patience) return DueRows::kForEver;
+  return std::min(due_.untaken_from_ms(), filling_ ? fill_from_ms_ : DueRows::kForEver);
 }
 
 }  // namespace cairn::storage

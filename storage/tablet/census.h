@@ -51,6 +51,9 @@ class TabletCensus {
   std::optional<RowSum> tables() const { return counts_.tables(); }
   void count(std::move_only_function<void(Result<RowSum>)> done);
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
+  // Rows that expire from then on are still to be taken, so no compaction may drop them: their owner would not learn
+  // of it. kForEver where nobody has called take_due() for `patience`, as on a follower.
+  uint64_t awaited_from_ms(Duration patience) const;
   // Of rows in SSTables, about as they lie there, that are deleted or overwritten: what the lookups have found.
   uint64_t hidden_bytes() const { return hidden_bytes_; }
   void dropped(uint64_t bytes) { hidden_bytes_ -= std::min(hidden_bytes_, bytes); }  // by a compaction
@@ -89,8 +92,10 @@ class TabletCensus {
   Instant scan_again_ = 0;  // not before
   Instant scan_began_ = 0;
   uint64_t hidden_bytes_ = 0;
-  Instant looked_up_ = 0;  // the newest time that rows were
-  uint64_t taken_ms_ = 0;  // time of the newest take_due()
+  Instant looked_up_ = 0;      // the newest time that rows were
+  uint64_t taken_ms_ = 0;      // time of the newest take_due()
+  Instant asked_;              // when that call came, or when this was made
+  uint64_t fill_from_ms_ = 0;  // while `filling_`: the scan brings the rows that expire from then on
   bool armed_ = false;
   std::shared_ptr<TabletCensus*> self_;  // jobs find nothing once it is gone
 };

@@ -78,7 +78,7 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
   if (last) applied_ = position;
   account();
   if (!last) return {};
-  if (dead_before_ms() >= next_dead_ms_) {
+  if (applied_.time_ms >= next_dead_ms_ && dead_before_ms() >= next_dead_ms_) {
     next_dead_ms_ = ~0ull;  // until the version changes
     store_.env().loop->post([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->maybe_compact();
@@ -225,6 +225,13 @@ void TabletImpl::count(std::move_only_function<void(Result<RowSum>)> done) {
   if (!error && !census_) error = {ErrorCode::kInvalidArgument, "no rows are counted"};
   if (error) return answer_later<RowSum>(*store_.env().loop, std::move(done), *error);
   census_->count(std::move(done));
+}
+
+uint64_t TabletImpl::dead_before_ms() const {
+  const uint64_t grace_ms = store_.options().expired_grace_ms;
+  const uint64_t ms =
+      census_ ? std::min(applied_.time_ms, census_->awaited_from_ms(grace_ms * kMillisecond)) : applied_.time_ms;
+  return ms - std::min(ms, grace_ms);
 }
 
 bool TabletImpl::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {

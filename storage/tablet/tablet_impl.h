@@ -124,9 +124,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);
   void new_census(std::optional<RowSum> rows);
   // Rows that have expired by then may go in compactions.
-  uint64_t dead_before_ms() const {
-    return applied_.time_ms - std::min(applied_.time_ms, store_.options().expired_grace_ms);
-  }
+  uint64_t dead_before_ms() const;
   bool scan(const RowPage& page, uint64_t steps_max,
             const std::function<bool(std::string_view, std::string_view)>& visit);
   void account();

@@ -262,7 +262,28 @@ TEST_CASE("a table of expired rows counts as obsolete and goes when its time has
   CHECK(f.tablet()->stats().amplification.live_bytes == 0);
   f.machine.settle();
   CHECK(f.tablet()->stats().sstable_bytes > 0);
+  std::vector<std::string> keys;
+  f.tablet()->take_due(20'500, 1000, keys);
   put(f.tablet(), 2200, "x", "");
+  f.machine.settle();
+  CHECK(f.tablet()->stats().sstable_bytes == 0);
+}
+
+TEST_CASE("expired rows stay beyond their time until their owner has taken them") {
+  Counted f(1);
+  f.options.expired_grace_ms = 60'000;
+  f.options.expiry = [](std::string_view key, std::string_view value) { return classify(key, value).expiry_ms; };
+  REQUIRE(f.open());
+  for (uint64_t i = 1; i <= 500; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e20000");
+  f.tablet()->flush();
+  f.machine.settle();
+  std::vector<std::string> keys;
+  f.tablet()->take_due(90'000, 10, keys);
+  put(f.tablet(), 9000, "x", "");  // 90 s
+  f.machine.settle();
+  CHECK(f.tablet()->stats().sstable_bytes > 0);
+  f.tablet()->take_due(90'000, 1000, keys);
+  put(f.tablet(), 9001, "x", "");
   f.machine.settle();
   CHECK(f.tablet()->stats().sstable_bytes == 0);
 }
