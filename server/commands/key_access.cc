@@ -102,9 +102,10 @@ KeyState KeyAccess::load_expiring(size_t fields_max) {
   KeyLookups ignored;
   KeyLookups& lookups = ctx_.lookups != nullptr ? *ctx_.lookups : ignored;
   if (ctx_.asking) ++(row.state == RowState::kAbsent ? lookups.misses : lookups.hits);
-  if (row.state == RowState::kAbsent) return KeyState::kAbsent;
+  if (row.state == RowState::kAbsent) return missed();
   if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
   found_ = true;
+  new_ = false;
   if (meta_.expire_ms != 0 && meta_.expire_ms <= ctx_.rows.now_ms()) {
     ++lookups.expired;
     if (ctx_.asking) {
@@ -112,11 +113,18 @@ KeyState KeyAccess::load_expiring(size_t fields_max) {
       ++lookups.misses;
     }
     drop();
-    return KeyState::kAbsent;
+    notify(ctx_, kExpiredEvent, "expired", user_key_);
+    return missed();
   }
   if (!has_due_fields(ctx_, meta_)) return KeyState::kFound;
   if (!FieldExpiries(ctx_, *this).delete_due(fields_max)) return KeyState::kNeedsRows;
-  return found_ ? peek() : KeyState::kAbsent;
+  return found_ ? peek() : missed();
+}
+
+KeyState KeyAccess::missed() {
+  new_ = true;
+  if (ctx_.asking) notify(ctx_, kKeyMissEvent, "keymiss", user_key_);
+  return KeyState::kAbsent;
 }
 
 KeyState KeyAccess::load_text() {
@@ -249,6 +257,16 @@ void KeyAccess::drop() {
   meta_ = {};
 }
 
+void KeyAccess::erase() {
+  if (found_) notify(ctx_, kGenericEvent, "del", user_key_);
+  drop();
+}
+
+void KeyAccess::put_meta(std::string_view value) {
+  ctx_.rows.put(meta_key_, value);
+  if (std::exchange(new_, false)) notify(ctx_, kNewKeyEvent, "new", user_key_);
+}
+
 void KeyAccess::put_string(std::string_view head, std::string_view tail, uint64_t expire_ms) {
   std::string& value = cleared(scratch().own_value);
   const size_t size = head.size() + tail.size();
@@ -260,7 +278,7 @@ void KeyAccess::put_string(std::string_view head, std::string_view tail, uint64_
     value.append(head);
     value.append(tail);
   }
-  ctx_.rows.put(meta_key_, value);
+  put_meta(value);
   drop_rows();
   if (size > ctx_.rows.whole_bytes_max()) mark_key(ctx_, key_prefix());
 }

@@ -5,8 +5,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "server/commands/command.h"
+#include "server/commands/messages/events.h"
 #include "server/commands/row_format.h"
 
 namespace cairn::server {
@@ -25,6 +27,22 @@ enum class KeyState : uint8_t {
   kCorrupt,  // the evaluator answers kCorruptRow and leaves the row alone
 };
 
+// While it lives, the keys that are loaded are asked for, or are not: only then do they count as hits and misses, and
+// an absent one sends `keymiss`. A command that writes asks for its sources.
+class Asking {
+ public:
+  explicit Asking(EvalContext& ctx, bool asking = true) : ctx_(ctx), before_(std::exchange(ctx.asking, asking)) {}
+  Asking(const Asking&) = delete;
+  Asking& operator=(const Asking&) = delete;
+  ~Asking() { ctx_.asking = before_; }
+
+ private:
+  EvalContext& ctx_;
+  const bool before_;
+};
+
+// It sends the events that do not depend on the command: `expired`, `keymiss` and `new`.
+//
 // Thread safety: none, but objects on different threads are independent. The scratch memory behind
 // `meta_key()` belongs to the thread: one KeyAccess is alive at a time.
 class KeyAccess {
@@ -72,11 +90,13 @@ class KeyAccess {
 
   // Deletes the key with all its rows. Requires: load() was called, or the key has no element rows.
   void drop();
+  // As DEL does: with the event, if the key was found. Requires: load() was called.
+  void erase();
   // Replaces whatever the key holds by a string (`head` followed by `tail`, which may point into
   // meta().payload). Requires: as drop(). `expire_ms` 0: never. A long one is written in chunks.
   void put_string(std::string_view head, std::string_view tail, uint64_t expire_ms);
   // Writes the meta row. `value` must not point into the scratch of this class.
-  void put_meta(std::string_view value) { ctx_.rows.put(meta_key_, value); }
+  void put_meta(std::string_view value);
   // Writes the meta row with another expiry and the same payload. Requires: found().
   void set_expiry(uint64_t expire_ms);
 
@@ -88,12 +108,14 @@ class KeyAccess {
 
  private:
   void drop_rows();
+  KeyState missed();
 
   EvalContext& ctx_;
   std::string_view user_key_;
   uint16_t slot_;
   bool loaded_ = false;
   bool found_ = false;
+  bool new_ = false;  // it was absent when it was loaded, and has not been written since
   std::string& meta_key_;
   MetaRow meta_;
 };
@@ -164,9 +186,13 @@ inline Answered load_text(EvalContext& ctx, KeyAccess& key) {
   if (!answered && key.meta().type() != ValueType::kString) answered = fail(ctx, kWrongType);
   return answered;
 }
-// Before a key is overwritten: goes on without reading where it certainly has no element rows.
+// Whether a key that is overwritten may have to be read: for its element rows, or for the event `new`.
+inline bool may_need_old_row(EvalContext& ctx, const KeyAccess& key) {
+  return notifies(ctx, kNewKeyEvent) || ctx.rows.may_be_exploded(key.meta_key());
+}
+// Before a key is overwritten: goes on without reading where that is possible.
 inline Answered load_to_overwrite(EvalContext& ctx, KeyAccess& key) {
-  if (!ctx.rows.may_be_exploded(key.meta_key()) || key.unmarked()) return std::nullopt;
+  if (!may_need_old_row(ctx, key) || (!notifies(ctx, kNewKeyEvent) && key.unmarked())) return std::nullopt;
   return load_key(ctx, key);
 }
 

@@ -33,9 +33,9 @@ class RowOrder {
   std::vector<std::pair<uint64_t, size_t>> sorted_;
 };
 
-// Of `keys`, or of every `step`-th of them.
-inline RowOrder order_of_keys(Argv keys, size_t step = 1) {
-  return {keys.size() / step, [&](size_t i) {
+// Of `keys`, or of every `step`-th of them. With keyspace notifications they stay as they are: events show the order.
+inline RowOrder order_of_keys(const EvalContext& ctx, Argv keys, size_t step = 1) {
+  return {ctx.rows.events != 0 ? 0 : keys.size() / step, [&](size_t i) {
             const std::string_view key = keys[i * step];
             return uint64_t{sharding::key_slot(key)} << 32 | hash32(key);
           }};

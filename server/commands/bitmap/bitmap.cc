@@ -147,6 +147,7 @@ std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
 
 // Goes on with the length of the longest source. All rows are asked for together.
 Answered longest_source(EvalContext& ctx, Argv keys, size_t& longest) {
+  const Asking asking(ctx);
   bool needs_rows = false;
   std::string_view error;
   for (const std::string_view user_key : keys) {
@@ -280,18 +281,20 @@ std::optional<uint64_t> new_value(const FieldOp& op, uint64_t old) {
   return left > 0 ? all >> 1 : ~(all >> 1);
 }
 
-// True: the field has another value now.
-bool run_field_op(RespWriter& reply, std::string& text, const FieldOp& op) {
+enum class FieldResult : uint8_t { kNotWritten, kSame, kChanged };
+
+FieldResult run_field_op(RespWriter& reply, std::string& text, const FieldOp& op) {
   const uint64_t old = read_field(text, op);
   const std::optional<uint64_t> value = op.kind == FieldOp::Kind::kGet ? old : new_value(op, old);
   if (!value) {
     reply.null();
-    return false;
+    return FieldResult::kNotWritten;
   }
   reply.integer(static_cast<int64_t>(op.kind == FieldOp::Kind::kSet ? old : *value));
-  if (*value == old) return false;
+  if (op.kind == FieldOp::Kind::kGet) return FieldResult::kNotWritten;
+  if (*value == old) return FieldResult::kSame;
   write_field(text, op, *value);
-  return true;
+  return FieldResult::kChanged;
 }
 
 EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
@@ -306,6 +309,7 @@ EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
   if (writes && !may_write) return fail(ctx, "ERR BITFIELD_RO only supports the GET subcommand");
   if (bytes_min > kStringBytesMax) return fail(ctx, kBadOffset);
 
+  const Asking asking(ctx, !writes);
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_text(ctx, key)) return *answered;
   ctx.reply.array(ops.size());
@@ -313,10 +317,13 @@ EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
     for (const FieldOp& op : ops) ctx.reply.integer(static_cast<int64_t>(read_field(key.meta().payload, op)));
     return EvalStatus::kDone;
   }
-  bool changed = !key.found() || bytes_min > key.text_size();
+  const bool grown = !key.found() || bytes_min > key.text_size();
   std::string& text = editable_copy(key, bytes_min);
-  for (const FieldOp& op : ops) changed = run_field_op(ctx.reply, text, op) || changed;
-  if (changed) key.put_string(text, {}, key.meta().expire_ms);
+  FieldResult most = FieldResult::kNotWritten;
+  for (const FieldOp& op : ops) most = std::max(most, run_field_op(ctx.reply, text, op));
+  if (!grown && most != FieldResult::kChanged) return EvalStatus::kDone;
+  key.put_string(text, {}, key.meta().expire_ms);
+  if (most != FieldResult::kNotWritten) notify(ctx, kStringEvent, "setbit", argv[1]);
   return EvalStatus::kDone;
 }
 
@@ -331,6 +338,7 @@ Answered set_bit_in_chunk(EvalContext& ctx, KeyAccess& key, uint64_t offset, boo
     std::string changed(part);
     set_bit(changed, offset % 8, bit);
     if (const Answered answered = go_on(ctx, key.put_part(byte, changed))) return answered;
+    notify(ctx, kStringEvent, "setbit", key.user_key());
   }
   return answer(ctx, before ? 1 : 0);
 }
@@ -352,6 +360,7 @@ EvalStatus evaluate_setbit(EvalContext& ctx, Argv argv) {
   set_bit(text, offset, bit != 0);
   answer(ctx, before ? 1 : 0);
   key.put_string(text, {}, key.meta().expire_ms);
+  notify(ctx, kStringEvent, "setbit", argv[1]);
   return EvalStatus::kDone;
 }
 
@@ -428,9 +437,10 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   KeyAccess target(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, target)) return *answered;
   if (result.empty()) {
-    target.drop();
+    target.erase();
   } else {
     target.put_string(result, {}, 0);
+    notify(ctx, kStringEvent, "set", argv[2]);
   }
   return answer(ctx, static_cast<int64_t>(result.size()));
 }

@@ -32,6 +32,7 @@ Collection::Collection(Call& call, std::string_view key, Encoding encoding)
   const KeyState state = access.load();
   call.take(state);
   if (state == KeyState::kFound) meta_ = access.meta();
+  existed = exists();
   if (exists() && !wrong_type()) decode();
 }
 
@@ -228,6 +229,17 @@ void Collection::save(std::string_view header) {
     put_bytes(row, value);
   }
   call_.ctx.rows.put(row_key_.erase(key_prefix_bytes_) += static_cast<char>(sharding::RowKind::kMeta), row);
+  if (!existed) notify(call_.ctx, kNewKeyEvent, "new", key_);
+}
+
+void Collection::send_events(std::string_view event, bool stored) const {
+  const EventClass of = encoding_ == Encoding::kList        ? kListEvent
+                        : encoding_ == Encoding::kSet       ? kSetEvent
+                        : encoding_ == Encoding::kSortedSet ? kSortedSetEvent
+                                                            : kStreamEvent;
+  const bool gone = count == 0 && encoding_ != Encoding::kStream;
+  if (!gone || !stored) notify(call_.ctx, of, event, key_);
+  if (gone && existed) notify(call_.ctx, kGenericEvent, "del", key_);
 }
 
 }  // namespace cairn::server

@@ -66,15 +66,25 @@ class Collection {
   // Of a new collection that is certainly going to be saved with so many elements: many are not gathered in memory
   // first.
   void reserve(uint64_t elements);
-  // Writes the meta row, or deletes the key if it is empty and no stream. This object is not used afterwards.
+  // Writes the meta row, or deletes the key if it is empty and no stream. Only the next two are used afterwards.
   void save(std::string_view header = {});
+  // Sends the event of a change, in the class of the type, and `del` if the change has left nothing.
+  void announce(std::string_view event) const {
+    if (call_.ctx.rows.events != 0) send_events(event, false);
+  }
+  // The same where the collection has replaced the key: an empty result is only a deletion.
+  void announce_stored(std::string_view event) const {
+    if (call_.ctx.rows.events != 0) send_events(event, true);
+  }
 
   uint64_t count = 0;     // of elements; the type maintains it
   bool outgrown = false;  // Redis would have given up its compact encoding
   uint64_t expire_ms = 0;
+  bool existed = false;  // before the command, with any type; otherwise save() sends `new`
 
  private:
   void decode();
+  void send_events(std::string_view event, bool stored) const;
   bool scan_pages(const Interval& names, const Scan& how, const Visit& visit);
   bool fits_inline() const;
   void explode();

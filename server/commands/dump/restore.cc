@@ -77,8 +77,8 @@ void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
     group.create();
     group.last_id = dumped.last_id;
     group.entries_read = dumped.entries_read;
-    for (const Delivery& delivery : dumped.deliveries) group.deliver({}, delivery);
-    for (const auto& [consumer, seen_ms] : dumped.consumers) group.see_consumer(consumer, seen_ms);
+    for (const auto& [consumer, seen_ms] : dumped.consumers) group.restore_consumer(consumer, seen_ms);
+    for (const Delivery& delivery : dumped.deliveries) group.add_delivery(delivery);
     group.save();
   }
   stream.rows.expire_ms = expire_ms;
@@ -89,7 +89,9 @@ void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
 void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   const std::string_view key = call.argv[1];
   switch (value.type) {
-    case ValueType::kString: return KeyAccess(call.ctx, key).put_string(value.items[0], {}, expire_ms);
+    case ValueType::kString:
+      notify(call.ctx, kNewKeyEvent, "new", key);
+      return KeyAccess(call.ctx, key).put_string(value.items[0], {}, expire_ms);
     case ValueType::kHash: return restore_hash(call, value, expire_ms);
     case ValueType::kStream: return restore_stream(call, value, expire_ms);
     case ValueType::kList: {
@@ -130,9 +132,11 @@ void run_restore(Call& call) {
   const uint64_t now = call.ctx.rows.now_ms();
   const uint64_t expire_ms =
       std::min<uint64_t>(static_cast<uint64_t>(ttl) + (ttl == 0 || options.absolute ? 0 : now), kIntegerMax);
-  key.drop();
-  if (expire_ms == 0 || expire_ms > now) restore_value(call, *value, expire_ms);
   call.reply.ok();
+  if (expire_ms != 0 && expire_ms <= now) return key.erase();
+  key.drop();
+  restore_value(call, *value, expire_ms);
+  notify(call.ctx, kGenericEvent, "restore", call.argv[1]);
 }
 
 }  // namespace cairn::server

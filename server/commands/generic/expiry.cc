@@ -63,9 +63,10 @@ EvalStatus expire(EvalContext& ctx, Argv argv, bool seconds, bool relative, std:
                        (conditions.lt && has_expiry && when >= current);
   if (refused) return answer(ctx, 0);
   if (when <= now) {
-    key.drop();
+    key.erase();
   } else {
     key.set_expiry(static_cast<uint64_t>(when));
+    notify(ctx, kGenericEvent, "expire", argv[1]);
   }
   return answer(ctx, 1);
 }
@@ -96,6 +97,7 @@ EvalStatus evaluate_persist(EvalContext& ctx, Argv argv) {
   if (const Answered answered = load_key(ctx, key)) return *answered;
   if (key.meta().expire_ms == 0) return answer(ctx, 0);
   key.set_expiry(0);
+  notify(ctx, kGenericEvent, "persist", argv[1]);
   return answer(ctx, 1);
 }
 

@@ -8,6 +8,7 @@
 #include "server/commands/arguments.h"
 #include "server/commands/collection/call.h"
 #include "server/commands/generic/generic_commands.h"
+#include "server/commands/generic/value_commands.h"
 #include "server/commands/row_order.h"
 #include "server/commands/session_commands.h"
 #include "sharding/key_encoding.h"
@@ -24,7 +25,7 @@ EvalStatus for_each_key(EvalContext& ctx, Argv argv, bool count_corrupt, OnFound
   int64_t count = 0;
   bool needs_rows = false;
   const Argv keys = argv.subspan(1);
-  const RowOrder order = order_of_keys(keys);
+  const RowOrder order = order_of_keys(ctx, keys);
   for (size_t i = 0; i < keys.size(); ++i) {
     KeyAccess key(ctx, keys[order[i]]);
     switch (key.load()) {
@@ -44,6 +45,7 @@ EvalStatus for_each_key(EvalContext& ctx, Argv argv, bool count_corrupt, OnFound
 // ---- RENAME and COPY ----
 
 constexpr uint64_t kCopiedPageBytes = 1u << 20;
+constexpr std::string_view kSameObject = "ERR source and destination objects are the same";
 
 struct Pair {
   MetaRow from;  // its payload stays valid until its row is written; that of a string is all of it
@@ -52,9 +54,10 @@ struct Pair {
 };
 
 // Goes on with two keys that are found or absent; both are asked for together.
-Answered load_pair(EvalContext& ctx, Argv argv, Pair& pair) {
+Answered load_pair(EvalContext& ctx, Argv argv, bool asks_for_source, Pair& pair) {
   Answered first, second;
   {
+    const Asking asking(ctx, asks_for_source);
     KeyAccess from(ctx, argv[1]);
     first = go_on(ctx, from.load_text());
     pair.from = from.meta();
@@ -85,6 +88,7 @@ void copy_rows(Call& call, const std::string& from, const std::string& to) {
 Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
   KeyAccess to(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, to)) return answered;
+  if (to.found()) notify(ctx, kNewKeyEvent, "new", argv[2]);  // as in Redis, it is deleted and made again
   to.drop();
   if (from.type() == ValueType::kString) {
     to.put_string(from.payload, {}, from.expire_ms);
@@ -116,7 +120,7 @@ Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
 EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   const auto done = [&] { return only_new ? answer(ctx, 1) : answer_ok(ctx); };
   Pair pair;
-  if (const Answered answered = load_pair(ctx, argv, pair)) return *answered;
+  if (const Answered answered = load_pair(ctx, argv, false, pair)) return *answered;
   if (!pair.from_found) return fail(ctx, "ERR no such key");
   if (only_new && pair.to_found) return answer(ctx, 0);
   if (argv[1] == argv[2]) return done();
@@ -124,25 +128,32 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   KeyAccess from(ctx, argv[1]);
   from.load();
   from.drop();
+  notify(ctx, kGenericEvent, "rename_from", argv[1]);
+  notify(ctx, kGenericEvent, "rename_to", argv[2]);
   return done();
+}
+
+// False: it is not 0, the only one, and an error was written.
+bool read_database(EvalContext& ctx, std::string_view text) {
+  int64_t database = 0;
+  if (!read_integer(ctx, text, database)) return false;
+  if (database != static_cast<int32_t>(database)) {
+    ctx.reply.error("ERR value is out of range, value must between -2147483648 and 2147483647");
+  } else if (database != 0) {
+    ctx.reply.error("ERR DB index is out of range");
+  }
+  return database == 0;
 }
 
 // False: an error was written.
 bool parse_copy_options(EvalContext& ctx, Argv argv, bool& replace) {
   for (size_t i = 3; i < argv.size(); ++i) {
-    int64_t database = 0;
     if (equals_ignoring_case(argv[i], "REPLACE")) {
       replace = true;
     } else if (!equals_ignoring_case(argv[i], "DB") || i + 1 == argv.size()) {
       ctx.reply.error(kSyntaxError);
       return false;
-    } else if (!read_integer(ctx, argv[++i], database)) {
-      return false;
-    } else if (database != static_cast<int32_t>(database)) {
-      ctx.reply.error("ERR value is out of range, value must between -2147483648 and 2147483647");
-      return false;
-    } else if (database != 0) {
-      ctx.reply.error("ERR DB index is out of range");
+    } else if (!read_database(ctx, argv[++i])) {
       return false;
     }
   }
@@ -152,7 +163,7 @@ bool parse_copy_options(EvalContext& ctx, Argv argv, bool& replace) {
 }  // namespace
 
 EvalStatus evaluate_del(EvalContext& ctx, Argv argv) {
-  return for_each_key(ctx, argv, false, [](KeyAccess& key) { key.drop(); });
+  return for_each_key(ctx, argv, false, [](KeyAccess& key) { key.erase(); });
 }
 
 EvalStatus evaluate_exists(EvalContext& ctx, Argv argv) {
@@ -172,12 +183,17 @@ EvalStatus evaluate_renamenx(EvalContext& ctx, Argv argv) { return rename(ctx, a
 EvalStatus evaluate_copy(EvalContext& ctx, Argv argv) {
   bool replace = false;
   if (!parse_copy_options(ctx, argv, replace)) return EvalStatus::kDone;
-  if (argv[1] == argv[2]) return fail(ctx, "ERR source and destination objects are the same");
+  if (argv[1] == argv[2]) return fail(ctx, kSameObject);
   Pair pair;
-  if (const Answered answered = load_pair(ctx, argv, pair)) return *answered;
+  if (const Answered answered = load_pair(ctx, argv, true, pair)) return *answered;
   if (!pair.from_found || (pair.to_found && !replace)) return answer(ctx, 0);
   if (const Answered answered = copy_key(ctx, argv, pair.from)) return *answered;
+  notify(ctx, kGenericEvent, "copy_to", argv[2]);
   return answer(ctx, 1);
+}
+
+void run_move(Call& call) {
+  if (read_database(call.ctx, call.argv[2])) call.reply.error(kSameObject);
 }
 
 EvalStatus evaluate_flush(EvalContext& ctx, Argv) {

@@ -43,6 +43,7 @@ std::string_view redis_encoding(Call& call, KeyAccess& key) {
 
 void run_object(Call& call) {
   if (call.is(1, "HELP")) return answer_help(*find_command("OBJECT"), call.reply);
+  const Asking asking(call.ctx, false);  // Redis sends no `keymiss` for it
   KeyAccess key(call.ctx, call.argv[2]);
   if (!call.take(key.load()) || !key.found()) return call.reply.null();
   if (call.is(1, "ENCODING")) return call.reply.bulk(redis_encoding(call, key));

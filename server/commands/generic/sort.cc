@@ -67,6 +67,7 @@ class Sort {
   }
 
   bool read_elements() {
+    const Asking asking(call_.ctx);
     const auto add = [&](std::string_view name) {
       elements_.push_back({std::string(name)});
       return call_.spend(WorkBudget::kRow) && call_.hold(sizeof(Element) + 2 * name.size());
@@ -127,7 +128,11 @@ class Sort {
   std::optional<std::string_view> read_value(const std::string& name, std::string_view field) {
     KeyAccess key(call_.ctx, name);
     std::optional<std::string_view> text;
-    if (!call_.take(key.peek()) || !key.found()) return text;
+    if (!call_.take(key.peek())) return text;
+    if (!key.found()) {
+      notify(call_.ctx, kKeyMissEvent, "keymiss", name);
+      return text;
+    }
     if (field.empty() && key.meta().type() == ValueType::kString)
       call_.take(key.read_part(0, key.text_size(), text.emplace()));
     if (field.empty() || key.meta().type() != ValueType::kHash) return text;
@@ -138,12 +143,15 @@ class Sort {
   }
 
   void store(std::string_view key, const std::vector<std::optional<std::string>>& results) {
-    Collection(call_, key, Encoding::kList).drop();
+    Collection before(call_, key, Encoding::kList);
+    before.drop();
     List list(call_, key);
+    list.rows().existed = before.existed;
     if (!call_.ok()) return;
     list.rows().reserve(results.size());
     for (const auto& result : results) list.push(End::kHigh, result.value_or(""));
     list.save();
+    list.rows().announce_stored("sortstore");
     call_.count(results.size());
   }
 

@@ -48,6 +48,7 @@ class GeoSearch {
  public:
   GeoSearch(Call& call, GeoForm form, bool may_store)
       : call_(call),
+        asking_(call.ctx),
         form_(form),
         may_store_(may_store),
         at_(form == GeoForm::kSearch && may_store ? 3 : 2),
@@ -185,10 +186,11 @@ class GeoSearch {
     keys.reserve(found_.size());
     for (Place& place : found_)
       keys.push_back(store_distance_ ? order_key(place.distance, member_of(place.key)) : std::move(place.key));
-    store_scored(call_, target, keys);
+    store_scored(call_, target, keys, form_ == GeoForm::kSearch ? "geosearchstore" : "georadiusstore");
   }
 
   Call& call_;
+  const Asking asking_;
   const GeoForm form_;
   const bool may_store_;
   size_t at_;  // the next argument

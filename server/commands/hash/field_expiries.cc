@@ -79,6 +79,7 @@ bool FieldExpiries::delete_due(size_t most) {
   }
   if (due.size() >= hash.count) {
     key_.drop();
+    announce_deleted_fields(ctx_, key_, "hexpired");
     return true;
   }
   bool complete = true;
@@ -94,6 +95,7 @@ bool FieldExpiries::delete_due(size_t most) {
   }
   hash.count -= due.size();
   save(hash);
+  if (!due.empty()) announce_deleted_fields(ctx_, key_, "hexpired");
   return complete;
 }
 

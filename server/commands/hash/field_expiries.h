@@ -14,6 +14,12 @@ inline bool has_due_fields(const EvalContext& ctx, const MetaRow& hash) {
   return hash.first_due.ms != 0 && hash.first_due.ms <= ctx.rows.now_ms();
 }
 
+// After fields were deleted, perhaps the last one.
+inline void announce_deleted_fields(EvalContext& ctx, const KeyAccess& hash, std::string_view event) {
+  notify(ctx, kHashEvent, event, hash.user_key());
+  if (!hash.found()) notify(ctx, kGenericEvent, "del", hash.user_key());
+}
+
 // Times are milliseconds since 1970, and 0 is none. Without a value, or with false, rows are missing.
 class FieldExpiries {
  public:

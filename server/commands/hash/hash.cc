@@ -2,6 +2,7 @@
 #include <cmath>
 
 #include "server/commands/arguments.h"
+#include "server/commands/hash/field_expiries.h"
 #include "server/commands/hash/hash_access.h"
 #include "server/commands/hash/hash_commands.h"
 
@@ -44,14 +45,18 @@ EvalStatus set_pairs(EvalContext& ctx, Argv argv, std::string_view command, bool
   if (const Answered answered = load_hash(ctx, key)) return *answered;
   int64_t added = 0;
   if (const Answered answered = set_fields(ctx, key, argv.subspan(2), added)) return *answered;
+  notify(ctx, kHashEvent, "hset", argv[1]);
   return count ? answer(ctx, added) : answer_ok(ctx);
 }
 
 // Of a loaded hash or absent key.
-Answered set_field(EvalContext& ctx, KeyAccess& key, std::string_view name, std::string_view value) {
+Answered set_field(EvalContext& ctx, KeyAccess& key, std::string_view name, std::string_view value,
+                   std::string_view event) {
   const std::string_view pair[] = {name, value};
   int64_t added = 0;
-  return set_fields(ctx, key, pair, added, {.keep_expiries = true});
+  const Answered answered = set_fields(ctx, key, pair, added, {.keep_expiries = true});
+  if (!answered) notify(ctx, kHashEvent, event, key.user_key());
+  return answered;
 }
 
 // ---- HGETALL, HKEYS, HVALS ----
@@ -80,7 +85,7 @@ EvalStatus evaluate_hsetnx(EvalContext& ctx, Argv argv) {
   std::optional<uint64_t> size;
   if (const Answered answered = load_size(ctx, key, argv[2], size)) return *answered;
   if (size) return answer(ctx, 0);
-  if (const Answered answered = set_field(ctx, key, argv[2], argv[3])) return *answered;
+  if (const Answered answered = set_field(ctx, key, argv[2], argv[3], "hset")) return *answered;
   return answer(ctx, 1);
 }
 
@@ -92,7 +97,7 @@ EvalStatus evaluate_hincrby(EvalContext& ctx, Argv argv) {
   if (const Answered answered = load_value(ctx, key, argv[2], value)) return *answered;
   if (value && !read_integer(ctx, *value, number, "ERR hash value is not an integer")) return EvalStatus::kDone;
   if (__builtin_add_overflow(number, delta, &number)) return fail(ctx, kWouldOverflow);
-  if (const Answered answered = set_field(ctx, key, argv[2], std::to_string(number))) return *answered;
+  if (const Answered answered = set_field(ctx, key, argv[2], std::to_string(number), "hincrby")) return *answered;
   return answer(ctx, number);
 }
 
@@ -107,7 +112,7 @@ EvalStatus evaluate_hincrbyfloat(EvalContext& ctx, Argv argv) {
   number += delta;
   if (!std::isfinite(number)) return fail(ctx, kWouldBeInfinite);
   const std::string text = format_float(number);
-  if (const Answered answered = set_field(ctx, key, argv[2], text)) return *answered;
+  if (const Answered answered = set_field(ctx, key, argv[2], text, "hincrbyfloat")) return *answered;
   return answer(ctx, std::string_view(text));
 }
 
@@ -178,6 +183,7 @@ EvalStatus evaluate_hdel(EvalContext& ctx, Argv argv) {
   if (const Answered answered = load_hash(ctx, key)) return *answered;
   int64_t removed = 0;
   if (const Answered answered = delete_fields(ctx, key, argv.subspan(2), removed)) return *answered;
+  if (removed > 0) announce_deleted_fields(ctx, key, "hdel");
   return answer(ctx, removed);
 }
 

@@ -63,6 +63,7 @@ void expire_fields(Call& call, const TimeForm& form) {
       call.reply.integer(refused ? 0 : hash.expire(name, ms) ? 1 : 2);
     }
   }
+  hash.announce();
 }
 
 // Answers `with_expiry(hash, name, ms)` for each field that has one.
@@ -74,6 +75,7 @@ void for_expiring_fields(Call& call, Fn with_expiry) {
     const uint64_t ms = hash.expiry(name);
     ms != 0 ? call.count(with_expiry(hash, name, ms)) : call.reply.integer(hash.has(name) ? kNoExpiry : kNoField);
   }
+  hash.announce();
 }
 
 void answer_field_times(Call& call, const TimeForm& form) {
@@ -143,6 +145,7 @@ void run_hgetdel(Call& call) {
   for (const std::string_view name : begin_fields(call, 2, kFieldsNotPositive)) {
     if (hash.write_value(name)) hash.erase(name);
   }
+  hash.announce();
 }
 
 void run_hgetex(Call& call) {
@@ -159,6 +162,7 @@ void run_hgetex(Call& call) {
     if (persist) hash.persist(name);
     if (form != nullptr) hash.expire(name, ms);
   }
+  hash.announce();
 }
 
 void run_hsetex(Call& call) {
@@ -172,7 +176,9 @@ void run_hsetex(Call& call) {
   call.count(allowed);
   if (!allowed) return;
   hash.set(options.pairs, {.keep_expiries = options.keep || options.ms, .explode = options.ms.has_value()});
+  notify(call.ctx, kHashEvent, "hset", call.argv[1]);
   for (size_t i = 0; options.ms && i < options.pairs.size(); i += 2) hash.expire(options.pairs[i], *options.ms);
+  hash.announce();
 }
 
 }  // namespace cairn::server

@@ -43,15 +43,27 @@ class HashView {
   void erase(std::string_view name) {
     int64_t removed = 0;
     call_.take(delete_fields(call_.ctx, key_, {&name, 1}, removed));
+    erased_ = erased_ || removed > 0;
     reload();
   }
-  void persist(std::string_view name) { set_expiry(name, 0); }
+  void persist(std::string_view name) {
+    if (expiry(name) == 0) return;
+    set_expiry(name, 0);
+    persisted_ = true;
+  }
   // Of a field that exists. False: the time has passed, and the field is deleted.
   bool expire(std::string_view name, uint64_t ms) {
     const bool lives = ms > call_.ctx.rows.now_ms();
     if (lives && !key_.exploded()) set({}, {.explode = true});
     lives ? set_expiry(name, ms) : erase(name);
+    expiring_ = expiring_ || lives;
     return lives;
+  }
+  // Sends one event for each kind of change that erase(), persist() and expire() have made.
+  void announce() {
+    if (persisted_) notify(call_.ctx, kHashEvent, "hpersist", key_.user_key());
+    if (expiring_) notify(call_.ctx, kHashEvent, "hexpire", key_.user_key());
+    if (erased_) announce_deleted_fields(call_.ctx, key_, "hdel");
   }
 
  private:
@@ -63,6 +75,7 @@ class HashView {
 
   Call& call_;
   KeyAccess key_;
+  bool erased_ = false, persisted_ = false, expiring_ = false;
 };
 
 }  // namespace cairn::server

@@ -46,6 +46,14 @@ class StoredSketch {
   }
 
   void save() {
+    write();
+    notify(call_.ctx, kStringEvent, "pfadd", key_.user_key());
+  }
+
+  std::string bytes;  // of a sketch in chunks only what was read
+
+ private:
+  void write() {
     hll::void_cached_count(bytes);
     const uint64_t expire_ms = key_.meta().expire_ms;
     if (!hll::is_dense(bytes)) return key_.put_string(bytes, {}, expire_ms);
@@ -63,10 +71,6 @@ class StoredSketch {
     append_chunked_meta(row, expire_ms, version, bytes.size(), kSketchChunkBytes);
     key_.put_meta(row);  // behind the chunks: it says that they belong to a string
   }
-
-  std::string bytes;  // of a sketch in chunks only what was read
-
- private:
   bool in_chunks() const {
     return key_.chunked() && key_.meta().chunk_bytes == kSketchChunkBytes && key_.text_size() == hll::kDenseBytes;
   }
@@ -91,6 +95,7 @@ struct SketchUnion {
 
 // Of all keys of the call. False: the command ends.
 bool unite_sketches(Call& call, SketchUnion& united) {
+  const Asking asking(call.ctx);
   for (const std::string_view key : call.argv.subspan(1)) {
     StoredSketch sketch(call, key);
     if (!call.spend(hll::kRegisters / 64) || !sketch.open() || !sketch.read(0, hll::kDenseBytes)) {

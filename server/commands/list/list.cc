@@ -12,13 +12,21 @@ uint64_t magnitude(int64_t number) {
   return number < 0 ? 0 - static_cast<uint64_t>(number) : static_cast<uint64_t>(number);
 }
 
+std::string_view push_event(End end) { return end == End::kLow ? "lpush" : "rpush"; }
+std::string_view pop_event(End end) { return end == End::kLow ? "lpop" : "rpop"; }
+
+void save_list(List& list, std::string_view event) {
+  list.save();
+  list.rows().announce(event);
+}
+
 void push_elements(Call& call, End end, bool create) {
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   if (!create && list.size() == 0) return call.count(0);
   for (const std::string_view element : call.argv.subspan(2)) list.push(end, element);
   call.count(list.size());
-  list.save();
+  save_list(list, push_event(end));
 }
 
 void write_elements(Call& call, List& list, Slice slice, End from = End::kLow) {
@@ -35,7 +43,7 @@ void pop_elements(Call& call, List& list, End end, int64_t wanted, bool as_array
   if (count == 0) return;
   write_elements(call, list, slice_at(end, list, count), end);
   list.cut(end, count);
-  list.save();
+  save_list(list, pop_event(end));
 }
 
 void pop_list(Call& call, End end, const std::string& name) {
@@ -65,6 +73,8 @@ void move_element(Call& call, End from_end, End to_end) {
   to.push(to_end, moved);
   from.save();
   if (other) other->save();
+  to.rows().announce(push_event(to_end));
+  from.rows().announce(pop_event(from_end));
 }
 
 void parse_and_move(Call& call, bool blocking) {
@@ -161,7 +171,7 @@ void run_lset(Call& call) {
   const Slice slice = slice_of(index, index, list.size());
   if (slice.count == 0) return call.reply.error("ERR index out of range");
   list.set(slice.first, call.argv[3]);
-  list.save();
+  save_list(list, "lset");
   call.reply.ok();
 }
 
@@ -180,10 +190,11 @@ void run_ltrim(Call& call) {
   if (!call.integer(2, start) || !call.integer(3, stop)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
+  if (list.size() == 0) return call.reply.ok();
   const Slice kept = slice_of(start, stop, list.size());
   list.cut(End::kHigh, list.size() - kept.first - kept.count);
   list.cut(End::kLow, kept.first);
-  list.save();
+  save_list(list, "ltrim");
   call.reply.ok();
 }
 
@@ -207,7 +218,7 @@ void run_linsert(Call& call) {
     list.insert(below, above, call.argv[4]);
   }
   call.count(list.size());
-  list.save();
+  save_list(list, "linsert");
 }
 
 void run_lrem(Call& call) {
@@ -232,7 +243,7 @@ void run_lrem(Call& call) {
   if (leading + inner.size() == 0 || !call.ok()) return;
   list.cut(from, leading);
   list.erase(inner);
-  list.save();
+  save_list(list, "lrem");
 }
 
 void run_lpos(Call& call) {

@@ -31,9 +31,13 @@ std::string event_classes_text(uint32_t classes);                       // as CO
 
 void send_event(EvalContext& ctx, std::string_view event, std::string_view key);
 
+// Whether one of these classes is on, and somebody may listen.
+inline bool notifies(const EvalContext& ctx, uint32_t classes) { return (ctx.rows.events & classes) != 0; }
+
 // The notification leaves when the evaluation's effects are committed, and never if it is undone.
 inline void notify(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
-  if ((ctx.rows.events & of) != 0) send_event(ctx, event, key);
+  if (notifies(ctx, of)) [[unlikely]]
+    send_event(ctx, event, key);
 }
 
 }  // namespace cairn::server

@@ -8,6 +8,11 @@
 namespace cairn::server {
 namespace {
 
+void save_set(Collection& set, std::string_view event) {
+  set.save();
+  set.announce(event);
+}
+
 void change_members(Call& call, bool wanted) {
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
@@ -15,7 +20,7 @@ void change_members(Call& call, bool wanted) {
   const RowOrder order = order_of_fields(members);
   uint64_t changed = 0;
   for (size_t i = 0; i < members.size(); ++i) changed += set_membership(set, members[order[i]], wanted);
-  if (changed > 0) set.save();
+  if (changed > 0) save_set(set, wanted ? "sadd" : "srem");
   call.count(changed);
 }
 
@@ -26,6 +31,7 @@ void answer_members(Collection& set) {
 
 // False: the command ends.
 bool combine_sets(Call& call, Algebra algebra, Argv keys, const std::function<bool(std::string_view)>& visit) {
+  const Asking asking(call.ctx);
   std::deque<Collection> sets;
   for (const std::string_view key : keys) sets.emplace_back(call, key, Encoding::kSet);
   if (!std::ranges::all_of(sets, &Collection::usable)) return false;
@@ -46,7 +52,7 @@ void answer_combined_sets(Call& call, Algebra algebra) {
   call.reply.buffer().insert(start, header);
 }
 
-void store_combined_sets(Call& call, Algebra algebra) {
+void store_combined_sets(Call& call, Algebra algebra, std::string_view event) {
   Collection target(call, call.argv[1], Encoding::kSet);
   std::vector<std::string> members;
   const auto collect = [&](std::string_view member) {
@@ -57,6 +63,7 @@ void store_combined_sets(Call& call, Algebra algebra) {
   target.drop();
   fill_set(target, members);
   target.save();
+  target.announce_stored(event);
   call.count(members.size());
 }
 
@@ -94,8 +101,8 @@ void run_smove(Call& call) {
   if (!from.usable() || !to.usable()) return;
   if (call.argv[1] == call.argv[2]) return call.count(from.get(member_row(member)).has_value());
   if (!set_membership(from, member, false)) return call.count(0);
-  from.save();
-  if (set_membership(to, member, true)) to.save();
+  save_set(from, "srem");
+  if (set_membership(to, member, true)) save_set(to, "sadd");
   call.count(1);
 }
 
@@ -110,7 +117,9 @@ void run_spop(Call& call) {
   const uint64_t popped = std::min(static_cast<uint64_t>(count), set.count);
   if (counted && popped == set.count) {
     answer_members(set);
-    return set.drop();
+    set.drop();
+    if (popped > 0) set.announce("spop");
+    return;
   }
   if (counted) call.reply.set(popped);
   for (uint64_t i = 0; i < popped && call.spend(1); ++i) {
@@ -119,7 +128,7 @@ void run_spop(Call& call) {
     call.item(member);
     remove_member(set, member, place);
   }
-  if (popped > 0) set.save();
+  if (popped > 0) save_set(set, "spop");
 }
 
 void run_srandmember(Call& call) {
@@ -142,9 +151,9 @@ void run_sscan(Call& call) {
 void run_sunion(Call& call) { answer_combined_sets(call, Algebra::kUnion); }
 void run_sinter(Call& call) { answer_combined_sets(call, Algebra::kIntersection); }
 void run_sdiff(Call& call) { answer_combined_sets(call, Algebra::kDifference); }
-void run_sunionstore(Call& call) { store_combined_sets(call, Algebra::kUnion); }
-void run_sinterstore(Call& call) { store_combined_sets(call, Algebra::kIntersection); }
-void run_sdiffstore(Call& call) { store_combined_sets(call, Algebra::kDifference); }
+void run_sunionstore(Call& call) { store_combined_sets(call, Algebra::kUnion, "sunionstore"); }
+void run_sinterstore(Call& call) { store_combined_sets(call, Algebra::kIntersection, "sinterstore"); }
+void run_sdiffstore(Call& call) { store_combined_sets(call, Algebra::kDifference, "sdiffstore"); }
 
 void run_sintercard(Call& call) {
   int64_t number = 0, limit = 0, count = 0;

@@ -66,7 +66,7 @@ std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
     return popped.size() < count && set.rows.call().hold(key.size());
   });
   set.erase(popped);
-  set.save();
+  set.save(end == End::kLow ? "zpopmin" : "zpopmax");
   return popped;
 }
 
@@ -128,7 +128,7 @@ void run_zrem(Call& call) {
     if (const auto score = set.score(member)) set.erase(std::array{order_key(*score, member)});
   }
   call.count(before - set.size());
-  if (set.size() != before) set.save();
+  if (set.size() != before) set.save("zrem");
 }
 
 void run_zrandmember(Call& call) {

@@ -32,14 +32,20 @@ class ScoredAlgebra {
     });
     if (wanted_ == Wanted::kCount) return call_.reply.integer(count);
     std::ranges::sort(keys);
-    if (wanted_ == Wanted::kStore) return store_scored(call_, call_.argv[1], keys);
+    if (wanted_ == Wanted::kStore) return store_scored(call_, call_.argv[1], keys, store_event());
     answer_scored(call_, keys, with_scores(call_, scored_));
   }
 
  private:
   enum class Aggregate : uint8_t { kSum, kMin, kMax };
 
+  std::string_view store_event() const {
+    if (algebra_ == Algebra::kDifference) return "zdiffstore";
+    return algebra_ == Algebra::kUnion ? "zunionstore" : "zinterstore";
+  }
+
   bool open_sources() {
+    const Asking asking(call_.ctx);
     int64_t keys = 0;
     if (!call_.integer(at_++, keys)) return false;
     if (keys < 1)

@@ -135,7 +135,7 @@ void count_range(Call& call, RangeQuery query) {
   call.count(keys.from < keys.to ? set.order.rank(keys.to) - set.order.rank(keys.from) : 0);
 }
 
-void remove_range(Call& call, RangeQuery query) {
+void remove_range(Call& call, RangeQuery query, std::string_view event) {
   if (!parse_range_query(call, query)) return;
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
@@ -143,7 +143,7 @@ void remove_range(Call& call, RangeQuery query) {
   call.count(keys.size());
   if (keys.empty() || !call.ok()) return;
   set.erase(keys);
-  set.save();
+  set.save(event);
 }
 }  // namespace
 
@@ -155,15 +155,16 @@ void run_zrangebylex(Call& call) { answer_range(call, {By::kMember, End::kLow});
 void run_zrevrangebylex(Call& call) { answer_range(call, {By::kMember, End::kHigh}); }
 void run_zcount(Call& call) { count_range(call, {By::kScore}); }
 void run_zlexcount(Call& call) { count_range(call, {By::kMember}); }
-void run_zremrangebyrank(Call& call) { remove_range(call, {By::kRank}); }
-void run_zremrangebyscore(Call& call) { remove_range(call, {By::kScore}); }
-void run_zremrangebylex(Call& call) { remove_range(call, {By::kMember}); }
+void run_zremrangebyrank(Call& call) { remove_range(call, {By::kRank}, "zremrangebyrank"); }
+void run_zremrangebyscore(Call& call) { remove_range(call, {By::kScore}, "zremrangebyscore"); }
+void run_zremrangebylex(Call& call) { remove_range(call, {By::kMember}, "zremrangebylex"); }
 
 void run_zrangestore(Call& call) {
   RangeQuery query{.key_at = 2};
   if (!parse_range_query(call, query)) return;
+  const Asking asking(call.ctx);
   SortedSet set(call, call.argv[2]);
-  if (set.usable()) store_scored(call, call.argv[1], collect_range(set, query));
+  if (set.usable()) store_scored(call, call.argv[1], collect_range(set, query), "zrangestore");
 }
 
 }  // namespace cairn::server

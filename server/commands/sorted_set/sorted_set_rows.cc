@@ -68,7 +68,9 @@ void answer_scored(Call& call, const std::vector<std::string>& order_keys, Score
   for (const std::string& key : order_keys) write_scored(call, key, scores);
 }
 
-void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys) {
+void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys,
+                  std::string_view event) {
+  const Asking asking(call.ctx, false);
   SortedSet target(call, key);
   if (!call.ok() || !call.expect(3 * WorkBudget::kRow * order_keys.size())) return;
   target.rows.drop();
@@ -76,6 +78,7 @@ void store_scored(Call& call, std::string_view key, const std::vector<std::strin
   target.rows.reserve(order_keys.size());
   for (const std::string& entry : order_keys) target.set(member_of(entry), std::nullopt, score_of(entry));
   target.save();
+  target.rows.announce_stored(event);
   call.count(order_keys.size());
 }
 
@@ -118,7 +121,7 @@ void add_scored(Call& call, const AddOptions& options, std::span<const std::pair
     set.set(member, before, score);
     ++(before ? changed : added);
   }
-  if (added + changed > 0) set.save();
+  if (added + changed > 0) set.save(options.increment ? "zincr" : "zadd");
   if (!options.increment) return call.count(options.count_changed ? added + changed : added);
   result ? write_score(call.reply, *result) : call.reply.null();
 }

@@ -27,7 +27,7 @@ inline size_t scored_items(size_t members, Scores scores) { return scores == Sco
 bool write_scored(Call& call, std::string_view order_key, Scores scores);
 void answer_scored(Call& call, const std::vector<std::string>& order_keys, Scores scores);
 // Replaces the key by these distinct members, and answers their number.
-void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys);
+void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys, std::string_view event);
 
 class SortedSet {
  public:
@@ -40,6 +40,10 @@ class SortedSet {
   void set(std::string_view member, std::optional<double> before, double score);
   void erase(std::span<const std::string> order_keys);
   void save() { rows.save(order.write()); }
+  void save(std::string_view event) {
+    save();
+    rows.announce(event);
+  }
 
   Collection rows;
   CountedTree order;

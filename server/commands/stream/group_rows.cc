@@ -126,9 +126,15 @@ std::map<std::string, Consumer> Group::consumers() {
   return all;
 }
 
-void Group::see_consumer(std::string_view name, std::optional<uint64_t> at_ms) {
+void Group::see_consumer(std::string_view name) {
+  const uint64_t before = consumer_count_;
+  restore_consumer(name, rows_.call().ctx.rows.now_ms());
+  if (consumer_count_ != before) rows_.announce("xgroup-createconsumer");
+}
+
+void Group::restore_consumer(std::string_view name, uint64_t seen_ms) {
   if (find(name) == nullptr) ++consumer_count_;
-  loaded_[std::string(name)].seen_ms = at_ms.value_or(rows_.call().ctx.rows.now_ms());
+  loaded_[std::string(name)].seen_ms = seen_ms;
 }
 
 uint64_t Group::remove_consumer(std::string_view name) {
@@ -175,13 +181,17 @@ void Group::release(const Delivery& delivery) {
 void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) {
   if (before) release(*before);
   see_consumer(now.consumer);
-  add_pending(loaded_[now.consumer].pending, now.id);
-  add_pending(pending_, now.id);
+  add_delivery(now);
+}
+
+void Group::add_delivery(const Delivery& delivery) {
+  add_pending(loaded_[delivery.consumer].pending, delivery.id);
+  add_pending(pending_, delivery.id);
   std::string value;
-  put_bytes(value, now.consumer);
-  put_varint(value, now.time_ms);
-  put_varint(value, now.count);
-  rows_.put(id_row(prefix(kDeliveryPart), now.id), value);
+  put_bytes(value, delivery.consumer);
+  put_varint(value, delivery.time_ms);
+  put_varint(value, delivery.count);
+  rows_.put(id_row(prefix(kDeliveryPart), delivery.id), value);
 }
 
 void Group::acknowledge(const Delivery& delivery) {

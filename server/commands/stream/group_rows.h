@@ -54,11 +54,14 @@ class Group {
   std::vector<Delivery> deliveries(const Filter& filter);
 
   void create();
-  void destroy();                                                                // needs no save()
-  void see_consumer(std::string_view name, std::optional<uint64_t> at_ms = {});  // creates it if need be
-  uint64_t remove_consumer(std::string_view name);                               // returns how many deliveries it had
-  void advance(StreamId id);                                                     // the group has read this entry
+  void destroy();                                   // needs no save()
+  void see_consumer(std::string_view name);         // creates it if need be, with the event
+  uint64_t remove_consumer(std::string_view name);  // returns how many deliveries it had
+  void advance(StreamId id);                        // the group has read this entry
   void deliver(const std::optional<Delivery>& before, const Delivery& now);
+  // For RESTORE: without events, and a delivery does not count as seeing its consumer.
+  void restore_consumer(std::string_view name, uint64_t seen_ms);
+  void add_delivery(const Delivery& delivery);  // its consumer exists
   void acknowledge(const Delivery& delivery);
   void save();  // the stream needs its own save() afterwards
 

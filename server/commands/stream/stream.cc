@@ -123,8 +123,10 @@ void run_xadd(Call& call) {
     return call.reply.error("ERR The ID specified in XADD is equal or smaller than the target stream top item");
   }
   stream.append(id, fields);
-  trim_stream(stream, options);
+  const uint64_t trimmed = trim_stream(stream, options);
   stream.save();
+  stream.rows.announce("xadd");
+  if (trimmed > 0) stream.rows.announce("xtrim");
   call.reply.bulk(id.text());
 }
 
@@ -134,8 +136,10 @@ void run_xtrim(Call& call) {
   Stream stream(call, call.argv[1]);
   if (!stream.usable()) return;
   const uint64_t trimmed = trim_stream(stream, options);
-  if (trimmed > 0) stream.save();
   call.count(trimmed);
+  if (trimmed == 0) return;
+  stream.save();
+  stream.rows.announce("xtrim");
 }
 
 void run_xdel(Call& call) {
@@ -148,8 +152,10 @@ void run_xdel(Call& call) {
   }
   uint64_t deleted = 0;
   for (const StreamId id : ids) deleted += stream.erase(id);
-  if (deleted > 0) stream.save();
   call.count(deleted);
+  if (deleted == 0) return;
+  stream.save();
+  stream.rows.announce("xdel");
 }
 
 void run_xlen(Call& call) {
@@ -188,6 +194,7 @@ void run_xsetid(Call& call) {
   if (added) stream.added = static_cast<uint64_t>(*added);
   if (deleted != kLowestId) stream.highest_deleted = deleted;
   stream.save();
+  stream.rows.announce("xsetid");
   call.reply.ok();
 }
 

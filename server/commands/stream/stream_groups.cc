@@ -70,13 +70,16 @@ void run_xgroup(Call& call) {
     call.count(group.exists());
     if (!group.exists()) return;
     group.destroy();
-    return stream.save();
+    stream.save();
+    return stream.rows.announce("xgroup-destroy");
   }
   if (!group.exists() && !call.is(1, "CREATE")) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
   const bool places = call.is(1, "CREATE") || call.is(1, "SETID");
   if (!(places ? place_group(call, stream, group, options) : change_consumer(call, group))) return;
   group.save();
   stream.save();
+  if (places) stream.rows.announce(call.is(1, "CREATE") ? "xgroup-create" : "xgroup-setid");
+  if (call.is(1, "DELCONSUMER")) stream.rows.announce("xgroup-delconsumer");
 }
 
 }  // namespace cairn::server

@@ -13,7 +13,7 @@ uint64_t not_below_zero(int64_t number) { return static_cast<uint64_t>(std::max<
 
 // The group argv[2] of the stream argv[1].
 struct NamedGroup {
-  explicit NamedGroup(Call& call) : stream(call, call.argv[1]), group(stream, call.argv[2]) {}
+  explicit NamedGroup(Call& call) : asking(call.ctx), stream(call, call.argv[1]), group(stream, call.argv[2]) {}
 
   bool usable() {
     if (!stream.usable()) return false;
@@ -26,6 +26,7 @@ struct NamedGroup {
     stream.save();
   }
 
+  const Asking asking;
   Stream stream;
   Group group;
 };

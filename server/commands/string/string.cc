@@ -85,13 +85,25 @@ std::optional<std::string_view> text_of(const KeyAccess& key) {
   return key.meta().payload;
 }
 
-// Of a key that was loaded for it. Set and expired in one step: only the deletion is left.
+// Of a key that was loaded for it. Set and expired in one step: only the deletion is left, and the events of both.
 void overwrite(EvalContext& ctx, KeyAccess& key, std::string_view value, uint64_t expire_ms) {
-  if (expire_ms != 0 && expire_ms <= ctx.rows.now_ms()) {
+  const bool due = expire_ms != 0 && expire_ms <= ctx.rows.now_ms();
+  if (due) {
+    if (!key.found()) notify(ctx, kNewKeyEvent, "new", key.user_key());
     key.drop();
   } else {
     key.put_string(value, {}, expire_ms);
   }
+  if (ctx.rows.events == 0) return;
+  notify(ctx, kStringEvent, "set", key.user_key());
+  if (expire_ms != 0) notify(ctx, kGenericEvent, "expire", key.user_key());
+  if (due) notify(ctx, kExpiredEvent, "expired", key.user_key());
+}
+
+// Another value for a loaded key, which keeps its expiry.
+void change(EvalContext& ctx, KeyAccess& key, std::string_view value, std::string_view event) {
+  key.put_string(value, {}, key.meta().expire_ms);
+  notify(ctx, kStringEvent, event, key.user_key());
 }
 
 EvalStatus set_with_expiry(EvalContext& ctx, Argv argv, Expiry kind, std::string_view command) {
@@ -114,7 +126,7 @@ EvalStatus add(EvalContext& ctx, Argv argv, int64_t delta) {
   if (__builtin_add_overflow(value, delta, &value)) return fail(ctx, kWouldOverflow);
   char digits[24];
   const char* end = std::to_chars(digits, digits + sizeof digits, value).ptr;
-  key.put_string({digits, static_cast<size_t>(end - digits)}, {}, key.meta().expire_ms);
+  change(ctx, key, {digits, static_cast<size_t>(end - digits)}, "incrby");
   return answer(ctx, value);
 }
 
@@ -126,7 +138,7 @@ Seen look_at_pairs(EvalContext& ctx, Argv argv, const RowOrder& order, bool blin
   Seen seen;
   for (size_t n = 0; n < argv.size() / 2; ++n) {
     KeyAccess key(ctx, argv[1 + 2 * order[n]]);
-    if (blind && !ctx.rows.may_be_exploded(key.meta_key())) continue;
+    if (blind && !may_need_old_row(ctx, key)) continue;
     const KeyState state = key.load();
     seen.needs_rows = seen.needs_rows || state == KeyState::kNeedsRows;
     seen.found = seen.found || state == KeyState::kFound;
@@ -141,7 +153,7 @@ void put_pairs(EvalContext& ctx, Argv argv, const RowOrder& order) {
     const size_t i = 1 + 2 * order[n];
     KeyAccess key(ctx, argv[i]);
     load_to_overwrite(ctx, key);
-    key.put_string(argv[i + 1], {}, 0);
+    overwrite(ctx, key, argv[i + 1], 0);
   }
 }
 
@@ -207,7 +219,7 @@ EvalStatus evaluate_getdel(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_text(ctx, key)) return *answered;
   answer(ctx, text_of(key));
-  key.drop();
+  key.erase();
   return EvalStatus::kDone;
 }
 
@@ -215,7 +227,7 @@ EvalStatus evaluate_getset(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_text(ctx, key)) return *answered;
   answer(ctx, text_of(key));
-  key.put_string(argv[2], {}, 0);
+  overwrite(ctx, key, argv[2], 0);
   return EvalStatus::kDone;
 }
 
@@ -229,9 +241,10 @@ EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
   if (!read_expiry(ctx, options, "getex", expire_ms)) return EvalStatus::kDone;
   answer(ctx, text_of(key));
   if (expire_ms != 0 && expire_ms <= ctx.rows.now_ms()) {
-    key.drop();
+    key.erase();
   } else if (expire_ms != 0 || (options.persist && key.meta().expire_ms != 0)) {
     key.set_expiry(expire_ms);
+    notify(ctx, kGenericEvent, expire_ms != 0 ? "expire" : "persist", argv[1]);
   }
   return EvalStatus::kDone;
 }
@@ -259,7 +272,7 @@ EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
     if (!options.get) ctx.reply.null();
     return EvalStatus::kDone;
   }
-  overwrite(ctx, key, argv[2], options.keep_ttl ? key.meta().expire_ms : expire_ms);
+  options.keep_ttl ? change(ctx, key, argv[2], "set") : overwrite(ctx, key, argv[2], expire_ms);
   if (!options.get) ctx.reply.ok();
   return EvalStatus::kDone;
 }
@@ -271,13 +284,13 @@ EvalStatus evaluate_setnx(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_key(ctx, key)) return *answered;
   if (key.found()) return answer(ctx, 0);
-  key.put_string(argv[2], {}, 0);
+  overwrite(ctx, key, argv[2], 0);
   return answer(ctx, 1);
 }
 
 EvalStatus evaluate_mset(EvalContext& ctx, Argv argv) {
   if (argv.size() % 2 == 0) return fail(ctx, "ERR wrong number of arguments for 'mset' command");
-  const RowOrder order = order_of_keys(argv.subspan(1), 2);
+  const RowOrder order = order_of_keys(ctx, argv.subspan(1), 2);
   const Seen seen = look_at_pairs(ctx, argv, order, true);
   if (seen.needs_rows) return EvalStatus::kNeedsRows;
   if (seen.corrupt) return fail(ctx, kCorruptRow);
@@ -287,7 +300,7 @@ EvalStatus evaluate_mset(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_msetnx(EvalContext& ctx, Argv argv) {
   if (argv.size() % 2 == 0) return fail(ctx, "ERR wrong number of arguments for 'msetnx' command");
-  const RowOrder order = order_of_keys(argv.subspan(1), 2);
+  const RowOrder order = order_of_keys(ctx, argv.subspan(1), 2);
   const Seen seen = look_at_pairs(ctx, argv, order, false);
   if (seen.needs_rows) return EvalStatus::kNeedsRows;
   if (seen.found || seen.corrupt) return answer(ctx, 0);
@@ -302,10 +315,11 @@ EvalStatus evaluate_append(EvalContext& ctx, Argv argv) {
   if (too_long(ctx, length)) return EvalStatus::kDone;
   if (key.can_put_part(key.text_size(), argv[2].size())) {
     if (const Answered answered = go_on(ctx, key.put_part(key.text_size(), argv[2]))) return *answered;
-    return answer(ctx, static_cast<int64_t>(length));
+  } else {
+    if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
+    key.put_string(key.meta().payload, argv[2], key.meta().expire_ms);
   }
-  if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
-  key.put_string(key.meta().payload, argv[2], key.meta().expire_ms);
+  notify(ctx, kStringEvent, "append", argv[1]);
   return answer(ctx, static_cast<int64_t>(length));
 }
 
@@ -326,12 +340,13 @@ EvalStatus evaluate_setrange(EvalContext& ctx, Argv argv) {
   if (too_long(ctx, at + argv[3].size())) return EvalStatus::kDone;
   if (key.can_put_part(at, argv[3].size())) {
     if (const Answered answered = go_on(ctx, key.put_part(at, argv[3]))) return *answered;
+    notify(ctx, kStringEvent, "setrange", argv[1]);
     return answer(ctx, static_cast<int64_t>(key.text_size()));
   }
   if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
   std::string& value = editable_copy(key, at + argv[3].size());
   value.replace(at, argv[3].size(), argv[3]);
-  key.put_string(value, {}, key.meta().expire_ms);
+  change(ctx, key, value, "setrange");
   return answer(ctx, static_cast<int64_t>(value.size()));
 }
 
@@ -375,7 +390,7 @@ EvalStatus evaluate_incrbyfloat(EvalContext& ctx, Argv argv) {
   value += delta;
   if (!std::isfinite(value)) return fail(ctx, kWouldBeInfinite);
   const std::string text = format_float(value);
-  key.put_string(text, {}, key.meta().expire_ms);
+  change(ctx, key, text, "incrbyfloat");
   return answer(ctx, std::string_view(text));
 }
 
