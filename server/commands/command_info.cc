@@ -8,9 +8,11 @@
 
 #include "base/ascii.h"
 #include "server/commands/argument_docs.h"
+#include "server/commands/generic/value_commands.h"
 #include "server/commands/glob.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/refusals.h"
 
 namespace cairn::server {
 namespace {
@@ -33,6 +35,7 @@ constexpr auto kFlagNames = std::to_array<Named>({
     {kNoAuth, "no_auth"},
     {kNoMandatoryKeys, "no_mandatory_keys"},
     {kAllowBusy, "allow_busy"},
+    {kAsking, "asking"},
     {kMovableKeys, "movablekeys"},
 });
 constexpr auto kCategoryNames = std::to_array<Named>({
@@ -58,27 +61,6 @@ constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclTransaction, "@transaction"},
     {kAclScripting, "@scripting"},
 });
-
-constexpr std::string_view kSlotsAreAssigned = "ERR slots are assigned by the cluster itself; see /v1/ranges";
-constexpr std::string_view kNoRoles =
-    "ERR every range elects its own leader; no node is a master or replica of another";
-// What Cairn has no counterpart of, and what to do instead.
-constexpr std::pair<std::string_view, std::string_view> kClusterRefusals[] = {
-    {"ADDSLOTS", kSlotsAreAssigned},
-    {"ADDSLOTSRANGE", kSlotsAreAssigned},
-    {"BUMPEPOCH", kSlotsAreAssigned},
-    {"DELSLOTS", kSlotsAreAssigned},
-    {"DELSLOTSRANGE", kSlotsAreAssigned},
-    {"FAILOVER", kNoRoles},
-    {"FLUSHSLOTS", kSlotsAreAssigned},
-    {"FORGET", "ERR nodes are members by agreement of the cluster; see /v1/nodes"},
-    {"MEET", "ERR a node joins when it is started with --join and the peer address of a member"},
-    {"REPLICATE", kNoRoles},
-    {"RESET", kSlotsAreAssigned},
-    {"SAVECONFIG", "ERR the cluster keeps its configuration itself"},
-    {"SET-CONFIG-EPOCH", kSlotsAreAssigned},
-    {"SETSLOT", kSlotsAreAssigned},
-};
 
 template <size_t N>
 void write_bits(RespWriter& reply, uint32_t bits, const std::array<Named, N>& names) {
@@ -412,11 +394,7 @@ std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand)
 }
 
 std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view subcommand) {
-  if (spec.session == SessionCommand::kCluster) {
-    for (const auto& [name, text] : kClusterRefusals) {
-      if (equals_ignoring_case(subcommand, name)) return std::string(text);
-    }
-  }
+  if (const auto refusal = find_refusal(spec.name, subcommand)) return std::string(*refusal);
   return "ERR unknown subcommand '" + std::string(until_zero(subcommand).substr(0, 128)) + "'. Try " +
          std::string(spec.name) + " HELP.";
 }

@@ -31,7 +31,7 @@ constexpr auto kCommands = [] {
                               kSetCommands.size() + kSortedSetCommands.size() + kStreamCommands.size() +
                               kGeoCommands.size() + kHyperloglogCommands.size() + kHashExpiryCommands.size() +
                               kValueCommands.size() + kWaitCommands.size() + kMessageCommands.size() +
-                              kMonitorCommands.size() + kScriptCommands.size()>
+                              kMonitorCommands.size() + kScriptCommands.size() + kMigrationCommands.size()>
       all{};
   size_t count = 0;
   const auto add = [&](std::string_view group, const auto& commands, uint32_t level = kFirstLevel) {
@@ -55,6 +55,7 @@ constexpr auto kCommands = [] {
   add("generic", kValueCommands, kCollectionsLevel);
   add("pubsub", kMessageCommands, kCollectionsLevel);
   add("server", kMonitorCommands, kCollectionsLevel);
+  add("server", kMigrationCommands, kCollectionsLevel);
   add("scripting", kScriptCommands, kCollectionsLevel);
   add("generic", kWaitCommands);
   add("generic", kGenericCommands);

@@ -11,6 +11,10 @@ namespace {
 constexpr auto kSubcommands = std::to_array<SubcommandSpec>({
     {"ACL", "CAT", -2, kNoScript | kLoading | kStale, kAclSlow, "",
      "[categoryname]", "Categories, or the commands of one", "6.0.0"},
+    {"ACL", "DRYRUN", -4, kAdmin | kNoScript | kLoading | kStale, kAclAdmin | kAclSlow | kAclDangerous, "",
+     "username command [arg]...", "Whether a user may run a command", "7.0.0"},
+    {"ACL", "GETUSER", 3, kAdmin | kNoScript | kLoading | kStale, kAclAdmin | kAclSlow | kAclDangerous, "",
+     "username", "What a user may do", "6.0.0", "The hash of the password is not shown"},
     {"ACL", "HELP", 2, kLoading | kStale, kAclSlow, "",
      "", "Tells the subcommands", "6.0.0"},
     {"ACL", "LIST", 2, kAdmin | kNoScript | kLoading | kStale, kAclAdmin | kAclSlow | kAclDangerous, "",

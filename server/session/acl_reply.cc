@@ -4,9 +4,39 @@
 #include "server/session/wording.h"
 
 namespace cairn::server {
+namespace {
+
+void answer_user(std::string_view name, bool password, RespWriter& reply) {
+  if (name != kDefaultUser) return reply.null();
+  reply.map(6);
+  reply.bulk("flags");
+  reply.set(password ? 1 : 2);
+  reply.bulk("on");
+  if (!password) reply.bulk("nopass");
+  reply.bulk("passwords");
+  reply.array(0);
+  for (const std::string_view word : {"commands", "+@all", "keys", "~*", "channels", "&*", "selectors"})
+    reply.bulk(word);
+  reply.array(0);
+}
+
+void answer_dry_run(std::string_view user, Argv command, RespWriter& reply) {
+  if (user != kDefaultUser) return reply.error(quoted_error("ERR User '", user, "' not found"));
+  const CommandSpec* spec = find_command(command[0]);
+  const bool nested = spec != nullptr && has_subcommands(*spec) && command.size() > 1;
+  const SubcommandSpec* sub = nested ? find_subcommand(spec->name, command[1]) : nullptr;
+  if (spec == nullptr || (nested && sub == nullptr))
+    return reply.error(quoted_error("ERR Command '", command[0], "' not found"));
+  if (arity_matches(nested ? sub->arity : spec->arity, command.size())) return reply.ok();
+  reply.error("ERR wrong number of arguments for '" + full_name(*spec, sub) + "' command");
+}
+
+}  // namespace
 
 void answer_acl(std::string_view subcommand, Argv argv, bool password, RespWriter& reply) {
   if (subcommand == "WHOAMI") return reply.bulk("default");
+  if (subcommand == "GETUSER") return answer_user(argv[2], password, reply);
+  if (subcommand == "DRYRUN") return answer_dry_run(argv[2], argv.subspan(3), reply);
   if (subcommand == "USERS") {
     reply.array(1);
     return reply.bulk("default");

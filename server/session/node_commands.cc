@@ -36,6 +36,20 @@ void lolwut(const OwnCall& call) {
   answer_lolwut(self, kVersion, call.reply);
 }
 
+// What INFO replication says.
+void role(const OwnCall& call) {
+  int64_t offset = 0;
+  for (const auto& [section, fields] : call.sink.info_sections()) {
+    for (const auto& [name, value] : fields) {
+      if (name == "master_repl_offset") std::from_chars(value.data(), value.data() + value.size(), offset);
+    }
+  }
+  call.reply.array(3);
+  call.reply.bulk("master");
+  call.reply.integer(offset);
+  call.reply.array(0);
+}
+
 void time(const OwnCall& call) {
   const uint64_t now_us = call.sink.wall_us();
   call.reply.array(2);
@@ -62,6 +76,7 @@ constexpr OwnCommand kNodeAnswers[] = {
     {"LOLWUT", lolwut},
     {"MEMORY", [](const OwnCall& c) { answer_memory(c.subcommand_name(), c.sink.info_sections(), c.hub, c.reply); }},
     {"MODULE", [](const OwnCall& c) { c.reply.array(0); }},
+    {"ROLE", role},
     {"SLOWLOG", [](const OwnCall& c) { answer_slowlog(c.subcommand_name(), c.argv, c.hub, c.reply); }},
     {"TIME", time},
     {"WAIT", copies_now},

@@ -7,6 +7,7 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/refusals.h"
 #include "server/session/own_commands.h"
 #include "server/session/wording.h"
 #include "sharding/slot.h"
@@ -262,6 +263,7 @@ void Session::answer(const CommandSpec& spec, const SubcommandSpec* subcommand, 
 }
 
 void Session::answer_unknown(Argv argv) {
+  if (const auto refusal = find_refusal(argv[0])) return answer_error(*refusal);
   // Arguments are shown until 128 bytes are together, each cut to what is left of them.
   std::string arguments;
   for (size_t i = 1; i < argv.size() && arguments.size() < 128; ++i) {

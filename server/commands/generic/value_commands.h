@@ -7,7 +7,11 @@
 
 namespace cairn::server {
 
+// A flag beside those of CommandFlag. Only COMMAND looks at it: no slot is ever half-way here.
+inline constexpr uint32_t kAsking = 1u << 31;
+
 void run_dump(Call& call);
+void run_move(Call& call);
 void run_object(Call& call);
 void run_restore(Call& call);
 void run_sort(Call& call);
@@ -20,6 +24,11 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .tips = "nondeterministic_output", .key_flags = "RO access", .arguments = "key:key",
      .summary = "The value of a key in the format of Redis", .since = "2.6.0",
      .differs = "Writes plain encodings without compression"},
+    {.name = "MOVE", .arity = 3, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_move>,
+     .key_flags = "RW access update", .arguments = "key:key db:int",
+     .summary = "Refused: there is only database 0", .since = "1.0.0",
+     .differs = "Always an error, as in a Redis with one database"},
     {.name = "OBJECT", .arity = -2, .flags = kReadOnly, .first_key = 2, .last_key = 2, .step = 1,
      .categories = kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_object>,
      .session = SessionCommand::kContainer, .summary = "Facts about the value of a key", .since = "2.2.3"},
@@ -43,6 +52,15 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .arguments = "key:key [BY pattern:pattern1] [LIMIT offset_count={offset:int count:int}] [GET pattern:pattern1]...!"
                   " [order=(ASC|DESC)] [sorting='ALPHA']",
      .summary = "The elements of a collection, sorted", .since = "7.0.0"},
+});
+
+inline constexpr auto kMigrationCommands = std::to_array<CommandSpec>({
+    {.name = "RESTORE-ASKING", .arity = -4, .flags = kWrite | kDenyOom | kAsking, .first_key = 1, .last_key = 1,
+     .step = 1, .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kRange,
+     .evaluate = &with_call<run_restore>, .key_flags = "OW update",
+     .arguments = "key:key ttl:int serialized-value [REPLACE@3.0.0] [ABSTTL@5.0.0] [IDLETIME seconds:int@5.0.0] [FREQ"
+                  " frequency:int@5.0.0]",
+     .summary = "The same as RESTORE; MIGRATE of a Redis Cluster sends it", .since = "3.0.0"},
 });
 // clang-format on
 

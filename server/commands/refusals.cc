@@ -1,0 +1,87 @@
+#include "server/commands/refusals.h"
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr std::string_view kSlotsAreAssigned = "ERR slots are assigned by the cluster itself; see /v1/ranges";
+constexpr std::string_view kNoRoles =
+    "ERR every range elects its own leader; no node is a master or replica of another. Stopping a node with SIGTERM "
+    "hands its leaderships to the others";
+constexpr std::string_view kFollowsNobody =
+    "ERR Cairn replicates each range by itself and follows no other server; to bring data in, use RESTORE or send an "
+    "append-only file with redis-cli --pipe";
+constexpr std::string_view kFeedsNobody =
+    "ERR Cairn sends no replication stream and no RDB file; to copy data out, use CLUSTERSCAN and DUMP";
+// An OK would make a backup tool copy a file that does not exist.
+constexpr std::string_view kNoDumpFile =
+    "ERR Cairn writes no RDB or append-only file, and every acknowledged write is on disk already; to back up, stop "
+    "all nodes and copy their data directories";
+constexpr std::string_view kOneUser =
+    "ERR there is only the user 'default', who may do everything; set its password with CONFIG SET requirepass on "
+    "every node";
+constexpr std::string_view kNoUserFile =
+    "ERR there is no ACL file; the password is `requirepass` in the configuration, which CONFIG REWRITE writes and "
+    "SIGHUP reads";
+constexpr std::string_view kNoModules = "ERR Cairn has no modules; use EVAL or FUNCTION LOAD for logic in the server";
+constexpr std::string_view kNoSketchTools =
+    "ERR Cairn has no debugging commands for HyperLogLog; GET returns a sketch in the format of Redis";
+
+struct Refusal {
+  std::string_view command, subcommand, error;
+};
+constexpr Refusal kRefusals[] = {
+    {"ACL", "DELUSER", kOneUser},
+    {"ACL", "GENPASS", "ERR Cairn makes no passwords for clients; use cairn-make-secrets or `openssl rand -hex 32`"},
+    {"ACL", "LOAD", kNoUserFile},
+    {"ACL", "LOG", "ERR Cairn keeps no ACL log; INFO errorstats counts WRONGPASS and NOAUTH"},
+    {"ACL", "SAVE", kNoUserFile},
+    {"ACL", "SETUSER", kOneUser},
+    {"BGREWRITEAOF", "", kNoDumpFile},
+    {"BGSAVE", "", kNoDumpFile},
+    {"CLUSTER", "ADDSLOTS", kSlotsAreAssigned},
+    {"CLUSTER", "ADDSLOTSRANGE", kSlotsAreAssigned},
+    {"CLUSTER", "BUMPEPOCH", kSlotsAreAssigned},
+    {"CLUSTER", "DELSLOTS", kSlotsAreAssigned},
+    {"CLUSTER", "DELSLOTSRANGE", kSlotsAreAssigned},
+    {"CLUSTER", "FAILOVER", kNoRoles},
+    {"CLUSTER", "FLUSHSLOTS", kSlotsAreAssigned},
+    {"CLUSTER", "FORGET", "ERR nodes are members by agreement of the cluster; see /v1/nodes"},
+    {"CLUSTER", "MEET", "ERR a node joins when it is started with --join and the peer address of a member"},
+    {"CLUSTER", "REPLICATE", kNoRoles},
+    {"CLUSTER", "RESET", kSlotsAreAssigned},
+    {"CLUSTER", "SAVECONFIG", "ERR the cluster keeps its configuration itself"},
+    {"CLUSTER", "SET-CONFIG-EPOCH", kSlotsAreAssigned},
+    {"CLUSTER", "SETSLOT", kSlotsAreAssigned},
+    {"DEBUG", "", "ERR Cairn has no DEBUG; use OBJECT, MEMORY USAGE, INFO, `cairnd status` or the admin API"},
+    {"FAILOVER", "", kNoRoles},
+    {"LASTSAVE", "", kNoDumpFile},
+    {"MEMORY", "MALLOC-STATS", "ERR Cairn has no report of its allocator; INFO memory has the allocator's numbers"},
+    {"MEMORY", "PURGE", "ERR a node gives memory back by itself after 10 s without use; INFO memory shows it"},
+    {"MIGRATE", "", "ERR Cairn connects to no other server; use DUMP here, RESTORE there, and then DEL"},
+    {"MODULE", "LOAD", kNoModules},
+    {"MODULE", "LOADEX", kNoModules},
+    {"MODULE", "UNLOAD", kNoModules},
+    {"PFDEBUG", "", kNoSketchTools},
+    {"PFSELFTEST", "", kNoSketchTools},
+    {"PSYNC", "", kFeedsNobody},
+    {"REPLCONF", "", kFeedsNobody},
+    {"REPLICAOF", "", kFollowsNobody},
+    {"SAVE", "", kNoDumpFile},
+    {"SHUTDOWN", "", "ERR a client cannot stop a node; send it SIGTERM, as `systemctl stop cairn` does"},
+    {"SLAVEOF", "", kFollowsNobody},
+    {"SYNC", "", kFeedsNobody},
+};
+
+}  // namespace
+
+std::optional<std::string_view> find_refusal(std::string_view command, std::string_view subcommand) {
+  for (const Refusal& refusal : kRefusals) {
+    if (equals_ignoring_case(command, refusal.command) && equals_ignoring_case(subcommand, refusal.subcommand))
+      return refusal.error;
+  }
+  return std::nullopt;
+}
+
+}  // namespace cairn::server
