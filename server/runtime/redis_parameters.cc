@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <charconv>
+#include <ranges>
 #include <sstream>
 
+#include "base/ascii.h"
 #include "server/commands/command.h"
 #include "server/session/info_reply.h"
 
@@ -35,6 +37,10 @@ constexpr RedisParameter kParameters[] = {
 constexpr std::string_view kOutputLimit = "client-output-buffer-limit";
 constexpr std::pair<std::string_view, std::string_view> kLogLevels[] = {
     {"debug", "debug"}, {"verbose", "debug"}, {"notice", "info"}, {"warning", "warn"}};
+
+// The classes of kOutputLimit, with what their keys begin with. No replica is a client, so theirs has no effect.
+constexpr std::pair<std::string_view, std::string_view> kClientClasses[] = {
+    {"NORMAL", "client.output_"}, {"PUBSUB", "client.pubsub_"}, {"REPLICA", ""}, {"SLAVE", ""}};
 
 uint64_t unit(Form form) {
   if (form == Form::kSeconds) return kSecond;
@@ -111,7 +117,7 @@ Result<std::string> number_for(const KeySpec& key, const RedisParameter& paramet
                                                                            : "");
 }
 
-// "normal HARD SOFT SECONDS", once or several times; the last one counts.
+// "CLASS HARD SOFT SECONDS", once or several times; the last one of a class counts.
 Result<Pairs> output_limit(const std::string& value) {
   std::stringstream in(value);
   std::vector<std::string> words;
@@ -121,7 +127,9 @@ Result<Pairs> output_limit(const std::string& value) {
   }
   Pairs out;
   for (size_t i = 0; i < words.size(); i += 4) {
-    if (!equals_ignoring_case(words[i], "NORMAL")) {
+    const auto* of = std::ranges::find_if(
+        kClientClasses, [&](const auto& named) { return equals_ignoring_case(words[i], named.first); });
+    if (of == std::end(kClientClasses)) {
       return bad_parameter("Invalid client class specified in buffer limit configuration.");
     }
     uint64_t hard = 0, soft = 0, seconds = 0;
@@ -130,11 +138,130 @@ Result<Pairs> output_limit(const std::string& value) {
         *end != '\0') {
       return bad_parameter("Error in hard, soft or soft_seconds setting in buffer limit configuration.");
     }
-    out = {{"client.output_hard_bytes", std::to_string(hard)},
-           {"client.output_soft_bytes", std::to_string(soft)},
-           {"client.output_soft_time", std::to_string(std::max<uint64_t>(seconds, 1)) + "s"}};
+    const std::string keys(of->second);
+    if (keys.empty()) continue;
+    out.emplace_back(keys + "hard_bytes", std::to_string(hard));
+    out.emplace_back(keys + "soft_bytes", std::to_string(soft));
+    out.emplace_back(keys + "soft_time", std::to_string(std::max<uint64_t>(seconds, 1)) + "s");
   }
   return out;
+}
+
+std::string limit_text(uint64_t hard, uint64_t soft, Duration soft_time) {
+  return std::to_string(hard) + " " + std::to_string(soft) + " " + std::to_string(soft_time / kSecond);
+}
+
+// Redis' parameters that no key of Cairn stands for. CONFIG GET shows these values, whatever was set.
+struct FixedGroup {
+  std::string_view refusal;     // of any other value; empty: it is taken and has no effect
+  std::string_view parameters;  // name=value, separated by commas
+};
+constexpr std::string_view kImmutable = "can't set immutable config";
+constexpr FixedGroup kFixedGroups[] = {
+    // They tune what Cairn does not have, or they allow less safety than it always gives.
+    {"",
+     "acllog-max-len=128,active-defrag-cycle-max=25,active-defrag-cycle-min=1,active-defrag-ignore-bytes=104857600,"
+     "active-defrag-max-scan-fields=1000,active-defrag-threshold-lower=10,active-defrag-threshold-upper=100,"
+     "active-expire-effort=1,activedefrag=no,activerehashing=yes,aof-disable-auto-gc=no,aof-load-truncated=yes,"
+     "aof-rewrite-incremental-fsync=yes,aof-timestamp-enabled=no,aof-use-rdb-preamble=yes,appendfsync=always,"
+     "appendonly=yes,auto-aof-rewrite-min-size=67108864,auto-aof-rewrite-percentage=100,crash-log-enabled=yes,"
+     "crash-memcheck-enabled=yes,dynamic-hz=yes,hash-max-listpack-entries=512,hash-max-listpack-value=64,"
+     "hash-max-ziplist-entries=512,hash-max-ziplist-value=64,hll-sparse-max-bytes=3000,hz=10,ignore-warnings=,"
+     "jemalloc-bg-thread=yes,lazyfree-lazy-eviction=no,lazyfree-lazy-expire=no,lazyfree-lazy-server-del=no,"
+     "lazyfree-lazy-user-del=no,lazyfree-lazy-user-flush=no,lfu-decay-time=1,lfu-log-factor=10,"
+     "list-compress-depth=0,list-max-listpack-size=-2,list-max-ziplist-size=-2,maxmemory-eviction-tenacity=10,"
+     "maxmemory-samples=5,no-appendfsync-on-rewrite=no,rdb-del-sync-files=no,rdb-save-incremental-fsync=yes,"
+     "rdbcompression=yes,sanitize-dump-payload=yes,set-max-intset-entries=512,stop-writes-on-bgsave-error=yes,"
+     "stream-node-max-bytes=4096,stream-node-max-entries=100,zset-max-listpack-entries=128,"
+     "zset-max-listpack-value=64,zset-max-ziplist-entries=128,zset-max-ziplist-value=64"},
+    {"Cairn keeps its data on disk; storage.block_cache_bytes, storage.hot_row_bytes and "
+     "storage.memtable_budget_bytes bound its caches and memtables",
+     "maxmemory=0"},
+    {"Cairn keeps its data on disk and evicts no keys; give them an expiry", "maxmemory-policy=noeviction"},
+    {"each connection has its own limits; see client-output-buffer-limit and client-query-buffer-limit",
+     "maxmemory-clients=0"},
+    {"Cairn writes no RDB file; every acknowledged write is on disk already", "save="},
+    {"a long script is named in the log after 5 s and ended after 60 s; other clients never get BUSY because of it",
+     "busy-reply-threshold=5000,lua-time-limit=5000"},
+    {"a string has at most 32 MiB", "proto-max-bulk-len=33554432"},
+    {"there is one user, who may use all channels", "acl-pubsub-default=allchannels"},
+    {"INFO latencystats has these three percentiles; LATENCY HISTOGRAM tells more",
+     "latency-tracking-info-percentiles=50 99 99.9"},
+    {"a write always needs a majority of its range; WAIT asks for more copies",
+     "min-replicas-max-lag=10,min-replicas-to-write=0,min-slaves-max-lag=10,min-slaves-to-write=0"},
+    {"Cairn replicates each range by itself; no node is a master or replica of another",
+     "masterauth=,masteruser=,propagation-error-behavior=ignore,repl-backlog-size=1048576,repl-backlog-ttl=3600,"
+     "repl-disable-tcp-nodelay=no,repl-diskless-load=disabled,repl-diskless-sync=yes,repl-diskless-sync-delay=5,"
+     "repl-diskless-sync-max-replicas=0,repl-ping-replica-period=10,repl-ping-slave-period=10,repl-timeout=60,"
+     "replica-announce-ip=,replica-announce-port=0,replica-announced=yes,replica-ignore-disk-write-errors=no,"
+     "replica-ignore-maxmemory=yes,replica-lazy-flush=no,replica-priority=100,replica-read-only=yes,"
+     "replica-serve-stale-data=yes,replicaof=,slave-announce-ip=,slave-announce-port=0,slave-ignore-maxmemory=yes,"
+     "slave-lazy-flush=no,slave-priority=100,slave-read-only=yes,slave-serve-stale-data=yes,slaveof="},
+    {"client.advertise and peer.advertise name the addresses of a node; change the file and restart",
+     "bind-source-addr=,cluster-announce-bus-port=0,cluster-announce-hostname=,cluster-announce-ip=,"
+     "cluster-announce-port=0,cluster-announce-tls-port=0,cluster-preferred-endpoint-type=ip"},
+    {"every range elects its own leader, and serves while a majority of its replicas runs",
+     "cluster-allow-pubsubshard-when-down=no,cluster-allow-reads-when-down=no,cluster-allow-replica-migration=no,"
+     "cluster-link-sendbuf-limit=0,cluster-migration-barrier=1,cluster-node-timeout=15000,"
+     "cluster-replica-no-failover=no,cluster-replica-validity-factor=10,cluster-require-full-coverage=no,"
+     "cluster-slave-no-failover=no,cluster-slave-validity-factor=10"},
+    {"Cairn has no TLS; put a proxy in front of it",
+     "tls-auth-clients=yes,tls-ca-cert-dir=,tls-ca-cert-file=,tls-cert-file=,tls-ciphers=,tls-ciphersuites=,"
+     "tls-client-cert-file=,tls-client-key-file=,tls-client-key-file-pass=,tls-cluster=no,tls-dh-params-file=,"
+     "tls-key-file=,tls-key-file-pass=,tls-port=0,tls-prefer-server-ciphers=no,tls-protocols=,tls-replication=no,"
+     "tls-session-cache-size=20480,tls-session-cache-timeout=300,tls-session-caching=yes"},
+    {"SIGTERM hands leadership to other nodes and ends the process within 5 s",
+     "shutdown-on-sigint=default,shutdown-on-sigterm=default,shutdown-timeout=5"},
+    {"Cairn leaves this to the service manager that starts it",
+     "oom-score-adj=no,oom-score-adj-values=0 200 800,proc-title-template="},
+    {"the table of tracked keys has a fixed bound", "tracking-table-max-keys=1000000"},
+    {kImmutable,
+     "aclfile=,always-show-logo=no,aof_rewrite_cpulist=,appenddirname=,appendfilename=,bgsave_cpulist=,bio_cpulist=,"
+     "cluster-config-file=,cluster-port=0,daemonize=no,databases=1,dbfilename=,disable-thp=no,"
+     "enable-debug-command=no,enable-module-command=no,enable-protected-configs=no,io-threads=1,"
+     "io-threads-do-reads=no,pidfile=,rdbchecksum=yes,server_cpulist=,set-proc-title=no,socket-mark-id=0,"
+     "supervised=no,syslog-enabled=no,syslog-facility=local0,syslog-ident=,tcp-backlog=511,unixsocket=,"
+     "unixsocketperm=0"},
+};
+
+// Calls `visit(name, value, refusal)`.
+template <class Visit>
+void for_each_fixed(Visit visit) {
+  for (const FixedGroup& group : kFixedGroups) {
+    for (const auto part : std::views::split(group.parameters, ',')) {
+      const std::string_view pair(part.begin(), part.end());
+      visit(pair.substr(0, pair.find('=')), pair.substr(pair.find('=') + 1), group.refusal);
+    }
+  }
+}
+
+// A value without effect is still of the kind of the one that is shown.
+Result<Pairs> take_without_effect(std::string_view name, std::string_view shown, const std::string& value) {
+  const auto is_number = [](std::string_view text) {
+    uint64_t number = 0;
+    return parse_memory(text.substr(text.starts_with('-') ? 1 : 0), number);
+  };
+  if (name == "appendfsync") {
+    if (value == "always" || value == "everysec" || value == "no") return Pairs{};
+    return bad_parameter("argument(s) must be one of the following: everysec, always, no");
+  }
+  if (name == "sanitize-dump-payload" && value == "clients") return Pairs{};
+  if ((shown == "yes" || shown == "no") && value != "yes" && value != "no")
+    return bad_parameter("argument must be 'yes' or 'no'");
+  if (is_number(shown) && !is_number(value)) return bad_parameter("argument couldn't be parsed into an integer");
+  return Pairs{};
+}
+
+Result<Pairs> set_fixed(std::string_view name, std::string_view shown, const std::string& value) {
+  std::string_view refusal = kImmutable;
+  for_each_fixed([&](std::string_view fixed, std::string_view, std::string_view why) {
+    if (fixed == name) refusal = why;
+  });
+  const std::string word = ascii_lower(value);
+  if (refusal.empty()) return take_without_effect(name, shown, word);
+  uint64_t bytes = 0;
+  if (value == shown || word == shown || (parse_memory(value, bytes) && std::to_string(bytes) == shown)) return Pairs{};
+  return bad_parameter(std::string(refusal));
 }
 
 }  // namespace
@@ -142,9 +269,13 @@ Result<Pairs> output_limit(const std::string& value) {
 std::map<std::string, std::string> redis_parameters(const NodeConfig& config) {
   std::map<std::string, std::string> out = default_config_parameters();
   for (const RedisParameter& parameter : kParameters) out[std::string(parameter.name)] = value_of(config, parameter);
-  out[std::string(kOutputLimit)] = "normal " + std::to_string(config.connections.output_hard) + " " +
-                                   std::to_string(config.connections.output_soft) + " " +
-                                   std::to_string(config.connections.output_soft_time / kSecond);
+  for_each_fixed(
+      [&](std::string_view name, std::string_view value, std::string_view) { out[std::string(name)] = value; });
+  const auto& normal = config.connections;
+  const auto& pubsub = config.sessions;
+  out[std::string(kOutputLimit)] =
+      "normal " + limit_text(normal.output_hard, normal.output_soft, normal.output_soft_time) + " slave 0 0 0 pubsub " +
+      limit_text(pubsub.listener_output_hard, pubsub.listener_output_soft, pubsub.listener_output_soft_time);
   const bool whole = config.node.whole;
   out["cluster-enabled"] = whole ? "no" : "yes";
   out["dir"] = config.data_dir;
@@ -182,8 +313,7 @@ Result<Pairs> changes_of(const NodeConfig& config, std::string_view name, const 
   const auto all = redis_parameters(config);
   const auto fixed = all.find(std::string(name));
   if (fixed == all.end()) return Error{ErrorCode::kNotFound, "no such parameter"};
-  if (fixed->second == value) return Pairs{};  // already so
-  return bad_parameter("can't set immutable config");
+  return set_fixed(name, fixed->second, value);
 }
 
 }  // namespace cairn::server

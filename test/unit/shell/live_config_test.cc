@@ -69,7 +69,7 @@ TEST_CASE("CONFIG SET by Redis' names, with its words for what is wrong") {
   CHECK(f.set({{"client-output-buffer-limit", "foo"}}) ==
         related("client-output-buffer-limit", "Wrong number of arguments in buffer limit configuration."));
   CHECK(f.set({{"client-output-buffer-limit", "normal 1mb 512kb 5"}}) == "OK");
-  CHECK(f.get("client-output-buffer-limit") == "normal 1048576 524288 5");
+  CHECK(f.get("client-output-buffer-limit").starts_with("normal 1048576 524288 5 slave 0 0 0 pubsub "));
   CHECK(f.applied.connections.output_soft_time == 5 * kSecond);
   CHECK(f.set({{"slowlog-log-slower-than", "-1"}}) == "OK");
   CHECK(f.get("slowlog-log-slower-than") == "-1");
