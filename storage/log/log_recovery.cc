@@ -97,7 +97,10 @@ class Replayer {
   static bool agrees(const Replay& group, const Record& mark) {
     if (group.entries.empty()) return false;
     const LogIndex first = group.entries.front().index;
-    if (mark.index < first || mark.index > group.entries.back().index) return false;
+    if (mark.index > group.entries.back().index) return false;
+    // The mark itself has freed the segments up to its entry. Entries of a lower ballot cannot follow that one. Others
+    // that disagree can win no election, because a majority has an entry of a still higher ballot.
+    if (mark.index < first) return group.entries.front().ballot >= mark.ballot;
     return group.entries[mark.index.value - first.value].ballot == mark.ballot;
   }
   static void set_start(Replay& group, const Record& record) {

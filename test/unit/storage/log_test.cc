@@ -118,6 +118,31 @@ TEST_CASE("a snapshot mark keeps later entries only where the log agrees with it
   CHECK(payloads(f.group(2)).empty());
 }
 
+TEST_CASE("entries behind a snapshot stay when the segment with the snapshot's last entry is gone") {
+  const uint64_t compacted = GENERATE(1, 2);
+  LogFixture f;
+  REQUIRE(f.open());
+  const auto in_own_segment = [&](uint64_t index) {
+    for (const uint64_t group : {1, 2}) f.entry(group, index, "a", group == 1 ? 2 : 1);
+    f.log->flush();
+    REQUIRE(f.open());
+  };
+  for (uint64_t index = 1; index <= 3; ++index) in_own_segment(index);
+  for (const uint64_t group : {1, 2}) {
+    f.log->snapshot_mark({group}, {{{1}, {2}, ""}, group});
+    f.log->compact_to({group}, {{compacted}, {2}, ""});
+  }
+  for (int i = 0; i < 2; ++i) {  // the second batch says that the segments are gone
+    f.entry(3, 1, "other");
+    f.log->flush();
+    f.machine.settle();
+  }
+  REQUIRE(f.open());
+  REQUIRE_FALSE(*f.fs.exists("/log/0/0000000001.log"));
+  CHECK(payloads(f.group(1)) == (compacted == 1 ? "2:a 3:a " : "3:a "));
+  CHECK(payloads(f.group(2)).empty());
+}
+
 TEST_CASE("a log that was cut at any byte knows that it may have lost something") {
   LogFixture f;
   f.options.first_segment_bytes = 32 << 10;
