@@ -87,6 +87,11 @@ void Session::on_client_end() {
 }
 
 void Session::deliver(uint64_t sequence, std::string_view bytes) {
+  if (hub_.settings.close_if_indeterminate && bytes.starts_with("-INDETERMINATE") && replies_.is_open(sequence)) {
+    client_.closing = killed_ = true;  // its owner closes it
+    if (hub_.output_ready) hub_.output_ready(client_.id);
+    return;
+  }
   const bool awaited = awaited_.kind != Awaited::Kind::kNone && awaited_.sequence == sequence;
   if (awaited && send_script_on(bytes)) return;
   if (awaited ? replies_.deliver(sequence, take_awaited(bytes)) : replies_.deliver(sequence, bytes)) {
