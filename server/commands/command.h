@@ -76,9 +76,10 @@ enum CommandFlag : uint32_t {
   kPubsub = 1u << 15,
   kSkipMonitor = 1u << 16,
   kNoMandatoryKeys = 1u << 17,
+  kAsking = 1u << 18,  // only COMMAND looks at it: no slot is ever half-way here
   // COMMAND does not show these. While such a command waits in a range, later ones of its connection wait too.
-  kRunsScripts = 1u << 18,    // it may use keys that it does not name
-  kSendsMessages = 1u << 19,  // it may publish
+  kRunsScripts = 1u << 19,    // it may use keys that it does not name
+  kSendsMessages = 1u << 20,  // it may publish
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.

@@ -8,7 +8,6 @@
 
 #include "base/ascii.h"
 #include "server/commands/argument_docs.h"
-#include "server/commands/generic/value_commands.h"
 #include "server/commands/glob.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"

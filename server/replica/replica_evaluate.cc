@@ -25,6 +25,7 @@ void Replica::begin_turn() {
     evaluator_leads_ = true;
     evaluator_.begin_leadership(leading_term_, leadership_, tablet_.applied().version_counter);
     for (const auto& [version, prefix] : open_chunks_.prefixes()) evaluator_.open_batch().remove_prefix(prefix);
+    (void)tablet_.take_due(turn_ms_, 0, due_keys_);  // from now on no compaction drops an expired key unannounced
     // The leader before may have committed writes without telling the caches.
     if (range_.value != 0) host_.send_notices(range_, {}, {{.kind = Notice::Kind::kAllChanged}});
   }

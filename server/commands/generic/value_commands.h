@@ -7,9 +7,6 @@
 
 namespace cairn::server {
 
-// A flag beside those of CommandFlag. Only COMMAND looks at it: no slot is ever half-way here.
-inline constexpr uint32_t kAsking = 1u << 31;
-
 void run_dump(Call& call);
 void run_move(Call& call);
 void run_object(Call& call);
