@@ -1,0 +1,36 @@
+"""celery_app.py worker|producer"""
+import sys
+
+from celery import Celery
+
+from common import PORTS, TAG, repeat, say
+
+URL = "redis://127.0.0.1:%d" % PORTS[0]
+app = Celery("app", broker=URL, backend=URL)
+app.conf.update(worker_redirect_stdouts=False, task_acks_late=True)
+if TAG:
+    app.conf.broker_transport_options = {"global_keyprefix": TAG}
+
+
+@app.task(bind=True, name="job")
+def job(self, kind, n):
+    if kind == "retried" and not self.request.retries:
+        raise self.retry(countdown=0.1)
+    say("ran", kind, n)
+    return n
+
+
+def submit(n):
+    for kind, countdown in (("delayed", 0.3), ("retried", None), ("plain", None)):
+        result = job.apply_async((kind, n), countdown=countdown)
+        say("sent", kind, n)
+    value = result.get(timeout=10)
+    say(*(("ok", "result") if value == n else ("wrong", "job", n, "gave", value)))
+    if app.control.ping(limit=1, timeout=5):
+        say("ok", "ping")
+
+
+if sys.argv[1] == "worker":
+    app.worker_main(["--quiet", "worker", "--concurrency=1"])
+else:
+    repeat(0.1, submit)

@@ -1,0 +1,22 @@
+"""What the Python programs share. run_libraries.py describes their environment and the lines that they print."""
+import itertools
+import os
+import time
+
+PORTS = [int(port) for port in os.environ["PORTS"].split(",")]
+CLUSTER = os.environ["CLIENT"] == "cluster"
+TAG = os.environ["TAG"]
+
+
+def say(*words):
+    os.write(1, (" ".join(map(str, words)).replace("\n", " ") + "\n").encode())
+
+
+def repeat(seconds, request):
+    """An application's requests: one that fails is reported, and the next one comes."""
+    for n in itertools.count():
+        try:
+            request(n)
+        except Exception as error:
+            say("error", type(error).__name__, error)
+        time.sleep(seconds)

@@ -1,0 +1,46 @@
+// rate-limiter-flexible on ioredis, and express-rate-limit with rate-limit-redis on node-redis; two instances of each.
+const express = require("express");
+const { rateLimit } = require("express-rate-limit");
+const { RedisStore } = require("rate-limit-redis");
+const { RateLimiterRedis, RateLimiterRes } = require("rate-limiter-flexible");
+const { anyOf, cluster, error, ioredis, listen, nodeRedis, repeat, say } = require("./common");
+
+const LIMIT = 3;
+
+function flexible(i) {
+  const limiter = new RateLimiterRedis({ storeClient: ioredis(i), points: LIMIT, duration: 3600 });
+  return (user) => limiter.consume(user).then(() => true, (no) => (no instanceof RateLimiterRes ? false : Promise.reject(no)));
+}
+
+async function middleware(i) {
+  const client = await nodeRedis(i);
+  const store = new RedisStore(cluster
+    ? { sendCommandCluster: ({ key, isReadOnly, command }) => client.sendCommand(key, isReadOnly, command) }
+    : { sendCommand: (...command) => client.sendCommand(command) });
+  const url = await listen(express()
+    .use(rateLimit({ store, limit: LIMIT, windowMs: 3600000, keyGenerator: (request) => request.path }))
+    .use((request, response) => response.end())
+    .use((cause, request, response, next) => response.status(500).end(cause.message)));
+  return async (user) => {
+    const response = await fetch(`${url}/${user}`);
+    const text = await response.text();
+    if (response.status === 500) throw new Error(text);
+    return response.ok;
+  };
+}
+
+function load(name, instances) {
+  const passed = [];
+  async function ask(user, i) {
+    if (await instances[i % 2](`u${user}`).catch(error) && ++passed[user] > LIMIT) say("wrong", name, "let too many through");
+  }
+  repeat(100, async (user) => {
+    passed[user] = 0;
+    await Promise.all([0, 1, 2, 3].map((i) => ask(user, i)));
+    if (passed[user] === LIMIT) say("ok", name);
+    await ask(anyOf([...passed.keys()]), user);
+  });
+}
+
+load("flexible", [0, 1].map(flexible));
+Promise.all([0, 1].map(middleware)).then((instances) => load("express", instances));

@@ -1,0 +1,269 @@
+#!/usr/bin/env python3
+"""Job queues, locks, rate limiters, sessions, Socket.IO and a client-side cache run unchanged: on redis-server, on three nodes
+with one range, and with hash slots through plain clients and through cluster clients. Then the leader of their keys is killed.
+--full adds Sidekiq and Laravel, and more kills, which also hit the clients' own node and redis-server.
+
+The programs in libraries/ work until they are ended. They read PORTS, CLIENT (plain or cluster) and TAG, and print:
+  ok FEATURE       the feature has worked once more
+  sent KIND N      the submission of a job was acknowledged
+  ran KIND N       a worker ran it
+  error TEXT       the library gave the application an error; allowed only after a kill
+  wrong TEXT       a promise of the library was broken"""
+import collections
+import contextlib
+import filecmp
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+
+from cluster import ROOT, Cluster, Failure, Runner, Workspace, expect, free_base, wait_for
+from resp import Client
+
+PROGRAMS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libraries")
+MODULES = os.path.join(ROOT, "build", "test-libraries")
+TAG = "{app}"
+PATIENCE = 60
+JOBS = "plain delayed retried"
+SOCKETS = "all0 all1 room0 room1 fetch0 fetch1"
+# Where a library runs: with one range; with hash slots and a plain client; with hash slots and a cluster client.
+WHOLE, PLAIN, ANYWHERE = ("whole",), ("whole", "hash"), ("whole", "hash", "cluster")
+HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-cli", "php-redis", "php-laravel-framework"]}
+
+Library = collections.namedtuple("Library", "name layouts features commands")
+
+
+def node(*words):
+    return [["node", *words]]
+
+
+def worker_and_producer(*words):
+    return [[*words, "worker"], [*words, "producer"]]
+
+
+LIBRARIES = [
+    Library("bullmq", ANYWHERE, JOBS + " flow result events priority", node("bullmq_app.js")),
+    Library("redlock", ANYWHERE, "holder0 holder1", node("redlock_app.js")),
+    Library("limiters", ANYWHERE, "flexible express", node("limiters_app.js")),
+    Library("session", ANYWHERE, "session", node("session_app.js")),
+    Library("socketio", ANYWHERE, SOCKETS, node("socketio_app.js", "classic", "ioredis")),
+    Library("socketio_sharded", ANYWHERE, SOCKETS, node("socketio_app.js", "sharded", "node-redis")),
+    Library("cache", ANYWHERE, "busy quiet", node("cache_app.js")),
+    Library("pylock", ANYWHERE, "holder0 holder1", [["/usr/bin/python3", "lock_app.py"]]),
+    Library("celery", PLAIN, JOBS + " result ping", worker_and_producer("/usr/bin/python3", "celery_app.py")),
+    Library("rq", WHOLE, JOBS + " result", worker_and_producer("/usr/bin/python3", "rq_app.py")),
+    Library("sidekiq", WHOLE, JOBS + " stats", [["sidekiq", "-c", "2", "-r", "./sidekiq_app.rb"], ["ruby", "sidekiq_app.rb"]]),
+    Library("laravel", ANYWHERE, JOBS, worker_and_producer("php", "laravel_app.php")),
+]
+
+
+def install_modules():
+    installed = os.path.join(MODULES, "installed.json")
+    lock = os.path.join(PROGRAMS, "package-lock.json")
+    if os.path.exists(installed) and filecmp.cmp(installed, lock, shallow=False):
+        return
+    os.makedirs(MODULES, exist_ok=True)
+    for name in ("package.json", "package-lock.json"):
+        shutil.copy(os.path.join(PROGRAMS, name), MODULES)
+    npm = subprocess.run(["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=MODULES, capture_output=True, text=True,
+                         timeout=300)
+    expect(npm.returncode == 0, "npm ci: " + npm.stderr[-500:])
+    shutil.copy(lock, installed)
+
+
+def missing_packages(library):
+    def installed(package):
+        return subprocess.run(["dpkg-query", "-W", "-f", "${db:Status-Status}", package], capture_output=True).stdout == b"installed"
+    return [package for package in HEAVY_PACKAGES.get(library.name, ()) if not installed(package)]
+
+
+class Application:
+    """The processes of one library, and what they have printed."""
+
+    def __init__(self, library, directory, environment):
+        self.library, self.environment, self.path = library, environment, os.path.join(directory, library.name)
+        self.done, self.errors, self.sent, self.ran = collections.Counter(), collections.Counter(), set(), set()
+        self.processes = [self.spawn(command) for command in library.commands]
+        self.output, self.partial = open(self.path + ".out"), ""
+
+    def spawn(self, command):
+        with open(self.path + ".out", "a") as out, open(self.path + ".err", "a") as err:
+            return subprocess.Popen(["timeout", "-s", "KILL", "800", *command], cwd=PROGRAMS, env=self.environment,
+                                    stdin=subprocess.DEVNULL, stdout=out, stderr=err, start_new_session=True)
+
+    def stop(self):
+        for process in self.processes:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+        self.processes = []
+
+    def read(self):
+        *lines, self.partial = (self.partial + self.output.read()).split("\n")
+        for word, _, rest in (line.partition(" ") for line in lines):
+            expect(word != "wrong", rest)
+            if word in ("ok", "sent"):
+                self.done[rest.split()[0]] += 1
+            if word in ("sent", "ran"):
+                getattr(self, word).add(rest)
+            if word == "error":
+                self.errors[re.sub(r"\d+", "N", rest)[:150]] += 1
+        for process in self.processes:
+            if process.poll() is not None:
+                with open(self.path + ".err", errors="replace") as err:
+                    causes = [line.strip() for line in err if re.search(r"Error\b.*:|Exception", line)]
+                raise Failure("%s ended with %d: %s" % (" ".join(process.args[4:]), process.returncode, causes[-1:]))
+
+    def mark(self):
+        """From now on every feature must work twice, since the first time may have begun earlier."""
+        self.before, self.due = None, None
+
+    def lacks(self):
+        self.read()
+        if self.before is None:
+            self.before = self.done.copy()
+        idle = [name for name in self.library.features.split() if self.done[name] < self.before[name] + 2]
+        if idle:
+            return "no progress of " + ", ".join(idle)
+        self.due = self.due or set(self.sent)
+        return self.due - self.ran and "acknowledged jobs have not run: %s" % sorted(self.due - self.ran)[:5]
+
+
+def settle(applications):
+    """Waits until all applications work and have run their jobs. Gives what went wrong, for each of them."""
+    faults, waiting, end = {}, list(applications), time.monotonic() + PATIENCE
+    for application in applications:
+        application.mark()
+    while waiting:
+        for application in [a for a in applications if a not in faults]:
+            try:
+                lack = application.lacks()
+                expect(not lack or time.monotonic() < end, "%s within %d s" % (lack, PATIENCE))
+            except Failure as failure:
+                faults[application], lack = str(failure), None
+                application.stop()
+            if not lack and application in waiting:
+                waiting.remove(application)
+        time.sleep(0.05)
+    return faults
+
+
+class RedisServer:
+    """It syncs every write, so that a kill loses nothing."""
+
+    def __init__(self, directory):
+        self.directory, self.ports = directory, [free_base()]
+        self.start()
+
+    def start(self):
+        self.process = subprocess.Popen(["redis-server", "--port", str(self.ports[0]), "--bind", "127.0.0.1", "--dir", self.directory,
+                                         "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--logfile", "log"],
+                                        stdout=subprocess.DEVNULL)
+
+        def answers():
+            with Client(self.ports[0]) as client:
+                return client("PING") == b"PONG"
+        wait_for(answers, "redis-server answers")
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+
+    def kill_leader(self):
+        freeze(self.process)
+        self.stop()
+        self.start()
+
+
+class Nodes:
+    """Three nodes. `ports` are those of the two that do not lead the tag at first."""
+
+    def __init__(self, directory, sharding):
+        self.cluster = Cluster(directory, 3, {"cluster.sharding": sharding}).start(PATIENCE)
+        leader = self.cluster.leader_of(TAG)
+        self.ports = [port for port in self.cluster.ports() if port != leader.client]
+
+    def stop(self):
+        self.cluster.kill()
+
+    def kill_leader(self):
+        leader = self.cluster.leader_of(TAG)
+        freeze(leader.process)
+        leader.kill()
+        wait_for(lambda: self.cluster.leader_of(TAG) is not leader, "another leader", PATIENCE)
+        leader.start().wait_ready(PATIENCE)
+
+
+def freeze(process):
+    """Lets commands pile up at a server, so that its death meets some of nearly every library."""
+    process.send_signal(signal.SIGSTOP)
+    time.sleep(0.15)
+
+
+def run_layout(runner, layout, libraries):
+    """All libraries share the servers and their kills. A library that has failed takes no further part."""
+    workspace = Workspace("libraries_" + layout)
+    with contextlib.ExitStack() as stack:
+        servers = RedisServer(workspace.path) if layout == "redis" else Nodes(workspace.path, "whole" if layout == "whole" else "hash")
+        stack.callback(servers.stop)
+        environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORTS": ",".join(map(str, servers.ports)),
+                       "CLIENT": "cluster" if layout == "cluster" else "plain", "TAG": TAG if layout in ("hash", "cluster") else ""}
+        applications = [Application(library, workspace.path, environment) for library in libraries]
+        for application in applications:
+            stack.callback(application.stop)
+
+        workspace.keep = True
+        def stage(suffix, kills):
+            began, faults = time.monotonic(), {}
+            for _ in range(kills or 1):
+                if kills:
+                    servers.kill_leader()
+                faults.update(settle([a for a in applications if a not in faults]))
+            print("  %s%s: %.1f s" % (layout, suffix, time.monotonic() - began))
+            for application in list(applications):
+                errors = dict(application.errors)
+                application.errors.clear()
+                fault = faults.get(application) or (not kills and errors and "errors without a kill")
+                if errors:
+                    print("  %s saw %s" % (application.library.name, errors))
+                if fault:
+                    workspace.keep = True
+                    application.stop()
+                    applications.remove(application)
+                runner.check(check_name(layout, application.library) + suffix,
+                             lambda _: expect(not fault, "%s; see %s.*" % (fault, application.path)))
+
+        stage("", 0)
+        if layout != "redis":
+            stage("_kill", 1)
+        if runner.rounds(0, 5):
+            stage("_more_kills", runner.rounds(0, 5))
+
+
+def check_name(layout, library):
+    return "libraries_%s_%s" % (layout, library.name)
+
+
+def main():
+    runner = Runner(__doc__)
+    only, libraries = runner.arguments.only, []
+    install_modules()
+    for library in LIBRARIES:
+        if library.name in HEAVY_PACKAGES and not runner.arguments.full:
+            continue
+        missing = missing_packages(library)
+        if missing:
+            runner.check("libraries_packages_" + library.name, lambda _: expect(False, "apt-get install " + " ".join(missing)))
+        else:
+            libraries.append(library)
+    for layout in ("redis", *ANYWHERE):
+        chosen = [library for library in libraries if layout in ("redis", *library.layouts) and only in check_name(layout, library)]
+        if chosen:
+            run_layout(runner, layout, chosen)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
