@@ -27,6 +27,7 @@ TEST_PACKAGES=(
   redis-server redis-tools python3-redis libhiredis-dev prometheus-redis-exporter strace python3 iproute2 procps util-linux curl
   chromium prometheus python3-jsonschema python3-yaml systemd mandoc mmdebstrap
   librocksdb-dev libleveldb-dev
+  python3-celery python3-rq  # job queues that run on Cairn
 )
 
 say() { printf '%s\n' "$*"; }

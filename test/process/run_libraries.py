@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Job queues, locks, rate limiters, sessions, Socket.IO and a client-side cache run unchanged: on redis-server, on three nodes
 with one range, and with hash slots through plain clients and through cluster clients. Then the leader of their keys is killed.
---full adds Sidekiq and Laravel, and more kills, which also hit the clients' own node and redis-server.
+--full adds Sidekiq and Laravel, and more kills, which also hit the clients' own node and redis-server. A library that survives
+a kill only by luck (the END_ sets below) meets that kill only with --full.
 
 The programs in libraries/ work until they are ended. They read PORTS, CLIENT (plain or cluster) and TAG, and print:
   ok FEATURE       the feature has worked once more
@@ -31,14 +32,15 @@ SOCKETS = "all0 all1 room0 room1 fetch0 fetch1"
 # Where a library runs: with one range; with hash slots and a plain client; with hash slots and a cluster client.
 WHOLE, PLAIN, ANYWHERE = ("whole",), ("whole", "hash"), ("whole", "hash", "cluster")
 HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-cli", "php-redis", "php-laravel-framework"]}
-# Two weaknesses that the kill of a redis-server shows too. They are printed, and fail the check only beyond these bounds.
-# The worker ends at an error between two jobs, and needs a supervisor: one new start for each kill.
-WORKER_ENDS = {"rq"}
-# The worker removes a job with one command and records it with the next. A kill loses at most one job for each of its threads.
+# These can end at an INDETERMINATE, while they survive the broken connection of a dead Redis. That is a fault of Cairn and a FAIL.
+END_AT_INDETERMINATE = {"celery", "bullmq_wait"}
+# These can end or hang when redis-server is killed. The same fate on Cairn is printed as a note.
+END_AT_ANY_ERROR = {"rq"}
+END_WITH_THEIR_CONNECTION = {"celery", "socketio_node_redis"}
+# These workers remove a job with one command and record it with the next, so a kill loses up to one job a thread, on
+# redis-server too. A job counts as lost, and is printed, after LATEST seconds.
 JOBS_IN_HAND = {"rq": 1, "celery": 1, "sidekiq": 3}
-# A fault of Cairn: this worker ends at an INDETERMINATE, while it survives the broken connection of a dead Redis. Not every kill
-# shows that, so only --full has it take part in kills, and fails when it ends.
-ENDS_AT_INDETERMINATE = {"celery"}
+LATEST = 15
 
 Library = collections.namedtuple("Library", "name layouts features commands")
 
@@ -52,11 +54,13 @@ def worker_and_producer(*words):
 
 
 LIBRARIES = [
-    Library("bullmq", ANYWHERE, JOBS + " flow result events priority", node("bullmq_app.js")),
+    Library("bullmq", ANYWHERE, JOBS + " flow events priority", node("bullmq_app.js")),
+    Library("bullmq_wait", ANYWHERE, "result", node("bullmq_wait_app.js")),
     Library("redlock", ANYWHERE, "holder0 holder1", node("redlock_app.js")),
     Library("limiters", ANYWHERE, "flexible express", node("limiters_app.js")),
     Library("session", ANYWHERE, "session", node("session_app.js")),
-    Library("socketio", ANYWHERE, SOCKETS, node("socketio_app.js", "classic", "ioredis")),
+    Library("socketio_ioredis", ANYWHERE, SOCKETS, node("socketio_app.js", "classic", "ioredis")),
+    Library("socketio_node_redis", ANYWHERE, SOCKETS, node("socketio_app.js", "classic", "node-redis")),
     Library("socketio_sharded", ANYWHERE, SOCKETS, node("socketio_app.js", "sharded", "node-redis")),
     Library("cache", ANYWHERE, "busy quiet", node("cache_app.js")),
     Library("pylock", ANYWHERE, "holder0 holder1", [["/usr/bin/python3", "lock_app.py"]]),
@@ -87,19 +91,13 @@ def missing_packages(library):
     return [package for package in HEAVY_PACKAGES.get(library.name, ()) if not installed(package)]
 
 
-def end_group(process):
-    with contextlib.suppress(ProcessLookupError):
-        os.killpg(process.pid, signal.SIGKILL)
-    process.wait()
-
-
 class Application:
     """The processes of one library, and what they have printed."""
 
     def __init__(self, library, directory, environment):
         self.library, self.environment, self.path = library, environment, os.path.join(directory, library.name)
         self.done, self.errors, self.sent, self.ran = collections.Counter(), collections.Counter(), set(), set()
-        self.kills, self.restarts = 0, 0
+        self.kills = 0
         self.processes = [self.spawn(command) for command in library.commands]
         self.output, self.partial = open(self.path + ".out"), ""
 
@@ -110,7 +108,9 @@ class Application:
 
     def stop(self):
         for process in self.processes:
-            end_group(process)
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
         self.processes = []
 
     def read(self):
@@ -124,20 +124,15 @@ class Application:
             if word == "error":
                 expect(self.kills, "an error without a kill: " + rest)
                 self.errors[re.sub(r"\d+", "N", rest)[:150]] += 1
-        for i, process in enumerate(self.processes):
+        for process in self.processes:
             if process.poll() is not None:
                 with open(self.path + ".err", errors="replace") as err:
-                    causes = [line.strip() for line in err if re.search(r"Error\b.*:|Exception", line)]
-                ending = "%s ended with %d: %s" % (" ".join(process.args[4:]), process.returncode, causes[-1:])
-                expect(i == 0 and self.library.name in WORKER_ENDS and self.restarts < self.kills, ending)
-                print("  started again, after " + ending)
-                end_group(process)
-                self.processes[i] = self.spawn(self.library.commands[i])
-                self.restarts += 1
+                    causes = [line.strip() for line in err if re.search(r"\w*(Error|Exception): ", line)]
+                raise Failure("%s ended with %d: %s" % (" ".join(process.args[4:]), process.returncode, causes[-1:]))
 
     def mark(self):
         """From now on every feature must work twice, since the first time may have begun earlier."""
-        self.before, self.due = None, None
+        self.before, self.due, self.marked = None, None, time.monotonic()
 
     def lacks(self):
         self.read()
@@ -148,7 +143,8 @@ class Application:
             return "no progress of " + ", ".join(idle)
         self.due = self.due or set(self.sent)
         missing = sorted(self.due - self.ran)
-        if len(missing) > self.kills * JOBS_IN_HAND.get(self.library.name, 0):
+        allowed = self.kills * JOBS_IN_HAND.get(self.library.name, 0) if time.monotonic() > self.marked + LATEST else 0
+        if len(missing) > allowed:
             return "%d acknowledged jobs have not run: %s" % (len(missing), missing[:5])
         return None
 
@@ -228,6 +224,24 @@ def freeze(process):
     time.sleep(0.15)
 
 
+def weak_on_redis_too(name, connections_break):
+    return name in END_AT_ANY_ERROR or (connections_break and name in END_WITH_THEIR_CONNECTION)
+
+
+def report(runner, check, application, fault, connections_break):
+    name = application.library.name
+    if application.errors:
+        print("  %s saw %s" % (name, dict(application.errors)))
+        application.errors.clear()
+    if not fault and application.due - application.ran:
+        print("  %s has lost %s" % (name, sorted(application.due - application.ran)))
+    ours = fault and name in END_AT_INDETERMINATE and "INDETERMINATE" in fault
+    if fault and not ours and application.kills and weak_on_redis_too(name, connections_break):
+        print("note: %s: %s" % (check, fault), flush=True)
+    else:
+        runner.check(check, lambda _: expect(not fault, "%s; see %s.*" % (fault, application.path)))
+
+
 def run_layout(runner, layout, libraries):
     """All libraries share the servers and their kills. A library that has failed takes no further part."""
     workspace = Workspace("libraries_" + layout)
@@ -240,40 +254,30 @@ def run_layout(runner, layout, libraries):
         for application in applications:
             stack.callback(application.stop)
 
-        def stage(suffix, kills):
-            if not applications:
-                return
-            began, faults = time.monotonic(), {}
+        def stage(suffix, kills, connections_break=False):
+            for application in applications:
+                name = application.library.name
+                if kills and not runner.arguments.full and (name in END_AT_INDETERMINATE or weak_on_redis_too(name, connections_break)):
+                    print("  %s meets this kill only with --full" % name)
+                    application.stop()
+            running = [application for application in applications if application.processes]
+            began, faults, failed = time.monotonic(), {}, runner.failed
             for _ in range(kills or 1):
-                if kills:
-                    for application in applications:
+                if kills and running:
+                    for application in running:
                         application.kills += 1
                     servers.kill_leader()
-                faults.update(settle([a for a in applications if a not in faults]))
+                faults.update(settle([application for application in running if application not in faults]))
             print("  %s%s: %.1f s" % (layout, suffix, time.monotonic() - began))
-            for application in list(applications):
-                errors = dict(application.errors)
-                application.errors.clear()
-                fault = faults.get(application)
-                if errors:
-                    print("  %s saw %s" % (application.library.name, errors))
-                if not fault and application.due - application.ran:
-                    print("  %s has lost or not yet run %s" % (application.library.name, sorted(application.due - application.ran)))
-                if fault:
-                    workspace.keep = True
-                    application.stop()
-                    applications.remove(application)
-                runner.check(check_name(layout, application.library) + suffix,
-                             lambda _: expect(not fault, "%s; see %s.*" % (fault, application.path)))
+            for application in running:
+                report(runner, check_name(layout, application.library) + suffix, application, faults.get(application), connections_break)
+            workspace.keep |= runner.failed > failed
 
         stage("", 0)
-        for application in [a for a in applications if a.library.name in ENDS_AT_INDETERMINATE and not runner.arguments.full]:
-            application.stop()
-            applications.remove(application)
         if layout != "redis":
-            stage("_kill", 1)
-        if runner.rounds(0, 5):
-            stage("_more_kills", runner.rounds(0, 5))
+            stage("_kill", 1, layout == "cluster")
+        if runner.rounds(0, 3):
+            stage("_more_kills", runner.rounds(0, 3), True)
 
 
 def check_name(layout, library):

@@ -1,5 +1,5 @@
 const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
-const { error, ioredis, repeat, say, tag } = require("./common");
+const { error, ioredis, pause, repeat, say, tag } = require("./common");
 
 const options = (i) => ({ connection: ioredis(i, { maxRetriesPerRequest: null }), prefix: tag || undefined });
 const queue = new Queue("jobs", options(0)).on("error", error);
@@ -39,7 +39,7 @@ async function priorities(n) {
 
 const shared = options(0);
 const kinds = { plain: {}, delayed: { delay: 300 }, retried: { attempts: 3, backoff: 100 } };
-events.on("completed", () => say("ok", "events"));
+events.on("completed", ({ returnvalue }) => say(returnvalue > 0 ? "ok" : "wrong", "events", returnvalue));
 repeat(500, priorities);
 repeat(100, async (n) => {
   for (const [kind, opts] of Object.entries(kinds)) {
@@ -47,8 +47,7 @@ repeat(100, async (n) => {
     say("sent", kind, n + 1);
   }
   const job = (name) => ({ name, queueName: "jobs", data: n + 1, opts: { attempts: 3 } });
-  const flow = await flows.add({ ...job("flow"), children: [job("child"), job("child")] });
+  await flows.add({ ...job("flow"), children: [job("child"), job("child")] });
   say("sent", "flow", n + 1);
-  const result = await flow.job.waitUntilFinished(events, 20000);
-  say(...(result === n + 1 ? ["ok", "result"] : ["wrong", "flow", n + 1, "gave", result]));
+  while (await queue.getWaitingCount() > 2) await pause(50);
 });
