@@ -126,7 +126,7 @@ std::string Session::queued_script(const QueuedCommand& command) {
 SharedValues::Currency Session::libraries_for(const CommandSpec& spec, Argv argv) {
   const bool needs = spec.name.starts_with("FCALL") || spec.name == "FUNCTION";
   if (!needs || spec.level > sink_.level() || !acceptable(spec, argv)) return SharedValues::Currency::kCurrent;
-  return hub_.shared->currency();
+  return hub_.shared == nullptr ? SharedValues::Currency::kCurrent : hub_.shared->currency();  // null: it loads
 }
 
 void Session::execute_publish(const CommandSpec& spec, Argv argv) {

@@ -32,11 +32,9 @@ SOCKETS = "all0 all1 room0 room1 fetch0 fetch1"
 # Where a library runs: with one range; with hash slots and a plain client; with hash slots and a cluster client.
 WHOLE, PLAIN, ANYWHERE = ("whole",), ("whole", "hash"), ("whole", "hash", "cluster")
 HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-cli", "php-redis", "php-laravel-framework"]}
-# These can end at an INDETERMINATE, while they survive the broken connection of a dead Redis. That is a fault of Cairn and a FAIL.
-END_AT_INDETERMINATE = {"celery", "bullmq_wait"}
 # These can end or hang when redis-server is killed. The same fate on Cairn is printed as a note.
-END_AT_ANY_ERROR = {"rq"}
-END_WITH_THEIR_CONNECTION = {"celery", "socketio_node_redis"}
+END_WITH_A_WRITE = {"rq", "celery"}  # whose outcome is lost
+END_WITH_THEIR_CONNECTION = {"socketio_node_redis"}
 # These workers remove a job with one command and record it with the next, so a kill loses up to one job a thread, on
 # redis-server too. A job counts as lost, and is printed, after LATEST seconds.
 JOBS_IN_HAND = {"rq": 1, "celery": 1, "sidekiq": 3}
@@ -203,7 +201,7 @@ class Nodes:
     """Three nodes. `ports` are those of the two that do not lead the tag at first."""
 
     def __init__(self, directory, sharding):
-        self.cluster = Cluster(directory, 3, {"cluster.sharding": sharding}).start(PATIENCE)
+        self.cluster = Cluster(directory, 3, {"cluster.sharding": sharding, "client.close_if_indeterminate": True}).start(PATIENCE)
         leader = self.cluster.leader_of(TAG)
         self.ports = [port for port in self.cluster.ports() if port != leader.client]
 
@@ -225,7 +223,7 @@ def freeze(process):
 
 
 def weak_on_redis_too(name, connections_break):
-    return name in END_AT_ANY_ERROR or (connections_break and name in END_WITH_THEIR_CONNECTION)
+    return name in END_WITH_A_WRITE or (connections_break and name in END_WITH_THEIR_CONNECTION)
 
 
 def report(runner, check, application, fault, connections_break):
@@ -235,8 +233,7 @@ def report(runner, check, application, fault, connections_break):
         application.errors.clear()
     if not fault and application.due - application.ran:
         print("  %s has lost %s" % (name, sorted(application.due - application.ran)))
-    ours = fault and name in END_AT_INDETERMINATE and "INDETERMINATE" in fault
-    if fault and not ours and application.kills and weak_on_redis_too(name, connections_break):
+    if fault and application.kills and weak_on_redis_too(name, connections_break):
         print("note: %s: %s" % (check, fault), flush=True)
     else:
         runner.check(check, lambda _: expect(not fault, "%s; see %s.*" % (fault, application.path)))
@@ -257,7 +254,7 @@ def run_layout(runner, layout, libraries):
         def stage(suffix, kills, connections_break=False):
             for application in applications:
                 name = application.library.name
-                if kills and not runner.arguments.full and (name in END_AT_INDETERMINATE or weak_on_redis_too(name, connections_break)):
+                if kills and not runner.arguments.full and weak_on_redis_too(name, connections_break):
                     print("  %s meets this kill only with --full" % name)
                     application.stop()
             running = [application for application in applications if application.processes]

@@ -71,7 +71,8 @@ TEST_CASE("every command is answered or waits while a node loads") {
     argv.resize(std::max<size_t>(argv.size(), std::abs(arity)), "1");
     Early e;
     INFO(request(argv));
-    CHECK(e.ask(argv).empty() == e.session.paused());
+    const std::string reply = e.ask(argv);
+    CHECK(reply.empty() == e.session.paused());
   };
   for (const CommandSpec& spec : command_table()) check({std::string(spec.name)}, spec.arity);
   for (const SubcommandSpec& sub : subcommand_table())
