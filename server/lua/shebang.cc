@@ -51,6 +51,17 @@ std::vector<std::string> shebang_words(std::string_view line) {
   }
 }
 
+// Editors put it in front of UTF-8.
+std::string_view without_byte_order_mark(std::string_view text) {
+  return text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
+}
+
+Result<std::string_view> utf8_text(std::string_view text) {
+  if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
+    return refusal("the text is UTF-16: save it as UTF-8");
+  return without_byte_order_mark(text);
+}
+
 std::optional<std::string_view> first_line(std::string_view text) {
   const size_t end = text.find('\n');
   if (end == std::string_view::npos || text.substr(0, end).contains('\0')) return std::nullopt;
@@ -75,10 +86,12 @@ std::optional<uint8_t> flag_named(std::string_view name) {
 bool is_valid_name(std::string_view name) { return !name.empty() && std::ranges::all_of(name, is_name_part); }
 
 std::string_view without_shebang(std::string_view text) {
+  text = without_byte_order_mark(text);
   return text.starts_with("#!") ? text.substr(std::min(text.find('\n'), text.size())) : text;
 }
 
 Result<uint8_t> read_script_flags(std::string_view text) {
+  CAIRN_TRY(text, utf8_text(text));
   uint8_t flags = 0;
   if (!text.starts_with("#!")) return flags;
   const auto line = first_line(text);
@@ -102,6 +115,7 @@ Result<uint8_t> read_script_flags(std::string_view text) {
 }
 
 Result<std::string> read_library_name(std::string_view text) {
+  CAIRN_TRY(text, utf8_text(text));
   if (!text.starts_with("#!")) return refusal("Missing library metadata");
   const std::vector<std::string> words = shebang_words(first_line(text).value_or(""));
   if (words.empty()) return refusal("Invalid library metadata");

@@ -3,6 +3,7 @@
 also by nodes that hold none of it; replies longer than a frame between nodes come whole, and leave nothing behind when their
 client has gone; cluster clients that ask every node see every key once."""
 import json
+import signal
 import socket
 import threading
 import time
@@ -92,11 +93,25 @@ def every_key_once(workspace):
     cluster.kill()
 
 
+def unknown_outcome(workspace):
+    cluster = Cluster(workspace.path, 3).start()
+    leader = cluster.leader_of("k")
+    told, closed = (node.client_connection() for node in cluster.nodes if node is not leader)
+    closed("CONFIG", "SET", "client.close_if_indeterminate", "true")
+    expect([told("INCR", "k"), closed("INCR", "k")] == [1, 2], "both nodes forward")
+    leader.process.send_signal(signal.SIGSTOP)
+    for client in (told, closed):
+        client.send("INCR", "k")
+    expect(told.read().startswith("INDETERMINATE"), "the error by default")
+    expect(closed.file.read() == b"", "a closed connection with client.close_if_indeterminate")
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("majority-lost", majority_lost)
     runner.check("long-replies", long_replies)
     runner.check("every-key-once", every_key_once)
+    runner.check("unknown-outcome", unknown_outcome)
     runner.finish()
 
 

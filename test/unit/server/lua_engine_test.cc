@@ -46,6 +46,14 @@ auto lua_catchers() {
 }
 }  // namespace
 
+TEST_CASE("a text may begin with the mark of UTF-8, and UTF-16 is named") {
+  CHECK(run_lua("\xEF\xBB\xBF#!lua\r\nreturn 1\r\n").out == ":1\r\n");
+  CHECK(*lua::check_script("\xEF\xBB\xBF#!lua flags=no-writes\r\nreturn 1") == lua::kNoWrites);
+  CHECK(lua::check_library("\xEF\xBB\xBF#!lua name=a\r\nredis.register_function('f', function() end)")->name == "a");
+  CHECK(lua::check_script("\xFF\xFEr").error().message.contains("UTF-16"));
+  CHECK(lua::check_library("\xFF\xFE#").error().message.contains("UTF-16"));
+}
+
 TEST_CASE("a script is stopped wherever it spends its time") {
   const std::string script = GENERATE(
       "while true do end", "while true do coroutine.wrap(function() end)() end",
