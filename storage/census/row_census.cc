@@ -56,6 +56,12 @@ RowSum RowCensus::looked_up(uint64_t memtable, const RowSum& before) {
   return RowSum{} - before;
 }
 
+// A count that is under way would lack that lookup too.
+void RowCensus::lost() {
+  known_ = false;
+  count_.reset();
+}
+
 void RowCensus::counted(const RowSum& rows) {
   const Count count = *std::exchange(count_, std::nullopt);
   tables_ += rows + count.since - total();

@@ -32,9 +32,9 @@ class RowCensus {
   void lookup_begun(uint64_t memtable);  // of some rows that were first written there
   // They were `before` that memtable. Answers the change of total().
   RowSum looked_up(uint64_t memtable, const RowSum& before);
-  void lost() { known_ = false; }  // some lookup will not come
+  void lost();  // some lookup will not come
 
-  // A count of all rows in SSTables and sealed memtables begins, and is there. One at a time; cleared() ends it.
+  // A count of all rows in SSTables and sealed memtables begins, and is there. cleared() and lost() end it.
   void count_begun() { count_ = Count{parts_.back().memtable, {}}; }
   void counted(const RowSum& rows);
   void count_failed() { count_.reset(); }

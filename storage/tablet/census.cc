@@ -71,7 +71,8 @@ class RowScan {
   RowScan(ReadView view, RowClassifier classify, size_t due_bytes, uint64_t due_from_ms, uint64_t now_ms)
       : due(due_bytes), view_(std::move(view)), classify_(classify), due_from_ms_(due_from_ms), now_ms_(now_ms) {}
   RowSum sum;
-  DueRows due;  // of rows that expire from `due_from_ms` on
+  size_t waiters = 0;  // that were there when it began
+  DueRows due;         // of rows that expire from `due_from_ms` on
   std::optional<Error> error;
 
   PacedSlice step() {
@@ -251,6 +252,7 @@ void TabletCensus::scan() {
   const uint64_t now_ms = std::max(taken_ms_, tablet_.applied().time_ms);
   const auto scan = std::make_shared<RowScan>(reads_.sealed_view(), reads_.store().options().classify, due_.bytes_max(),
                                               due_from_ms, now_ms);
+  scan->waiters = uncounted_.size();
   const auto ended = [scan, loop = env.loop, weak = std::weak_ptr(self_)] {
     loop->post([scan, weak] {
       if (const auto self = weak.lock()) (*self)->scanned(*scan);
@@ -281,7 +283,15 @@ void TabletCensus::scanned(RowScan& scan) {
   }
   if (std::exchange(filling_, false)) due_.fill(std::move(scan.due));
   if (counts_.counting()) counts_.counted(scan.sum);
-  for (auto& done : std::exchange(uncounted_, {})) count(std::move(done));
+  // Writes may spoil every scan, but its sum was true when it began.
+  for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {
+    if (counts_.known() || number++ >= scan.waiters) {
+      count(std::move(done));
+    } else {
+      answer_later<RowSum>(*reads_.store().env().loop, std::move(done), scan.sum);
+    }
+  }
+  if (!counts_.known()) arm(kLookAfter);
   reads_.store().save_row_sums();
 }
 

@@ -218,6 +218,25 @@ TEST_CASE("a tablet's count is that of its rows, whatever happens to them") {
   }
 }
 
+TEST_CASE("a count stays exact when lookups are given up during a scan") {
+  Counted f(GENERATE(range(1, 6)));
+  uint64_t index = 0;
+  const auto overwrite = [&](int memtables) {  // faster than any lookup
+    for (int i = 0; i < memtables; ++i) {
+      put(f.tablet(), ++index, "k", "v");
+      f.tablet()->flush();
+    }
+  };
+  overwrite(8);
+  std::optional<RowSum> during;
+  f.tablet()->count([&](Result<RowSum> sum) { during = *sum; });
+  overwrite(8);
+  CHECK(f.count() == RowSum{1, 0});
+  f.machine.settle();
+  CHECK(during == RowSum{1, 0});
+  CHECK(f.count() == RowSum{1, 0});
+}
+
 TEST_CASE("the next start knows the number of rows without reading them") {
   Counted f(1);
   for (uint64_t i = 1; i <= 500; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e900000000");
