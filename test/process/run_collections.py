@@ -46,6 +46,11 @@ def waits_long(argv):
     return argv[0][0] == "B" and (argv[1:2] if "MPOP" in argv[0] else argv[-1:]) != ["0.001"]
 
 
+def overflows_in_redis(argv):
+    """Redis 7.0 negates this rank, and then ignores COUNT. Cairn refuses it."""
+    return argv[0] == "LPOS" and ("RANK", str(-2**63)) in zip(argv, argv[1:])
+
+
 def ask(client, commands):
     client.send([[word if isinstance(word, bytes) else word.encode("latin1") for word in argv] for argv in commands])
     return [client.read() for _ in commands]
@@ -109,6 +114,7 @@ class Comparison:
         rng = grammar.rng
         for _ in range(batches):
             commands = [grammar.next() for _ in range(rng.randrange(1, 20))]
+            commands = [argv for argv in commands if not overflows_in_redis(argv)]
             self.run([argv for argv in commands if argv[0] not in ALONE], atomic=rng.random() < 0.2 or any(map(waits_long, commands)))
             for argv in commands:
                 if argv[0] in ALONE:
