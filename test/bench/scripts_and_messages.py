@@ -37,8 +37,8 @@ def scripts(options: argparse.Namespace) -> None:
                         rate(port, f"SET lock:{R} mine", 5 * count, 100, 2 * count)
                     return rate(port, f"EVALSHA {sha} 1 {words}", count, pipeline, 2 * count if text == UNLOCK else MILLION // 10)
                 runs = [[run(port) for port in ports] for _ in range(options.rounds)]
-                print("%s, pipeline %d: Cairn %d, Redis %d, ratio %.2f"
-                      % (name, pipeline, *map(median, zip(*((a, b, a / b) for a, b in runs)))), flush=True)
+                ours, redis, ratio = map(median, zip(*((a, b, a / b) for a, b in runs)))
+                print(f"{name}, pipeline {pipeline}: Cairn {ours:.0f}, Redis {redis:.0f}, ratio {ratio:.2f}", flush=True)
 
 
 def endless(options: argparse.Namespace) -> None:

@@ -6,20 +6,26 @@
 namespace cairn::server {
 namespace {
 constexpr uint8_t kLibrariesVersion = 1;
+
+StoredLibrary read_library(Decoder& in) {
+  StoredLibrary library;
+  for (std::string* part : {&library.declared.name, &library.text, &library.sha}) *part = in.bytes();
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    lua::Function& function = library.declared.functions.emplace_back();
+    function.name = in.bytes();
+    function.flags = in.u8();
+    if (in.u8() != 0) function.description = in.bytes();
+  }
+  return library;
 }
+}  // namespace
 
 Libraries Libraries::decode(std::string_view row) {
   Libraries all;
   Decoder in(row);
   if (in.u8() != kLibrariesVersion) return all;
   while (in.ok() && !in.at_end()) {
-    StoredLibrary library{{std::string(in.bytes()), {}}, std::string(in.bytes()), std::string(in.bytes())};
-    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-      lua::Function& function = library.declared.functions.emplace_back();
-      function.name = in.bytes();
-      function.flags = in.u8();
-      if (in.u8() != 0) function.description = in.bytes();
-    }
+    StoredLibrary library = read_library(in);
     if (in.ok() && !all.add(std::move(library), false)) break;
   }
   return all;
