@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "server/commands/level.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/reply_limit.h"
 #include "server/session/command_sink.h"
@@ -33,6 +34,14 @@ constexpr std::string_view kTooLong =
     "another node: send it in parts\r\n";
 constexpr std::string_view kLost =
     "-INDETERMINATE the request may have been applied: the connection to the range's leader was lost\r\n";
+
+// A few words can make a healthy leader work for long: a script, or a write of a whole collection.
+Duration longest_work(const CommandSpec& spec) {
+  if ((spec.flags & kRunsScripts) != 0) return kScriptTimeMax;
+  if ((spec.flags & kWrite) == 0) return 0;
+  const bool on_collections = spec.level >= kCollectionsLevel && (spec.flags & kFast) == 0;
+  return on_collections || spec.name == "COPY" || spec.name.starts_with("RENAME") ? kLargeAnswerMax : 0;
+}
 }  // namespace
 
 void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
@@ -372,8 +381,8 @@ void Forwarding::pump_all() {
 
 // Until when the leader may take to answer what was sent to it.
 Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
-  const bool behind_script = (stream.items.front().command.spec()->flags & kRunsScripts) != 0;
-  const Duration patience = std::max(2 * wait_for_leader_, kAnswerMin) + (behind_script ? kScriptTimeMax : 0);
+  const Duration patience =
+      std::max(2 * wait_for_leader_, kAnswerMin) + longest_work(*stream.items.front().command.spec());
   const Instant due = std::max(item.sent, stream.heard) + patience;
   if (!item.large()) return due;
   const Duration longer = patience + item.command.size() * kAnswerForByte;

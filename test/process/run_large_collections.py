@@ -8,7 +8,7 @@ from cluster import Cluster, Runner, expect, metrics, wait_for
 def start(workspace):
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole"}).start()
     leader = cluster.leader_of("k")
-    return cluster, next(node for node in cluster.nodes if node is not leader).client_connection(120)
+    return cluster, next(node for node in cluster.nodes if node is not leader).client_connection(400)
 
 
 def check(client, wanted, *argv):
@@ -31,7 +31,7 @@ def copies(workspace):
     client.send("RENAME", "moved", "hash")
     wait_for(lambda: syncs() > before + 50, "the first pieces")
     cluster.kill()
-    client = cluster.start().nodes[0].client_connection(120)
+    client = cluster.start().nodes[0].client_connection(400)
     keys = client("KEYS", "*")
     expect(len(keys) == 1 and sorted(client("HVALS", keys[0])) == sorted(values), "after kill -9 in a RENAME: %r" % keys)
 

@@ -57,12 +57,15 @@ def monitor(workspace):
             client("EVAL", "return redis.call('get', KEYS[1])", 1, "k")
             client("ECHO", "end")
             seen = []
-            while not seen or b"end" not in seen[-1]:
+            for _ in range(5):
                 seen.append(watcher.read().split(b" ", 1)[1].replace(b"%d" % client.socket.getsockname()[1], b""))
-            return seen
+            # The commands of a script come from its leader, perhaps behind later ones of the client.
+            return seen[:3] + sorted(seen[3:])
     with redis_port() as reference:
+        wanted = lines(reference)
         for port in start(workspace).ports():
-            expect(lines(port) == lines(reference), "%r\n%r" % (lines(port), lines(reference)))
+            seen = lines(port)
+            expect(seen == wanted, "%r\n%r" % (seen, wanted))
 
 
 def subscriber(port, channel):
