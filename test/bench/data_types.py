@@ -212,10 +212,15 @@ def drain(options: argparse.Namespace) -> None:
             port = cluster.ports()[0]
             rate(port, push, count, 100, 1000 * MILLION)
             settle(cluster.nodes[0])
-            rates = [rate(port, pop, count // 100, 20) for _ in range(100)]
+
+            def hundredth() -> float:
+                """In turns with SET, because the speed of a machine changes within a minute."""
+                return median(rate(port, pop, count // 500, 20) / rate(port, "SET key xxx", count // 500, 20) for _ in range(5))
+            first = hundredth()
+            rate(port, pop, count // 100 * 98, 20)
+            last = hundredth()
             expect(ask(port, "EXISTS", "q") == 0, "the queue is empty")
-            print("%s of %d: last hundredth %.2f of the first; last tenth %.2f" % (pop, count, rates[-1] / rates[0],
-                  median(rates[-10:]) / median(rates[:10])), flush=True)
+            print("%s of %d: last hundredth %.2f of the first" % (pop, count, last / first), flush=True)
 
 
 def wake(options: argparse.Namespace) -> None:
