@@ -12,14 +12,19 @@ class Wire(Client):
     """A reply is the bytes that it came in."""
 
     def read(self):
-        line = self.file.readline()
-        expect(line.endswith(b"\r\n"), "the connection ended")
-        kind, size = line[:1], line[1:-2]
-        if kind in b"$=" and size != b"-1":
-            return line + self.file.read(int(size) + 2)
-        if kind in b"*~>%":
-            return line + b"".join(self.read() for _ in range(int(size) * (2 if kind == b"%" else 1)))
-        return line
+        parts, wanted = [], 1
+        while wanted:
+            line = self.file.readline()
+            expect(line.endswith(b"\r\n"), "the connection ended")
+            parts.append(line)
+            kind = line[:1]
+            count = int(line[1:]) if kind in b"$=*~>%" else -1
+            if kind in b"$=" and count >= 0:
+                parts.append(self.file.read(count + 2))
+            elif count > 0:
+                wanted += count * (2 if kind == b"%" else 1)
+            wanted -= 1
+        return b"".join(parts)
 
 
 @contextlib.contextmanager

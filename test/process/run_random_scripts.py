@@ -10,32 +10,13 @@ What the scripts leave out, because the servers differ there:
 - Nesting deeper than 1,000, which Cairn refuses, and the notes of `cmsgpack` on its authors.
 """
 import random
-import shutil
 
+from beside_redis import Wire, redis_port
 from cluster import Cluster, Runner, expect
-from differential import Client, start_redis
+from resp import encode
 from script_grammar import KEYS, TEMPLATES, Grammar
 
 BATCH = 50
-
-
-class RawClient(Client):
-    def read(self):
-        """The bytes of one reply."""
-        parts, wanted = [], 1
-        while wanted:
-            line = self.file.readline()
-            if not line.endswith(b"\r\n"):
-                raise ConnectionError("connection to %s ended after %r" % (self.name, line))
-            parts.append(line)
-            kind = line[:1]
-            count = int(line[1:]) if kind in b"$=*~%" else -1
-            if kind in b"$=" and count >= 0:
-                parts.append(self.file.read(count + 2))
-            elif count > 0:
-                wanted += count * (2 if kind == b"%" else 1)
-            wanted -= 1
-        return b"".join(parts)
 
 
 def commands_of(family, script):
@@ -54,7 +35,7 @@ def differences(ours, theirs, family, batches):
         for client in (ours, theirs):
             client("HELLO", proto)
             client("DEL", *KEYS)
-            client.send(commands)
+            client.socket.sendall(b"".join(encode(*argv) for argv in commands))
         for number, argv in enumerate(commands):
             a, b = ours.read(), theirs.read()
             if a != b:
@@ -64,16 +45,10 @@ def differences(ours, theirs, family, batches):
 
 def compare(workspace, batches):
     cluster = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start()
-    redis, port, directory = start_redis("redis-server")
-    try:
-        ours, theirs = RawClient("127.0.0.1", cluster.ports()[0]), RawClient("127.0.0.1", port)
+    with redis_port() as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
         for family in TEMPLATES:
             difference = next(differences(ours, theirs, family, batches), None)
             expect(difference is None, "%s: %s" % (family, difference))
-    finally:
-        redis.terminate()
-        redis.wait()
-        shutil.rmtree(directory)
     print("  %d random scripts equal" % (len(TEMPLATES) * batches * BATCH), flush=True)
 
 
