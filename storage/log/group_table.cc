@@ -36,11 +36,13 @@ void GroupTable::note(const Record& record, uint64_t segment) {
       group.replica = record.replica;
       group.descriptor = record.bytes;
       place_small(group, kCreate, segment);
+      // Written again behind the entries of this replica, it would bury them once this record has moved on too.
+      if (group.tombstone < record.replica) place_small(group, kTombstone, 0);
       break;
     case RecordKind::kGroupTombstone:
       group.tombstone = std::max(group.tombstone, record.replica);
-      place_small(group, kTombstone, segment);
       if (record.replica < group.replica) break;
+      place_small(group, kTombstone, segment);
       for (const Small which : {kHard, kStart, kCreate}) place_small(group, which, 0);
       drop_chunks(group);
       group.hard_state = {};

@@ -638,3 +638,23 @@ TEST_CASE("log speed", "[.bench]") {
 }
 
 }  // namespace cairn::storage
+
+TEST_CASE("the tombstone of an earlier replica never buries the entries of its successor") {
+  LogFixture f;
+  REQUIRE(f.open());
+  f.log->create_group({1}, {1}, "first");
+  f.log->tombstone_group({1}, {1});
+  uint64_t index = 0;
+  const auto write = [&] {
+    f.entry(1, ++index, std::string(8 << 10, 'x'));
+    if (index > 20) f.log->compact_to({1}, {{index - 20}, {1}, "config"});
+    f.log->flush();
+    f.machine.settle();
+  };
+  f.log->create_group({1}, {2}, "second");
+  for (int round = 0; round < 20; ++round) {  // segments are freed, and their small records written again
+    for (int i = 0; i < 5; ++i) write();
+    REQUIRE(f.open());
+    CHECK(f.group(1).entries.size() == std::min<uint64_t>(index, 20));
+  }
+}
