@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "storage/version/position.h"
@@ -22,5 +23,7 @@ struct Checkpoint {
   std::vector<SnapshotFile> files;
   std::string manifest;
 };
+// Tablet::state() of the tablet that a Checkpoint::manifest describes. Empty also if the manifest is malformed.
+std::string state_of_snapshot(std::string_view manifest);
 
 }  // namespace cairn::storage

@@ -33,7 +33,7 @@ bool TabletImpl::seal() {
   const bool keep_order = mutable_->keeps_order();
   if (census_) census_->sealing();
   mutable_->seal();
-  sealed_.push_back({std::move(mutable_), applied_, mutable_clear_, {}});
+  sealed_.push_back({std::move(mutable_), applied_, mutable_clear_, {}, state_});
   mutable_ = new_memtable(keep_order);
   mutable_clear_ = 0;
   if (census_) census_->sealed(mutable_->id());
@@ -115,6 +115,7 @@ void TabletImpl::commit_flush() {
   edit.flushed = front.position;
   if (CAIRN_PLANTED("flush-edit-without-index")) edit.flushed->index = edit.flushed->index.next();
   edit.clear_sequence = front.clear_sequence;
+  if (front.state != flushed_state_) edit.state = front.state;
   for (const auto& [info, table] : front.output) edit.added.push_back(info);
   store_.env().background->submit(JobPriority::kHigh, [shared = store_.shared(), edit = std::move(edit), life = life_,
                                                        loop = store_.env().loop, weak = weak_from_this()]() mutable {
@@ -155,6 +156,7 @@ void TabletImpl::flush_committed(Result<bool> result) {
   if (census_) census_->flushed(front.table->id());
   dead.push_back(std::move(front.table));
   flushed_ = front.position;
+  flushed_state_ = std::move(front.state);
   sealed_.erase(sealed_.begin());
   set_version(make_version(std::move(tables)), std::move(dead));
   flushing_ = false;

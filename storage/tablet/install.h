@@ -19,6 +19,7 @@ class InstallJob final : public EditJob {
 
   RangeId range() const { return range_; }
   const AppliedPosition& position() const { return position_; }
+  const std::string& state() const { return state_; }
   uint64_t life() const { return life_; }  // of the new tablet, once it is committed
   Tables& installed() { return installed_; }
   // Any thread. From its return on nothing is committed any more; what was committed by then stays so.
@@ -32,7 +33,7 @@ class InstallJob final : public EditJob {
   Result<void> commit();
 
   RangeId range_;
-  std::string dir_, manifest_;
+  std::string dir_, manifest_, state_;
   AppliedPosition position_;
   std::optional<std::vector<SnapshotTable>> tables_;
   size_t next_ = 0;

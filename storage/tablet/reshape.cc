@@ -45,11 +45,17 @@ AppliedPosition newer(const AppliedPosition& a, const AppliedPosition& b) {
   return both;
 }
 
+std::set<RangeId> ranges_of(const Reshape& what) {
+  std::set<RangeId> ranges(what.parents.begin(), what.parents.end());
+  for (const Reshape::Child& child : what.children) ranges.insert(child.range);
+  return ranges;
+}
+
 }  // namespace
 
-ReshapeJob::ReshapeJob(std::shared_ptr<StoreShared> shared, std::string key, std::vector<RangeId> children)
-    : EditJob(std::move(shared)), key_(std::move(key)) {
-  for (const RangeId range : children) children_.emplace_back().range = range;
+ReshapeJob::ReshapeJob(std::shared_ptr<StoreShared> shared, Reshape what)
+    : EditJob(std::move(shared)), key_(std::move(what.key)), at_(what.at) {
+  for (Reshape::Child& child : what.children) children_.push_back({child.range, std::move(child.state), 0, {}, {}});
 }
 
 ReshapeJob::~ReshapeJob() {
@@ -67,13 +73,18 @@ void ReshapeJob::start(std::vector<Parent> parents) {
       below_.push_back(i == 0);
     }
   }
+  if (at_) {
+    position = newer(position, *at_);
+    position.index = at_->index;
+    position.term = at_->term;
+  }
   for (Child& child : children_) child.position = position;
 }
 
 Result<bool> ReshapeJob::work() {
   if (next_ < todo_.size()) {
     const auto& [info, table] = todo_[next_];
-    if (children_.size() == 1) {
+    if (parents_.size() == 2 && !(at_ && below_[next_])) {
       CAIRN_TRY_VOID(place(info, table, below_[next_]));
     } else {
       CAIRN_TRY_VOID(divide(info, table));
@@ -107,12 +118,13 @@ Result<void> ReshapeJob::divide(const SstableInfo& info, const std::shared_ptr<S
     children_[0].tables.emplace_back(info, table);
     return {};
   }
+  const bool two = children_.size() == 2;
   if (!sides.left()) {
-    children_[1].tables.emplace_back(info, table);
+    if (two) children_[1].tables.emplace_back(info, table);
     return {};
   }
   CAIRN_TRY_VOID(add_left(info, table, sides.left_prefix));
-  return add_right(info, *table);
+  return two ? add_right(info, *table) : Result<void>();
 }
 
 // Ends with the last row below the key: tables of a run are told apart by rows.
@@ -172,6 +184,7 @@ Result<void> ReshapeJob::commit() {
     create.life = child.life = shared_->manifest->new_life();
     create.created = child.range;
     create.flushed = child.position;
+    if (!child.state.empty()) create.state = child.state;
     for (const auto& [info, table] : child.tables) create.add(info);
   }
   CAIRN_TRY(const bool fits, commit_edits(edits));
@@ -179,66 +192,71 @@ Result<void> ReshapeJob::commit() {
   return {};
 }
 
-std::optional<Error> StoreImpl::unfit_to_reshape(std::initializer_list<RangeId> parents,
-                                                 std::initializer_list<RangeId> children) const {
-  for (const auto& ranges : {parents, children}) {
-    for (const RangeId range : ranges) {
-      const auto named = "range " + std::to_string(range.value);
-      if (reshaping_.contains(range)) return Error{ErrorCode::kUnavailable, named + " is being reshaped"};
-      if (std::ranges::any_of(installs_, [&](const auto& job) { return job->range() == range; })) {
-        return Error{ErrorCode::kUnavailable, "a snapshot is being installed in " + named};
-      }
+Tables ReshapeJob::left_over() const {
+  std::set<const Sstable*> kept;
+  for (const Child& child : children_) {
+    for (const auto& [info, table] : child.tables) kept.insert(table.get());
+  }
+  Tables left = todo_;
+  std::erase_if(left, [&](const auto& entry) { return kept.contains(entry.second.get()); });
+  return left;
+}
+
+std::optional<Error> StoreImpl::unfit_to_reshape(const Reshape& what) const {
+  const auto& [parents, key, children, at] = what;
+  const bool splits = parents.size() == 1 && (children.size() == 1 || children.size() == 2);
+  const bool merges = parents.size() == 2 && children.size() == 1 && parents[0] != parents[1];
+  if (key.empty() || (!splits && !merges) || (children.size() == 2 && children[0].range == children[1].range)) {
+    return Error{ErrorCode::kInvalidArgument, "a split makes two tablets, and a merge takes two"};
+  }
+  for (const RangeId range : ranges_of(what)) {
+    const auto named = "range " + std::to_string(range.value);
+    if (reshaping_.contains(range)) return Error{ErrorCode::kUnavailable, named + " is being reshaped"};
+    if (std::ranges::any_of(installs_, [&](const auto& job) { return job->range() == range; })) {
+      return Error{ErrorCode::kUnavailable, "a snapshot is being installed in " + named};
     }
   }
   for (const RangeId range : parents) {
     if (!tablets_.contains(range))
       return Error{ErrorCode::kNotFound, "no tablet of range " + std::to_string(range.value)};
   }
-  for (const RangeId range : children) {
-    if (tablets_.contains(range) && std::ranges::find(parents, range) == parents.end()) {
-      return Error{ErrorCode::kAlreadyExists, "range " + std::to_string(range.value) + " exists"};
+  for (const Reshape::Child& child : children) {
+    if (tablets_.contains(child.range) && std::ranges::find(parents, child.range) == parents.end()) {
+      return Error{ErrorCode::kAlreadyExists, "range " + std::to_string(child.range.value) + " exists"};
     }
   }
   return std::nullopt;
 }
 
-// Until `done` is called nobody else has a say in these ranges.
-std::move_only_function<void(Result<void>)> StoreImpl::reserve(std::initializer_list<RangeId> parents,
-                                                               std::initializer_list<RangeId> children,
-                                                               std::move_only_function<void(Result<void>)> done) {
-  std::set<RangeId> ranges(parents);
-  ranges.insert(children);
-  reshaping_.insert(ranges.begin(), ranges.end());
-  return [store = alive(), ranges = std::move(ranges), done = std::move(done)](Result<void> result) mutable {
-    if (const auto self = store.lock()) {
-      for (const RangeId range : ranges) (*self)->reshaping_.erase(range);
-    }
-    done(std::move(result));
-  };
-}
-
 void StoreImpl::split(RangeId parent, std::string_view key, RangeId left, RangeId right,
                       std::move_only_function<void(Result<void>)> done) {
-  auto refusal = unfit_to_reshape({parent}, {left, right});
-  if (key.empty() || left == right) refusal = Error{ErrorCode::kInvalidArgument, "a split makes two tablets"};
-  if (refusal) return answer_later(*env_.loop, std::move(done), *refusal);
-  auto job = std::make_shared<ReshapeJob>(shared_, std::string(key), std::vector{left, right});
-  reshape(std::move(job), {tablets_.at(parent)}, 0, reserve({parent}, {left, right}, std::move(done)));
+  reshape({{parent}, std::string(key), {{left, {}}, {right, {}}}, {}}, std::move(done));
 }
 
 void StoreImpl::merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
                       std::move_only_function<void(Result<void>)> done) {
-  auto refusal = unfit_to_reshape({left, right}, {merged});
-  if (key.empty() || left == right) refusal = Error{ErrorCode::kInvalidArgument, "a merge takes two tablets"};
-  if (refusal) return answer_later(*env_.loop, std::move(done), *refusal);
-  auto job = std::make_shared<ReshapeJob>(shared_, std::string(key), std::vector{merged});
-  reshape(std::move(job), {tablets_.at(left), tablets_.at(right)}, 0,
-          reserve({left, right}, {merged}, std::move(done)));
+  reshape({{left, right}, std::string(key), {{merged, {}}}, {}}, std::move(done));
+}
+
+// Until `done` is called nobody else has a say in these ranges.
+void StoreImpl::reshape(Reshape what, std::move_only_function<void(Result<void>)> done) {
+  if (const auto refusal = unfit_to_reshape(what)) return answer_later(*env_.loop, std::move(done), *refusal);
+  std::vector<std::shared_ptr<TabletImpl>> parents;
+  for (const RangeId range : what.parents) parents.push_back(tablets_.at(range));
+  std::set<RangeId> ranges = ranges_of(what);
+  reshaping_.insert(ranges.begin(), ranges.end());
+  run_reshape(std::make_shared<ReshapeJob>(shared_, std::move(what)), std::move(parents), 0,
+              [store = alive(), ranges = std::move(ranges), done = std::move(done)](Result<void> result) mutable {
+                if (const auto self = store.lock()) {
+                  for (const RangeId range : ranges) (*self)->reshaping_.erase(range);
+                }
+                done(std::move(result));
+              });
 }
 
 // Freezes one parent after the other; then the job runs. `quiet`: so many are.
-void StoreImpl::reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::shared_ptr<TabletImpl>> parents, size_t quiet,
-                        std::move_only_function<void(Result<void>)> done) {
+void StoreImpl::run_reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::shared_ptr<TabletImpl>> parents,
+                            size_t quiet, std::move_only_function<void(Result<void>)> done) {
   if (quiet < parents.size()) {
     TabletImpl& next = *parents[quiet];
     if (const auto error = next.unfreezable()) {
@@ -248,7 +266,7 @@ void StoreImpl::reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::shared
     next.freeze([this, store = alive(), job = std::move(job), parents, quiet,
                  done = std::move(done)](Result<void> result) mutable {
       if (store.expired()) return;
-      if (result) return reshape(std::move(job), std::move(parents), quiet + 1, std::move(done));
+      if (result) return run_reshape(std::move(job), std::move(parents), quiet + 1, std::move(done));
       for (size_t i = 0; i <= quiet; ++i) parents[i]->thaw();  // those behind may be frozen by others
       done(std::move(result));
     });
@@ -281,15 +299,23 @@ Result<void> StoreImpl::reshaped(ReshapeJob& job, const std::vector<std::shared_
   }
   const auto [strategy, compression] = parents.front()->profile();
   for (const auto& parent : parents) {
-    count_dropped(*parent);
-    parent->close_keeping_files();
     const auto at = tablets_.find(parent->range());
-    if (at != tablets_.end() && at->second == parent) tablets_.erase(at);
+    const bool stays =
+        std::ranges::find(job.children(), parent->range(), &ReshapeJob::Child::range) != job.children().end();
+    if (!stays) count_dropped(*parent);
+    parent->close_keeping_files();
+    if (!stays && at != tablets_.end() && at->second == parent) tablets_.erase(at);
   }
+  retire_all(job.left_over(), shared_->deleter);
   for (ReshapeJob::Child& child : job.children()) {
-    auto tablet = std::make_shared<TabletImpl>(*this, child.range, child.life, make_version(std::move(child.tables)),
-                                               child.position);
-    tablets_[child.range] = tablet;
+    auto& tablet = tablets_[child.range];
+    auto version = make_version(std::move(child.tables));
+    if (tablet) {
+      tablet->replace(child.life, std::move(version), child.position);
+    } else {
+      tablet = std::make_shared<TabletImpl>(*this, child.range, child.life, std::move(version), child.position);
+    }
+    tablet->set_stored_state(child.state);
     tablet->set_compression(compression);
     tablet->set_strategy(strategy);  // looks for what there is to compact, too
   }

@@ -20,17 +20,18 @@ class ReshapeJob final : public EditJob {
   };
   struct Child {
     RangeId range;
+    std::string state;
     uint64_t life = 0;
     AppliedPosition position;
     Tables tables;
   };
 
-  // One child: it gets all; two: what lies below `key`, and the rest.
-  ReshapeJob(std::shared_ptr<StoreShared> shared, std::string key, std::vector<RangeId> children);
+  ReshapeJob(std::shared_ptr<StoreShared> shared, Reshape what);
   ~ReshapeJob() override;
   void start(std::vector<Parent> parents);
 
   std::vector<Child>& children() { return children_; }
+  Tables left_over() const;  // of the parents: no child has them
 
  private:
   Result<bool> work() override;
@@ -43,6 +44,7 @@ class ReshapeJob final : public EditJob {
   Result<void> commit();
 
   std::string key_;
+  std::optional<AppliedPosition> at_;
   std::vector<Parent> parents_;
   std::vector<Child> children_;
   Tables todo_;

@@ -19,8 +19,8 @@ constexpr uint32_t kVersion = 1;
 class CheckpointJob {
  public:
   CheckpointJob(std::shared_ptr<StoreShared> shared, std::shared_ptr<const Version> version,
-                const AppliedPosition& position)
-      : shared_(std::move(shared)), version_(std::move(version)), all_(tables_of(*version_)) {
+                const AppliedPosition& position, std::string state)
+      : shared_(std::move(shared)), version_(std::move(version)), all_(tables_of(*version_)), state_(std::move(state)) {
     checkpoint_.position = position;
   }
   bool step() {
@@ -72,7 +72,7 @@ class CheckpointJob {
     }
     CAIRN_TRY_VOID(fs.sync_dir(checkpoint_.dir));
     for (const auto& table : tables_) checkpoint_.files.push_back(table.file);
-    checkpoint_.manifest = encode_snapshot_manifest(tables_);
+    checkpoint_.manifest = encode_snapshot_manifest(tables_, state_);
     result_ = Result<Checkpoint>(std::move(checkpoint_));
     return false;
   }
@@ -80,6 +80,7 @@ class CheckpointJob {
   std::shared_ptr<StoreShared> shared_;
   std::shared_ptr<const Version> version_;
   Tables all_;
+  std::string state_;
   std::vector<SnapshotTable> tables_;
   std::unique_ptr<TableScrub> check_;  // of the table that is next
   SnapshotTable linked_;               // the same, once it is checked
@@ -89,11 +90,11 @@ class CheckpointJob {
 
 }  // namespace
 
-std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables) {
+std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables, std::string_view state) {
   std::string out;
   put_u64(out, kMagic);
   put_u32(out, kVersion);
-  uint32_t features = 0;
+  uint32_t features = state.empty() ? 0 : kFeatureState;
   for (const SnapshotTable& table : tables) features |= features_of(table.info);
   put_u32(out, features);
   put_varint(out, tables.size());
@@ -108,11 +109,12 @@ std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables) {
     }
     if ((features & kFeatureIngested) != 0) put_u8(out, table.info.ingested ? 1 : 0);
   }
+  if (!state.empty()) put_bytes(out, state);
   put_u32(out, crc32c(out));
   return out;
 }
 
-Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view bytes) {
+Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view bytes, std::string* state) {
   const Error bad{ErrorCode::kCorruption, "malformed snapshot manifest"};
   if (bytes.size() < 4 ||
       get_fixed<uint32_t>(bytes.data() + bytes.size() - 4) != crc32c(bytes.substr(0, bytes.size() - 4))) {
@@ -140,8 +142,15 @@ Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view byt
     if (table.file.name.empty() || table.file.name.find('/') != std::string::npos || table.file.name[0] == '.')
       return bad;
   }
+  const std::string_view stored = (features & kFeatureState) != 0 ? in.bytes() : std::string_view();
   if (!in.ok() || !in.at_end()) return bad;
+  if (state != nullptr) *state = stored;
   return tables;
+}
+
+std::string state_of_snapshot(std::string_view manifest) {
+  std::string state;
+  return decode_snapshot_manifest(manifest, &state) ? state : std::string();
 }
 
 void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) {
@@ -153,7 +162,7 @@ void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> do
 
 void TabletImpl::serve_checkpoints() {
   while (!checkpoints_.empty() && checkpoints_.front().target <= flushed_.index) {
-    auto job = std::make_shared<CheckpointJob>(store_.shared(), version_, flushed_);
+    auto job = std::make_shared<CheckpointJob>(store_.shared(), version_, flushed_, flushed_state_);
     auto done =
         std::make_shared<std::move_only_function<void(Result<Checkpoint>)>>(std::move(checkpoints_.front().done));
     checkpoints_.erase(checkpoints_.begin());
@@ -218,7 +227,7 @@ Result<bool> InstallJob::work() {
 
 Result<bool> InstallJob::advance() {
   if (!tables_) {
-    CAIRN_TRY(auto tables, decode_snapshot_manifest(manifest_));
+    CAIRN_TRY(auto tables, decode_snapshot_manifest(manifest_, &state_));
     tables_ = std::move(tables);
     return true;
   }
@@ -264,6 +273,7 @@ Result<void> InstallJob::commit() {
     create.life = life_ = shared_->manifest->new_life();
     create.created = range_;
     create.flushed = position_;
+    if (!state_.empty()) create.state = state_;
     for (auto& [info, table] : installed_) {
       info.trimmed = info.smallest > table->info().smallest;
       create.add(info);

@@ -62,8 +62,8 @@ struct SnapshotTable {
   SnapshotFile file;
   SstableInfo info;
 };
-std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables);
-Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view bytes);
+std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables, std::string_view state = {});
+Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view bytes, std::string* state = nullptr);
 
 class StoreImpl final : public TabletStore {
  public:
@@ -85,6 +85,7 @@ class StoreImpl final : public TabletStore {
              std::move_only_function<void(Result<void>)> done) override;
   void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
              std::move_only_function<void(Result<void>)> done) override;
+  void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) override;
   void remove_snapshot(const std::string& dir) override { shared_->deleter->add_dir(dir); }
   bool has_room() const override { return out_of_space_ == 0; }
   bool has_memory() const override { return sealed_bytes_ == 0 || memtable_bytes_ < memory_limit(); }
@@ -146,13 +147,9 @@ class StoreImpl final : public TabletStore {
   Result<void> installed(InstallJob& job);
   void count_dropped(const TabletImpl& tablet);
   // Why these ranges cannot become those; nullopt: they can.
-  std::optional<Error> unfit_to_reshape(std::initializer_list<RangeId> parents,
-                                        std::initializer_list<RangeId> children) const;
-  std::move_only_function<void(Result<void>)> reserve(std::initializer_list<RangeId> parents,
-                                                      std::initializer_list<RangeId> children,
-                                                      std::move_only_function<void(Result<void>)> done);
-  void reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::shared_ptr<TabletImpl>> parents, size_t quiet,
-               std::move_only_function<void(Result<void>)> done);
+  std::optional<Error> unfit_to_reshape(const Reshape& what) const;
+  void run_reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::shared_ptr<TabletImpl>> parents, size_t quiet,
+                   std::move_only_function<void(Result<void>)> done);
   Result<void> reshaped(ReshapeJob& job, const std::vector<std::shared_ptr<TabletImpl>>& parents);
 
   uint64_t memory_limit() const { return kMemtableLimit * options_.memtable_budget_bytes; }

@@ -44,6 +44,15 @@ Result<void> TabletImpl::apply(const AppliedPosition& position, std::string_view
   return apply_part(position, operations, 0, true);
 }
 
+Result<void> TabletImpl::apply_state(const AppliedPosition& position, std::string state) {
+  if (position.index <= applied_.index) return {};  // replay
+  CAIRN_TRY_VOID(apply(position, {}));
+  // The entry may have sealed the memtable.
+  if (!sealed_.empty() && sealed_.back().position.index == position.index) sealed_.back().state = state;
+  state_ = std::move(state);
+  return {};
+}
+
 Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
                                     bool last) {
   if (position.index <= applied_.index) return {};  // replay

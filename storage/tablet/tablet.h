@@ -36,6 +36,10 @@ class Tablet {
   // last part; until then some rows are new and others old. A kClear must be in the last part.
   virtual Result<void> apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
                                   bool last) = 0;
+  // Applies an entry that changes no row, but the state. `state` is not empty.
+  virtual Result<void> apply_state(const AppliedPosition& position, std::string state) = 0;
+  // What the owner keeps beside the rows, as of applied(). Flushes store it, and checkpoints carry it. Empty: nothing.
+  virtual const std::string& state() const = 0;
   virtual const AppliedPosition& applied() const = 0;
   virtual const AppliedPosition& flushed() const = 0;
 

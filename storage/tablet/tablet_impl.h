@@ -37,6 +37,8 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   Result<void> apply(const AppliedPosition& position, std::string_view operations) override;
   Result<void> apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
                           bool last) override;
+  Result<void> apply_state(const AppliedPosition& position, std::string state) override;
+  const std::string& state() const override { return state_; }
   const AppliedPosition& applied() const override { return applied_; }
   const AppliedPosition& flushed() const override { return flushed_; }
   Lookup get(std::string_view row_key) override;
@@ -77,6 +79,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void thaw();
   std::pair<StrategyKind, Compression> profile() const { return {strategy_, compression_}; }
   void replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position);
+  void set_stored_state(const std::string& state) { state_ = flushed_state_ = state; }  // as the manifest has it
   void report_corruption(const Error& error) override;
   void condemn(const AppliedPosition& position, const Error& damage);
   void maybe_compact();
@@ -103,6 +106,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
     AppliedPosition position;
     uint64_t clear_sequence = 0;
     Tables output;
+    std::string state;
   };
   struct PendingCheckpoint {
     LogIndex target;
@@ -183,6 +187,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::shared_ptr<const Version> version_;
   uint64_t hot_life_;  // of what HotRows holds of version_ as it shows through clear_sequence_
   AppliedPosition applied_, flushed_;
+  std::string state_, flushed_state_;
   std::unique_ptr<TabletCensus> census_;                // null: no rows are counted
   uint64_t next_dead_ms_ = ~0ull;                       // then some table may be dropped
   std::vector<uint64_t> hashes_;                        // of the batch being applied

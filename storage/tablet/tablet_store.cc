@@ -121,6 +121,7 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
     const bool fits = stored != sums.end() && stored->second.flushed == tablet.flushed.index;
     auto opened = std::make_shared<TabletImpl>(*this, tablet.range, life, make_version(std::move(tables)),
                                                tablet.flushed, fits ? std::optional(stored->second.sum) : std::nullopt);
+    opened->set_stored_state(tablet.state);
     if (damage) opened->report_corruption(*damage);
     tablets_[tablet.range] = std::move(opened);
   }
@@ -227,6 +228,7 @@ Result<void> StoreImpl::installed(InstallJob& job) {
   } else {
     tablet = std::make_shared<TabletImpl>(*this, job.range(), job.life(), std::move(version), job.position());
   }
+  tablet->set_stored_state(job.state());
   return {};
 }
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +27,20 @@ class AsyncReader;
 class CachedReader;
 class PacedDeleter;
 class Tablet;
+
+// A split or a merge that an entry of a log decides.
+struct Reshape {
+  struct Child {
+    RangeId range;
+    std::string state;  // see Tablet::state()
+  };
+  std::vector<RangeId> parents;  // one or two, the left one first
+  std::string key;               // between two parents or two children
+  std::vector<Child> children;   // likewise. One child of one parent gets the rows below the key, and the others go
+  // Where the children stand, above every row of the parents; time and counter are raised to the parents'. The caller
+  // has made the log durable up to there. With it, a merge drops what the left parent has from the key on.
+  std::optional<AppliedPosition> at;
+};
 
 // Thread safety: on the loop of the owner; flushes, compactions and fetches run on the background executor
 // and come back through `loop`. Ownership: owns its tablets; a Tablet* is valid until drop() or the store
@@ -85,9 +100,9 @@ class TabletStore {
   virtual Result<void> collect_garbage() = 0;
 
   // Two tablets in the place of one: `left` gets what lies below `key` (not empty), `right` the rest. One durable
-  // manifest edit; no row is written anew. Either may take over the parent's id, else they must not exist; the Tablet
-  // of the parent dies. Both stand where the parent stood and inherit its strategy. Files with rows of both get a
-  // second name, and what a tablet does not use of one is given back by compactions, see SpaceOptions. A child may be
+  // manifest edit; no row is written anew. Either may take over the parent's id, else they must not exist, and the
+  // Tablet of the parent dies. Both stand where the parent stood and inherit its strategy. Files with rows of both get
+  // a second name, and what a tablet does not use of one is given back by compactions, see SpaceOptions. A child may be
   // split again at once.
   //
   // Asynchronous: what is in memory is flushed first, `done` runs on the loop. From the call until then whatever would
@@ -101,6 +116,9 @@ class TabletStore {
   // Tablet::compact() takes it away where nothing keeps it.
   virtual void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
                      std::move_only_function<void(Result<void>)> done) = 0;
+  // Both of them, by one edit that also stores the position and the states. A child with the id of a parent keeps
+  // its Tablet. That of another parent lives until `done` returns.
+  virtual void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) = 0;
 
   // Unlinks a directory below snap/ in the background, at the rate of SSTables: its links may be the last.
   virtual void remove_snapshot(const std::string& dir) = 0;

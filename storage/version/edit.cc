@@ -14,7 +14,8 @@ enum Field : uint8_t {
   kClear = 6,
   kTrimmed = 7,
   kBounded = 8,
-  kIngested = 9
+  kIngested = 9,
+  kState = 10
 };
 constexpr uint8_t kSharedFlag = 1;
 }  // namespace
@@ -87,6 +88,7 @@ bool ManifestState::apply(const std::vector<TabletEdit>& edits) {
       if (it != tablet.tables.end()) it->second.ingested = true;
     }
     if (edit.flushed) tablet.flushed = *edit.flushed;
+    if (edit.state) tablet.state = *edit.state;
   }
   return true;
 }
@@ -97,6 +99,7 @@ TabletEdit ManifestState::snapshot(uint64_t life) const {
   edit.life = life;
   edit.created = tablet.range;
   edit.flushed = tablet.flushed;
+  if (!tablet.state.empty()) edit.state = tablet.state;
   for (const auto& [id, info] : tablet.tables) edit.add(info);
   return edit;
 }
@@ -191,6 +194,10 @@ std::string encode_edits(const std::vector<TabletEdit>& edits) {
       put_u8(out, kClear);
       put_varint(out, edit.clear_sequence);
     }
+    if (edit.state) {
+      put_u8(out, kState);
+      put_bytes(out, *edit.state);
+    }
     put_u8(out, kEnd);
   }
   return out;
@@ -226,6 +233,7 @@ std::optional<std::vector<TabletEdit>> decode_edits(std::string_view bytes) {
           break;
         }
         case kIngested: edit.ingested.push_back(in.varint()); break;
+        case kState: edit.state = in.bytes(); break;
         default: in.fail();
       }
     }
@@ -255,6 +263,7 @@ std::string describe(const TabletEdit& edit) {
     out += " flushed index " + std::to_string(edit.flushed->index.value) + " term " +
            std::to_string(edit.flushed->term.value);
   }
+  if (edit.state) out += " state of " + std::to_string(edit.state->size()) + " bytes";
   if (edit.clear_sequence != 0) out += " clear below sequence " + std::to_string(edit.clear_sequence);
   return out;
 }

@@ -33,6 +33,7 @@ struct TabletEdit {
   std::vector<std::pair<uint64_t, std::string>> trimmed;
   std::vector<TableBounds> bounded;  // applied last too
   std::vector<uint64_t> ingested;    // likewise; see SstableInfo::ingested
+  std::optional<std::string> state;  // see Tablet::state()
   uint64_t clear_sequence = 0;       // every table that is wholly older goes; 0 = none
 
   // With all that put_info() leaves out.
@@ -43,6 +44,7 @@ struct TabletState {
   RangeId range;
   std::map<uint64_t, SstableInfo> tables;  // by id
   AppliedPosition flushed;
+  std::string state;
 };
 
 struct ManifestState {
@@ -69,7 +71,8 @@ std::string describe(const TabletEdit& edit);
 inline constexpr uint32_t kFeatureTrimmed = 1;   // tables may be trimmed: their files hold rows that do not count
 inline constexpr uint32_t kFeatureBounded = 2;   // tables may have bounds
 inline constexpr uint32_t kFeatureIngested = 4;  // rows of tables may count as newer than their files say
-inline constexpr uint32_t kManifestFeaturesKnown = kFeatureTrimmed | kFeatureBounded | kFeatureIngested;
+inline constexpr uint32_t kFeatureState = 8;     // tablets may have a state
+inline constexpr uint32_t kManifestFeaturesKnown = kFeatureTrimmed | kFeatureBounded | kFeatureIngested | kFeatureState;
 uint32_t features_of(const SstableInfo& info);
 
 }  // namespace cairn::storage

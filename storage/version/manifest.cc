@@ -142,6 +142,7 @@ Result<void> Manifest::set_aside_damaged() {
 Result<void> Manifest::roll(uint32_t features) {
   for (const auto& [life, tablet] : state_.tablets) {
     for (const auto& [id, info] : tablet.tables) features |= features_of(info);
+    if (!tablet.state.empty()) features |= kFeatureState;
   }
   const uint64_t number = ++file_number_;
   char name[40];
@@ -174,6 +175,7 @@ Result<bool> Manifest::commit(const std::vector<TabletEdit>& edits) {
     if (!edit.trimmed.empty()) features |= kFeatureTrimmed;
     if (!edit.bounded.empty()) features |= kFeatureBounded;
     if (!edit.ingested.empty()) features |= kFeatureIngested;
+    if (edit.state) features |= kFeatureState;
   }
   if ((features & ~features_) != 0) {
     if (auto rolled = roll(features); !rolled) {
