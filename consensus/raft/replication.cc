@@ -250,6 +250,7 @@ void Raft::maybe_commit() {
   // 5.4.2: counting replicas commits only entries of the own term; older ones come along.
   if (index < lead.noop && !CAIRN_PLANTED("commit-old-term")) return;
   advance_commit(index);
+  maybe_send_timeout_now();
 }
 
 // ---- commit notices: the last thing an active group says before it falls silent ----
@@ -331,6 +332,7 @@ void Raft::maybe_send_timeout_now() {
   if (lead.transfer_to.value == 0 || lead.timeout_now_sent) return;
   const Progress* peer = progress_of(lead.transfer_to);
   if (peer == nullptr || peer->suspect || peer->match < log_.last_index()) return;
+  if (commit_ < log_.last_index()) return;  // or the fate of the last entries would be unknown here
   // From now on another leader may be elected at any time, however late the message arrives.
   lead.lease_given_up = true;
   lead.timeout_now_sent = true;
