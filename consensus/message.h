@@ -17,6 +17,7 @@ enum class EntryType : uint8_t {
   kNoOp = 0,           // a new leader's own-term entry
   kData = 1,           // effects for the state machine, opaque here
   kConfiguration = 2,  // an encoded Configuration
+  kShape = 3,          // what the range is or does next, opaque here
 };
 
 struct Entry {

@@ -144,7 +144,7 @@ Message decode_append_request(Decoder& in, const SharedBytes& backing) {
     entry.index = in.number<LogIndexTag>();
     entry.term = in.number<TermTag>();
     const uint8_t type = in.u8();
-    if (type > static_cast<uint8_t>(EntryType::kConfiguration)) in.fail();
+    if (type > static_cast<uint8_t>(EntryType::kShape)) in.fail();
     entry.type = static_cast<EntryType>(type);
     entry.time_ms = in.varint();
     const std::string_view payload = in.bytes();

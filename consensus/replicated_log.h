@@ -89,9 +89,14 @@ struct Campaign {};  // start an election now (tests, operator)
 struct Suspect {};   // own log has lost what was acknowledged: counts for nothing until a leader readmits it
 struct Damaged {};   // own state machine is damaged, the log is not: votes and acknowledges, but leads nothing and
                      // commits nothing here until a snapshot was installed
+// The newest replica that was heard on that node was removed from the group by a committed change: it leads nothing,
+// although its node lives.
+struct Removed {
+  NodeId node;
+};
 
 using Input = std::variant<TimeReached, Received, Propose, StorageDone, Applied, Compact, Read, ChangeConfig, Transfer,
-                           SnapshotSent, SnapshotInstalled, LivenessChanged, Campaign, Suspect, Damaged>;
+                           SnapshotSent, SnapshotInstalled, LivenessChanged, Campaign, Suspect, Damaged, Removed>;
 
 // ---- outputs ----
 struct HardState {

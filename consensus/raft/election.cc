@@ -76,6 +76,13 @@ void Raft::leader_lost() {
   election_deadline_ = std::max(silent_until_, now_ + rank * options_.campaign_stagger + jitter);
 }
 
+// A follower that has missed the change would sleep, and refuse its vote, as long as that node lives.
+void Raft::on_removed(NodeId node) {
+  if (promise_.node == node) promise_ = {};
+  const auto* follower = std::get_if<Follower>(&role_);
+  if (follower != nullptr && follower->leader == node) become_follower(hard_.term, {});
+}
+
 void Raft::on_campaign() {
   if (as_leader() || !may_campaign()) return;
   if (promise_.node != self_ && promise_holds()) {
@@ -200,7 +207,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
     if (request.term <= hard_.term) return refuse("old term");
     const bool newer_log =
         std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());
-    if (!newer_log) return refuse("stale log");
+    if (!newer_log && !CAIRN_PLANTED("stale-log-elected")) return refuse("stale log");
     send(from, VoteReply{request.term, true, true});
     return;
   }

@@ -105,6 +105,7 @@ void Raft::step(Instant now, const Input& input, Output& out) {
         if constexpr (std::is_same_v<T, Campaign>) on_campaign();
         if constexpr (std::is_same_v<T, Suspect>) on_suspect({});
         if constexpr (std::is_same_v<T, Damaged>) on_damaged();
+        if constexpr (std::is_same_v<T, Removed>) on_removed(in.node);
       },
       input);
   finish_step();

@@ -86,6 +86,7 @@ class Raft final : public ReplicatedLog {
   void on_vote_reply(NodeId from, const VoteReply& reply);
   void on_timeout_now(NodeId from, const TimeoutNow& message);
   void on_campaign();
+  void on_removed(NodeId node);
 
   // replication.cc (leader)
   void on_propose(const Proposal& proposal);
