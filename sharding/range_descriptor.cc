@@ -8,12 +8,91 @@
 
 namespace cairn::sharding {
 namespace {
-constexpr uint8_t kVersion = 1;
+constexpr uint8_t kFirstVersion = 1, kOrdersVersion = 2;
 constexpr uint8_t kFlagWhole = 1;
+
+void put_members(std::string& out, const Members& members) {
+  put_varint(out, members.size());
+  for (const auto& [node, replica] : members) {
+    put_varint(out, node.value);
+    put_varint(out, replica.value);
+  }
+}
+
+Members get_members(Decoder& in) {
+  Members members;
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    const NodeId node = in.number<NodeIdTag>();
+    if (!members.empty() && members.back().first >= node) in.fail();
+    members.emplace_back(node, in.number<ReplicaIdTag>());
+  }
+  return members;
+}
+
+void put_later_fields(std::string& out, const RangeDescriptor& d) {
+  put_varint(out, d.serial);
+  put_u8(out, static_cast<uint8_t>(d.order.kind));
+  put_members(out, d.order.members);
+  put_varint(out, d.order.slot);
+  put_varint(out, d.order.other.value);
+  put_members(out, d.joining);
+  put_varint(out, d.last_replica.value);
+  put_varint(out, d.preferred.value);
+  put_varint(out, d.begins_at.value);
+  put_varint(out, d.begins_term.value);
+  put_varint(out, d.made_from.size());
+  for (const auto& [range, serial] : d.made_from) {
+    put_varint(out, range.value);
+    put_varint(out, serial);
+  }
+  put_varint(out, d.decision.time_ms);
+  put_u8(out, d.decision.by_operator ? 1 : 0);
+  put_bytes(out, d.decision.text);
+}
+
+void get_later_fields(Decoder& in, RangeDescriptor& d) {
+  d.serial = in.varint();
+  d.order.kind = static_cast<RangeOrder::Kind>(in.u8());
+  d.order.members = get_members(in);
+  const uint64_t slot = in.varint();
+  d.order.slot = static_cast<uint32_t>(slot);
+  d.order.other = in.number<RangeIdTag>();
+  d.joining = get_members(in);
+  d.last_replica = in.number<ReplicaIdTag>();
+  d.preferred = in.number<NodeIdTag>();
+  d.begins_at = in.number<LogIndexTag>();
+  d.begins_term = in.number<TermTag>();
+  const uint64_t parents = in.varint();
+  if (d.order.kind > RangeOrder::Kind::kFreeze || (parents != 0 && parents != 2)) return in.fail();
+  if (d.order.kind == RangeOrder::Kind::kSplit && (slot <= d.first_slot || slot > d.last_slot)) return in.fail();
+  for (uint64_t i = 0; i < parents; ++i) {
+    const RangeId range = in.number<RangeIdTag>();
+    d.made_from.emplace_back(range, in.varint());
+  }
+  d.decision.time_ms = in.varint();
+  d.decision.by_operator = in.u8() != 0;
+  d.decision.text = in.bytes();
+}
 }  // namespace
 
+ReplicaId RangeDescriptor::replica_on(NodeId node) const {
+  for (const Members* list : {&members, &joining}) {
+    for (const auto& [holder, replica] : *list) {
+      if (holder == node) return replica;
+    }
+  }
+  return {};
+}
+
+bool RangeDescriptor::has_removed(NodeId node, ReplicaId replica) const {
+  return replica <= last_replica && replica_on(node) != replica;
+}
+
 void encode(std::string& out, const RangeDescriptor& d) {
-  put_u8(out, kVersion);
+  std::string later;
+  put_later_fields(later, d);
+  const bool first_version = later.find_first_not_of('\0') == std::string::npos;
+  put_u8(out, first_version ? kFirstVersion : kOrdersVersion);
   put_varint(out, d.id.value);
   put_bytes(out, d.keyspace);
   put_varint(out, d.keyspace_id.value);
@@ -22,42 +101,34 @@ void encode(std::string& out, const RangeDescriptor& d) {
   put_bytes(out, d.start_key);
   put_bytes(out, d.end_key);
   put_varint(out, d.generation);
-  put_varint(out, d.members.size());
-  for (const auto& [node, replica] : d.members) {
-    put_varint(out, node.value);
-    put_varint(out, replica.value);
-  }
+  put_members(out, d.members);
   put_u8(out, d.whole ? kFlagWhole : 0);
+  if (!first_version) out += later;
 }
 
 std::optional<RangeDescriptor> decode_range_descriptor(std::string_view bytes) {
   Decoder in(bytes);
-  if (in.u8() != kVersion) return std::nullopt;
+  const uint8_t version = in.u8();
+  if (version != kFirstVersion && version != kOrdersVersion) return std::nullopt;
   RangeDescriptor d;
   d.id = in.number<RangeIdTag>();
   d.keyspace = in.bytes();
   const uint64_t keyspace_id = in.varint();
   const uint64_t first = in.varint();
   const uint64_t last = in.varint();
-  d.start_key = in.bytes();
-  d.end_key = in.bytes();
-  d.generation = in.varint();
-  const uint64_t count = in.varint();
-  if (count > in.remaining() / 2) return std::nullopt;
-  for (uint64_t i = 0; i < count; ++i) {
-    const NodeId node = in.number<NodeIdTag>();
-    d.members.emplace_back(node, in.number<ReplicaIdTag>());
-  }
-  const uint8_t flags = in.u8();
-  if (!in.ok() || !in.at_end() || (flags & ~kFlagWhole) != 0) return std::nullopt;
   if (keyspace_id > UINT32_MAX || first > last || last >= kSlots) return std::nullopt;
-  if (!d.end_key.empty() && d.end_key <= d.start_key) return std::nullopt;
-  const auto not_rising = [](const auto& a, const auto& b) { return a.first >= b.first; };
-  if (std::adjacent_find(d.members.begin(), d.members.end(), not_rising) != d.members.end()) return std::nullopt;
   d.keyspace_id.value = static_cast<uint32_t>(keyspace_id);
   d.first_slot = static_cast<uint32_t>(first);
   d.last_slot = static_cast<uint32_t>(last);
+  d.start_key = in.bytes();
+  d.end_key = in.bytes();
+  d.generation = in.varint();
+  d.members = get_members(in);
+  const uint8_t flags = in.u8();
   d.whole = (flags & kFlagWhole) != 0;
+  if (version == kOrdersVersion) get_later_fields(in, d);
+  if (!in.ok() || !in.at_end() || (flags & ~kFlagWhole) != 0) return std::nullopt;
+  if (!d.end_key.empty() && d.end_key <= d.start_key) return std::nullopt;
   return d;
 }
 

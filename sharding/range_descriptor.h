@@ -1,5 +1,4 @@
-// What group 0 says about a range when it creates it, and what the range's own log carries on: bounds,
-// generation, members.
+// What a range is, and what it is told to become. Group 0 has it as a row, and each replica beside its rows.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +14,26 @@ namespace cairn::sharding {
 
 using cairn::KeyspaceId;
 
+using Members = std::vector<std::pair<NodeId, ReplicaId>>;  // sorted by node
+
+// What group 0 wants of a range (range_orders.h).
+struct RangeOrder {
+  enum class Kind : uint8_t { kNone, kMove, kSplit, kFreeze };
+  Kind kind = Kind::kNone;
+  Members members;    // kMove: the voters afterwards
+  uint32_t slot = 0;  // kSplit: the first one of the new range
+  RangeId other;      // kSplit: the new range. Else the neighbour that this range is to merge with, or 0
+  friend bool operator==(const RangeOrder&, const RangeOrder&) = default;
+};
+
+// Why a row was last changed, for people.
+struct Decision {
+  uint64_t time_ms = 0;
+  bool by_operator = false;
+  std::string text;
+  friend bool operator==(const Decision&, const Decision&) = default;
+};
+
 struct RangeDescriptor {
   RangeId id;
   std::string keyspace;  // its name
@@ -24,8 +43,25 @@ struct RangeDescriptor {
   std::string start_key;  // row keys: [start_key, end_key); empty end_key = no bound
   std::string end_key;
   uint64_t generation = 0;                            // +1 with every split or merge: orders descriptors of one range
-  std::vector<std::pair<NodeId, ReplicaId>> members;  // the initial consensus members, sorted by node
+  std::vector<std::pair<NodeId, ReplicaId>> members;  // the voters before `order`, sorted by node
   bool whole = false;                                 // one range that never splits
+
+  uint64_t serial = 0;  // of the newest order; 0: there never was one
+  RangeOrder order = {};
+  Members joining = {};         // replicas that orders have added since the last one was carried out
+  ReplicaId last_replica = {};  // the highest id that an order has given out
+  NodeId preferred = {};        // leads in quiet times; 0: not recorded
+  LogIndex begins_at = {};      // after a split or merge: the log begins behind this entry
+  Term begins_term = {};
+  std::vector<std::pair<RangeId, uint64_t>> made_from =
+      {};  // after a merge: both parents, and the serials that froze them
+  Decision decision = {};
+
+  // Its members may begin it with empty logs. In any other range a new replica needs a snapshot.
+  bool is_first() const { return generation <= 1 && serial == 0; }
+  ReplicaId replica_on(NodeId node) const;  // among members and joining ones; 0: none
+  // The replica has left for good. False also for one that is newer than this descriptor.
+  bool has_removed(NodeId node, ReplicaId replica) const;
 
   // True if the row key lies in the range.
   bool contains(std::string_view row_key) const {
@@ -35,7 +71,8 @@ struct RangeDescriptor {
   friend bool operator==(const RangeDescriptor&, const RangeDescriptor&) = default;
 };
 
-// Appends the stored form: a version byte, then the fields in order of declaration.
+// Appends the stored form: a version byte, then the fields in order of declaration. Version 1 ends with `whole`. It is
+// written where the other fields are empty.
 void encode(std::string& out, const RangeDescriptor& descriptor);
 // nullopt: malformed bytes, an unknown version, bounds in the wrong order, or members not sorted.
 std::optional<RangeDescriptor> decode_range_descriptor(std::string_view bytes);

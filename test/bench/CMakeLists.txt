@@ -25,6 +25,8 @@ if(NOT CAIRN_FUZZ)
   endforeach()
   cairn_unity(cairn-bench)
   set_source_files_properties(engine_cairn.cc engine_leveldb.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # private names collide
+  add_executable(cairn-planner-bench planner.cc)
+  target_link_libraries(cairn-planner-bench PRIVATE cairn_sharding)
   add_executable(cairn-client-load client_load.cc)
   target_link_libraries(cairn-client-load PRIVATE cairn_server_core)
 endif()

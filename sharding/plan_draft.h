@@ -1,0 +1,59 @@
+// A plan while it is made: the cluster as it will be after the orders so far. Internal to sharding/.
+#pragma once
+
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "sharding/planner.h"
+
+namespace cairn::sharding {
+
+struct PlanDraft {
+  struct Range {
+    const RangeCondition* is = nullptr;
+    std::vector<NodeId> replicas;
+    NodeId preferred;
+    uint64_t weight = 1;  // of one replica
+    bool busy = false;
+    bool on(NodeId node) const;
+    bool free() const { return !busy && is->led && is->healthy && !is->pinned; }  // for orders that may wait
+  };
+  struct Node {
+    const NodeCondition* is = nullptr;
+    uint64_t weight = 0;
+    uint32_t moves = 0;
+    std::vector<Range*> ranges;  // before this plan
+    size_t looked_at = 0;        // the next search in `ranges` begins here
+    bool stays() const { return is->role == NodeCondition::Role::kUp || is->role == NodeCondition::Role::kDrained; }
+    bool takes() const { return is->role == NodeCondition::Role::kUp && is->takes_replicas; }
+  };
+
+  PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings);
+
+  Node& node(NodeId id) { return nodes[places.at(id.value)]; }
+  bool may_move(const Node& node) const { return node.moves < options.moves_per_node; }
+  // How many replicas of the range, but for the one on `without`, are in the zone of `node`.
+  size_t zone_mates(const Range& range, const Node& node, const Node* without);
+  // Either node may be null: a copy is added, or dropped.
+  void move(Range& range, Node* from, Node* to, std::string reason);
+
+  const PlannerOptions& options;
+  std::vector<Node> nodes;
+  std::vector<Range> ranges;
+  std::unordered_map<uint64_t, size_t> places;  // in `nodes`, by id
+  size_t staying = 0;                           // nodes
+  std::vector<Order> orders;
+};
+
+// The duties, in their order.
+void plan_repairs(PlanDraft& draft);
+void plan_zones(PlanDraft& draft);
+void plan_shapes(PlanDraft& draft);
+void plan_weights(PlanDraft& draft);
+void plan_ring(PlanDraft& draft);
+void plan_leaders(PlanDraft& draft);
+
+inline std::string node_text(NodeId node) { return "node " + std::to_string(node.value); }
+
+}  // namespace cairn::sharding

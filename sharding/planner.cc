@@ -1,0 +1,173 @@
+// The frame of a plan, and the duties that keep copies safe.
+#include "sharding/planner.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "sharding/plan_draft.h"
+
+namespace cairn::sharding {
+namespace {
+using Role = NodeCondition::Role;
+
+// A range counts for this share of a full one at least, so that empty ones spread too.
+constexpr uint64_t kLightestShare = 64;
+
+// The emptiest one among those with the fewest other replicas in their zone. Null: none can take it.
+PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
+  PlanDraft::Node* best = nullptr;
+  std::pair<size_t, uint64_t> best_rank;
+  for (PlanDraft::Node& node : draft.nodes) {
+    if (!node.takes() || range.on(node.is->id)) continue;
+    const std::pair rank(draft.zone_mates(range, node, from), node.weight);
+    if (best != nullptr && rank >= best_rank) continue;
+    best = &node;
+    best_rank = rank;
+  }
+  return best;
+}
+
+// True: it was.
+bool take_back_move(PlanDraft& draft, PlanDraft::Range& range) {
+  for (const NodeId id : range.is->moving_to) {
+    const PlanDraft::Node& node = draft.node(id);
+    if (std::ranges::binary_search(range.is->replicas, id) || (node.stays() && !node.is->given_up)) continue;
+    draft.orders.push_back({.kind = Order::Kind::kMove,
+                            .range = range.is->id,
+                            .nodes = range.is->replicas,
+                            .reason = node_text(id) + " cannot take its copy"});
+    return true;
+  }
+  return false;
+}
+
+void repair(PlanDraft& draft, PlanDraft::Range& range, Role role) {
+  const auto lost = std::ranges::find(range.replicas, role, [&](NodeId id) { return draft.node(id).is->role; });
+  if (lost == range.replicas.end()) return;
+  PlanDraft::Node& from = draft.node(*lost);
+  const std::string reason = node_text(*lost) + (role == Role::kDead ? " has been silent for too long" : " leaves");
+  if (range.replicas.size() > draft.options.copies) return draft.move(range, &from, nullptr, reason);
+  PlanDraft::Node* to = best_destination(draft, range, &from);
+  if (to != nullptr && draft.may_move(*to)) draft.move(range, &from, to, reason);
+}
+
+void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
+  const size_t have = range.replicas.size(), wanted = draft.options.copies;
+  if (have == wanted) return;
+  const std::string reason = "it has " + std::to_string(have) + " of " + std::to_string(wanted) + " copies";
+  if (have < wanted) {
+    PlanDraft::Node* to = best_destination(draft, range, nullptr);
+    if (to != nullptr && draft.may_move(*to)) draft.move(range, nullptr, to, reason);
+  } else if (range.is->healthy) {
+    const NodeId from = std::ranges::max(range.replicas, {}, [&](NodeId id) {
+      const PlanDraft::Node& node = draft.node(id);
+      return std::pair(draft.zone_mates(range, node, &node), node.weight);
+    });
+    draft.move(range, &draft.node(from), nullptr, reason);
+  }
+}
+}  // namespace
+
+bool PlanDraft::Range::on(NodeId node) const { return std::ranges::find(replicas, node) != replicas.end(); }
+
+PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings) : options(settings) {
+  for (const NodeCondition& condition : facts.nodes) {
+    places[condition.id.value] = nodes.size();
+    nodes.emplace_back().is = &condition;
+    staying += nodes.back().stays() ? 1 : 0;
+  }
+  const uint64_t lightest = std::max<uint64_t>(1, options.split_bytes / kLightestShare);
+  ranges.reserve(facts.ranges.size());
+  for (const RangeCondition& condition : facts.ranges) {
+    const uint64_t weight = options.policy == Rebalancing::kDynamic ? std::max(condition.bytes, lightest) : 1;
+    Range& range =
+        ranges.emplace_back(&condition, condition.moving_to.empty() ? condition.replicas : condition.moving_to,
+                            condition.preferred, weight, condition.busy);
+    for (const NodeId id : range.replicas) {
+      Node& holder = node(id);
+      holder.weight += weight;
+      holder.ranges.push_back(&range);
+      if (std::ranges::binary_search(condition.replicas, id)) continue;
+      ++holder.moves;
+      if (!range.on(range.preferred)) range.preferred = id;
+    }
+    for (const NodeId id : condition.replicas) node(id).moves += range.on(id) ? 0 : 1;
+  }
+}
+
+size_t PlanDraft::zone_mates(const Range& range, const Node& node, const Node* without) {
+  if (node.is->zone.empty()) return 0;
+  return static_cast<size_t>(std::ranges::count_if(range.replicas, [&](NodeId id) {
+    const Node& holder = this->node(id);
+    return &holder != without && holder.is->zone == node.is->zone;
+  }));
+}
+
+void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
+  if (from != nullptr) {
+    std::erase(range.replicas, from->is->id);
+    from->weight -= range.weight;
+    ++from->moves;
+  }
+  if (to != nullptr) {
+    range.replicas.insert(std::ranges::upper_bound(range.replicas, to->is->id), to->is->id);
+    to->weight += range.weight;
+    ++to->moves;
+    if (!range.on(range.preferred)) range.preferred = to->is->id;
+  }
+  range.busy = true;
+  orders.push_back(
+      {.kind = Order::Kind::kMove, .range = range.is->id, .nodes = range.replicas, .reason = std::move(reason)});
+}
+
+// Lost copies first, then missing ones, then those that are still there.
+void plan_repairs(PlanDraft& draft) {
+  for (PlanDraft::Range& range : draft.ranges) {
+    if (!take_back_move(draft, range) && !range.busy && range.is->led) repair(draft, range, Role::kDead);
+  }
+  for (PlanDraft::Range& range : draft.ranges) {
+    if (!range.busy && range.is->led) count_copies(draft, range);
+  }
+  for (PlanDraft::Range& range : draft.ranges) {
+    if (!range.busy && range.is->led) repair(draft, range, Role::kLeaving);
+  }
+}
+
+void plan_zones(PlanDraft& draft) {
+  std::vector<std::string_view> zones;
+  for (const PlanDraft::Node& node : draft.nodes) {
+    if (node.takes()) zones.emplace_back(node.is->zone);
+  }
+  std::ranges::sort(zones);
+  zones.erase(std::ranges::unique(zones).begin(), zones.end());
+  if (zones.size() < 2) return;
+  for (PlanDraft::Range& range : draft.ranges) {
+    if (!range.free()) continue;
+    const auto crowd = [&](NodeId id) {
+      const PlanDraft::Node& node = draft.node(id);
+      return std::pair(draft.zone_mates(range, node, &node), node.weight);
+    };
+    PlanDraft::Node& from = draft.node(std::ranges::max(range.replicas, {}, crowd));
+    const size_t mates = crowd(from.is->id).first;
+    const size_t unavoidable = (range.replicas.size() - 1) / zones.size();
+    if (mates <= unavoidable || !draft.may_move(from)) continue;
+    PlanDraft::Node* to = best_destination(draft, range, &from);
+    if (to == nullptr || !draft.may_move(*to) || draft.zone_mates(range, *to, &from) >= mates) continue;
+    draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its copies");
+  }
+}
+
+std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options) {
+  PlanDraft draft(facts, options);
+  plan_repairs(draft);
+  if (options.balance) {
+    const bool ring = options.policy == Rebalancing::kProportional;
+    if (!ring) plan_zones(draft);
+    plan_shapes(draft);
+    ring ? plan_ring(draft) : plan_weights(draft);
+  }
+  plan_leaders(draft);
+  return std::move(draft.orders);
+}
+
+}  // namespace cairn::sharding

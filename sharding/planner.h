@@ -1,0 +1,78 @@
+// Where the replicas and leaders of a keyspace belong, and which of its ranges split or merge (docs/placement.md).
+// Pure: the same facts give the same orders.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "sharding/rebalancing.h"
+
+namespace cairn::sharding {
+
+struct NodeCondition {
+  enum class Role : uint8_t {
+    kUp,
+    kDrained,  // keeps its replicas, and gets no others
+    kLeaving,
+    kDead,  // silent for too long
+  };
+  NodeId id;
+  std::string zone = {};
+  Role role = Role::kUp;
+  bool takes_replicas = true;  // now: it answers, and has room
+  bool given_up = false;       // it has not for a while, so moves to it are taken back
+  friend bool operator==(const NodeCondition&, const NodeCondition&) = default;
+};
+
+struct RangeCondition {
+  RangeId id;
+  uint32_t first_slot = 0, last_slot = 0;
+  std::vector<NodeId> replicas = {};   // sorted
+  std::vector<NodeId> moving_to = {};  // the replicas after the move that is under way; empty: none is
+  NodeId preferred = {};
+  bool busy = false;      // it has an order
+  bool led = true;        // a leader has reported it
+  bool healthy = true;    // and all its copies
+  bool pinned = false;    // an operator has placed it lately: it moves for repairs only
+  bool may_merge = true;  // it is old enough
+  uint64_t bytes = 0;
+  uint64_t load = 0;       // commands a second
+  uint32_t hot_split = 0;  // it has been too busy for long, and this slot halves its load; 0: no
+};
+
+struct ClusterFacts {
+  std::vector<NodeCondition> nodes;
+  std::vector<RangeCondition> ranges;  // by slot
+};
+
+struct PlannerOptions {
+  Rebalancing policy = Rebalancing::kDynamic;
+  uint32_t copies = 3;
+  bool balance = true;  // false: repairs and leaving nodes only
+  uint64_t split_bytes = uint64_t{1} << 30;
+  uint64_t split_load = 20'000;
+  uint32_t ranges_min = 16;      // kDynamic merges no further
+  uint32_t ranges_per_node = 6;  // kProportional
+  uint32_t moves_per_node = 2;   // to and from it, at once
+  uint32_t reshapes_max = 4;     // splits and merges at once
+  uint32_t leaders_max = 64;     // that one plan changes
+};
+
+struct Order {
+  enum class Kind : uint8_t { kMove, kSplit, kMerge, kLead };
+  Kind kind = Kind::kMove;
+  RangeId range;
+  std::vector<NodeId> nodes = {};  // kMove: all replicas afterwards. kLead: the preferred leader
+  uint32_t slot = 0;               // kSplit: the first one of the right half
+  RangeId left = {};               // kMerge: the neighbour
+  std::string reason = {};
+};
+
+// At most one order for a range. Orders under way count as done.
+std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options);
+
+}  // namespace cairn::sharding

@@ -1,0 +1,126 @@
+#include <catch2/catch.hpp>
+#include <set>
+
+#include "test/support/model_cluster.h"
+
+using namespace cairn;
+using namespace cairn::sharding;
+using cairn::test::ModelCluster;
+
+TEST_CASE("a node that joins gets its share, and nothing else moves") {
+  const Rebalancing policy = GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic);
+  const uint32_t nodes = GENERATE(3u, 7u);
+  ModelCluster c(policy, nodes, 400);
+  REQUIRE(c.settle());
+  c.moves = c.moved_bytes = 0;
+  c.add_node();
+  REQUIRE(c.settle());
+  CHECK(c.most_over_mean() <= 1.1);
+  CHECK(c.moved_share() * (nodes + 1) == Approx(1).margin(0.06));
+  std::vector<size_t> led(nodes + 1);
+  for (const RangeCondition& range : c.facts.ranges) ++led[range.preferred.value - 1];
+  CHECK(std::ranges::max(led) - std::ranges::min(led) <= 2);
+}
+
+TEST_CASE("a plan gives a node only a few moves at once, those under way included") {
+  ModelCluster c(Rebalancing::kFixed, 3, 30);
+  c.add_node();
+  const std::vector<Order> orders = plan(c.facts, c.options);
+  REQUIRE(std::ranges::count(orders, Order::Kind::kMove, &Order::kind) == 2);
+  for (const Order& order : orders) {
+    if (order.kind != Order::Kind::kMove) continue;
+    CHECK(order.reason.contains("node 4 only"));
+    RangeCondition& range = c.facts.ranges[order.range.value - 1];
+    range.moving_to = order.nodes;
+    range.busy = true;
+  }
+  CHECK(std::ranges::count(plan(c.facts, c.options), Order::Kind::kMove, &Order::kind) == 0);
+  c.facts.nodes[3].given_up = true;
+  CHECK(plan(c.facts, c.options).front().nodes == std::vector<NodeId>{{1}, {2}, {3}});
+}
+
+TEST_CASE("copies of dead and leaving nodes are made again, also where nothing is balanced") {
+  ModelCluster c(Rebalancing::kFixed, 5, 20);
+  c.options.balance = false;
+  c.facts.nodes[0].role = NodeCondition::Role::kDead;
+  c.facts.nodes[1].role = NodeCondition::Role::kLeaving;
+  for (RangeCondition& range : c.facts.ranges) range.healthy = false;
+  REQUIRE(c.settle());
+  CHECK(c.weights() == std::vector<uint64_t>{0, 0, 20, 20, 20});
+  CHECK(std::ranges::all_of(c.facts.ranges, [](const RangeCondition& range) { return range.preferred.value > 2; }));
+}
+
+TEST_CASE("a range keeps the copy of a dead node while no other node can take it") {
+  ModelCluster c(Rebalancing::kFixed, 3, 4);
+  c.facts.nodes[0].role = NodeCondition::Role::kDead;
+  REQUIRE(c.settle());
+  CHECK(c.weights() == std::vector<uint64_t>{4, 4, 4});
+}
+
+TEST_CASE("the number of copies follows the nodes and the keyspace") {
+  ModelCluster c(Rebalancing::kFixed, 1, 6);
+  c.add_node();
+  c.add_node();
+  REQUIRE(c.settle());
+  CHECK(c.weights() == std::vector<uint64_t>{6, 6, 6});
+  c.options.copies = 1;
+  REQUIRE(c.settle());
+  CHECK(c.weights() == std::vector<uint64_t>{2, 2, 2});
+}
+
+TEST_CASE("the copies of a range end up in different zones") {
+  ModelCluster c(GENERATE(Rebalancing::kFixed, Rebalancing::kProportional), 6, 60);
+  for (size_t i = 0; i < 6; ++i) c.facts.nodes[i].zone = std::string(1, static_cast<char>('a' + i / 2));
+  REQUIRE(c.settle());
+  for (const RangeCondition& range : c.facts.ranges) {
+    std::set<std::string> zones;
+    for (const NodeId node : range.replicas) zones.insert(c.facts.nodes[node.value - 1].zone);
+    CHECK(zones.size() == 3);
+  }
+  CHECK(c.most_over_mean() <= 1.1);
+}
+
+TEST_CASE("ranges split by size and load, and merge when they are small") {
+  ModelCluster c(Rebalancing::kDynamic, 3, 4, 4096);
+  c.facts.ranges[0].bytes = 3 * c.options.split_bytes;
+  c.facts.ranges[3].hot_split = 13'000;
+  REQUIRE(c.settle());
+  REQUIRE(c.facts.ranges.size() == 8);
+  CHECK(c.facts.ranges[1].first_slot == 1024);
+  CHECK(c.facts.ranges[7].first_slot == 13'000);
+
+  for (RangeCondition& range : c.facts.ranges) {
+    range.bytes = 0;
+    range.may_merge = false;
+  }
+  CHECK(std::ranges::count(plan(c.facts, c.options), Order::Kind::kMerge, &Order::kind) == 0);
+  for (RangeCondition& range : c.facts.ranges) range.may_merge = true;
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == 4);
+  CHECK(c.facts.ranges.back().last_slot == 16'383);
+}
+
+TEST_CASE("fixed ranges never split") {
+  ModelCluster c(Rebalancing::kFixed, 3, 3, 100);
+  c.facts.ranges[0].bytes = 3 * c.options.split_bytes;
+  CHECK(plan(c.facts, c.options).empty());
+}
+
+TEST_CASE("proportional ranges follow the number of nodes") {
+  ModelCluster c(Rebalancing::kProportional, 4, 64, 256);
+  c.add_node();
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == 80);
+  CHECK(c.most_over_mean() <= 1.1);
+  c.facts.nodes[0].role = NodeCondition::Role::kLeaving;
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == 64);
+  CHECK(c.weights().front() == 0);
+}
+
+TEST_CASE("what an operator has placed stays") {
+  ModelCluster c(Rebalancing::kFixed, 3, 6);
+  c.add_node();
+  for (RangeCondition& range : c.facts.ranges) range.pinned = true;
+  CHECK(plan(c.facts, c.options).empty());
+}
