@@ -6,15 +6,28 @@
 
 #include "base/types.h"
 #include "config/settings/redirect.h"
+#include "sharding/rebalancing.h"
 #include "storage/tablet/options.h"
 
 namespace cairn::config {
 
 struct NodeSettings {
-  // The node that creates the cluster uses these three once.
+  // The node that creates the cluster uses these four once.
   bool whole = false;               // `default` is one range: any command on any keys
   uint32_t ranges = 16;             // of `default`
   uint32_t replication_factor = 3;  // replicas of a range, at most the number of nodes
+  sharding::Rebalancing rebalancing = sharding::Rebalancing::kDynamic;
+
+  // The leader of group 0 goes by its own.
+  bool balance = true;
+  Duration replace_after = 1800 * kSecond;  // of silence
+  uint64_t split_bytes = uint64_t{1} << 30;
+  uint64_t split_load = 20'000;  // commands a second
+  Duration split_load_time = 60 * kSecond;
+  Duration settle_time = 3600 * kSecond;  // after a decision: no merge, and an operator's choice stands
+
+  std::string zone;
+  uint64_t snapshot_bytes_per_second = 64u << 20;  // that this node sends; 0: no limit
 
   Duration wait_for_leader = 5 * kSecond;  // for a command that was certainly not applied
   Duration upgrade_delay = 600 * kSecond;  // all nodes run a newer build for so long; then the level rises

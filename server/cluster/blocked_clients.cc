@@ -29,6 +29,11 @@ void BlockedClients::add(const ClientId& client, const CommandCall& call, const 
 
 // `blocked` may be gone afterwards.
 void BlockedClients::send(Blocked& blocked) {
+  if (const RangeId now = host_.range_at(blocked.call.place);
+      now != blocked.range && now.value != 0 && blocked.under_way == 0) {
+    blocked.range = now;  // it has no receipts of the range that it came from
+    blocked.ticket.unserved_to = blocked.unsure ? 0 : host_.last_applied(now).first.value;
+  }
   Ticket ticket = blocked.ticket;
   ticket.attempt = ++last_attempt_;
   uint64_t& term = terms_[blocked.range];
@@ -71,6 +76,8 @@ void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
     blocked.unsure = blocked.takes;
     ++blocked.losses;
     blocked.verdict.clear();
+  } else if (reply == kReshaped) {
+    if (!withdrawn) blocked.verdict.clear();
   } else if (is_verdict(reply, Verdict::kAgain)) {
     if (!withdrawn) blocked.verdict.clear();
     Decoder in(reply.substr(1));

@@ -188,7 +188,7 @@ class Summary {
     const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id); });
     if (!silent.empty()) {
       tell("node_unreachable", fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do"),
-           "Start it again, or look at the network between it and this node.");
+           "Start it again, or look at the network between it and this node. If it is lost for good, decommission it.");
     }
     for (const ViewedNode& node : view_.nodes) {
       if (!reports(node) || !reachable(node.id)) continue;

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "base/plant.h"
 #include "server/cluster/address.h"
 #include "server/cluster/shard.h"
 #include "server/commands/expire_due.h"
@@ -41,8 +42,8 @@ CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
 
 void CommandRouter::tick(Instant now) {
   end_stalls();
-  for (const auto& [range, replica] : shard_.ranges_.all()) replica->tick();
-  if (forwarding_.waiting() > 0) forwarding_.pump_all();
+  for (Replica* replica : shard_.ranges_.attended()) replica->tick();
+  forwarding_.pump_all();
   follower_reads_.expire();
   large_commands_.tick(now);
 }
@@ -67,7 +68,9 @@ void CommandRouter::fail_own_calls() {
 // ---- what the node is asked ----
 
 bool CommandRouter::whole() const { return node_.directory.whole(); }
-uint32_t CommandRouter::level() const { return std::max(node_.identity.level, node_.directory.level()); }
+uint32_t CommandRouter::level() const {
+  return node_.identity.node.value == 0 ? 0 : std::max(node_.identity.level, node_.directory.level());
+}
 
 RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 
@@ -89,9 +92,7 @@ bool CommandRouter::crowded() const {
 
 bool CommandRouter::has_replica(KeyPlace place) const { return shard_.ranges_.at(place) != nullptr; }
 
-bool CommandRouter::ranges_known() const {
-  return node_.directory_loaded && shard_.ranges_.knows({}) && node_.directory.range_map().covers({});
-}
+bool CommandRouter::ranges_known() const { return node_.directory_loaded && shard_.ranges_.map().covers({}); }
 
 bool CommandRouter::advertised_here(KeyPlace place, std::string* moved_to) const {
   const NodeId owner = node_.directory.owner(node_.directory.range_map().find(place));
@@ -137,10 +138,10 @@ void CommandRouter::withdraw(NodeId node, uint64_t session, bool gone) {
 // What waited all that time finds no leader in time either.
 void CommandRouter::end_stalls() {
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
-  for (const auto& [range, replica] : shard_.ranges_.all()) {
+  for (Replica* replica : shard_.ranges_.attended()) {
     if (!replica->stalled(limit)) continue;
     shard_.note(LogLevel::kWarn, fmt::format("range {}: nothing was committed for {} ms: its commands are given up",
-                                             range.value, limit / kMillisecond));
+                                             replica->range().value, limit / kMillisecond));
     redispatch_by_ = now();
     replica->give_up_pending();
     redispatch_by_ = kNever;
@@ -197,6 +198,11 @@ bool CommandRouter::leads(RangeId range) {
   return replica != nullptr && replica->leads();
 }
 
+bool CommandRouter::takes(const Replica& replica, const CommandSpec& spec, uint16_t slot) {
+  if (CAIRN_PLANTED("no-bounds-check")) return replica.leads();
+  return replica.leads() && (replica.shape().contains_slot(slot) || !goes_by_slot(spec));
+}
+
 bool CommandRouter::execute_here(RangeId range, const CommandCall& call, std::string& bytes) {
   RespWriter reply(bytes, call.proto);
   return run_here(*find_replica(range), call, reply);
@@ -224,7 +230,7 @@ NodeId CommandRouter::leader_of(RangeId range) {
            shard_.relay_.hop_to(node).value != 0;
   };
   const auto hint = leader_hints_.find(range);
-  if (const Replica* replica = find_replica(range)) {
+  if (const Replica* replica = find_replica(range); replica != nullptr && !replica->blank()) {
     const NodeId leader = replica->core().leader();
     if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};  // itself: it accepts none yet
     // Others may still follow a leader that this node is cut off from.
@@ -256,10 +262,11 @@ void CommandRouter::learn_leader(RangeId range, NodeId leader) {
 }
 
 void CommandRouter::pump_later(Duration delay) {
-  if (pump_armed_ || forwarding_.waiting() == 0) return;
-  pump_armed_ = true;
-  shard_.run_after(delay, [this] {
-    pump_armed_ = false;
+  if (forwarding_.waiting() == 0 || now() + delay >= pump_at_) return;
+  pump_at_ = now() + delay;
+  shard_.run_after(delay, [this, at = pump_at_] {
+    if (at != pump_at_) return;
+    pump_at_ = kNever;
     forwarding_.pump_all();
   });
 }
@@ -268,7 +275,7 @@ bool CommandRouter::dispatch(uint64_t session, RangeId range, const CommandCall&
                              Instant deadline) {
   if (!forwarding_.busy(session, range)) {
     Replica* replica = find_replica(range);
-    if (replica != nullptr && replica->leads()) return run_here(*replica, call, reply);
+    if (replica != nullptr && takes(*replica, *call.spec, call.place.slot)) return run_here(*replica, call, reply);
   }
   forwarding_.add(session, range, call, deadline);
   return false;
@@ -280,9 +287,37 @@ bool CommandRouter::leads_here(KeyPlace place) const {
 }
 
 RangeId CommandRouter::range_at(KeyPlace place) const {
-  if (!shard_.ranges_.knows(place.keyspace)) return {};
   const Replica* replica = shard_.ranges_.at(place);
-  return replica != nullptr ? replica->range() : node_.directory.range_map().find(place);
+  return replica != nullptr ? replica->range() : shard_.ranges_.map().find(place);
+}
+
+Destination CommandRouter::destination(const OwnedCommand& command, RangeId range) {
+  if (range == kSystemRange) return {.range = range};
+  if (!goes_by_slot(*command.spec())) {
+    const bool gone = ranges_known() && !shard_.ranges_.map().has(range);
+    return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
+  }
+  const RangeId now = range_at(command.place());
+  if (now.value == 0) return {Destination::Kind::kUnknown};
+  // The ticket of an attempt names a term and an index of its range.
+  const bool bound = now != range && command.spec() == &kAttemptCommand;
+  return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, now};
+}
+
+void CommandRouter::ranges_changed(const std::vector<RangeId>& changed) {
+  forwarding_.ranges_changed(changed);
+  for (const RangeId range : changed) {
+    for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.outdate(session, range);
+    if (!shard_.ranges_.map().has(range)) leader_hints_.erase(range);
+  }
+  pump_later(0);
+}
+
+void CommandRouter::replica_removed(RangeId range) {
+  if (const auto hint = leader_hints_.find(range); hint != leader_hints_.end() && hint->second == node_.identity.node) {
+    leader_hints_.erase(hint);
+  }
+  follower_reads_.applied(range);
 }
 
 void CommandRouter::expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) {

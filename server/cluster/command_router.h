@@ -5,6 +5,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -36,6 +37,7 @@ struct NodeState;
 class Replica;
 class Session;
 struct RangeStatus;
+struct Request;
 
 // Thread safety: on the range loop.
 class CommandRouter final : public CommandSink,
@@ -68,7 +70,8 @@ class CommandRouter final : public CommandSink,
   void deliver_together(Instant now) { hub_.replied_at = now; }
   void redispatch(const CommandCall& call, RangeId range);
   void leader_changed(const Replica& replica);
-  void ranges_changed() { forwarding_.route_all(); }
+  void ranges_changed(const std::vector<RangeId>& changed);  // sorted: those that have lost slots
+  void replica_removed(RangeId range);
 
   // Who led each range when this node last heard of it.
   const std::map<RangeId, NodeId>& leaders() const { return leader_hints_; }
@@ -108,6 +111,8 @@ class CommandRouter final : public CommandSink,
   bool advertised_here(KeyPlace place, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
   Topology topology() const override;
+  void decommission(NodeId node, Done done) override;
+  void lead_one_more(Done done) override;
   bool reserve_room(uint64_t session, size_t bytes) override { return large_commands_.reserve(session, bytes, now()); }
   void release_room(uint64_t session) override { large_commands_.release(session); }
   bool crowded() const override;
@@ -121,6 +126,8 @@ class CommandRouter final : public CommandSink,
 
  private:
   // ForwardingHost
+  Destination destination(const OwnedCommand& command, RangeId range) override;
+  bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }
   bool leads(RangeId range) override;
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
@@ -146,6 +153,7 @@ class CommandRouter final : public CommandSink,
 
   // WaitingHost
   void run_after(Duration delay, Task task) override;
+  RangeId range_at(KeyPlace place) const override;
   std::pair<LogIndex, Term> last_applied(RangeId range) override;
 
   static constexpr uint64_t kSystemSessions = uint64_t{1} << 63;  // stream ids of the node's own commands
@@ -156,11 +164,15 @@ class CommandRouter final : public CommandSink,
   // Takes effect at the end of the turn, for all replicas and all clients at once.
   void withdraw(NodeId node, uint64_t session, bool gone);
   void end_stalls();
+  static bool takes(const Replica& replica, const CommandSpec& spec, uint16_t slot);  // it leads, and has the slot
   // Runs a command of connection `session` for one range: here, or by forwarding.
   bool dispatch(uint64_t session, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
-  RangeId range_at(KeyPlace place) const;  // 0: not known yet
   bool ranges_known() const;
   void run_everywhere(const CommandCall& call, Instant deadline);
+  struct Everywhere;
+  void ask_all_ranges(const std::shared_ptr<Everywhere>& all);
+  void range_answered(const std::shared_ptr<Everywhere>& all, std::string_view reply);
+  void request(const Request& request, Done done);
   void run_walk(const CommandCall& call);
   // What SCAN, KEYS, RANDOMKEY and DBSIZE go through: everything, or what is advertised here, for clients that put
   // together what all nodes say.
@@ -191,7 +203,7 @@ class CommandRouter final : public CommandSink,
   CopyWaits copy_waits_{*this};
   RefusedStreams refused_;
   std::map<RangeId, NodeId> leader_hints_;
-  bool pump_armed_ = false;
+  Instant pump_at_ = kNever;
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;  // their replies would pile up
   bool deferred_armed_ = false;
   ClosedClients withdrawn_;

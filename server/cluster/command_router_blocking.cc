@@ -41,9 +41,10 @@ int64_t CommandRouter::certain_followers() const {
 }
 
 bool CommandRouter::await_copies(const CopyRequest& request, WrittenSlots written, ReplySlot where) {
-  std::vector<RangeId> ranges;
-  for (const auto& [range, bounds] : node_.directory.ranges()) {
-    if (range.value != 0 && written.concerns(bounds.first_slot, bounds.last_slot)) ranges.push_back(range);
+  std::vector<KeyPlace> ranges;
+  for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans({})) {
+    if (written.concerns(span.first_slot, span.last_slot))
+      ranges.push_back({{}, static_cast<uint16_t>(span.first_slot)});
   }
   if (!ranges.empty())
     copy_waits_.add({ReplyTarget::Kind::kSession, {}, where.session, where.sequence}, request, ranges);

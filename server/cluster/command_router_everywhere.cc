@@ -1,9 +1,10 @@
 // Commands on all keys, which many ranges answer together, and those that the node itself sends to leaders.
 #include <algorithm>
+#include <array>
+#include <bitset>
 #include <cstdlib>
 #include <memory>
 
-#include "base/assert.h"
 #include "server/cluster/command_router.h"
 #include "server/cluster/shard.h"
 #include "server/commands/generic/scan.h"
@@ -13,6 +14,12 @@
 #include "sharding/slot.h"
 
 namespace cairn::server {
+namespace {
+constexpr Duration kReshapePause = 5 * kMillisecond;
+constexpr std::string_view kFlushedInPart =
+    "-INDETERMINATE ranges have split or merged meanwhile, and only some keys are deleted; repeat the command\r\n";
+constexpr RangeId kAnyRange{~uint64_t{0}};  // for a command that finds its range by its slot
+}  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, ReplySlot where, int proto) {
   const CommandCall call{
@@ -49,8 +56,7 @@ void CommandRouter::ask_range(Argv argv, KeyPlace place, std::function<void(std:
     std::vector<std::string_view> argv;
     const CommandCall call = command->call(argv);
     const RangeId range = range_at(call.place);
-    CAIRN_ASSERT(range.value != 0);  // no walk begins before the ranges are known, and they cover all slots
-    ask(call, range, std::move(done));
+    ask(call, range.value != 0 ? range : kAnyRange, std::move(done));
   });
 }
 
@@ -83,59 +89,77 @@ void CommandRouter::run_walk(const CommandCall& call) {
                       [this, target = call.target](std::string_view reply) { deliver(target, reply); });
 }
 
+// DBSIZE, FLUSHALL or FLUSHDB. Each round asks the ranges as they are known then.
+struct CommandRouter::Everywhere {
+  OwnedCommand command;
+  bool share = false;
+  Instant deadline = 0;
+  size_t left = 0;  // answers of this round
+  int64_t sum = 0;
+  std::string error;
+  std::bitset<sharding::kSlots> flushed;
+  bool counts() const { return command.spec()->evaluate == nullptr; }
+};
+
 void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   if (call.spec->place == CommandPlace::kWalk) return run_walk(call);
-  struct Gather {
-    size_t left = 0;
-    int64_t sum = 0;
-    std::string error;
-  };
-  auto gather = std::make_shared<Gather>();
-  const bool count = call.spec->evaluate == nullptr;
-  const std::string_view count_argv[] = {kCountKeysCommand.name};
-  const auto finish = [this, gather, target = call.target, count, proto = call.proto] {
-    std::string bytes;
-    RespWriter reply(bytes, proto);
-    if (!gather->error.empty()) {
-      reply.raw(gather->error);
-    } else if (count) {
-      reply.integer(gather->sum);
-    } else {
-      reply.ok();
-    }
-    deliver(target, bytes);
-  };
-  std::vector<RangeId> ranges;
-  const bool share = asks_for_share(call);
-  for (const auto& [id, range] : node_.directory.ranges()) {
-    if (!share || node_.directory.owner(id) == node_.identity.node) ranges.push_back(id);
+  const auto all = std::make_shared<Everywhere>();
+  all->command = OwnedCommand(call);
+  all->share = asks_for_share(call);
+  all->deadline = std::min(deadline, now() + node_.options.wait_for_leader);
+  ask_all_ranges(all);
+}
+
+void CommandRouter::ask_all_ranges(const std::shared_ptr<Everywhere>& all) {
+  std::vector<sharding::RangeMap::Span> spans;
+  all->sum = 0;
+  all->error = ranges_known() ? "" : kReshaped;
+  for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans({})) {
+    const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
+    if (all->share && node_.directory.owner(node_.directory.range_map().find(first)) != node_.identity.node) continue;
+    uint32_t flushed = 0;
+    for (uint32_t slot = span.first_slot; slot <= span.last_slot; ++slot) flushed += all->flushed[slot] ? 1 : 0;
+    if (flushed == 0) spans.push_back(span);
+    if (flushed != 0 && flushed <= span.last_slot - span.first_slot) all->error = kFlushedInPart;
   }
-  gather->left = ranges.size();
-  if (ranges.empty()) return run_later(finish);
-  for (RangeId range : ranges) {
-    const uint64_t callback = add_callback([gather, finish](std::string_view reply) {
-      if (reply.starts_with(':')) {
-        gather->sum += std::strtoll(std::string(reply.substr(1)).c_str(), nullptr, 10);
-      } else if (reply.starts_with('-') && gather->error.empty()) {
-        gather->error = reply;
-      }
-      if (--gather->left == 0) finish();
-    });
+  all->left = spans.size() + 1;
+  std::vector<std::string_view> words;
+  const CommandCall call = all->command.call(words);
+  for (const sharding::RangeMap::Span& span : spans) {
     CommandCall part = call;
-    if (count) {
-      part.spec = &kCountKeysCommand;
-      part.argv = count_argv;
-    }
-    part.target = {ReplyTarget::Kind::kCallback, {}, callback, 0};
+    const std::string generation = std::to_string(span.generation);
+    if (span.generation > 1) part.spec = all->counts() ? &kCountGenerationCommand : &kFlushGenerationCommand;
+    if (span.generation <= 1 && all->counts()) part.spec = &kCountKeysCommand;
+    const std::array<std::string_view, 2> argv{part.spec->name, generation};
+    part.argv = Argv(argv).first(span.generation > 1 ? 2 : 1);
+    part.target = {ReplyTarget::Kind::kCallback,
+                   {},
+                   add_callback([this, all, span](std::string_view reply) {
+                     for (uint32_t slot = span.first_slot; slot <= span.last_slot && reply.starts_with('+'); ++slot) {
+                       all->flushed.set(slot);
+                     }
+                     range_answered(all, reply);
+                   }),
+                   0};
     std::string bytes;
     RespWriter reply(bytes, call.proto);
-    if (dispatch(call.target.id, range, part, reply, deadline)) {
-      // Never inside this call: the session expects the reply later.
-      shard_.env_.loop->post([this, alive = shard_.alive_, callback, bytes] {
-        if (*alive) deliver({ReplyTarget::Kind::kCallback, {}, callback, 0}, bytes);
-      });
-    }
+    if (dispatch(call.target.id, span.range, part, reply, all->deadline)) deliver(part.target, bytes);
   }
+  run_later([this, all] { range_answered(all, {}); });  // never inside this call: the session expects the reply later
+}
+
+void CommandRouter::range_answered(const std::shared_ptr<Everywhere>& all, std::string_view reply) {
+  if (reply.starts_with(':')) all->sum += std::strtoll(std::string(reply.substr(1)).c_str(), nullptr, 10);
+  if (reply.starts_with('-') && (all->error.empty() || all->error == kReshaped)) all->error = reply;
+  if (--all->left > 0) return;
+  const ReplyTarget& target = all->command.target();
+  if (all->error == kReshaped) {
+    if (now() < all->deadline && wanted(target.id))
+      return shard_.run_after(kReshapePause, [this, all] { ask_all_ranges(all); });
+    all->error = all->flushed.any() ? kFlushedInPart : kReshaped;
+  }
+  if (!all->error.empty()) return deliver(target, all->error);
+  deliver(target, all->counts() ? ":" + std::to_string(all->sum) + "\r\n" : "+OK\r\n");
 }
 
 // ---- what the node itself asks ----
@@ -164,6 +188,39 @@ void CommandRouter::confirmed_status(RangeId range, std::function<void(std::opti
     }
     done(std::move(status));
   });
+}
+
+void CommandRouter::request(const Request& request, Done done) {
+  if (level() < kOrdersLevel) {
+    return run_later([done = std::move(done)] {
+      done("-ERR the cluster is being upgraded; try again when its level has risen\r\n");
+    });
+  }
+  shard_.request_of_group0(request, [this, done = std::move(done)](std::string_view reply) {
+    const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);
+    std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+    if (refused) text.replace(1, text.find(' ') - 1, "ERR");
+    run_later([done, text] { done(text); });
+  });
+}
+
+void CommandRouter::decommission(NodeId node, Done done) {
+  request({.kind = Request::Kind::kDecommission, .node = node}, std::move(done));
+}
+
+// From the node that leads most.
+void CommandRouter::lead_one_more(Done done) {
+  const NodeId self = node_.identity.node;
+  std::map<NodeId, size_t> led;
+  for (const auto& [id, row] : node_.directory.ranges()) ++led[row.preferred];
+  const sharding::RangeDescriptor* best = nullptr;
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    if (row.preferred == self || row.replica_on(self).value == 0 || node_.directory.ordered().contains(id)) continue;
+    if (best == nullptr || led[row.preferred] > led[best->preferred]) best = &row;
+  }
+  if (best != nullptr)
+    return request({.kind = Request::Kind::kTransfer, .range = best->id, .node = self}, std::move(done));
+  run_later([done = std::move(done)] { done("-ERR this node leads every range that it has a copy of\r\n"); });
 }
 
 void CommandRouter::ask_read_index(RangeId range, std::function<void(std::string_view)> done) {

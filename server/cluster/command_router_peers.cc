@@ -120,7 +120,8 @@ void CommandRouter::run_forward(const PeerIdentity& from, const SharedBytes& byt
   const ReplyTarget target{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch};
   const CommandSpec* spec = find_any_command(frame->argv.front());
   Replica* replica = find_replica(frame->range);
-  if (spec == nullptr || replica == nullptr || !replica->leads() || refused_.refused(target, frame->range)) {
+  if (spec == nullptr || replica == nullptr || !takes(*replica, *spec, frame->slot) ||
+      refused_.refused(target, frame->range)) {
     return refuse(target, frame->range, replica != nullptr ? replica->core().leader() : NodeId{});
   }
   CommandCall call;

@@ -11,14 +11,13 @@ constexpr Duration kPollPauseMax = 100 * kMillisecond;
 }
 
 int64_t CopyWaits::Waiting::followers() const {
-  return std::ranges::min_element(ranges, {}, [](const auto& range) { return range.second.followers; })
-      ->second.followers;
+  return std::ranges::min_element(ranges, {}, &Range::followers)->followers;
 }
 
-void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const std::vector<RangeId>& ranges) {
+void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const std::vector<KeyPlace>& ranges) {
   const auto waiting = waiting_[target.id] =
       std::make_shared<Waiting>(Waiting{target, request, host_.deadline_in(request.timeout_ms), {}});
-  for (const RangeId range : ranges) waiting->ranges[range].followers = request.certain;
+  for (const KeyPlace place : ranges) waiting->ranges.push_back({place, host_.range_at(place), {}, request.certain});
   after(0, waiting);
 }
 
@@ -41,19 +40,23 @@ void CopyWaits::poll(const std::shared_ptr<Waiting>& waiting) {
   waiting->pause = std::min(2 * waiting->pause, kPollPauseMax);
   if (waiting->asked > 0) return;
   waiting->asked = waiting->ranges.size();
-  for (const auto& [range, known] : waiting->ranges) {
-    host_.ask({&kRangeStatusCommand, {&kRangeStatusCommand.name, 1}, {}, 2, {}}, range,
-              [this, weak = std::weak_ptr(waiting), range](std::string_view reply) {
-                if (const auto still = weak.lock()) heard(*still, range, reply);
+  for (size_t number = 0; number < waiting->ranges.size(); ++number) {
+    host_.ask({&kRangeStatusCommand, {&kRangeStatusCommand.name, 1}, {}, 2, {}}, waiting->ranges[number].id,
+              [this, weak = std::weak_ptr(waiting), number](std::string_view reply) {
+                if (const auto still = weak.lock()) heard(*still, number, reply);
               });
   }
 }
 
-void CopyWaits::heard(Waiting& waiting, RangeId range, std::string_view reply) {
+void CopyWaits::heard(Waiting& waiting, size_t number, std::string_view reply) {
   ReplyHead head;
   const bool bulk = read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$';
+  Range& known = waiting.ranges[number];
+  if (const RangeId merged = host_.range_at(known.place); reply == kReshaped && merged.value != 0) {
+    known.id = merged;
+    known.wanted = {};
+  }
   if (const auto status = bulk ? RangeStatus::decode(head.text) : std::nullopt) {
-    Range& known = waiting.ranges.at(range);
     if (known.wanted.value == 0) known.wanted = status->consensus.commit;
     known.followers =
         std::ranges::count_if(status->consensus.peers, [&](const auto& peer) { return peer.match >= known.wanted; });

@@ -17,11 +17,14 @@ class CopyWaits {
   explicit CopyWaits(WaitingHost& host) : host_(host) {}
 
   // The reply goes to `target`, never inside these calls. `ranges` is not empty.
-  void add(const ReplyTarget& target, const CopyRequest& request, const std::vector<RangeId>& ranges);
+  // `ranges`: a place in each.
+  void add(const ReplyTarget& target, const CopyRequest& request, const std::vector<KeyPlace>& ranges);
   bool unblock(uint64_t session, Unblock reason);
 
  private:
   struct Range {
+    KeyPlace place;
+    RangeId id;
     LogIndex wanted;  // 0: its leader has not answered yet
     int64_t followers = 0;
   };
@@ -29,14 +32,14 @@ class CopyWaits {
     ReplyTarget target;
     CopyRequest request;
     Instant deadline = kNever;
-    std::map<RangeId, Range> ranges;
+    std::vector<Range> ranges;
     size_t asked = 0;
     Duration pause = kMillisecond;
 
     int64_t followers() const;
   };
   void poll(const std::shared_ptr<Waiting>& waiting);
-  void heard(Waiting& waiting, RangeId range, std::string_view reply);
+  void heard(Waiting& waiting, size_t number, std::string_view reply);
   void after(Duration delay, const std::shared_ptr<Waiting>& waiting, std::optional<Unblock> end = {});
   void finish(const Waiting& waiting, Unblock reason);
 

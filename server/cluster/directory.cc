@@ -1,6 +1,7 @@
 #include "server/cluster/directory.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/checksum.h"
 #include "base/codec.h"
@@ -17,6 +18,7 @@ constexpr char kKeyspaceRow = 'k';
 constexpr char kLibrariesRow = 'f';
 constexpr char kEventClassesRow = 'e';
 constexpr KeyspaceId kDefaultKeyspace{0};
+constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
   std::string key(1, kind);
@@ -24,6 +26,11 @@ std::string numbered(char kind, uint64_t id) {
   return key;
 }
 }  // namespace
+
+std::string_view to_string(Membership membership) {
+  constexpr std::array<std::string_view, 5> kNames{"up", "drained", "leaving", "lost", "gone"};
+  return kNames.at(static_cast<size_t>(membership));
+}
 
 std::string cluster_row_key() { return std::string(1, kClusterRow); }
 std::string node_row_key(NodeId node) { return numbered(kNodeRow, node.value); }
@@ -40,6 +47,7 @@ std::string ClusterRecord::encode() const {
   put_varint(out, ranges);
   put_varint(out, replication_factor);
   put_varint(out, level);
+  put_u8(out, static_cast<uint8_t>(rebalancing));
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -52,6 +60,8 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
   r.ranges = static_cast<uint32_t>(in.varint());
   r.replication_factor = static_cast<uint32_t>(in.varint());
   if (!in.at_end()) r.level = static_cast<uint32_t>(in.varint());
+  if (!in.at_end()) r.rebalancing = static_cast<sharding::Rebalancing>(in.u8());
+  if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;
 }
@@ -64,6 +74,9 @@ std::string NodeRecord::encode() const {
   put_bytes(out, addresses.peer);
   put_bytes(out, addresses.client);
   put_bytes(out, addresses.admin);
+  put_u8(out, static_cast<uint8_t>(membership));
+  put_bytes(out, zone);
+  put_varint(out, leaves_with);
   return out;
 }
 std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
@@ -75,7 +88,12 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
   r.addresses.peer = in.bytes();
   r.addresses.client = in.bytes();
   r.addresses.admin = in.bytes();
-  if (!in.ok() || r.id.value == 0) return std::nullopt;
+  if (!in.at_end()) {
+    r.membership = static_cast<Membership>(in.u8());
+    r.zone = in.bytes();
+    r.leaves_with = in.varint();
+  }
+  if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }
 
@@ -84,6 +102,9 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
+  if (!rebalancing && replication_factor == 0) return out;
+  put_bytes(out, rebalancing ? sharding::to_string(*rebalancing) : std::string_view());
+  put_varint(out, replication_factor);
   return out;
 }
 std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
@@ -101,6 +122,10 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
     r.compression = storage::parse_compression(packing);
     if (!r.compression) return std::nullopt;
   }
+  if (!in.at_end()) {
+    r.rebalancing = sharding::parse_rebalancing(in.bytes());
+    r.replication_factor = static_cast<uint32_t>(in.varint());
+  }
   if (!in.ok()) return std::nullopt;
   return r;
 }
@@ -108,6 +133,7 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
 void Directory::clear() {
   Directory empty;
   empty.own_cluster_ = std::move(own_cluster_);
+  empty.ranges_version_ = ranges_version_ + 1;
   *this = std::move(empty);
 }
 
@@ -141,17 +167,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
       rebuild_nodes();
       return true;
     }
-    case kRangeRow: {
-      if (!value) {
-        ranges_.erase(RangeId{id});
-      } else {
-        auto record = sharding::decode_range_descriptor(*value);
-        if (!record || record->id.value != id) return false;
-        ranges_[record->id] = std::move(*record);
-      }
-      range_map_.reset();
-      return true;
-    }
+    case kRangeRow: return apply_range(RangeId{id}, value);
     case kSlotMapRow: {
       if (!value) return false;
       auto map = sharding::decode_slot_map(*value);
@@ -177,8 +193,47 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
   }
 }
 
+bool Directory::apply_range(RangeId id, std::optional<std::string_view> value) {
+  auto record = value ? sharding::decode_range_descriptor(*value) : std::nullopt;
+  if (value && (!record || record->id != id)) return false;
+  ++ranges_version_;
+  range_map_.reset();
+  ordered_.erase(id);
+  if (!record) {
+    ranges_.erase(id);
+    return true;
+  }
+  if (record->order.kind != sharding::RangeOrder::Kind::kNone) ordered_.insert(id);
+  sharding::RangeDescriptor& known = ranges_[id];
+  const sharding::Decision& decision = record->decision;
+  const auto same = [&](const RangeDecision& seen) { return seen.decision == decision; };  // both halves name it
+  if (decision != known.decision && !decision.text.empty() && std::ranges::none_of(decisions_, same)) {
+    const auto time_of = [](const RangeDecision& seen) { return seen.decision.time_ms; };
+    decisions_.insert(std::ranges::upper_bound(decisions_, decision.time_ms, {}, time_of), {id, decision});
+    if (decisions_.size() > kDecisionsKept) decisions_.pop_front();
+  }
+  known = std::move(*record);
+  return true;
+}
+
+const sharding::RangeDescriptor* Directory::find_range(RangeId range) const {
+  const auto found = ranges_.find(range);
+  return found == ranges_.end() ? nullptr : &found->second;
+}
+
+sharding::Rebalancing Directory::rebalancing() const {
+  if (whole() || !cluster_) return sharding::Rebalancing::kFixed;
+  return keyspace_.rebalancing.value_or(cluster_->rebalancing);
+}
+
+uint32_t Directory::replication_factor() const {
+  if (keyspace_.replication_factor != 0) return keyspace_.replication_factor;
+  return cluster_ ? cluster_->replication_factor : 1;
+}
+
 void Directory::rebuild_nodes() {
   nodes_ = recorded_;
+  std::erase_if(nodes_, [](const auto& node) { return node.second.membership == Membership::kGone; });
   if (!foreign()) return;
   for (auto& [id, node] : nodes_) node.addresses = {};
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -15,6 +16,7 @@
 #include "server/cluster/peer_frames.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
+#include "sharding/rebalancing.h"
 #include "sharding/slot_map.h"
 #include "storage/compaction/options.h"
 #include "storage/rows/compression.h"
@@ -30,14 +32,28 @@ struct ClusterRecord {
   uint32_t ranges = 16;        // of the default keyspace at creation
   uint32_t replication_factor = 3;
   uint32_t level = kFirstLevel;
+  sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
+
+enum class Membership : uint8_t {
+  kUp,
+  kDrained,  // it leads nothing that another node can lead
+  kLeaving,  // its replicas move away
+  kLost,     // the same, and another node has its address
+  kGone,     // it has left; its id is not used again
+};
+std::string_view to_string(Membership membership);
 
 struct NodeRecord {
   NodeId id;
   std::string uuid;  // of its IDENTITY
   NodeAddresses addresses;
+  Membership membership = Membership::kUp;
+  std::string zone = {};
+  uint64_t leaves_with = 0;  // replicas that it had when it began to leave
+  bool leaves() const { return membership >= Membership::kLeaving; }
   std::string encode() const;
   static std::optional<NodeRecord> decode(std::string_view bytes);
 };
@@ -46,6 +62,8 @@ struct NodeRecord {
 struct KeyspaceRecord {
   std::optional<storage::StrategyKind> strategy;
   std::optional<storage::Compression> compression = std::nullopt;
+  std::optional<sharding::Rebalancing> rebalancing = std::nullopt;
+  uint32_t replication_factor = 0;  // 0: as the cluster was created
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);
   friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;
@@ -57,6 +75,11 @@ std::string node_row_key(NodeId node);
 std::string range_row_key(RangeId range);
 std::string keyspace_row_key();
 std::string slot_map_row_key();
+
+struct RangeDecision {
+  RangeId range;
+  sharding::Decision decision;
+};
 
 class Directory {
  public:
@@ -70,8 +93,15 @@ class Directory {
   bool foreign() const { return cluster_ && !own_cluster_.empty() && cluster_->uuid != own_cluster_; }
 
   const std::optional<ClusterRecord>& cluster() const { return cluster_; }
-  const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }
+  const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }  // without those that are gone
+  const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
+  const sharding::RangeDescriptor* find_range(RangeId range) const;          // null: it has no row
+  uint64_t ranges_version() const { return ranges_version_; }                // rises with every change of ranges()
+  const std::set<RangeId>& ordered() const { return ordered_; }              // the ranges that have an order
+  const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
+  sharding::Rebalancing rebalancing() const;
+  uint32_t replication_factor() const;
   const sharding::SlotMap& slot_map() const { return slot_map_; }
   bool whole() const { return cluster_ && cluster_->whole; }
   uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
@@ -93,11 +123,15 @@ class Directory {
 
  private:
   void rebuild_nodes();
+  bool apply_range(RangeId id, std::optional<std::string_view> value);
   std::string own_cluster_;
   std::optional<ClusterRecord> cluster_;
   std::map<NodeId, NodeRecord> recorded_;  // nodes as their rows have them
   std::map<NodeId, NodeRecord> nodes_;     // without addresses that are void
   std::map<RangeId, sharding::RangeDescriptor> ranges_;
+  uint64_t ranges_version_ = 0;
+  std::set<RangeId> ordered_;
+  std::deque<RangeDecision> decisions_;  // by time
   sharding::SlotMap slot_map_;
   KeyspaceRecord keyspace_;
   std::map<char, Shared> shared_;

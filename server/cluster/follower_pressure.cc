@@ -8,17 +8,17 @@
 
 namespace cairn::server {
 namespace {
-constexpr double kNever = std::numeric_limits<double>::infinity();
+constexpr double kEndless = std::numeric_limits<double>::infinity();
 }
 
 void FollowerPressure::report(NodeId node, bool reachable, double delay_ns_per_byte) {
-  const double delay = reachable ? std::max(delay_ns_per_byte, 0.0) : kNever;
+  const double delay = reachable ? std::max(delay_ns_per_byte, 0.0) : kEndless;
   if (delay == 0) {
     delays_.erase(node);
   } else {
     delays_[node] = delay;
   }
-  lagging_ = static_cast<size_t>(std::ranges::count_if(delays_, [](const auto& d) { return d.second != kNever; }));
+  lagging_ = static_cast<size_t>(std::ranges::count_if(delays_, [](const auto& d) { return d.second != kEndless; }));
 }
 
 double FollowerPressure::delay(const std::vector<consensus::Member>& voters, NodeId self) const {
@@ -37,7 +37,7 @@ double FollowerPressure::delay(const std::vector<consensus::Member>& voters, Nod
   if (needed <= counted || delays.size() < needed - counted) return 0;
   const auto last = delays.begin() + static_cast<ptrdiff_t>(needed - counted - 1);
   std::ranges::nth_element(delays, last);
-  return *last == kNever ? 0 : *last;  // without a majority nothing is committed anyway
+  return *last == kEndless ? 0 : *last;  // without a majority nothing is committed anyway
 }
 
 }  // namespace cairn::server

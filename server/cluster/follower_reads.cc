@@ -60,6 +60,14 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   return Taken::kLater;
 }
 
+std::vector<uint64_t> FollowerReads::sessions_of(RangeId range) const {
+  std::vector<uint64_t> sessions;
+  for (const auto& [key, stream] : streams_) {
+    if (key.second == range) sessions.push_back(key.first);
+  }
+  return sessions;
+}
+
 // What the leader has said not long ago holds, and the replica has got that far.
 bool FollowerReads::fresh(RangeId range, const Replica& replica, ReadIndex& index) const {
   if (CAIRN_PLANTED("follower-read-without-index")) {
@@ -89,6 +97,10 @@ void FollowerReads::answered(RangeId range, Instant asked, const Reads& reads, s
   ReplyHead head;
   std::optional<ReadIndex> index;
   if (read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$') index = ReadIndex::decode(head.text);
+  if (reply == kReshaped) {
+    for (const auto& read : reads) pass_on(*read);
+    return;
+  }
   if (!index) {  // no leader in time
     for (const auto& read : reads) {
       const ReplyTarget target = read->command.target();
@@ -146,6 +158,8 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
   Replica* replica = host_.find_replica(read->range);
   // One that leads by now has effects of its own that a reader must see.
   if (replica == nullptr || !replica->may_follow() || replica->leads()) return pass_on(*read);
+  if (!replica->shape().contains_slot(read->command.place().slot) && !CAIRN_PLANTED("follower-read-after-split"))
+    return pass_on(*read);
   std::vector<std::string_view> argv;
   const CommandCall call = read->command.call(argv);
   std::string bytes;

@@ -63,6 +63,7 @@ class FollowerReads {
   bool busy(uint64_t session, RangeId range) const {
     return !streams_.empty() && streams_.find({session, range}) != streams_.end();
   }
+  std::vector<uint64_t> sessions_of(RangeId range) const;  // that are busy()
   enum class Taken : uint8_t {
     kNo,       // to be forwarded
     kLater,    // the reply is delivered

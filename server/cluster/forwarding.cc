@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "base/plant.h"
 #include "server/commands/level.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/reply_limit.h"
@@ -49,7 +50,13 @@ void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, I
   const auto [found, begins] = streams_.try_emplace(key);
   Stream& stream = found->second;
   if (begins) stream.epoch = ++last_epoch_;
-  Item& item = stream.items.emplace_back();
+  // A replica may hand a command back while later ones wait here.
+  const auto is_later = [&](const Item& other) {
+    const ReplyTarget& target = other.command.target();
+    return other.request == 0 && target.kind == ReplyTarget::Kind::kSession && target.kind == call.target.kind &&
+           target.sequence > call.target.sequence;
+  };
+  Item& item = *stream.items.emplace(std::find_if_not(stream.items.rbegin(), stream.items.rend(), is_later).base());
   item.command = OwnedCommand(call);
   item.deadline = std::min(deadline, host_.now() + wait_for_leader_);
   ++waiting_;
@@ -62,10 +69,25 @@ void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
   item.command = OwnedCommand(call);
   item.deadline = host_.now() + wait_for_leader_;
   ++waiting_;
-  host_.pump_later(4 * kRetry);
+  host_.pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
+}
+
+bool Forwarding::has_outdated(uint64_t session) const {
+  for (auto at = outdated_.lower_bound({session, RangeId{0}}); at != outdated_.end() && at->first == session; ++at) {
+    if (streams_.contains(*at) || host_.reads_beside(session, at->second)) return true;
+  }
+  return false;
+}
+
+void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
+  for (const auto& [key, stream] : streams_) {
+    if (std::ranges::binary_search(ranges, key.second)) outdated_.insert(key);
+  }
 }
 
 void Forwarding::route_all() {
+  std::erase_if(outdated_,
+                [&](const Key& key) { return !streams_.contains(key) && !host_.reads_beside(key.first, key.second); });
   std::vector<uint64_t> sessions;
   for (const auto& [session, items] : unrouted_) sessions.push_back(session);
   std::vector<std::string_view> argv;
@@ -76,6 +98,7 @@ void Forwarding::route_all() {
         unrouted_.erase(found);
         break;
       }
+      if (has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain")) break;
       Item item = std::move(found->second.front());
       found->second.pop_front();
       --waiting_;
@@ -118,8 +141,11 @@ void Forwarding::pump(const Key& key) {
   stream.pumping = true;
   std::vector<std::string_view> argv;
   while (stream.sent < stream.items.size()) {
-    const bool here = host_.leads(key.second);
-    if (here ? stream.sent > 0 : !may_send(key.second, stream)) break;  // earlier ones are still away
+    const auto [kind, range] = host_.destination(stream.items[stream.sent].command, key.second);
+    if (kind == Destination::Kind::kUnknown) break;
+    const bool reshaped = kind == Destination::Kind::kReshaped;
+    const bool here = reshaped || host_.leads(range);
+    if (here ? stream.sent > 0 : !may_send(range, stream)) break;  // earlier ones are still away
     std::string frame = here ? std::string() : encode(key, stream, argv);
     if (!here && frame.size() <= kFrameBytesMax - kRelayHeaderMax && argv.size() <= kForwardArgumentsMax) {
       send_next(key, stream, std::move(frame));
@@ -130,9 +156,9 @@ void Forwarding::pump(const Key& key) {
     stream.items.erase(next);
     --waiting_;
     std::string reply;
-    if (!here) {
-      host_.deliver(item.command.target(), kTooLong);
-    } else if (host_.execute_here(key.second, item.command.call(argv), reply)) {
+    if (!here || reshaped) {
+      host_.deliver(item.command.target(), reshaped ? kReshaped : kTooLong);
+    } else if (host_.execute_here(range, item.command.call(argv), reply)) {
       host_.deliver(item.command.target(), reply);
     }
     // Delivering may have ended the connection, and with it this stream.
@@ -142,6 +168,7 @@ void Forwarding::pump(const Key& key) {
   stream.pumping = false;
   if (stream.items.empty()) {
     streams_.erase(key);
+    if (outdated_.contains(key)) host_.pump_later(0);
   } else if (stream.sent == 0 && closed(key.first)) {
     withdraw(key);
   }
@@ -168,7 +195,10 @@ bool Forwarding::may_send(RangeId range, Stream& stream) {
   const NodeId hop = host_.hop_to(leader);
   const Item& first = stream.items.front();
   // Wait for the answers of the former leader, and for what takes another way. A large command travels alone.
-  if (stream.sent > 0 && (first.peer != leader || first.hop != hop || first.large() || item.large())) return false;
+  if (stream.sent > 0 &&
+      (first.range != range || first.peer != leader || first.hop != hop || first.large() || item.large()))
+    return false;
+  item.range = range;
   item.peer = leader;
   item.hop = hop;
   return true;
@@ -178,7 +208,7 @@ std::string Forwarding::encode(const Key& key, const Stream& stream, std::vector
   const CommandCall call = stream.items[stream.sent].command.call(argv);
   ForwardFrame frame;
   frame.request = next_request_;
-  frame.range = key.second;
+  frame.range = stream.items[stream.sent].range;
   frame.session = key.first;
   frame.epoch = stream.epoch;
   frame.proto = call.proto;
@@ -220,7 +250,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   item->peer = item->hop = {};
   ++waiting_;
   stream.refused = true;
-  host_.learn_leader(key.second, frame.leader);
+  host_.learn_leader(item->range, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
   if (closed(key.first)) return pump(key);
   host_.pump_later(kRetry);
@@ -376,6 +406,7 @@ void Forwarding::pump_all() {
     expire(key);  // first: what nobody takes is always on its way to somebody
     pump(key);
   }
+  route_all();
   if (waiting_ > 0) host_.pump_later(4 * kRetry);
 }
 

@@ -38,10 +38,24 @@ struct ForwardWay {
   friend auto operator<=>(const ForwardWay&, const ForwardWay&) = default;
 };
 
+// Where a command runs, by the ranges as they are now.
+struct Destination {
+  enum class Kind : uint8_t {
+    kRange,
+    kUnknown,   // no range has its slot just now
+    kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
+  };
+  Kind kind = Kind::kRange;
+  RangeId range = {};
+};
+
 class ForwardingHost {
  public:
   virtual ~ForwardingHost() = default;
   virtual Instant now() const = 0;
+  // `range`: the one that the command was added for.
+  virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
+  virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
   // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool leads(RangeId range) = 0;
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;
@@ -80,12 +94,16 @@ class Forwarding {
   // Commands whose range this node does not know yet (it is starting, or the cluster has none): one queue for each
   // connection. While it is not empty, whatever else the connection sends has to queue behind.
   bool unrouted(uint64_t session) const {
-    if (unrouted_.empty()) return false;
+    if (unrouted_.empty() && outdated_.empty()) return false;
     const auto found = unrouted_.find(session);
-    return found != unrouted_.end() && !found->second.empty();
+    return (found != unrouted_.end() && !found->second.empty()) || has_outdated(session);
   }
   void add_unrouted(uint64_t session, const CommandCall& call);
   void route_all();  // the ranges may be known now
+  // These ranges (sorted) have lost slots. What waits for them goes to the new ranges, and until it is answered its
+  // connection is unrouted(): so nothing overtakes it.
+  void ranges_changed(const std::vector<RangeId>& ranges);
+  void outdate(uint64_t session, RangeId range) { outdated_.insert({session, range}); }  // likewise for reads_beside()
   void on_reply(NodeId from, const ForwardReplyFrame& frame);
   void on_piece(NodeId from, const ForwardPieceFrame& frame);
   // The connection to `peer` is gone or it no longer answers.
@@ -112,6 +130,7 @@ class Forwarding {
     OwnedCommand command;
     Instant deadline = 0;
     uint64_t request = 0;  // 0 = waiting; otherwise sent to `peer`
+    RangeId range;
     NodeId peer;
     NodeId hop;
     Instant sent = 0;
@@ -135,6 +154,7 @@ class Forwarding {
   void answered(const Key& key, Stream& stream, Item& item, std::string_view reply);
   void give_back(bool sent, const std::function<bool(const Item&)>& lost);
   void pump(const Key& key);
+  bool has_outdated(uint64_t session) const;
   void withdraw(const Key& key);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
@@ -147,6 +167,7 @@ class Forwarding {
   Duration wait_for_leader_;
   std::map<Key, Stream> streams_;
   std::map<uint64_t, std::deque<Item>> unrouted_;
+  std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   std::map<uint64_t, Key> requests_;
   std::set<uint64_t> closed_;              // connections whose clients have closed their side
   std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others

@@ -39,13 +39,10 @@ bool Health::changed() const {
          own_leaderships_ != leaderships();
 }
 
-// Differs once this node leads other ranges, one has got or lost a copy, or a node has come or gone.
+// Differs once a range here has another leader or other copies, or a node has come or gone.
 uint64_t Health::leaderships() const {
   uint64_t sum = hearings_;
-  for (const auto& [id, replica] : node_.replicas_) {
-    if (replica->core().role() != consensus::Role::kLeader) continue;
-    sum += (id.value + 1) * (replica->core().configuration().voters.size() + 1) * 0x9E3779B97F4A7C15ull;
-  }
+  for (const auto& shard : node_.shards()) sum += shard->status_changes();
   return sum;
 }
 
@@ -66,8 +63,9 @@ void Health::watch_nodes(Instant now) {
       summary_.reset();
     }
   }
-  if (settled_at_ == 0 || known_ranges_ != node_.state_.directory.ranges().size()) {
-    known_ranges_ = node_.state_.directory.ranges().size();
+  const auto& ranges = node_.state_.directory.ranges();
+  const RangeId newest = ranges.empty() ? RangeId{} : ranges.rbegin()->first;
+  if (std::exchange(newest_range_, newest) != newest || settled_at_ == 0) {
     settled_at_ = now + kReportGood;
   }
 }
@@ -210,7 +208,7 @@ void Health::hand_away(Instant now) {
   if (full_ && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
   for (const auto& [id, replica] : node_.replicas_) {
-    if (!replica->leads() || (!full_ && replica->writable())) continue;
+    if (!replica->core().may_propose() || (!full_ && replica->writable())) continue;
     const auto tried = away_at_.find(id);
     if (tried != away_at_.end() && now < tried->second) {
       again.insert(*tried);
@@ -289,7 +287,7 @@ HealthView Health::view() const {
   view.self = node_.state_.identity.node;
   view.settled_at = settled_at_;
   const Directory& directory = node_.state_.directory;
-  view.copies = directory.cluster() ? directory.cluster()->replication_factor : 1;
+  view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {
     HealthView::Node& node = view.nodes.emplace_back();
     node.id = id;

@@ -98,7 +98,7 @@ class Health {
   std::optional<Survey> survey_;
   Instant next_survey_ = 0;
   Marks marks_;
-  size_t known_ranges_ = 0;
+  RangeId newest_range_;
   Instant settled_at_ = 0;
   std::map<RangeId, Instant> away_at_;  // leaderships that were to be handed away, and when to try again
   Instant room_at_ = 0;                 // when the disk, if it is not full meanwhile, counts as one with room

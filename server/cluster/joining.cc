@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 
 #include "server/cluster/copies.h"
 #include "server/cluster/node.h"
@@ -11,9 +12,17 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
+constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
 constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
 }  // namespace
+
+std::string removed_text(NodeId node) {
+  return fmt::format(
+      "node {} has been removed from the cluster. To use this machine again, start it with an empty data directory and "
+      "--join",
+      node.value);
+}
 
 Result<void> Joining::load() {
   const Identity& identity = node_.state_.identity;
@@ -72,6 +81,9 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
   addresses_accepted_ = true;
   node_.state_.identity.node = answer->node;
   node_.state_.identity.cluster = answer->cluster;
+  // Its clients need not wait for the directory to learn it.
+  (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(),
+                        node_.state_.identity.level);
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) hint(id).address = address;
   }
@@ -121,9 +133,13 @@ void Joining::record_level() {
 void Joining::announce_addresses() {
   const auto self = node_.state_.directory.nodes().find(node_.state_.identity.node);
   const bool known = self != node_.state_.directory.nodes().end();
-  if (known ? self->second.addresses == node_.state_.options.addresses : addresses_accepted_) return;
-  if (!node_.state_.directory_loaded || node_.now() < announce_at_) return;
-  announce_at_ = node_.now() + kAnnouncePause;
+  const bool recorded = known ? self->second.addresses == node_.state_.options.addresses : addresses_accepted_;
+  // Nobody talks to a node that was removed. It learns that by asking.
+  if (recorded && (node_.hears_system_leader() || node_.state_.draining)) return;
+  const Replica* system = node_.system_replica();
+  const bool loads = !node_.state_.directory_loaded && (system == nullptr || !system->core().damaged());
+  if (loads || node_.now() < announce_at_) return;
+  announce_at_ = node_.now() + (recorded ? kCutOffPause : kAnnouncePause);
   JoinFrame frame;
   frame.uuid = node_.state_.identity.uuid;
   frame.cluster = node_.state_.identity.cluster;
@@ -137,7 +153,7 @@ void Joining::announce_addresses() {
   if (members.empty()) return;
   const std::string to =
       announce_to_.empty() ? members[announcements_++ % members.size()] : std::exchange(announce_to_, {});
-  if (known && announced_to_.insert(to).second) {
+  if (known && !recorded && announced_to_.insert(to).second) {
     node_.note(LogLevel::kInfo, fmt::format("announcing new addresses to {}", to));
   }
   node_.env_.data->call(to, frame.encode(), [this, alive = node_.alive_, to](const Result<std::string>& reply) {
@@ -146,7 +162,7 @@ void Joining::announce_addresses() {
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
       if (answer->cluster == node_.state_.identity.cluster) {
-        node_.env_.fatal(Error{ErrorCode::kInUse, to + " has refused the addresses of this node: " + answer->detail});
+        node_.env_.fatal(Error{ErrorCode::kInUse, to + " has refused this node: " + answer->detail});
       } else if (strangers_.insert(to).second) {
         node_.note(LogLevel::kWarn, fmt::format("{} belongs to another cluster: {}", to, answer->detail));
       }
@@ -199,7 +215,7 @@ void Joining::claim_copy() {
     }  // others announce themselves when they come
     step.rows.emplace_back(node_row_key(id), record.encode());
   }
-  step.event = fmt::format("this copy of a cluster is cluster {} now", to_hex(cluster.uuid));
+  step.events = {fmt::format("this copy of a cluster is cluster {} now", to_hex(cluster.uuid))};
   node_.planner_.write(std::move(step));
 }
 
@@ -233,6 +249,11 @@ void Joining::update_peers() {
   for (const auto& [id, change] : announced_) addresses[id] = change.addresses.peer;
   addresses.erase(node_.state_.identity.node);
   std::erase_if(addresses, [](const auto& entry) { return entry.second.empty(); });
+  for (const auto& [id, record] : node_.state_.directory.all_nodes()) {
+    const bool forgotten =
+        record.membership == Membership::kLost || (record.membership == Membership::kGone && !node_.peer(id).reachable);
+    if (forgotten && addresses.contains(id)) addresses[id].clear();
+  }
   bool changed = false;
   for (const auto& [id, address] : addresses) {
     node_.env_.data->set_address(id, address);
@@ -256,6 +277,11 @@ void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
   if (!frame.cluster.empty() && !node_.state_.identity.cluster.empty() &&
       frame.cluster != node_.state_.identity.cluster) {
     refusal.detail = "this is cluster " + to_hex(node_.state_.identity.cluster);
+    return done(refusal.encode());
+  }
+  for (const auto& [id, record] : node_.state_.directory.all_nodes()) {
+    if (record.uuid != frame.uuid || record.membership < Membership::kLost) continue;
+    refusal.detail = removed_text(id);
     return done(refusal.encode());
   }
   const NodeRecord* known = node_.state_.directory.node_by_uuid(frame.uuid);
@@ -310,42 +336,48 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done) {
     refusal.detail = kLevelTooLow;
     return done(refusal.encode());
   }
-  const auto accept = [this](NodeId id) {
-    JoinReplyFrame accepted;
-    accepted.status = JoinReplyFrame::Status::kAccepted;
-    accepted.cluster = node_.state_.identity.cluster;
-    accepted.node = id;
-    accepted.system_replica = {id.value};
-    for (const auto& [other, record] : node_.state_.directory.nodes())
-      accepted.peers.emplace_back(other, record.addresses.peer);
-    return accepted.encode();
-  };
-  if (known != nullptr && known->addresses == frame.addresses) return done(accept(known->id));
-  if (!joining_.insert(frame.uuid).second) return done(ask_other());  // a lost reply makes no second member
-  NodeRecord record;
-  record.uuid = frame.uuid;
+  if (known != nullptr && known->addresses == frame.addresses) return done(acceptance(known->id));
+  if (node_.planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
+  NodeRecord record =
+      known != nullptr ? *known : NodeRecord{node_.state_.directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
   record.addresses = frame.addresses;
-  if (known != nullptr) {
-    record.id = known->id;
-  } else {
-    record.id = {1};
-    for (const auto& [id, other] : node_.state_.directory.nodes()) record.id = std::max(record.id, id.next());
-    // Ids that are being written count too: they are handed out in order, one at a time.
-    if (joining_.size() > 1) {
-      joining_.erase(frame.uuid);
-      return done(ask_other());
-    }
+  admit(std::move(record), std::move(done));
+}
+
+// A new node at the address of a member has taken its place: that one's disk is lost.
+void Joining::admit(NodeRecord record, Transport::CallDone done) {
+  const Directory& directory = node_.state_.directory;
+  SystemRows step{{{node_row_key(record.id), record.encode()}}};
+  const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
+  for (auto [id, other] : directory.nodes()) {
+    if (!replaces || other.addresses.peer != record.addresses.peer || other.membership == Membership::kLost) continue;
+    if (id == node_.state_.identity.node || node_.peer(id).reachable) return done(ask_other());
+    other.membership = Membership::kLost;
+    other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
+        directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
+    step.rows.emplace_back(node_row_key(id), other.encode());
+    step.events.push_back(
+        fmt::format("node {} replaces node {} at {}", record.id.value, id.value, record.addresses.peer));
   }
-  auto shared_done = std::make_shared<Transport::CallDone>(std::move(done));
-  node_.write_system([&](RowView& rows) { rows.put(node_row_key(record.id), record.encode()); },
-                     [this, shared_done, accept, id = record.id, uuid = frame.uuid](bool ok) {
-                       joining_.erase(uuid);
-                       if (ok) {
-                         (*shared_done)(accept(id));
-                       } else {
-                         (*shared_done)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
-                       }
-                     });
+  node_.planner_.write(
+      std::move(step),
+      [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
+        if (!written) return (*shared)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
+        (*shared)(acceptance(id));
+      });
+}
+
+std::string Joining::acceptance(NodeId node) const {
+  JoinReplyFrame accepted;
+  accepted.status = JoinReplyFrame::Status::kAccepted;
+  accepted.cluster = node_.state_.identity.cluster;
+  accepted.node = node;
+  accepted.detail = std::to_string(node_.state_.directory.level());
+  accepted.system_replica = {node.value};
+  for (const auto& [other, record] : node_.state_.directory.nodes()) {
+    if (record.membership != Membership::kLost) accepted.peers.emplace_back(other, record.addresses.peer);
+  }
+  return accepted.encode();
 }
 
 }  // namespace cairn::server

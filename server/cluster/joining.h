@@ -18,6 +18,9 @@
 namespace cairn::server {
 
 class Node;
+struct NodeRecord;
+
+std::string removed_text(NodeId node);  // what a node says that is a member no more
 
 class Joining {
  public:
@@ -45,6 +48,8 @@ class Joining {
   void answered(Result<std::string> reply, size_t attempt);
   Result<void> take_part();
   void announce_addresses();
+  void admit(NodeRecord record, Transport::CallDone done);
+  std::string acceptance(NodeId node) const;
   void record_level();
   void learn(const JoinReplyFrame& answer);
   bool recorded(NodeId node) const;  // there is an address of it in the system range
@@ -79,7 +84,6 @@ class Joining {
   std::set<std::string> announced_to_, strangers_;  // addresses that the log has named
   bool addresses_accepted_ = false;                 // a member has answered that they are recorded
   std::string announce_to_;                         // whom the last answer named; empty: none
-  std::set<std::string> joining_;                   // uuids whose join is being written
   std::set<NodeId> told_;                           // know this life
   Instant tell_at_ = 0;
   bool names_level_ = false;  // in requests to join

@@ -10,28 +10,35 @@ namespace cairn::server {
 namespace {
 constexpr Duration kHandoverPause = 2 * kSecond;  // after a handover was asked for
 constexpr size_t kHandoversAtOnce = 4;
+
+// Not in the middle of a split or merge, and not if its replica is about to go.
+bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
+  if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kNone) return row != nullptr;
+  return std::ranges::any_of(row->order.members, [&](const auto& member) { return member.first == node; });
+}
 }  // namespace
 
 void Leaderships::hand_back() {
   if (node_.state_.draining || !node_.state_.directory_loaded) return;
   const Instant at = node_.now();
   size_t asked = 0;
-  for (const auto& [id, replica] : node_.replicas_) {
+  std::erase_if(handover_at_, [&](const auto& pause) { return at >= pause.second; });
+  for (Replica* replica : node_.attended()) {
+    const RangeId id = replica->range();
     if (id == kSystemRange || asked >= kHandoversAtOnce || !replica->leads()) continue;
     const NodeId owner = node_.state_.directory.owner(id);
-    if (owner.value == 0 || owner == node_.state_.identity.node || !node_.peer(owner).reachable ||
-        node_.peer(owner).held.value == 0 || node_.state_.leaving.leaving(owner) ||
-        !node_.health_.takes_leadership(owner, id)) {
+    if (owner == node_.state_.identity.node || !may_lead(node_.state_.directory.find_range(id), owner)) continue;
+    if (owner.value == 0 || !node_.peer(owner).reachable || node_.peer(owner).held.value == 0 ||
+        node_.state_.leaving.leaving(owner) || !node_.health_.takes_leadership(owner, id)) {
       continue;
     }
-    Instant& not_before = handover_at_[id];
-    if (at < not_before) continue;
+    if (handover_at_.contains({id, owner})) continue;
     const consensus::Status status = replica->core().status();
     if (!status.configuration.is_voter(owner) || node_.shard_of(id).snapshots().sends(id, owner)) continue;
     for (const auto& peer : status.peers) {
       if (peer.member.node != owner || peer.snapshotting) continue;
       if (peer.match.value + node_.state_.options.raft.transfer_lag_max < status.last_index.value) continue;
-      not_before = at + kHandoverPause;
+      handover_at_[{id, owner}] = at + kHandoverPause;
       ++asked;
       node_.shard_of(id).hand_over(*replica, owner);
     }

@@ -24,7 +24,7 @@ class Leaderships {
   NodeId successor(const Replica& replica) const;
 
   Node& node_;
-  std::map<RangeId, Instant> handover_at_;  // not again before
+  std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;  // not again before
 };
 
 }  // namespace cairn::server

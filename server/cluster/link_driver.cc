@@ -6,7 +6,6 @@ LinkDriver::LinkDriver(Environment env, NodeId self, Incarnation incarnation, co
                        bool first_life, std::function<void(const PeerReport&)> report,
                        std::function<bool()> log_healthy, std::function<uint64_t()> write_delay_ps)
     : env_(env),
-      options_(options),
       report_(std::move(report)),
       log_healthy_(std::move(log_healthy)),
       write_delay_ps_(std::move(write_delay_ps)),
@@ -41,8 +40,8 @@ void LinkDriver::tick() {
       if (log_healthy_()) shared->progress = env_.clock->now();
     });
   }
-  links_.tick(now, now <= shared_->progress.load() + kStandstill, shared_->write_delay_ps.load());
-  env_.link_loop->run_after(options_.heartbeat, [this, shared = shared_] {
+  const Instant again = links_.tick(now, now <= shared_->progress.load() + kStandstill, shared_->write_delay_ps.load());
+  env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
   });
 }
@@ -53,7 +52,7 @@ void LinkDriver::set_peers(std::vector<std::pair<NodeId, std::string>> peers) {
     std::vector<NodeId> ids;
     for (const auto& [id, address] : peers) {
       env_.transport->set_address(id, address);
-      ids.push_back(id);
+      if (!address.empty()) ids.push_back(id);
     }
     links_.set_peers(ids);
   });

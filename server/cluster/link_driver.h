@@ -27,9 +27,10 @@ class LinkDriver final : public TransportEvents {
              std::function<uint64_t()> write_delay_ps);
   ~LinkDriver() override;
 
-  void start();                                                       // link loop
-  void set_peers(std::vector<std::pair<NodeId, std::string>> peers);  // any loop; addresses
-  void stop(bool relinquish);                                         // link loop
+  void start();  // link loop
+  void set_peers(
+      std::vector<std::pair<NodeId, std::string>> peers);  // any loop; addresses, empty for those that have left
+  void stop(bool relinquish);                              // link loop
 
   void on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) override;
   void on_disconnected(NodeId peer, Channel channel, bool refused) override;
@@ -48,7 +49,6 @@ class LinkDriver final : public TransportEvents {
   static constexpr Duration kStandstill =
       2 * kSecond;  // a range loop or log without progress for so long loses support
   Environment env_;
-  LinkOptions options_;
   std::function<void(const PeerReport&)> report_;
   std::function<bool()> log_healthy_;
   std::function<uint64_t()> write_delay_ps_;

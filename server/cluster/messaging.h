@@ -60,6 +60,7 @@ class Messaging final : public Peers {
   };
   // Messages for the home of their channels in another range. One command is under way at a time, for their order.
   struct Homeward {
+    uint16_t slot = 0;  // one of the home
     std::string pending;
     bool under_way = false;
   };

@@ -1,4 +1,5 @@
 // The way of a notice from the leader that has made it to the connections that listen.
+#include <array>
 #include <charconv>
 
 #include "base/checksum.h"
@@ -43,10 +44,11 @@ void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
 }
 
 void Messaging::send_message(RangeId range, Notice message) {
-  const RangeId home = node_.directory.range_map().find({{}, home_slot(message)});
+  const RangeId home = shard_.ranges_.map().find({{}, home_slot(message)});
   if (home != range && home.value != 0) {
     if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return shard_.metrics_.messages_dropped.add_owned();
     stamp(message, 0);
+    homeward_[home].slot = home_slot(message);
     std::string& pending = homeward_[home].pending;
     homeward_bytes_ -= pending.size();
     message.encode(pending);
@@ -61,18 +63,18 @@ void Messaging::send_message(RangeId range, Notice message) {
 }
 
 void Messaging::send_homewards() {
+  std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
   for (auto& [home, way] : homeward_) {
     if (way.under_way || way.pending.empty()) continue;
     way.under_way = true;
     const std::string messages = std::exchange(way.pending, {});
     homeward_bytes_ -= messages.size();
-    shard_.router_.ask_leader(
-        kPublishCommand, home,
-        [this, &under_way = way.under_way](std::string_view reply) {
-          under_way = false;
-          if (reply.starts_with('-')) shard_.metrics_.messages_dropped.add_owned();
-        },
-        messages);
+    const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
+    shard_.router_.ask({&kPublishCommand, argv, {{}, way.slot}, 2, {}}, home,
+                       [this, &under_way = way.under_way](std::string_view reply) {
+                         under_way = false;
+                         if (reply.starts_with('-')) shard_.metrics_.messages_dropped.add_owned();
+                       });
   }
 }
 

@@ -35,6 +35,7 @@ void Node::tick() {
   next_session_ = std::max(next_session_, state_.identity.node.value << kSessionBits);
   for (const auto& shard : shards_) shard->tick(now);
   joining_.announce();
+  reports_.tick(now);
   planner_.tick();
   leaderships_.hand_back();
   for (const auto& shard : shards_) shard->repairs().tick();
@@ -51,6 +52,12 @@ void Node::reconfigure(const config::NodeSettings& settings) {
 }
 
 void Node::replica_added(Replica& replica) { replicas_[replica.range()] = &replica; }
+
+std::vector<Replica*> Node::attended() const {
+  std::vector<Replica*> all;
+  for (const auto& shard : shards_) std::ranges::copy(shard->ranges().attended(), std::back_inserter(all));
+  return all;
+}
 
 std::map<RangeId, NodeId> Node::leaders() const {
   std::map<RangeId, NodeId> all;
@@ -104,9 +111,11 @@ void Node::on_liveness(const PeerReport& report) {
   state_.leaving.alive(report.node, now.incarnation);
   const bool met = now.reachable && (!before.reachable || before.incarnation != now.incarnation);
   for (const auto& shard : shards_) shard->liveness_changed(report.node, met);
+  if (met) reports_.met();
   if (before.reachable && !now.reachable) {
     note(LogLevel::kWarn, fmt::format("node {} is unreachable", report.node.value));
     for (const auto& shard : shards_) shard->peer_lost(report.node);
+    joining_.update_peers();
   } else if (!before.reachable && now.reachable) {
     note(LogLevel::kInfo, fmt::format("node {} is reachable", report.node.value));
     reachable_since_ms_[report.node] = env_.clock->wall_ms();
@@ -117,6 +126,7 @@ bool Node::on_frame(const PeerIdentity& from, FrameKind kind, std::string_view f
   constexpr std::pair<FrameKind, void (Node::*)(const PeerIdentity&, std::string_view)> kHandlers[] = {
       {FrameKind::kHealth, &Node::on_health},
       {FrameKind::kLeaving, &Node::on_leaving},
+      {FrameKind::kRangeFacts, &Node::on_range_facts},
       {FrameKind::kClusterClient, &Node::on_cluster_client},
   };
   for (const auto& [handled, handler] : kHandlers) {
@@ -150,6 +160,12 @@ void Node::on_leaving(const PeerIdentity& from, std::string_view frame) {
 bool Node::leads_system() const {
   const Replica* replica = system_replica();
   return replica != nullptr && replica->leads();
+}
+
+bool Node::hears_system_leader() const {
+  const Replica* replica = system_replica();
+  const NodeId leader = replica != nullptr ? replica->core().leader() : NodeId{};
+  return leader.value != 0 && (leader == state_.identity.node || peer(leader).reachable);
 }
 
 void Node::write_system(const std::function<void(RowView&)>& effects, std::function<void(bool)> done) {

@@ -20,6 +20,7 @@
 #include "server/cluster/node_admin.h"
 #include "server/cluster/node_state.h"
 #include "server/cluster/planner_driver.h"
+#include "server/cluster/range_reports.h"
 #include "server/cluster/scrubs.h"
 #include "server/cluster/shard.h"
 #include "storage/io/disk_reserve.h"
@@ -53,6 +54,8 @@ class Node final : private ShardHost {
   LinkDriver* links() { return links_.get(); }
   // Called once the node id is known: `identity` for handshakes.
   std::function<void(const Identity& identity)> on_identity;
+  // Called once if the node has been decommissioned: the shell stops it in order. Unset: that is fatal.
+  std::function<void()> on_removed;
   // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
   std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
 
@@ -79,6 +82,8 @@ class Node final : private ShardHost {
   // ShardHost
   size_t shard_number(RangeId range) const override { return range.value % shards_.size(); }
   void replica_added(Replica& replica) override;
+  void replica_removed(RangeId range) override { replicas_.erase(range); }
+  void request(std::string_view encoded, const ReplyTarget& target) override { planner_.request(encoded, target); }
   void system_applied(std::string_view operations) override;
   void system_replaced() override;
   uint64_t new_session_id() override { return next_session_++; }
@@ -106,9 +111,12 @@ class Node final : private ShardHost {
   void on_health(const PeerIdentity& from, std::string_view frame);
   void on_cluster_client(const PeerIdentity& from, std::string_view frame);
   void on_leaving(const PeerIdentity& from, std::string_view frame);
+  void on_range_facts(const PeerIdentity& from, std::string_view frame) { reports_.on_frame(from.node, frame); }
+  std::vector<Replica*> attended() const;  // see Ranges
   bool logs_have_room() const;
   std::map<RangeId, NodeId> leaders() const;  // who led each range when this node last heard of it
   bool leads_system() const;
+  bool hears_system_leader() const;  // or is it
   // Effects on the system range, which this node leads.
   void write_system(const std::function<void(RowView&)>& effects, std::function<void(bool)> done);
 
@@ -129,12 +137,14 @@ class Node final : private ShardHost {
   friend class PlannerDriver;
   friend class Leaderships;
   friend class Scrubs;
+  friend class RangeReports;
   friend class NodeAdmin;
   Joining joining_{*this};
   Health health_{*this};
   PlannerDriver planner_{*this};
   Leaderships leaderships_{*this};
   Scrubs scrubs_{*this};
+  RangeReports reports_{*this};
   NodeAdmin admin_;
 
   static constexpr double kPicoseconds = 1000;  // of a nanosecond
@@ -142,6 +152,7 @@ class Node final : private ShardHost {
   const LinkDriver::Environment link_env_;
   NodeState state_;
   bool stopped_ = false;
+  bool removed_ = false;
   std::unique_ptr<storage::FileLock> lock_;
   std::optional<storage::DiskReserve> reserve_;
   std::vector<std::unique_ptr<Shard>> shards_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/cluster/grants.h"
 #include "server/cluster/node.h"
 #include "server/cluster/shard_facts.h"
 #include "server/replica/replica.h"
@@ -30,14 +31,23 @@ PeerReportFacts NodeAdmin::report_of(NodeId node) const {
   return {health.has_room(node), health.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt};
 }
 
+const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
+  const auto found = node_.reports_.facts().find(range);
+  return found == node_.reports_.facts().end() ? nullptr : &found->second;
+}
+
+std::vector<std::string> NodeAdmin::hindrances(NodeId leaving) const {
+  return server::hindrances(leaving, node_.planner_.facts());
+}
+
 KeyspaceFacts NodeAdmin::default_keyspace() const {
-  const auto& cluster = directory().cluster();
   return {.consensus = consensus::to_string(directory().protocol({})),
           .whole = directory().whole(),
-          .replication_factor = cluster ? cluster->replication_factor : 0,
+          .replication_factor = directory().cluster() ? directory().replication_factor() : 0,
           .ranges = directory().ranges().size(),
           .strategy = node_.state_.compaction_strategy(),
           .compression = node_.state_.compression(),
+          .rebalancing = directory().rebalancing(),
           .chosen = directory().keyspace()};
 }
 
@@ -150,6 +160,12 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
             now() + kSeenHere, [this, record] { return directory().keyspace() == record; },
             [done = std::move(done)] { done(""); });
       });
+}
+
+void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
+  if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, node_.planner_.facts())));
+  node_.system_shard().request_of_group0(
+      request, [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
 }
 
 void NodeAdmin::flush(RangeId range) { node_.replicas().at(range)->tablet().flush(); }

@@ -19,7 +19,9 @@ namespace cairn::server {
 
 class Node;
 struct HealthSummary;
+struct RangeFacts;
 struct RangeStatus;
+struct Request;
 struct ShardFacts;
 struct SnapshotTransfer;
 struct TabletFacts;
@@ -45,6 +47,7 @@ struct KeyspaceFacts {
   size_t ranges = 0;
   storage::StrategyKind strategy = storage::kDefaultStrategy;
   storage::Compression compression = storage::kDefaultCompression;
+  sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
   KeyspaceRecord chosen;  // the node's configuration decides the rest
 };
 
@@ -64,6 +67,8 @@ class NodeAdmin {
   const HealthSummary& health() const;
   std::vector<PeerView> peers() const;  // this node too
   PeerReportFacts report_of(NodeId node) const;
+  const RangeFacts* range_facts(RangeId range) const;  // null: no leader has told them
+  std::vector<std::string> hindrances(NodeId leaving) const;
   KeyspaceFacts default_keyspace() const;
   KeyspaceFacts system_keyspace() const;
 
@@ -87,6 +92,9 @@ class NodeAdmin {
   // Writes the choices of the default keyspace into the system range. `done` gets "" once they are in this node's
   // directory, or else the error reply.
   void change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done);
+  // Asks the leader of group 0; `done` gets its RESP reply (grants.h), after a grant once this node's directory shows
+  // it. A dry run is answered from what this node knows.
+  void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
   // These two require a replica on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);

@@ -21,13 +21,15 @@ bool Node::ready(std::string* why) const {
   if (state_.directory.ranges().empty()) return missing("the ranges are not created yet");
   for (const auto& [id, range] : state_.directory.ranges()) {
     for (const auto& [node, replica] : range.members) {
-      if (node == state_.identity.node && replicas_.find(id) == replicas_.end()) {
+      if (node == state_.identity.node && range.is_first() && !replicas_.contains(id)) {
         return missing(fmt::format("range {} has no replica here yet", id.value));
       }
     }
   }
   size_t leaderless = 0;
-  for (const auto& [id, replica] : replicas_) leaderless += replica->core().leader().value == 0 ? 1 : 0;
+  for (const auto& [id, replica] : replicas_) {
+    leaderless += replica->core().leader().value == 0 && shard_of(id).ranges().established(*replica) ? 1 : 0;
+  }
   if (leaderless == 0) return true;
   if (why == nullptr) return false;
   *why = fmt::format("{} of the {} ranges here {} no leader", leaderless, replicas_.size(),
@@ -49,7 +51,9 @@ bool Node::cluster_ready(std::string* why) const {
   };
   const auto system = replicas_.find(kSystemRange);
   const auto configuration = system->second->core().status().configuration;
-  const size_t wanted = std::min<size_t>(state_.directory.cluster()->initial_nodes, 5);
+  const auto staying =
+      std::ranges::count_if(state_.directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
+  const size_t wanted = std::min<size_t>({state_.directory.cluster()->initial_nodes, static_cast<size_t>(staying), 5});
   if (configuration.joint() || configuration.voters.size() < wanted) {
     return missing(fmt::format("group 0 has {} of {} voters", configuration.voters.size(), wanted));
   }

@@ -1,8 +1,18 @@
 #include "server/cluster/node_links.h"
 
+#include <algorithm>
+#include <tuple>
+#include <utility>
 #include "base/assert.h"
+#include "base/plant.h"
 
 namespace cairn::server {
+namespace {
+constexpr Duration kGapsRemembered = 30 * kSecond;
+constexpr uint64_t kGapsTolerated = 4;       // times the longest recent one
+constexpr uint64_t kRoundTripsPromised = 4;  // so that a lease lasts over a long way too
+constexpr uint64_t kSmoothing = 8;
+}  // namespace
 
 NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& options, Transport& transport,
                      std::function<void(const PeerReport&)> report, Instant now, bool first_life)
@@ -12,7 +22,7 @@ NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& op
       transport_(transport),
       report_(std::move(report)),
       silent_until_(first_life ? now : now + options.promise),
-      last_tick_(now) {
+      tick_at_(now) {
   CAIRN_ASSERT(options.suspicion >= options.promise);
 }
 
@@ -44,6 +54,8 @@ void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
   peer.incarnation = incarnation;
   peer.held = {};
   peer.held_until = 0;
+  peer.names_lengths = false;
+  peer.last_heard = 0;
   withdraw(peer);
 }
 
@@ -52,16 +64,25 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
   if (found == peers_.end() || !found->second.member) return;
   Peer& peer = found->second;
   if (from.incarnation < peer.incarnation) return;  // a message of a dead life
+  const auto told = [](const Peer& p) {
+    return std::tuple(p.incarnation, p.granted, p.held, p.held_until, p.reachable, p.write_delay_ps, p.hears);
+  };
+  const auto before = told(peer);
   notice_incarnation(peer, from.incarnation);
+  // A longer gap was an outage, and says nothing about the next one.
+  if (now < peer.last_heard + options_.suspicion) peer.gaps.note(now, now - peer.last_heard);
   peer.last_heard = now;
   peer.reachable = true;
   peer.refused = false;
-  if (frame_kind(frame) == static_cast<uint8_t>(FrameKind::kHeartbeat)) {
-    if (const auto heartbeat = HeartbeatFrame::decode(frame)) on_heartbeat(now, peer, from, *heartbeat);
-  } else if (const auto reply = HeartbeatReplyFrame::decode(frame)) {
-    on_reply(peer, from, *reply);
+  const auto heartbeat = HeartbeatFrame::decode(frame);
+  const auto reply = heartbeat ? std::nullopt : HeartbeatReplyFrame::decode(frame);
+  const bool timed = heartbeat ? heartbeat->promise != 0 : reply && reply->promise != 0;
+  if (!timed || options_.short_promise != 0) {
+    peer.names_lengths = peer.names_lengths || timed;
+    if (heartbeat && timed == peer.names_lengths) on_heartbeat(now, peer, from, *heartbeat);
+    if (reply) on_reply(now, peer, *reply);
   }
-  report(from.node, peer);
+  if (told(peer) != before) report(from.node, peer);
 }
 
 void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame) {
@@ -71,24 +92,29 @@ void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, 
   reply.sequence = frame.sequence;
   reply.sent_at = frame.sent_at;
   reply.to_incarnation = from.incarnation;
+  reply.promise = std::min(frame.promise, options_.promise);
   if (now >= silent_until_ && frame.healthy && !relinquished_) {
     if (peer.granted.value == 0) {
       peer.last_epoch = peer.last_epoch.next();
       peer.granted = peer.last_epoch;
     }
-    peer.promised_until = std::max(peer.promised_until, now + options_.promise);
+    peer.promised_until = std::max(peer.promised_until, now + (reply.promise != 0 ? reply.promise : options_.promise));
     reply.epoch = peer.granted;
   }
   transport_.send(from.node, Channel::kLink, reply.encode());
   transport_.flush();
 }
 
-void NodeLinks::on_reply(Peer& peer, const PeerIdentity& from, const HeartbeatReplyFrame& frame) {
-  (void)from;
+void NodeLinks::on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame) {
   if (frame.to_incarnation != incarnation_ || frame.epoch.value == 0) return;
   if (frame.epoch < peer.held) return;  // an old answer
   // Counted from when the heartbeat left, shortened by the drift: it ends here before it ends there.
-  const Instant until = frame.sent_at + options_.promise - options_.promise * options_.drift_ppm / 1'000'000;
+  const bool named = frame.promise != 0 && !CAIRN_PLANTED("promise-length-ignored");
+  const Duration promise = named ? std::min(frame.promise, options_.promise) : options_.promise;
+  const Instant until = frame.sent_at + promise - promise * options_.drift_ppm / 1'000'000;
+  if (now < frame.sent_at + options_.promise) {
+    peer.round_trip = ((kSmoothing - 1) * peer.round_trip + now - std::min(now, frame.sent_at)) / kSmoothing;
+  }
   if (frame.epoch > peer.held) {
     peer.held = frame.epoch;
     peer.held_until = until;
@@ -105,38 +131,66 @@ void NodeLinks::on_disconnected(Instant now, NodeId node, bool refused) {
   if (refused) found->second.refused = true;
 }
 
-void NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps) {
-  // If this loop stood still, peers' heartbeats wait unread in our sockets: give them time before judging anybody.
-  const bool paused = now > last_tick_ + options_.heartbeat + options_.pause_tolerance;
-  last_tick_ = now;
-  std::vector<NodeId> reachable;
-  for (auto& [id, peer] : peers_) {
-    if (peer.member && peer.reachable) reachable.push_back(id);
+void NodeLinks::RecentGaps::note(Instant now, Duration gap) {
+  if (now >= since + kGapsRemembered) {
+    before = std::exchange(longest, 0);
+    since = now;
   }
+  longest = std::max(longest, gap);
+}
+
+// A machine that has stalled lately will stall again.
+Duration NodeLinks::patience(const Peer& peer) const {
+  if (!peer.names_lengths) return options_.suspicion;
+  const Duration gap = std::max({peer.gaps.longest, peer.gaps.before, own_pauses_.longest, own_pauses_.before});
+  return std::min(std::max(kGapsTolerated * gap, options_.short_suspicion), options_.suspicion);
+}
+
+// Returns when the judgement may change.
+Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer) {
+  const Instant lost_at = peer.refused ? now : peer.last_heard + patience(peer);
+  const Instant free_at = std::max(lost_at, peer.promised_until + 1);
+  const bool loses = peer.reachable && now >= lost_at, withdraws = peer.granted.value != 0 && now >= free_at;
+  if (loses) peer.reachable = false;
+  if (withdraws) withdraw(peer);
+  if (loses || withdraws) report(id, peer);
+  return peer.reachable ? lost_at : peer.granted.value != 0 ? free_at : kNever;
+}
+
+Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps) {
+  // If this loop stood still, peers' heartbeats wait unread in our sockets: that time does not count against them.
+  const Duration late = now > tick_at_ + options_.pause_tolerance ? now - tick_at_ : 0;
+  if (late < options_.suspicion) own_pauses_.note(now, late);
+  tick_at_ = now >= heartbeat_at_ ? now + options_.heartbeat : heartbeat_at_;
   for (auto& [id, peer] : peers_) {
+    if (peer.reachable) peer.last_heard = std::min(now, peer.last_heard + late);
+    tick_at_ = std::min(tick_at_, judge(now, id, peer));
+  }
+  if (now >= heartbeat_at_) {
+    heartbeat_at_ = now + options_.heartbeat;
+    if (!relinquished_) send_heartbeats(now, healthy, write_delay_ps);
+  }
+  return tick_at_;
+}
+
+void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps) {
+  HeartbeatFrame heartbeat;
+  heartbeat.sent_at = now;
+  heartbeat.healthy = healthy;
+  heartbeat.write_delay_ps = write_delay_ps;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.member && peer.reachable) heartbeat.reachable.push_back(id);
+  }
+  for (const auto& [id, peer] : peers_) {
     if (!peer.member) continue;
-    if (paused && peer.reachable) peer.last_heard = now;
-    bool changed = false;
-    const bool silent = now > peer.last_heard + options_.suspicion;
-    if (peer.reachable && (silent || peer.refused)) {
-      peer.reachable = false;
-      changed = true;
-    }
-    if (peer.granted.value != 0 && now > peer.promised_until && (silent || peer.refused)) {
-      withdraw(peer);
-      changed = true;
-    }
-    if (changed) report(id, peer);
-    if (relinquished_ || now < peer.last_heartbeat + options_.heartbeat) continue;
-    peer.last_heartbeat = now;
-    HeartbeatFrame heartbeat;
     heartbeat.sequence = ++sequence_;
-    heartbeat.sent_at = now;
     heartbeat.to_incarnation = peer.incarnation;
-    heartbeat.healthy = healthy;
-    heartbeat.reachable = reachable;
-    heartbeat.write_delay_ps = write_delay_ps;
-    transport_.send(id, Channel::kLink, heartbeat.encode());
+    if (options_.short_promise != 0) {
+      heartbeat.promise = std::max(options_.short_promise, kRoundTripsPromised * peer.round_trip);
+      transport_.send(id, Channel::kLink, heartbeat.encode());
+    }
+    heartbeat.promise = 0;
+    if (!peer.names_lengths || !peer.reachable) transport_.send(id, Channel::kLink, heartbeat.encode());
   }
   transport_.flush();
 }

@@ -20,11 +20,15 @@
 namespace cairn::server {
 
 struct LinkOptions {
-  Duration heartbeat = 50 * kMillisecond;         // between heartbeats to one peer
-  Duration promise = 400 * kMillisecond;          // how long one grant of support lasts from its receipt
-  Duration suspicion = 800 * kMillisecond;        // silence after which support is withdrawn; >= promise
-  Duration pause_tolerance = 200 * kMillisecond;  // a tick later than this was a pause of our own: judge nobody by it
-  uint32_t drift_ppm = 10'000;                    // bound on the relative drift of two monotonic clocks
+  Duration heartbeat = 25 * kMillisecond;  // between heartbeats to one peer
+  // How long one grant of support lasts from its receipt: at most, and with a peer that names no lengths.
+  Duration promise = 400 * kMillisecond;
+  Duration suspicion = 800 * kMillisecond;  // silence after which support is withdrawn, likewise; >= promise
+  // The least of both, between nodes that name lengths. 0: this node names none, like the first version.
+  Duration short_promise = 100 * kMillisecond;
+  Duration short_suspicion = 250 * kMillisecond;
+  Duration pause_tolerance = 20 * kMillisecond;  // a tick later than this was a pause of our own: judge nobody by it
+  uint32_t drift_ppm = 10'000;                   // bound on the relative drift of two monotonic clocks
 };
 
 // What the range loop is told about one peer; consensus::PeerLiveness plus whom that peer hears.
@@ -46,13 +50,19 @@ class NodeLinks {
   void set_peers(const std::vector<NodeId>& peers);
   void on_frame(Instant now, const PeerIdentity& from, std::string_view frame);
   void on_disconnected(Instant now, NodeId peer, bool refused);
-  // Sends heartbeats, withdraws support, notices silence. Call every options.heartbeat / 2 or so. `healthy`: the range
+  // Sends heartbeats, withdraws support, notices silence. Returns when it shall be called again. `healthy`: the range
   // loop and the log of this node have made progress within the last two seconds. `write_delay_ps`: see HeartbeatFrame.
-  void tick(Instant now, bool healthy, uint64_t write_delay_ps = 0);
+  Instant tick(Instant now, bool healthy, uint64_t write_delay_ps = 0);
   // The last act of an orderly stop: peers may elect at once.
   void relinquish();
 
  private:
+  // The longest one of the last minute or so.
+  struct RecentGaps {
+    Duration longest = 0, before = 0;
+    Instant since = 0;
+    void note(Instant now, Duration gap);
+  };
   struct Peer {
     bool member = false;
     Incarnation incarnation;
@@ -65,14 +75,19 @@ class NodeLinks {
     SupportEpoch held;
     Instant held_until = 0;
     Instant last_heard = 0;
-    Instant last_heartbeat = 0;
+    bool names_lengths = false;  // in this life
+    Duration round_trip = 0;     // smoothed
+    RecentGaps gaps;
     bool reachable = false;
     std::vector<NodeId> hears;
     uint64_t write_delay_ps = 0;
   };
 
   void on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame);
-  void on_reply(Peer& peer, const PeerIdentity& from, const HeartbeatReplyFrame& frame);
+  void on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
+  Duration patience(const Peer& peer) const;
+  Instant judge(Instant now, NodeId id, Peer& peer);
+  void send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps);
   void notice_incarnation(Peer& peer, Incarnation incarnation);
   void withdraw(Peer& peer);
   void report(NodeId node, const Peer& peer);
@@ -84,7 +99,9 @@ class NodeLinks {
   std::function<void(const PeerReport&)> report_;
   std::map<NodeId, Peer> peers_;
   Instant silent_until_;  // after boot nobody is supported: the last life may have promised
-  Instant last_tick_;
+  Instant tick_at_;
+  Instant heartbeat_at_ = 0;
+  RecentGaps own_pauses_;
   uint64_t sequence_ = 0;
   bool relinquished_ = false;
 };

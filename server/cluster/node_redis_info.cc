@@ -60,6 +60,10 @@ Topology Node::topology() const {
   topology.cluster_mode = !state_.directory.whole();
   topology.ok = ready(nullptr) && health_.summary().leaderless == 0;
   for (const auto& [id, record] : state_.directory.nodes()) {
+    const auto owns = [id = id](const sharding::SlotOwner& slots) { return slots.owner == id; };
+    // Tools would dial its successor.
+    if (record.membership == Membership::kLost && std::ranges::none_of(state_.directory.slot_map().owners, owns))
+      continue;
     TopologyNode node;
     node.id = id;
     node.hex_id = node_name(state_.identity.cluster, id);

@@ -129,6 +129,15 @@ void Node::system_applied(std::string_view operations) {
 void Node::directory_changed() {
   joining_.update_peers();
   for (const auto& shard : shards_) shard->directory_changed();
+  leaderships_.hand_back();
+  const auto self = state_.directory.all_nodes().find(state_.identity.node);
+  if (self == state_.directory.all_nodes().end() || self->second.membership != Membership::kGone ||
+      std::exchange(removed_, true))
+    return;
+  const Error removed{ErrorCode::kInvalidArgument, removed_text(state_.identity.node)};
+  if (!on_removed) return env_.fatal(removed);
+  note(LogLevel::kInfo, removed.message);
+  on_removed();
 }
 
 }  // namespace cairn::server

@@ -6,7 +6,7 @@
 namespace cairn::server {
 
 std::string HeartbeatFrame::encode() const {
-  std::string out = begin(FrameKind::kHeartbeat);
+  std::string out = begin(promise == 0 ? FrameKind::kHeartbeat : FrameKind::kTimedHeartbeat);
   put_varint(out, sequence);
   put_u64(out, sent_at);
   put_varint(out, to_incarnation.value);
@@ -14,11 +14,13 @@ std::string HeartbeatFrame::encode() const {
   put_varint(out, reachable.size());
   for (NodeId node : reachable) put_varint(out, node.value);
   put_varint(out, write_delay_ps);
+  if (promise != 0) put_varint(out, promise);
   return out;
 }
 std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
   Decoder in(frame);
-  if (!expect(in, FrameKind::kHeartbeat)) return std::nullopt;
+  const bool timed = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kTimedHeartbeat);
+  if (!expect(in, timed ? FrameKind::kTimedHeartbeat : FrameKind::kHeartbeat)) return std::nullopt;
   HeartbeatFrame f;
   f.sequence = in.varint();
   f.sent_at = in.u64();
@@ -26,25 +28,31 @@ std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
   f.healthy = in.u8() != 0;
   for (uint64_t n = count(in); n > 0; --n) f.reachable.push_back(in.number<NodeIdTag>());
   f.write_delay_ps = in.varint();
+  if (timed) f.promise = in.varint();
+  if (timed && f.promise == 0) return std::nullopt;
   return finish(in, std::move(f));
 }
 
 std::string HeartbeatReplyFrame::encode() const {
-  std::string out = begin(FrameKind::kHeartbeatReply);
+  std::string out = begin(promise == 0 ? FrameKind::kHeartbeatReply : FrameKind::kTimedHeartbeatReply);
   put_varint(out, sequence);
   put_u64(out, sent_at);
   put_varint(out, epoch.value);
   put_varint(out, to_incarnation.value);
+  if (promise != 0) put_varint(out, promise);
   return out;
 }
 std::optional<HeartbeatReplyFrame> HeartbeatReplyFrame::decode(std::string_view frame) {
   Decoder in(frame);
-  if (!expect(in, FrameKind::kHeartbeatReply)) return std::nullopt;
+  const bool timed = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kTimedHeartbeatReply);
+  if (!expect(in, timed ? FrameKind::kTimedHeartbeatReply : FrameKind::kHeartbeatReply)) return std::nullopt;
   HeartbeatReplyFrame f;
   f.sequence = in.varint();
   f.sent_at = in.u64();
   f.epoch = in.number<SupportEpochTag>();
   f.to_incarnation = in.number<IncarnationTag>();
+  if (timed) f.promise = in.varint();
+  if (timed && f.promise == 0) return std::nullopt;
   return finish(in, f);
 }
 

@@ -18,6 +18,8 @@ inline constexpr uint64_t kFrameBytesMax = 80u << 20;  // above any entry; large
 enum class FrameKind : uint8_t {
   kHeartbeat = 1,
   kHeartbeatReply = 2,
+  kTimedHeartbeat = 3,
+  kTimedHeartbeatReply = 4,
   kConsensus = 16,
   kForward = 17,
   kForwardReply = 18,
@@ -29,11 +31,13 @@ enum class FrameKind : uint8_t {
   kRelay = 24,      // relay.h
   kRelayLost = 25,  // relay.h
   kLeaving = 26,
-  kNotices = 27,  // messaging.h
+  kNotices = 27,     // messaging.h
+  kRangeFacts = 28,  // range_facts.h
   kSnapshotBegin = 32,
   kSnapshotChunk = 33,
   kSnapshotReply = 34,
   kSnapshotRequest = 35,
+  kSnapshotResume = 36,
   kJoin = 48,
   kJoinReply = 49,
   kLife = 50,
@@ -51,7 +55,8 @@ struct HeartbeatFrame {
   bool healthy = true;            // false: the sender's range loop or log stands still; do not renew support
   std::vector<NodeId> reachable;  // whom the sender hears
   uint64_t write_delay_ps =
-      0;  // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
+      0;                 // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
+  Duration promise = 0;  // that the sender asks for; 0: the frame is of the first kind, and names none
   std::string encode() const;
   static std::optional<HeartbeatFrame> decode(std::string_view frame);
 };
@@ -60,6 +65,7 @@ struct HeartbeatReplyFrame {
   Instant sent_at = 0;         // echoed
   SupportEpoch epoch;          // under which the replier supports the receiver until its promise ends; 0 = not
   Incarnation to_incarnation;  // the incarnation of the receiver that is supported
+  Duration promise = 0;        // that is given; as in HeartbeatFrame
   std::string encode() const;
   static std::optional<HeartbeatReplyFrame> decode(std::string_view frame);
 };

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "sharding/placement.h"
+#include "sharding/range_orders.h"
 
 namespace cairn::server {
 namespace {
@@ -13,40 +14,92 @@ constexpr size_t kSystemVotersMax = 5;
 constexpr uint64_t kPromotionLag = 128;       // entries a learner may be behind when it becomes a voter
 constexpr Duration kOwnerBack = 3 * kSecond;  // reachable without a break for so long: advertised again
 
-bool reachable(const PlannerFacts& facts, NodeId node) {
-  const auto found = facts.nodes.find(node);
-  return found != facts.nodes.end() && found->second.reachable;
+constexpr size_t kSystemVotersKept = 3;  // a voter stays one unless so many others are left
+constexpr Duration kTransferPause = 2 * kSecond;
+constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
+
+// It shall not vote in group 0.
+bool unfit(const PlannerFacts& facts, NodeId node) {
+  const auto record = facts.directory->nodes().find(node);
+  if (record == facts.directory->nodes().end()) return true;
+  return record->second.leaves() || (facts.directory->level() >= kOrdersLevel && facts.is_dead(node));
 }
 
-// Members become learners of group 0; learners that are caught up become voters, up to five. One change at a time.
-// nullopt: the membership is as it should be.
-std::optional<PlannedStep> membership(const PlannerFacts& facts) {
+bool keeps_up(const PlannerFacts& facts, const consensus::PeerStatus& peer) {
+  return !peer.snapshotting && !peer.suspect && facts.reaches(peer.member.node) && peer.match.value != 0 &&
+         peer.match.value + kPromotionLag >= facts.group0->commit.value;
+}
+
+void shift(consensus::Member member, std::vector<consensus::Member>& from, std::vector<consensus::Member>& to) {
+  std::erase(from, member);
+  to.insert(std::ranges::upper_bound(to, member), member);
+}
+
+// A learner that has caught up becomes a voter, up to five. A voter that leaves or is silent for long becomes a
+// learner. Both happen in one change, so that the group never has fewer voters, or a higher majority, than it needs to.
+std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
-  if (configuration.joint()) return PlannedStep{};
-  for (const auto& [id, record] : facts.directory->nodes()) {
-    if (configuration.find(id) != nullptr) continue;
-    consensus::ChangeConfig change{configuration.voters, configuration.learners};
-    change.learners.push_back({id, ReplicaId{id.value}});
-    std::sort(change.learners.begin(), change.learners.end());
-    return change;
+  consensus::ChangeConfig change{configuration.voters, configuration.learners};
+  const auto count = [&](auto holds) {
+    return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
+  };
+  const auto coming = std::ranges::find_if(facts.group0->peers, [&](const consensus::PeerStatus& peer) {
+    return !peer.voter && !unfit(facts, peer.member.node) && keeps_up(facts, peer);
+  });
+  if (coming != facts.group0->peers.end() &&
+      count([&](NodeId node) { return !unfit(facts, node); }) < kSystemVotersMax) {
+    shift(coming->member, change.learners, change.voters);
   }
-  if (configuration.voters.size() >= kSystemVotersMax) return std::nullopt;
-  for (const consensus::PeerStatus& peer : facts.group0->peers) {
-    if (peer.voter || peer.snapshotting || !reachable(facts, peer.member.node)) continue;
-    if (peer.match.value + kPromotionLag < facts.group0->commit.value || peer.match.value == 0) continue;
-    consensus::ChangeConfig change{configuration.voters, configuration.learners};
-    change.voters.push_back(peer.member);
-    std::erase(change.learners, peer.member);
-    std::sort(change.voters.begin(), change.voters.end());
-    return change;
-  }
-  return std::nullopt;
+  const auto staying = static_cast<size_t>(
+      std::ranges::count_if(facts.directory->nodes(), [](const auto& node) { return !node.second.leaves(); }));
+  const size_t others = change.voters.size() - 1;
+  const auto going = std::ranges::find_if(configuration.voters, [&](const consensus::Member& voter) {
+    const size_t heard = count([&](NodeId node) { return node != voter.node && facts.reaches(node); });
+    return voter.node != facts.self && unfit(facts, voter.node) && 2 * heard > others;
+  });
+  if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
+    shift(*going, change.voters, change.learners);
+  return change.voters == configuration.voters ? std::nullopt : std::optional(change);
 }
 
-// Once, in one entry that carries each range's full initial configuration. nullopt: the ranges exist.
-std::optional<PlannedStep> first_ranges(const PlannerFacts& facts) {
+// Every member is at least a learner of group 0. One change at a time. None: the membership is as it should be.
+std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
+  const consensus::Configuration& configuration = facts.group0->configuration;
+  if (configuration.joint()) return std::nullopt;
+  consensus::ChangeConfig change{configuration.voters, configuration.learners};
+  for (const auto& [id, record] : facts.directory->all_nodes()) {
+    const bool gone = record.membership == Membership::kGone;
+    const consensus::Member member{id, ReplicaId{id.value}};
+    if (!gone && configuration.find(id) == nullptr) {
+      shift(member, change.voters, change.learners);
+      return change;
+    }
+    // As long as it is heard it may not have learnt that it is gone.
+    if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
+  }
+  return voters_change(facts);
+}
+
+// The rows of a range before level 4 do not name its preferred leader: the placement of their creation does.
+std::map<RangeId, NodeId> first_preferred(const Directory& directory) {
+  std::set<NodeId> members;
+  for (const auto& [id, range] : directory.ranges()) {
+    for (const auto& [node, replica] : range.members) members.insert(node);
+  }
+  const auto placed = sharding::plan_placement(std::vector(members.begin(), members.end()),
+                                               static_cast<uint32_t>(directory.ranges().size()),
+                                               directory.cluster()->replication_factor);
+  std::map<RangeId, NodeId> preferred;
+  for (const auto& [id, range] : directory.ranges())
+    preferred.emplace(id, placed.at(preferred.size()).preferred_leader);
+  return preferred;
+}
+
+bool rows_name_preferred(const Directory& directory) { return directory.ranges().begin()->second.preferred.value != 0; }
+
+// Once, in one entry that carries each range's full initial configuration.
+PlannedStep first_ranges(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  if (!directory.ranges().empty()) return std::nullopt;
   const ClusterRecord& cluster = *directory.cluster();
   const size_t wanted = std::min<size_t>(cluster.initial_nodes, kSystemVotersMax);
   if (directory.nodes().size() < cluster.initial_nodes || facts.group0->configuration.voters.size() < wanted) {
@@ -66,11 +119,12 @@ std::optional<PlannedStep> first_ranges(const PlannerFacts& facts) {
     sharding::RangeDescriptor range = sharding::make_slot_range({i + 1}, "default", KeyspaceId{0}, place.first_slot,
                                                                 place.last_slot, std::move(members));
     range.whole = cluster.whole;
+    if (cluster.level >= kOrdersLevel) range.preferred = place.preferred_leader;
     map.owners.push_back({range.first_slot, range.last_slot, range.id, place.preferred_leader});
     sharding::encode(step.rows.emplace_back(range_row_key(range.id), "").second, range);
   }
   sharding::encode(step.rows.front().second, map);
-  step.event = fmt::format("creating {} ranges on {} nodes", placed.size(), nodes.size());
+  step.events = {fmt::format("creating {} ranges on {} nodes", placed.size(), nodes.size())};
   return step;
 }
 
@@ -91,15 +145,48 @@ std::map<NodeId, size_t> hearers(const PlannerFacts& facts, size_t& alive) {
 }  // namespace
 
 PlannedStep Planner::next(const PlannerFacts& facts) {
-  if (!facts.directory->cluster()) {
+  const Directory& directory = *facts.directory;
+  if (!directory.cluster()) {
     if (!facts.founding) return {};
     const auto& [cluster, self] = *facts.founding;
-    return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}, ""};
+    return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
   }
-  if (auto step = membership(facts)) return std::move(*step);
-  if (auto step = first_ranges(facts)) return std::move(*step);
+  const std::optional<consensus::ChangeConfig> members = membership(facts);
+  if (directory.ranges().empty()) {
+    if (members) return *members;
+    return facts.group0->configuration.joint() ? PlannedStep{} : first_ranges(facts);
+  }
   if (auto step = higher_level(facts)) return std::move(*step);
-  return new_slot_map(facts);
+  DirectoryChange change;
+  if (directory.level() >= kOrdersLevel && !directory.foreign()) {
+    if (rows_name_preferred(directory)) {
+      change = director_.next(facts);
+    } else {
+      for (const auto& [id, node] : first_preferred(directory))
+        change.ranges[id].emplace(*directory.find_range(id)).preferred = node;
+    }
+  }
+  if (SystemRows rows = rows_of(std::move(change), facts); !rows.rows.empty()) return rows;
+  if (members) return *members;
+  return other_leader(facts).value_or(PlannedStep{});
+}
+
+// A node that is drained or leaves gives up group 0 too.
+std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
+  const auto is_up = [&](NodeId node) {
+    const auto record = facts.directory->nodes().find(node);
+    return record != facts.directory->nodes().end() && record->second.membership == Membership::kUp;
+  };
+  if (is_up(facts.self) || facts.now < transfer_at_) return std::nullopt;
+  const consensus::PeerStatus* best = nullptr;
+  for (const consensus::PeerStatus& peer : facts.group0->peers) {
+    const NodeId node = peer.member.node;
+    const bool better = is_up(node) || (unfit(facts, facts.self) && !unfit(facts, node) && best == nullptr);
+    if (peer.voter && better && keeps_up(facts, peer)) best = &peer;
+  }
+  if (best == nullptr) return std::nullopt;
+  transfer_at_ = facts.now + kTransferPause;
+  return consensus::Transfer{best->member.node};
 }
 
 // Until the delay is over, an operator can go back to the older build.
@@ -112,53 +199,66 @@ std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
   }
   const std::pair readable(facts.group0->term, level);
   if (std::exchange(readable_, readable) != readable) readable_since_ = facts.now;
-  if (level <= facts.directory->level() || facts.now - readable_since_ < facts.upgrade_delay) return std::nullopt;
+  if (level <= facts.directory->level() || facts.now - readable_since_ < facts.settings->upgrade_delay)
+    return std::nullopt;
   ClusterRecord cluster = *facts.directory->cluster();
   cluster.level = level;
-  return SystemRows{{{cluster_row_key(), cluster.encode()}}, fmt::format("the cluster rises to level {}", level)};
+  return SystemRows{{{cluster_row_key(), cluster.encode()}}, {fmt::format("the cluster rises to level {}", level)}};
 }
 
-// Advertised owners change when a node is unreachable from a quorum of nodes or has a full disk, and back when it has
-// returned, or has room, for a while.
-PlannedStep Planner::new_slot_map(const PlannerFacts& facts) {
+// Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk or is drained, and back
+// when that has been over for a while.
+std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   size_t alive = 0;
   std::map<NodeId, size_t> heard_by = hearers(facts, alive);
   std::map<NodeId, sharding::NodeFacts> states;
   for (const auto& [id, record] : directory.nodes()) {
-    const auto found = facts.nodes.find(id);
-    const PlannedNode node = found != facts.nodes.end() ? found->second : PlannedNode{};
+    const PlannedNode& node = facts.node(id);
     // Heard by most of those that this node hears, itself counted with those it hears.
     const bool reached = id == facts.self || (node.reachable && !node.leaving && 2 * (heard_by[id] + 1) > alive);
-    const bool serves = reached && node.has_room;
+    const bool serves = reached && node.has_room && record.membership == Membership::kUp;
     const auto [since, fresh] = serving_.try_emplace(id, std::pair(serves, facts.now));
     if (!fresh && since->second.first != serves) since->second = {serves, facts.now};
     states[id] = {serves, facts.now - since->second.second};
   }
-  // The placement of the ranges' creation, found again from what they were created with.
-  std::set<NodeId> members;
+  return states;
+}
+
+SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  const std::map<NodeId, sharding::NodeFacts> states = node_states(facts);
+  std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version};
+  for (const auto& [id, state] : states) {
+    const bool for_long = state.since >= (state.reachable ? kOwners.return_after : kOwners.down_after);
+    inputs.push_back(id.value << 2 | (state.reachable ? 2 : 0) | (for_long ? 1 : 0));
+  }
+  if (change.empty() && inputs == mapped_) return {};
+
+  SystemRows step{{}, std::move(change.events)};
   std::vector<sharding::RangeFacts> ranges;
-  for (const auto& [id, range] : directory.ranges()) {
-    sharding::RangeFacts range_facts{range.first_slot, range.last_slot, id, {}, {}, {}};
-    for (const auto& [node, replica] : range.members) {
-      range_facts.replicas.push_back(node);
-      members.insert(node);
+  const auto add = [&](const sharding::RangeDescriptor& row, NodeId preferred) {
+    ranges.push_back(
+        {row.first_slot, row.last_slot, row.id, sharding::nodes_of(row.members), preferred, facts.leader_of(row.id)});
+  };
+  const auto placed = rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : first_preferred(directory);
+  for (const auto& [id, row] : directory.ranges()) {
+    if (!change.ranges.contains(id)) add(row, placed.empty() ? row.preferred : placed.at(id));
+  }
+  for (const auto& [id, row] : change.ranges) {
+    if (!row) {
+      step.removed.push_back(range_row_key(id));
+      continue;
     }
-    if (const auto leader = facts.leaders.find(id); leader != facts.leaders.end()) range_facts.leader = leader->second;
-    ranges.push_back(std::move(range_facts));
+    add(*row, row->preferred);
+    sharding::encode(step.rows.emplace_back(range_row_key(id), "").second, *row);
   }
-  const std::vector<NodeId> nodes(members.begin(), members.end());
-  if (nodes != placed_on_ || ranges.size() != placed_.size()) {
-    placed_on_ = nodes;
-    placed_ =
-        sharding::plan_placement(nodes, static_cast<uint32_t>(ranges.size()), directory.cluster()->replication_factor);
+  for (const NodeRecord& node : change.nodes) step.rows.emplace_back(node_row_key(node.id), node.encode());
+  if (const auto next = sharding::next_slot_map(directory.slot_map(), ranges, states, kOwners)) {
+    sharding::encode(step.rows.emplace_back(slot_map_row_key(), "").second, *next);
+    step.events.push_back(fmt::format("slot map version {}", next->version));
   }
-  for (size_t i = 0; i < ranges.size() && i < placed_.size(); ++i) ranges[i].preferred = placed_[i].preferred_leader;
-  const auto next = sharding::next_slot_map(directory.slot_map(), ranges, states, {.return_after = kOwnerBack});
-  if (!next) return {};
-  SystemRows step;
-  sharding::encode(step.rows.emplace_back(slot_map_row_key(), "").second, *next);
-  step.event = fmt::format("slot map version {}", next->version);
+  if (step.rows.empty()) mapped_ = std::move(inputs);
   return step;
 }
 

@@ -1,5 +1,5 @@
 // What the leader of group 0 does next for the cluster: members and voters of group 0, the ranges of a new cluster, the
-// advertised slot map. Pure: facts in, at most one step out.
+// level, orders for ranges, the advertised slot map. Pure: facts in, at most one step out.
 #pragma once
 
 #include <map>
@@ -9,56 +9,39 @@
 #include <variant>
 #include <vector>
 
-#include "base/types.h"
-#include "consensus/replicated_log.h"
-#include "server/cluster/directory.h"
-#include "sharding/placement.h"
+#include "server/cluster/director.h"
+#include "server/cluster/planner_facts.h"
 #include "sharding/slot_map.h"
 
 namespace cairn::server {
 
-// Another node, as it looks from here.
-struct PlannedNode {
-  bool reachable = false;
-  bool leaving = false;          // it is being stopped in order
-  bool has_room = true;          // false: its disk is full
-  std::vector<NodeId> hears;     // whom it reaches itself
-  uint32_t level = kFirstLevel;  // that its build can read
-};
-
-struct PlannerFacts {
-  NodeId self;
-  Instant now = 0;
-  const Directory* directory = nullptr;
-  const consensus::Status* group0 = nullptr;
-  // Of a node that was told to create a cluster: what to write about the cluster and about itself.
-  std::optional<std::pair<ClusterRecord, NodeRecord>> founding;
-  std::map<NodeId, PlannedNode> nodes;  // this one among them, with `has_room` and `level` alone
-  std::map<RangeId, NodeId> leaders;    // as far as they are known here
-  Duration upgrade_delay = 0;
-};
-
 // Rows of the system range, written as one.
 struct SystemRows {
   std::vector<std::pair<std::string, std::string>> rows;
-  std::string event;  // for the log of the node; empty: nothing to say
+  std::vector<std::string> events = {};   // for the log of the node
+  std::vector<std::string> removed = {};  // keys
 };
-using PlannedStep = std::variant<std::monostate, consensus::ChangeConfig, SystemRows>;
+using PlannedStep = std::variant<std::monostate, consensus::ChangeConfig, consensus::Transfer, SystemRows>;
 
 class Planner {
  public:
   // std::monostate: nothing to do now. Ask again when the step before is done, or time has passed.
   PlannedStep next(const PlannerFacts& facts);
+  void carried_out(const Request& report) { director_.carried_out(report); }
+  // With the slot map that goes with them.
+  SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);
 
  private:
   std::optional<PlannedStep> higher_level(const PlannerFacts& facts);
-  PlannedStep new_slot_map(const PlannerFacts& facts);
+  std::optional<PlannedStep> other_leader(const PlannerFacts& facts);
+  std::map<NodeId, sharding::NodeFacts> node_states(const PlannerFacts& facts);
 
+  Director director_;
   std::map<NodeId, std::pair<bool, Instant>> serving_;  // reached by a quorum and with room on its disk, since when
-  std::vector<sharding::PlacedRange> placed_;           // the last placement that was computed
-  std::vector<NodeId> placed_on_;
-  std::pair<Term, uint32_t> readable_;  // the level that all members can read, as seen in this term
+  std::vector<uint64_t> mapped_;                        // all that the slot map was last found right for
+  std::pair<Term, uint32_t> readable_;                  // the level that all members can read, as seen in this term
   Instant readable_since_ = 0;
+  Instant transfer_at_ = 0;  // not before
 };
 
 }  // namespace cairn::server

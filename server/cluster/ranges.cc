@@ -1,40 +1,40 @@
-// How replicas come into being: from the log and the manifest when the node starts, else as group 0 says.
+// How replicas come and go as group 0 says.
 #include "server/cluster/ranges.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
 
+#include "base/plant.h"
 #include "server/cluster/shard.h"
+#include "server/replica/move_steps.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
-
-using storage::join_path;
-
 namespace {
+constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
+constexpr Duration kNewbornFor = 2 * kSecond;
+constexpr size_t kIdleATick = 32;
+
 std::string encoded(const sharding::RangeDescriptor& range) {
   std::string out;
   sharding::encode(out, range);
   return out;
 }
-// The log has lost what this replica had acknowledged. It goes on behind what the tablet has, and its leader decides
-// when it counts again.
-void begin_suspect(storage::SharedLog& log, RangeId range, const storage::AppliedPosition& position,
-                   consensus::RecoveredState& state) {
-  state.suspect = true;
-  state.entries.clear();
-  state.hard_state = {};
-  log.suspect(range);
-  if (position.index <= state.start_index) return;
-  state.start_index = state.applied = position.index;
-  state.start_term = position.term;
-  state.time_ms = position.time_ms;
-  log.compact_to(range, {position.index, position.term, state.start_configuration.encode()});
+
+bool overlap(const sharding::RangeDescriptor& a, const sharding::RangeDescriptor& b) {
+  return a.keyspace_id == b.keyspace_id && a.first_slot <= b.last_slot && b.first_slot <= a.last_slot;
+}
+
+// An answer counts for a member of the configuration. Other messages may come from its successor on that node.
+bool is_answer(const consensus::Message& message) {
+  return std::holds_alternative<consensus::AppendReply>(message) ||
+         std::holds_alternative<consensus::VoteReply>(message) ||
+         std::holds_alternative<consensus::SuspectReply>(message) ||
+         std::holds_alternative<consensus::Readmitted>(message);
 }
 }  // namespace
 
@@ -46,117 +46,85 @@ Replica* Ranges::find(RangeId range) const {
   return found == replicas_.end() ? nullptr : found->second.get();
 }
 
-ReplicaId Ranges::replica_id(RangeId range, NodeId node) const {
-  if (const Replica* replica = find(range)) {
-    if (const auto* member = replica->core().configuration().find(node)) {
-      if (member->replica.value != 0) return member->replica;
-    }
-  }
-  const auto heard = heard_.find({range, node});
-  return heard == heard_.end() ? ReplicaId{} : heard->second;
+bool Ranges::established(const Replica& replica) const {
+  const RangeId range = replica.range();
+  return range == kSystemRange || (!replica.blank() && !newborn_.contains(range) && !is_replaced(replica));
 }
 
-Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame) {
+// ---- periodic work ----
+
+void Ranges::attend(const Replica& replica) {
+  if (!replica.idle()) attended_.insert(replica.range());
+}
+
+std::vector<Replica*> Ranges::attended(RangeId after) const {
+  std::vector<Replica*> replicas;
+  replicas.reserve(attended_.size());
+  for (const RangeId range : attended_) replicas.push_back(find(range));
+  std::ranges::rotate(replicas, std::ranges::upper_bound(replicas, after, {}, &Replica::range));
+  return replicas;
+}
+
+void Ranges::tick() {
+  if (reconciled_ == 0) reconcile();
+  drop_tablets();
+  if (replicas_.size() <= kIdleATick && attended_.size() == replicas_.size()) return;
+  std::erase_if(attended_, [&](RangeId range) { return find(range)->idle(); });
+  auto next = replicas_.upper_bound(visited_);
+  for (size_t left = std::min(kIdleATick, replicas_.size()); left > 0; --left, ++next) {
+    if (next == replicas_.end()) next = replicas_.begin();
+    attended_.insert(visited_ = next->first);
+  }
+}
+
+// ---- messages ----
+
+ReplicaId Ranges::replica_id(RangeId range, NodeId node, const consensus::Message& message) const {
+  const Replica* replica = find(range);
+  const consensus::Member* member = replica != nullptr ? replica->core().configuration().find(node) : nullptr;
+  if (member != nullptr && !is_answer(message)) return member->replica;
+  const auto heard = heard_.find({range, node});
+  return std::max(member != nullptr ? member->replica : ReplicaId{},
+                  heard != heard_.end() ? heard->second : ReplicaId{});
+}
+
+Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message) {
   Replica* replica = find(frame.range);
   if (replica == nullptr || replica->id() != frame.to) return nullptr;
-  const auto* member = replica->core().configuration().find(from);
-  if (member != nullptr && member->replica != frame.from) return nullptr;
-  if (member == nullptr) heard_[{frame.range, from}] = frame.from;
-  return replica;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(frame.range);
+  if (row != nullptr && row->has_removed(from, frame.from)) return nullptr;
+  const consensus::Member* member = replica->core().configuration().find(from);
+  if (member != nullptr && member->replica == frame.from) return replica;
+  if (member != nullptr && (frame.from < member->replica || is_answer(message))) return nullptr;
+  ReplicaId& heard = heard_[{frame.range, from}];
+  heard = std::max(heard, frame.from);
+  return heard == frame.from ? replica : nullptr;
 }
 
-// The end came between the snapshot's mark in the log and the manifest's edit. If the snapshot is damaged or gone, the
-// log still is what it was, but the state it begins with is missing: the replica is damaged, and asks for another one.
-Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup& group) {
-  const std::string dir = incoming_snapshot_dir(shard_.paths_.snapshots, group.snapshot_id);
-  const auto install = [&]() -> Result<void> {
-    CAIRN_TRY(const std::string bytes, storage::read_file(*shard_.env_.fs, join_path(dir, "META")));
-    const auto meta = SnapshotMeta::decode(bytes);
-    if (!meta || meta->range != range) return Error{ErrorCode::kCorruption, dir + "/META is damaged"};
-    return shard_.store_->install_now(range, dir, meta->manifest, meta->position);
-  };
-  const auto installed = install();
-  if (installed) return {};
-  const ErrorCode code = installed.error().code;
-  if (code != ErrorCode::kCorruption && code != ErrorCode::kNotFound) return installed.error();
-  storage::AppliedPosition position;
-  position.index = group.start.index;
-  position.term = group.start.ballot;
-  return shard_.store_->condemn(range, position, installed.error());
+// The replica may lag so far that it still follows one that has left.
+void Ranges::forget_removed(Replica& replica) {
+  const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range());
+  if (row == nullptr || row->serial == 0) return;
+  std::map<NodeId, ReplicaId> newest;
+  for (const auto& [node, id] : replica.core().configuration().members()) newest[node] = id;
+  for (auto at = heard_.lower_bound({row->id, {}}); at != heard_.end() && at->first.first == row->id; ++at) {
+    newest[at->first.second] = std::max(newest[at->first.second], at->second);
+  }
+  for (const auto& [node, id] : newest) {
+    if (!row->has_removed(node, id)) continue;
+    heard_.erase({row->id, node});
+    replica.step(consensus::Removed{node});
+  }
 }
 
-// The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
-Result<void> Ranges::recover(storage::LogRecovery& recovery) {
-  const std::string& snap_dir = shard_.paths_.snapshots;
-  for (auto& [id, group] : recovery.groups) {
-    if (group.tombstone.value != 0) tombstones_[id] = group.tombstone;
-    if (group.descriptor.empty()) continue;
-    const auto descriptor = sharding::decode_range_descriptor(group.descriptor);
-    if (!descriptor) {
-      return Error{ErrorCode::kCorruption, fmt::format("the create record of range {} is malformed", id.value)};
-    }
-    storage::Tablet* tablet = shard_.store_->find(id);
-    if (group.snapshot_id != 0 && (tablet == nullptr || tablet->flushed().index < group.start.index)) {
-      CAIRN_TRY_VOID(install_again(id, group));
-    }
-    CAIRN_TRY(tablet, shard_.store_->create(id));
-    if (tablet->flushed().index < group.start.index) {
-      storage::AppliedPosition position;
-      position.index = group.start.index;
-      position.term = group.start.ballot;
-      const Error lost{ErrorCode::kCorruption, "the manifest that named the files of its rows is lost"};
-      CAIRN_TRY_VOID(shard_.store_->condemn(id, position, lost));
-    }
-    consensus::RecoveredState state;
-    state.hard_state = {group.hard_state.term, group.hard_state.voted_for, group.hard_state.voted_incarnation,
-                        group.hard_state.commit};
-    state.start_index = group.start.index;
-    state.start_term = group.start.ballot;
-    if (!group.start.configuration.empty()) {
-      const auto configuration = consensus::Configuration::decode(group.start.configuration);
-      if (!configuration) {
-        return Error{ErrorCode::kCorruption, fmt::format("the configuration of range {} is malformed", id.value)};
-      }
-      state.start_configuration = *configuration;
-    } else {
-      for (const auto& [node, replica] : descriptor->members)
-        state.start_configuration.voters.push_back({node, replica});
-    }
-    for (storage::LogEntry& entry : group.entries) {
-      state.entries.push_back({entry.index, entry.ballot, static_cast<consensus::EntryType>(entry.type), entry.time_ms,
-                               std::move(entry.payload)});
-    }
-    state.applied = tablet->flushed().index;
-    state.time_ms = tablet->flushed().time_ms;
-    const LogIndex last = state.entries.empty() ? state.start_index : state.entries.back().index;
-    // Made while a damaged log was being mended, which may have known more of it.
-    const bool forgotten = recovery.set_aside && group.hard_state.term.value == 0;
-    state.suspect = group.suspect || forgotten;
-    if (state.applied > last) {
-      if (!recovery.suspect) {
-        shard_.note(LogLevel::kError, fmt::format("range {}: the log ends at {}, before what the tablet has, {}",
-                                                  id.value, last.value, state.applied.value));
-      }
-      begin_suspect(*shard_.log_, id, tablet->flushed(), state);
-    }
-    add(*descriptor, group.replica, std::move(state), *tablet);
-  }
-  for (RangeId id : shard_.store_->tablets()) {
-    // Its create record never became durable, unless that was lost with a damaged log.
-    if (replicas_.find(id) == replicas_.end() && !recovery.set_aside) CAIRN_TRY_VOID(shard_.store_->drop(id));
-  }
-  CAIRN_TRY(const auto leftovers, shard_.env_.fs->list(snap_dir));
-  for (const std::string& name : leftovers)
-    CAIRN_TRY_VOID(storage::remove_tree(*shard_.env_.fs, join_path(snap_dir, name)));
-  CAIRN_TRY_VOID(shard_.repairs_.find_leftovers());
-  return shard_.repairs_.keeps_files() ? Result<void>{} : shard_.store_->collect_garbage();
-}
+// ---- replicas that come ----
 
 std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::RangeDescriptor& range, ReplicaId id,
                                                             consensus::RecoveredState state) {
   consensus::RaftOptions raft = node_.options.raft;
   // Promises of the last life may still hold; a directory that never had one owes nothing.
-  raft.boot_silence = node_.first_life ? 0 : node_.options.link.promise;
+  const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
+  raft.boot_silence = free_at - std::min(free_at, shard_.now());
   raft.first_candidate = range.id.value;
   switch (node_.directory.protocol(range.keyspace_id)) {
     case consensus::Protocol::kRaft:
@@ -181,60 +149,94 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   return added;
 }
 
+// The log has lost what this replica had acknowledged. It goes on behind what the tablet has, and its leader decides
+// when it counts again.
+void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state) {
+  const storage::AppliedPosition& position = tablet.flushed();
+  state.suspect = true;
+  state.entries.clear();
+  state.hard_state = {};
+  shard_.log_->suspect(range);
+  if (position.index <= state.start_index) return;
+  state.start_index = state.applied = position.index;
+  state.start_term = position.term;
+  state.time_ms = position.time_ms;
+  shard_.log_->compact_to(range, {position.index, position.term, state.start_configuration.encode()});
+}
+
 Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId id) {
   shard_.log_->create_group(range.id, id, encoded(range));
   consensus::RecoveredState state;
-  for (const auto& [node, replica] : range.members) state.start_configuration.voters.push_back({node, replica});
+  if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
+  const bool outlived_its_log = shard_.store_->find(range.id) != nullptr;
   CAIRN_TRY(storage::Tablet * tablet, shard_.store_->create(range.id));
   // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
-  if (shard_.repairs_.log_damaged) begin_suspect(*shard_.log_, range.id, tablet->flushed(), state);
+  if (shard_.repairs_.log_damaged || outlived_its_log) begin_suspect(range.id, *tablet, state);
   return &add(range, id, std::move(state), *tablet);
 }
 
-// Only by what group 0 has applied, idempotently, and never where the log knows a record or tombstone of the range.
-Result<void> Ranges::create(const sharding::RangeDescriptor& range) {
-  const auto self = std::find_if(range.members.begin(), range.members.end(),
-                                 [&](const auto& member) { return member.first == node_.identity.node; });
-  if (self == range.members.end() || replicas_.find(range.id) != replicas_.end()) return {};
-  if (const auto grave = tombstones_.find(range.id); grave != tombstones_.end() && grave->second >= self->second)
-    return {};
-  CAIRN_TRY(Replica * replica, begin(range, self->second));
-  shard_.touch(*replica);
-  shard_.note(LogLevel::kInfo,
-              fmt::format("range {}: replica created, slots {}-{}", range.id.value, range.first_slot, range.last_slot));
-  return {};
+bool Ranges::may_make(const sharding::RangeDescriptor& range) const {
+  const auto grave = CAIRN_PLANTED("tombstone-forgotten") ? tombstones_.end() : tombstones_.find(range.id);
+  const ReplicaId last = grave == tombstones_.end() ? ReplicaId{} : grave->second;
+  return range.replica_on(node_.identity.node) > last && !replicas_.contains(range.id) && !dropping_.contains(range.id);
 }
 
-void Ranges::reconcile() {
-  if (!node_.directory_loaded) return;
-  for (const auto& [id, range] : node_.directory.ranges()) {
-    if (shard_.host_.shard_number(id) != shard_.number()) continue;
-    const bool existed = replicas_.find(id) != replicas_.end();
-    if (const auto created = create(range); !created) {
-      if (created.error().code == ErrorCode::kNoSpace) continue;  // tried again at the next change or start
-      shard_.env_.fatal(with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
-      return;
-    }
-    // The advertised owner stands first: no election among equals at the start.
-    Replica* replica = find(id);
-    if (!existed && replica != nullptr && node_.directory.owner(id) == node_.identity.node) {
-      shard_.run_after(20 * kMillisecond, [this, id = id] {
-        Replica* replica = find(id);
-        if (replica != nullptr && replica->core().leader().value == 0) replica->step(consensus::Campaign{});
-      });
-    }
+void Ranges::record(const sharding::RangeDescriptor& range) {
+  shard_.log_->create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
+}
+
+void Ranges::add_born(const sharding::RangeDescriptor& range, bool campaigns) {
+  storage::Tablet& tablet = *shard_.store_->find(range.id);
+  consensus::RecoveredState state;
+  state.start_index = state.applied = range.begins_at;
+  state.start_term = range.begins_term;
+  state.start_configuration = voters_only(range.members);
+  state.time_ms = tablet.flushed().time_ms;
+  shard_.log_->compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
+  if (shard_.repairs_.log_damaged) begin_suspect(range.id, tablet, state);
+  add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
+  newborn_.insert(range.id);
+  shard_.run_after(kNewbornFor, [this, id = range.id] { newborn_.erase(id); });
+  if (campaigns) campaign(range.id, shard_.now() + node_.options.raft.election_timeout);
+}
+
+// Until all replicas know their leader: what is sent to one that is not born yet is lost.
+void Ranges::campaign(RangeId range, Instant until) {
+  Replica* replica = find(range);
+  if (replica == nullptr || shard_.now() >= until) return;
+  const consensus::Status status = replica->core().status();
+  if (replica->core().term() == replica->shape().begins_term) {
+    replica->step(consensus::Campaign{});
+  } else if (replica->core().role() == consensus::Role::kLeader) {
+    if (std::ranges::none_of(status.peers, &consensus::PeerStatus::probing)) return;
+    replica->step(consensus::Read{0});
+  } else if (replica->core().leader().value != 0) {
+    return;
   }
-  const sharding::RangeMap& map = node_.directory.range_map();
-  std::set<KeyspaceId> keyspaces;
-  for (const auto& [id, range] : node_.directory.ranges()) keyspaces.insert(range.keyspace_id);
-  by_place_.clear();
-  for (const KeyspaceId keyspace : keyspaces) {
-    by_place_.emplace_back(keyspace, SlotReplicas{}).second.assign([&](uint16_t slot) {
-      const RangeId id = map.find({keyspace, slot});
-      return id.value == 0 ? nullptr : find(id);
+  shard_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
+}
+
+// Only by what group 0 has applied, idempotently, and never where the log knows a record or tombstone of the replica.
+Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
+  if (!may_make(row) || shard_.reshapes_.makes(row)) return {};
+  // Its parent will make it without a snapshot.
+  const auto is_parent = [&](const auto& entry) {
+    const Replica& other = *entry.second;
+    return other.range() != kSystemRange && !other.blank() && other.shape().generation < row.generation &&
+           overlap(other.shape(), row) && !is_replaced(other);
+  };
+  if (row.generation > 1 && std::ranges::any_of(replicas_, is_parent)) return {};
+  CAIRN_TRY(const Replica* replica, begin(row, row.replica_on(node_.identity.node)));
+  shard_.note(LogLevel::kInfo, fmt::format("range {}: {}replica created, slots {}-{}", row.id.value,
+                                           replica->blank() ? "blank " : "", row.first_slot, row.last_slot));
+  // The advertised owner stands first: no election among equals at the start.
+  if (row.is_first() && node_.directory.owner(row.id) == node_.identity.node) {
+    shard_.run_after(20 * kMillisecond, [this, id = row.id] {
+      Replica* owner = find(id);
+      if (owner != nullptr && owner->core().leader().value == 0) owner->step(consensus::Campaign{});
     });
   }
-  shard_.router_.ranges_changed();
+  return {};
 }
 
 Result<void> Ranges::begin_system() {
@@ -247,6 +249,121 @@ Result<void> Ranges::begin_system() {
   const ReplicaId replica{node_.identity.node.value};  // nodes are never reused, and a node has one life in group 0
   CAIRN_TRY_VOID(begin(system, replica));
   return {};
+}
+
+// ---- replicas that go ----
+
+// Its range has merged.
+bool Ranges::is_replaced(const Replica& replica) const {
+  const sharding::RangeDescriptor& shape = replica.shape();
+  if (node_.directory.find_range(shape.id) != nullptr) return false;
+  const auto* now = node_.directory.range_map().span_at(shape.keyspace_id, shape.first_slot);
+  return now != nullptr && now->generation > shape.generation;
+}
+
+// A row names every replica that may be in the configuration, until the range has committed one without it.
+bool Ranges::is_needless(const Replica& replica) const {
+  if (replica.range() == kSystemRange) return false;
+  if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
+    if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
+      return !voters_only(row->order.members).is_voter(node_.identity.node);
+    }
+    return row->has_removed(node_.identity.node, replica.id());
+  }
+  // The rows of a merged range stay until their successor is filled here.
+  const auto waits = [&](const auto& entry) {
+    const sharding::RangeDescriptor& row = entry.second;
+    if (!overlap(row, replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
+    return find(row.id) == nullptr || find(row.id)->blank();
+  };
+  return is_replaced(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
+}
+
+void Ranges::destroy(RangeId range) {
+  const std::unique_ptr<Replica> replica = std::move(replicas_.extract(range).mapped());
+  attended_.erase(range);
+  heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
+  follow_shapes();
+  replica->abandon();
+  shard_.forget(*replica);
+  shard_.log_->tombstone_group(range, replica->id());
+  tombstones_[range] = replica->id();
+  dropping_[range] = shard_.log_->end();
+  shard_.when_log_durable(shard_.unless_stopped([this] { drop_tablets(); }));
+  shard_.note(LogLevel::kInfo, fmt::format("range {}: replica removed", range.value));
+}
+
+void Ranges::drop_tablets() {
+  std::erase_if(dropping_, [&](const auto& entry) {
+    if (shard_.log_->durable() < entry.second) return false;
+    const auto dropped = shard_.store_->drop(entry.first);
+    if (dropped) reconciled_ = 0;
+    if (!dropped && dropped.error().code != ErrorCode::kNoSpace) {
+      shard_.env_.fatal(
+          with_context(dropped.error(), fmt::format("removing the replica of range {}", entry.first.value)));
+    }
+    return dropped.has_value();
+  });
+}
+
+// ---- the whole ----
+
+void Ranges::reconcile() {
+  if (!node_.directory_loaded || reconciled_ == node_.directory.ranges_version()) return;
+  reconciled_ = node_.directory.ranges_version();
+  std::vector<RangeId> needless;
+  for (const auto& [id, replica] : replicas_) {
+    if (!is_needless(*replica)) {
+      forget_removed(*replica);
+    } else if (replica->changes_tablet()) {
+      reconciled_ = 0;
+    } else {
+      needless.push_back(id);
+    }
+  }
+  for (const RangeId id : needless) destroy(id);
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    const auto created = shard_.host_.shard_number(id) == shard_.number() ? create(row) : Result<void>();
+    if (created) continue;
+    reconciled_ = 0;
+    if (created.error().code == ErrorCode::kNoSpace) break;
+    return shard_.env_.fatal(with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
+  }
+  follow_shapes();
+}
+
+void Ranges::shapes_changed() {
+  follow_shapes();
+  reconciled_ = 0;
+  shard_.run_later([this] { reconcile(); });
+}
+
+void Ranges::follow_shapes() {
+  std::vector<const sharding::RangeDescriptor*> shapes;
+  for (const auto& [id, replica] : replicas_) {
+    if (!replica->blank() && replica->shape().generation > 1) shapes.push_back(&replica->shape());
+  }
+  sharding::RangeMap map(node_.directory.ranges(), shapes);
+  const std::vector<RangeId> changed = map.changed_since(map_);
+  std::set<KeyspaceId> keyspaces{KeyspaceId{}};
+  for (const auto& [id, row] : node_.directory.ranges()) keyspaces.insert(row.keyspace_id);
+  by_place_.clear();
+  for (const KeyspaceId keyspace : keyspaces) {
+    by_place_.emplace_back(keyspace, SlotReplicas(map.spans(keyspace), [&](RangeId id) {
+                             Replica* replica = find(id);
+                             return replica != nullptr && !replica->blank() ? replica : nullptr;
+                           }));
+  }
+  map_ = std::move(map);
+  for (const RangeId id : changed) {
+    // It has been deposed and does not know yet. What waits in it must not be overtaken.
+    Replica* replica = find(id);
+    if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) continue;
+    const sharding::RangeDescriptor& shape = replica->shape();
+    const auto* now = map_.span_at(shape.keyspace_id, shape.first_slot);
+    if (now != nullptr && now->generation > shape.generation) replica->give_up_pending();
+  }
+  shard_.router_.ranges_changed(changed);
 }
 
 }  // namespace cairn::server

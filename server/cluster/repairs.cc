@@ -34,10 +34,17 @@ void Repairs::tick() {
     const Replica* replica = shard_.find_replica(range);
     if (replica == nullptr || !replica->core().damaged() || at < ask_at) continue;
     ask_at = at + kRepairPause;
-    shard_.snapshots_.ask(*replica);
+    shard_.snapshots_.ask(*replica, replica->core().leader());
   }
-  for (const auto& [range, replica] : shard_.ranges_.all()) watch(*replica);
+  for (const Replica* replica : shard_.ranges_.attended()) watch(*replica);
   if ((log_damaged || !manifests_.empty()) && all_whole()) remove_leftovers();
+}
+
+void Repairs::forget(RangeId range) {
+  asked_.erase(range);
+  suspect_.erase(range);
+  lonely_since_.erase(range);
+  hopeless_.erase(range);
 }
 
 void Repairs::watch(const Replica& replica) {
@@ -72,9 +79,7 @@ bool Repairs::all_whole() const {
   };
   if (!std::ranges::all_of(shard_.ranges_.all(), whole)) return false;
   return std::ranges::all_of(node_.directory.ranges(), [&](const auto& entry) {
-    const auto& members = entry.second.members;
-    const bool here =
-        std::ranges::any_of(members, [&](const auto& member) { return member.first == node_.identity.node; });
+    const bool here = entry.second.replica_on(node_.identity.node).value != 0;
     return !here || shard_.host_.shard_number(entry.first) != shard_.number() ||
            shard_.ranges_.all().contains(entry.first);
   });

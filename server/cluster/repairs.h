@@ -27,6 +27,8 @@ class Repairs {
   void tick();  // asks whoever leads for snapshots, until they are installed
   bool mended(RangeId range) { return asked_.erase(range) > 0; }  // a snapshot was installed; true: it was asked for
 
+  void forget(RangeId range);  // its replica goes
+
   // Once, when the replicas are there and nothing was written yet.
   Result<void> find_leftovers();
   bool keeps_files() const { return !manifests_.empty(); }  // SSTables that only a damaged manifest names

@@ -35,11 +35,13 @@ void Shard::end_turn() {
       Replica* replica = find_replica(range);
       if (replica == nullptr) continue;
       replica->set_touched(false);
+      if (!node_.directory.ordered().empty()) orders_.pursue(*replica);
       // While a log write is under way its successor gathers what is evaluated: one entry, message and sync for all.
       const bool gather = log_->writing();
       replica->end_turn(gather);
       if (gather && replica->has_unproposed()) gathering_.insert(range);
       follower_reads.applied(range);
+      ranges_.attend(*replica);
       const Instant deadline = replica->core().next_deadline();
       Instant& known = deadline_of_.try_emplace(range, kNever).first->second;
       if (known != deadline) {
@@ -118,6 +120,8 @@ void Shard::when_log_durable(Task task) {
 bool Shard::log_moves() const { return log_->durable() >= log_->end() || now() < durable_moved_ + 2 * kSecond; }
 
 void Shard::tick(Instant now) {
+  ranges_.tick();
+  orders_.tick();
   snapshots_.tick(now);
   router_.tick(now);
   messaging_.tick(now);
@@ -134,6 +138,16 @@ void Shard::tick(Instant now) {
   host_.check_reserve();
   resume_writes();
   expire_keys();
+}
+
+void Shard::forget(Replica& replica) {
+  const RangeId range = replica.range();
+  std::erase(awaiting_log_, &replica);
+  if (const auto known = deadline_of_.extract(range)) deadlines_.erase({known.mapped(), range});
+  ++status_changes_;
+  host_.replica_removed(range);
+  repairs_.forget(range);
+  router_.replica_removed(range);
 }
 
 void Shard::stop() {

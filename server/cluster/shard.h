@@ -12,9 +12,11 @@
 #include "server/cluster/command_router.h"
 #include "server/cluster/messaging.h"
 #include "server/cluster/node_state.h"
+#include "server/cluster/range_orders.h"
 #include "server/cluster/ranges.h"
 #include "server/cluster/relay.h"
 #include "server/cluster/repairs.h"
+#include "server/cluster/reshapes.h"
 #include "server/cluster/shard_host.h"
 #include "server/cluster/shard_metrics.h"
 #include "server/cluster/shard_paths.h"
@@ -56,12 +58,15 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   storage::TabletStore& store() override { return *store_; }
   const ShardMetrics& counters() const { return metrics_; }
 
+  uint64_t status_changes() const { return status_changes_; }  // of role, leader or members of its replicas
   bool has_room() const override;
   bool log_moves() const;  // false: records have waited for the disk for seconds
   void watch_log_from_now() { durable_moved_ = now(); }
   double write_delay() const;  // nanoseconds a byte, so that the flushes keep up
   bool owes_peers() const;     // answers to their commands
 
+  // `done` gets the reply of the leader of group 0; after a grant, once the directory here shows it.
+  void request_of_group0(const Request& request, ReplyDone done) { shared_rows_.request(request, std::move(done)); }
   void hand_over(Replica& replica, NodeId to);  // its leadership
   void send_data(NodeId to, std::string frame, bool large);
   // The task runs in a later turn, unless the shard stops first.
@@ -96,7 +101,12 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void deliver(const ReplyTarget& target, std::string_view reply) override { router_.deliver(target, reply); }
   void deliver_together(Instant now) override { router_.deliver_together(now); }
   void redispatch(const CommandCall& call, RangeId range) override { router_.redispatch(call, range); }
-  void status_changed(Replica& replica) override { router_.leader_changed(replica); }
+  void status_changed(Replica& replica) override;
+  const consensus::LivenessView& liveness() const override { return node_; }
+  void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) override {
+    reshapes_.split(replica, order, at);
+  }
+  void request(std::string_view encoded, const ReplyTarget& target) override { host_.request(encoded, target); }
   bool has_memory_for_large() const override;
   bool admits_writes(Replica& replica) override;
   void wrote(Replica& replica, size_t bytes) override;
@@ -111,6 +121,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void send_bulk(NodeId to, std::string frame) override;
   void when_log_durable(Task task) override;
   uint64_t new_snapshot_id() override { return host_.new_snapshot_id(); }
+  bool resumes_snapshots() const override { return level() >= kOrdersLevel; }
   const std::string& snapshots_dir() const override { return paths_.snapshots; }
   void snapshot_installed(Replica& replica) override;
 
@@ -120,6 +131,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void on_log_durable(LogPosition position);
   void arm_deadline_timer();
   void follow_keyspace();
+  void forget(Replica& replica);  // it is about to be destroyed
   void resume_writes();
   double follower_write_delay(const Replica& replica) const;
   void expire_keys();
@@ -130,6 +142,8 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   friend class Ranges;
   friend class Relay;
   friend class Repairs;
+  friend class Reshapes;
+  friend class RangeOrders;
   friend class SharedRows;
 
   const size_t number_;
@@ -148,6 +162,9 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   std::unique_ptr<storage::TabletStore> store_;
   Snapshots snapshots_{*this, env_, node_.options};
   Ranges ranges_{*this, node_};
+  Reshapes reshapes_{*this, node_};
+  RangeOrders orders_{*this, node_};
+  uint64_t status_changes_ = 0;
   uint64_t map_version_ = 0;  // of the slot map that the clients were told last
 
   std::vector<RangeId> touched_;

@@ -13,6 +13,11 @@ void Shard::need_snapshot(Replica& replica, const consensus::NeedSnapshot& need)
   });
 }
 
+void Shard::status_changed(Replica& replica) {
+  ++status_changes_;
+  router_.leader_changed(replica);
+}
+
 void Shard::event(Replica& replica, const consensus::Event& event) {
   using Kind = consensus::Event::Kind;
   switch (event.kind) {
@@ -69,6 +74,7 @@ void Shard::snapshot_installed(Replica& replica) {
        fmt::format("range {}: snapshot installed up to {}", replica.range().value, replica.applied().value));
   if (repairs_.mended(replica.range())) metrics_.repairs.add_owned();
   if (replica.range() == kSystemRange) host_.system_replaced();
+  if (!replica.shape().is_first()) ranges_.shapes_changed();
 }
 
 void Shard::hand_over(Replica& replica, NodeId to) {

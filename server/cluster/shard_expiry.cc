@@ -13,21 +13,13 @@ constexpr Duration kNextTurn = 5 * kMillisecond;  // if there are more
 void Shard::expire_keys() {
   size_t left = kKeysPerTurn;
   bool more = false;
-  const auto first = ranges_.all().upper_bound(expired_last_);
-  const auto expire = [&](auto from, auto to) {
-    for (auto at = from; at != to; ++at) {
-      if (left < kKeysAtOnce) {
-        more = true;
-        return;
-      }
-      if (!at->second->expire_due(kKeysAtOnce)) continue;
-      more = true;
-      left -= kKeysAtOnce;
-      expired_last_ = at->first;
-    }
-  };
-  expire(first, ranges_.all().end());
-  expire(ranges_.all().begin(), first);
+  for (Replica* replica : ranges_.attended(expired_last_)) {
+    if (left < kKeysAtOnce) break;
+    if (!replica->expire_due(kKeysAtOnce)) continue;
+    more = true;
+    left -= kKeysAtOnce;
+    expired_last_ = replica->range();
+  }
   if (!more || std::exchange(expiring_, true)) return;
   run_after(kNextTurn, [this] {
     expiring_ = false;

@@ -31,17 +31,20 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
 void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   const auto consensus = ConsensusFrame::decode(frame);
   if (!consensus) return;
-  Replica* replica = ranges_.addressed(from.node, *consensus);
-  if (replica == nullptr) return;
   auto message = consensus::decode_message(consensus->message);
-  if (!message) return;
-  const auto* append = std::get_if<consensus::AppendRequest>(&*message);
+  Replica* replica = message ? ranges_.addressed(from.node, *consensus, *message) : nullptr;
+  if (replica == nullptr) return;
+  auto* append = std::get_if<consensus::AppendRequest>(&*message);
   // An append can outlive its process. The follower would take the node's next process for the leader, and sleep.
   if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
+  // The beginning of the log is of another time, and maybe of other slots.
+  if (append != nullptr && append->prev_index.value == 0 && replica->blank())
+    return snapshots_.ask(*replica, from.node);
   // A follower whose flushes lag takes nothing more either: its leader sends it again, and the others go on.
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
       (!has_memory() || !host_.health().takes(*replica, *append))) {
-    return;
+    if (replica->core().leader() == from.node && replica->core().term() == append->term) return;
+    append->entries.clear();  // it learns who leads, for its clients and for a snapshot
   }
   replica->receive(from.node, std::move(*message));
 }
@@ -64,7 +67,7 @@ void Shard::on_call(std::string request, Transport::CallDone done) {
 
 void Shard::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) {
   if (host_.health().keeps_back(range, to, message)) return;
-  if (to_replica.value == 0) to_replica = ranges_.replica_id(range, to);
+  if (to_replica.value == 0) to_replica = ranges_.replica_id(range, to, message);
   if (to_replica.value == 0) return;
   std::string frame;
   ConsensusFrame::encode_header(frame, range, from, to_replica);

@@ -14,6 +14,7 @@ namespace cairn::server {
 
 class Health;
 class Replica;
+struct ReplyTarget;
 
 class ShardHost {
  public:
@@ -21,8 +22,10 @@ class ShardHost {
 
   virtual size_t shard_number(RangeId range) const = 0;  // of the shard that has or gets the range's replica
   virtual void replica_added(Replica& replica) = 0;
-  virtual void system_applied(std::string_view operations) = 0;  // group 0 has applied them
-  virtual void system_replaced() = 0;                            // by a snapshot
+  virtual void replica_removed(RangeId range) = 0;
+  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // for the leader of group 0
+  virtual void system_applied(std::string_view operations) = 0;                   // group 0 has applied them
+  virtual void system_replaced() = 0;                                             // by a snapshot
 
   // These ids are unique among all shards.
   virtual uint64_t new_session_id() = 0;

@@ -65,7 +65,10 @@ Result<void> Shard::open() {
   store_env.on_no_space = [this] { return host_.use_reserve(); };
   store_env.on_flushed = [this](RangeId range) {
     if (stopped_) return;
-    if (Replica* replica = find_replica(range)) replica->compact_log(false);
+    if (Replica* replica = find_replica(range)) {
+      replica->compact_log(false);
+      touch(*replica);  // an order may wait for it
+    }
     resume_writes();
   };
   store_env.on_corruption = [this](RangeId range, const Error& error) { repairs_.tablet_damaged(range, error); };
@@ -94,6 +97,7 @@ void Shard::directory_changed() {
   shared_rows_.follow_directory();
   follow_keyspace();
   ranges_.reconcile();
+  orders_.tick();
 }
 
 void Shard::follow_keyspace() {

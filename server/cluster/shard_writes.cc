@@ -30,10 +30,9 @@ bool Shard::has_room() const { return log_->has_room() && store_->has_room() && 
 void Shard::resume_writes() {
   if (!has_memory() && has_room()) return;
   // From the next range on, and around: the first ones take what the pace lets through.
-  const auto first = ranges_.all().upper_bound(resumed_first_);
-  for (auto at = first; at != ranges_.all().end(); ++at) at->second->resume_held();
-  for (auto at = ranges_.all().begin(); at != first; ++at) at->second->resume_held();
-  resumed_first_ = first != ranges_.all().end() ? first->first : RangeId{};
+  const std::vector<Replica*> replicas = ranges_.attended(resumed_first_);
+  for (Replica* replica : replicas) replica->resume_held();
+  if (!replicas.empty()) resumed_first_ = replicas.front()->range();
 }
 
 double Shard::follower_write_delay(const Replica& replica) const {

@@ -89,6 +89,14 @@ void SharedRows::try_change(Name name, Change change, ReplyDone done, int confli
   });
 }
 
+void SharedRows::request(const Request& request, ReplyDone done) {
+  const auto answered = [this, done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-')) return done(reply);
+    catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
+  };
+  shard_.router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
+}
+
 // The change is committed.
 void SharedRows::spread(ReplyDone done) {
   catch_up([this, done = std::move(done)](LogIndex index) {

@@ -3,6 +3,7 @@
 
 #include <memory>
 
+#include "server/cluster/requests.h"
 #include "server/commands/scripting/libraries.h"
 #include "server/session/peers.h"
 
@@ -27,6 +28,8 @@ class SharedRows final : public SharedValues {
   void follow_directory();
   // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
   void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
+
+  void request(const Request& request, ReplyDone done);  // see Shard
 
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.

@@ -98,10 +98,21 @@ std::optional<SnapshotReplyFrame> SnapshotReplyFrame::decode(std::string_view fr
   SnapshotReplyFrame f;
   f.transfer = in.varint();
   const uint8_t status = in.u8();
-  if (status > 2) return std::nullopt;
+  if (status > 3) return std::nullopt;
   f.status = static_cast<Status>(status);
   f.bytes = in.varint();
   return finish(in, f);
+}
+
+std::string SnapshotResumeFrame::encode() const {
+  std::string out = begin(FrameKind::kSnapshotResume);
+  put_varint(out, transfer);
+  return out;
+}
+std::optional<SnapshotResumeFrame> SnapshotResumeFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kSnapshotResume)) return std::nullopt;
+  return finish(in, SnapshotResumeFrame{in.varint()});
 }
 
 std::string SnapshotRequestFrame::encode() const {

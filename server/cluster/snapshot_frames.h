@@ -35,16 +35,23 @@ struct SnapshotChunkFrame {
   static std::optional<SnapshotChunkFrame> decode(std::string_view frame);
 };
 struct SnapshotReplyFrame {
-  enum class Status : uint8_t { kContinue = 0, kInstalled = 1, kFailed = 2 };
+  enum class Status : uint8_t { kContinue = 0, kInstalled = 1, kFailed = 2, kResumeAt = 3 };
   uint64_t transfer = 0;
   Status status = Status::kContinue;
-  uint64_t bytes = 0;  // received so far (kContinue): the window moves
+  uint64_t bytes = 0;  // kContinue: written so far, so the window moves. kResumeAt: received so far
   std::string encode() const;
   static std::optional<SnapshotReplyFrame> decode(std::string_view frame);
 };
 
-// Of a replica whose files are damaged, to whoever leads its group: it wants a snapshot, which kSnapshotBegin begins.
-// There is no answer otherwise; it asks again.
+// Of a sender whose connection was lost: how much has come? The answer is kResumeAt or kFailed.
+struct SnapshotResumeFrame {
+  uint64_t transfer = 0;
+  std::string encode() const;
+  static std::optional<SnapshotResumeFrame> decode(std::string_view frame);
+};
+
+// Of a replica that is blank or whose files are damaged, to whoever leads its group: it wants a snapshot, which
+// kSnapshotBegin begins. There is no answer otherwise; it asks again.
 struct SnapshotRequestFrame {
   RangeId range;
   ReplicaId from;

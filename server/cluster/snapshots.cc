@@ -13,8 +13,10 @@
 namespace cairn::server {
 namespace {
 
-constexpr Duration kPauseMax = 30 * kSecond;  // between two tries for one replica
-constexpr Duration kCatchUp = 30 * kSecond;   // after a snapshot its receiver gets what was written meanwhile
+constexpr Duration kPauseMax = 30 * kSecond;    // between two tries for one replica
+constexpr Duration kCatchUp = 30 * kSecond;     // after a snapshot its receiver gets what was written meanwhile
+constexpr Duration kBurst = 10 * kMillisecond;  // that sending may be ahead of its rate
+constexpr Duration kResumePause = 200 * kMillisecond;
 constexpr uint32_t kDoublingsMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
 
@@ -50,7 +52,7 @@ void Snapshots::want(Replica& replica, const consensus::NeedSnapshot& need) {
 
 void Snapshots::start_queued() {
   size_t running = 0;
-  for (const auto& [id, out] : outgoing_) running += out.started ? 1 : 0;
+  for (const auto& [id, out] : outgoing_) running += out.started && !out.broken ? 1 : 0;
   for (auto& [id, out] : outgoing_) {
     if (running >= kOutgoingMax) return;
     if (out.started || (may_receive && !may_receive(out.peer))) continue;
@@ -61,33 +63,41 @@ void Snapshots::start_queued() {
     out.started = true;
     replica->set_keeps_log(true);  // what comes after the checkpoint
     ++running;
-    replica->tablet().checkpoint([this, alive = alive_, id = id](Result<storage::Checkpoint> checkpoint) {
-      if (!*alive) return;
-      const auto found = outgoing_.find(id);
-      if (found == outgoing_.end()) {
-        if (checkpoint) host_.store().remove_snapshot(checkpoint->dir);
-        return;
-      }
-      Outgoing& out = found->second;
-      Replica* replica = host_.find_replica(out.range);
-      if (!checkpoint) return end_outgoing(id, to_string(checkpoint.error()));
-      if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return drop_outgoing(id);
-      out.checkpoint = std::move(*checkpoint);
-      out.term = replica->core().term();
-      out.progress = env_.clock->now();
-      SnapshotBeginFrame begin;
-      begin.transfer = id;
-      begin.range = out.range;
-      begin.from = replica->id();
-      begin.to = out.peer_replica;
-      begin.term = out.term;
-      begin.position = out.checkpoint.position;
-      begin.configuration = replica->core().configuration_at(out.checkpoint.position.index).encode();
-      begin.manifest = out.checkpoint.manifest;
-      begin.files = out.checkpoint.files;
-      host_.send_bulk(out.peer, begin.encode());
-      send_more(id);
-    });
+    replica->tablet().checkpoint(
+        [this, alive = alive_, id = id,
+         members = replica->core().configuration_at(replica->applied())](Result<storage::Checkpoint> checkpoint) {
+          if (!*alive) return;
+          const auto found = outgoing_.find(id);
+          if (found == outgoing_.end()) {
+            if (checkpoint) host_.store().remove_snapshot(checkpoint->dir);
+            return;
+          }
+          Outgoing& out = found->second;
+          Replica* replica = host_.find_replica(out.range);
+          if (checkpoint) out.checkpoint = std::move(*checkpoint);
+          if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return drop_outgoing(id);
+          if (!checkpoint && checkpoint.error().code == ErrorCode::kUnavailable)
+            return drop_outgoing(id);  // it has split
+          if (!checkpoint) return end_outgoing(id, to_string(checkpoint.error()));
+          const LogIndex index = out.checkpoint.position.index;
+          // The log has forgotten who the members were then.
+          if (index.next() < replica->core().first_index() && replica->core().configuration_at(index) != members)
+            return drop_outgoing(id);
+          out.term = replica->core().term();
+          out.progress = env_.clock->now();
+          SnapshotBeginFrame begin;
+          begin.transfer = id;
+          begin.range = out.range;
+          begin.from = replica->id();
+          begin.to = out.peer_replica;
+          begin.term = out.term;
+          begin.position = out.checkpoint.position;
+          begin.configuration = replica->core().configuration_at(index).encode();
+          begin.manifest = out.checkpoint.manifest;
+          begin.files = out.checkpoint.files;
+          host_.send_bulk(out.peer, begin.encode());
+          send_more(id);
+        });
   }
 }
 
@@ -95,11 +105,12 @@ void Snapshots::send_more(uint64_t id) {
   const auto found = outgoing_.find(id);
   if (found == outgoing_.end()) return;
   Outgoing& out = found->second;
-  if (out.reading || out.file >= out.checkpoint.files.size()) return;
+  if (out.reading || out.broken || out.file >= out.checkpoint.files.size()) return;
   if (out.sent - out.confirmed >= options_.snapshot_window_bytes) return;
-  out.reading = true;
   const storage::SnapshotFile& file = out.checkpoint.files[out.file];
   const uint64_t length = std::min<uint64_t>(options_.snapshot_chunk_bytes, file.bytes - out.offset);
+  out.reading = true;
+  if (!keeps_pace(id, length)) return;
   if (out.offset == 0) out.hash = std::make_shared<storage::FileHash>();
   auto data = std::make_shared<Result<std::string>>(std::string(length, '\0'));
   env_.background->submit(
@@ -110,6 +121,7 @@ void Snapshots::send_more(uint64_t id) {
           CAIRN_TRY(auto opened, fs->open(path, storage::OpenMode::kRead));
           CAIRN_TRY(const size_t got, opened->read_at(offset, bytes));
           if (got != length) return Error{ErrorCode::kCorruption, path + " is shorter than its snapshot says"};
+          if (!hash) return bytes;  // resumed within the file: the receiver checks it
           hash->update(bytes);
           if (offset + length == file.bytes && hash->digest() != file.hash) {
             return Error{ErrorCode::kCorruption, path + " has changed since its snapshot was made"};
@@ -124,6 +136,7 @@ void Snapshots::send_more(uint64_t id) {
           Outgoing& out = found->second;
           out.reading = false;
           if (!*data) return read_failed(id, data->error());
+          if (out.broken) return;
           SnapshotChunkFrame chunk;
           chunk.transfer = id;
           chunk.file = static_cast<uint32_t>(out.file);
@@ -142,6 +155,37 @@ void Snapshots::send_more(uint64_t id) {
         });
         return false;
       });
+}
+
+// False: send_more() is called again when it is time.
+bool Snapshots::keeps_pace(uint64_t id, uint64_t bytes) {
+  const uint64_t rate = options_.snapshot_bytes_per_second;
+  const Instant now = env_.clock->now();
+  if (rate == 0) return true;
+  if (send_at_ <= now + kBurst) {
+    send_at_ = std::max(send_at_, now) + bytes * kSecond / rate;
+    return true;
+  }
+  env_.loop->run_after(send_at_ - now - kBurst, [this, alive = alive_, id] {
+    if (!*alive || !outgoing_.contains(id)) return;
+    outgoing_.at(id).reading = false;
+    send_more(id);
+  });
+  return false;
+}
+
+// `bytes` of all files have come.
+void Snapshots::resume(Outgoing& out, uint64_t bytes) {
+  if (!out.broken || out.reading || bytes > out.sent) return;
+  env_.log(LogLevel::kInfo, fmt::format("range {}: the snapshot for node {} goes on at byte {}", out.range.value,
+                                        out.peer.value, bytes));
+  out.broken = false;
+  out.hash.reset();
+  out.sent = out.confirmed = out.offset = bytes;
+  const auto& files = out.checkpoint.files;
+  for (out.file = 0; out.file < files.size() && out.offset >= files[out.file].bytes; ++out.file)
+    out.offset -= files[out.file].bytes;
+  send_more(out.id);
 }
 
 // The receiver is asked to take nothing that is not whole. If the tablet still has the file it is looked at, and is no
@@ -211,29 +255,17 @@ void Snapshots::on_frame(NodeId from, SharedBytes frame) {
     case FrameKind::kSnapshotBegin:
       if (auto begin = SnapshotBeginFrame::decode(frame.view())) begin_incoming(from, std::move(*begin));
       return;
-    case FrameKind::kSnapshotChunk: {
-      const auto chunk = SnapshotChunkFrame::decode(frame.view());
-      if (!chunk) return;
-      for (auto& [key, incoming] : incoming_) {
-        if (incoming.from != from || incoming.transfer != chunk->transfer) continue;
-        if (crc32c(chunk->data) != chunk->crc || chunk->file >= incoming.begin.files.size() ||
-            chunk->offset + chunk->data.size() > incoming.begin.files[chunk->file].bytes) {
-          return end_incoming(key, "a piece of it was damaged on its way");
-        }
-        incoming.received += chunk->data.size();
-        metrics_.bytes_received.add_owned(chunk->data.size());
-        incoming.chunks.push_back(frame);
-        write_more(key);
-        return;
-      }
+    case FrameKind::kSnapshotChunk: return on_chunk(from, frame);
+    case FrameKind::kSnapshotResume:
+      if (const auto asked = SnapshotResumeFrame::decode(frame.view())) on_resume(from, asked->transfer);
       return;
-    }
     case FrameKind::kSnapshotReply: {
       const auto reply = SnapshotReplyFrame::decode(frame.view());
       if (!reply) return;
       const auto found = outgoing_.find(reply->transfer);
       if (found == outgoing_.end() || found->second.peer != from) return;
       found->second.progress = env_.clock->now();
+      if (reply->status == SnapshotReplyFrame::Status::kResumeAt) return resume(found->second, reply->bytes);
       if (reply->status != SnapshotReplyFrame::Status::kContinue) {
         return end_outgoing(reply->transfer,
                             reply->status == SnapshotReplyFrame::Status::kInstalled ? std::string() : kRefused);
@@ -256,15 +288,19 @@ void Snapshots::peer_lost(NodeId peer) {
   }
   for (uint64_t id : ids) {
     const auto out = outgoing_.find(id);
-    if (out != outgoing_.end() && out->second.sending()) {
-      end_outgoing(id, "the connection was lost");
-    } else {
+    if (out == outgoing_.end() || !out->second.sending()) {
       drop_outgoing(id);
+    } else if (host_.resumes_snapshots()) {
+      out->second.broken = true;
+    } else {
+      end_outgoing(id, "the connection was lost");
     }
   }
   ids.clear();
-  for (const auto& [key, incoming] : incoming_) {
-    if (incoming.from == peer && !incoming.installing) ids.push_back(key);
+  for (auto& [key, incoming] : incoming_) {
+    if (incoming.from != peer || incoming.installing) continue;
+    incoming.broken = true;
+    if (!host_.resumes_snapshots()) ids.push_back(key);
   }
   for (uint64_t key : ids) end_incoming(key, "the connection was lost");
 }
@@ -274,17 +310,24 @@ void Snapshots::peer_lost(NodeId peer) {
 // A receiver that has everything checks it, and then installs it.
 Duration Snapshots::patience(const Outgoing& out) const {
   const bool all_sent = out.file >= out.checkpoint.files.size();
-  return kStandstill + (all_sent ? out.sent * kNanosecondsAByte : 0);
+  return (out.broken ? kResumeWithin : kStandstill) + (all_sent ? out.sent * kNanosecondsAByte : 0);
 }
 
 void Snapshots::tick(Instant now) {
   std::vector<uint64_t> late, needless;
   bool queued = false;
-  for (const auto& [id, out] : outgoing_) {
+  for (auto& [id, out] : outgoing_) {
     const Replica* replica = host_.find_replica(out.range);
-    if (out.sending()) {
+    const bool wanted = replica != nullptr && replica->core().role() == consensus::Role::kLeader &&
+                        replica->core().configuration().find(out.peer) != nullptr;
+    if (out.sending() && (wanted || !out.broken)) {
       if (now > out.progress + patience(out)) late.push_back(id);
-    } else if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) {
+      // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.
+      const bool slow = out.reading && now > out.progress + kSecond && host_.resumes_snapshots();
+      if ((!out.broken && !slow) || now < out.ask_at || (may_receive && !may_receive(out.peer))) continue;
+      out.ask_at = now + kResumePause;
+      host_.send_bulk(out.peer, SnapshotResumeFrame{id}.encode());
+    } else if (!wanted) {
       needless.push_back(id);
     } else {
       queued = queued || !out.started;

@@ -53,6 +53,7 @@ class SnapshotHost {
   virtual void when_log_durable(Task task) = 0;
   virtual uint64_t new_snapshot_id() = 0;  // unique per node, for ever
   virtual const std::string& snapshots_dir() const = 0;
+  virtual bool resumes_snapshots() const = 0;  // every node can
   virtual void snapshot_installed(Replica& replica) = 0;
 };
 
@@ -75,8 +76,8 @@ class Snapshots {
 
   // Leader: `need` came out of the core.
   void want(Replica& replica, const consensus::NeedSnapshot& need);
-  // Damaged replica: asks whoever leads for a snapshot, unless one is on its way here.
-  void ask(const Replica& replica);
+  // Damaged or blank replica: asks for a snapshot, unless one is on its way here.
+  void ask(const Replica& replica, NodeId leader);
   bool sends(RangeId range, NodeId peer) const;  // or is about to
   void on_frame(NodeId from, SharedBytes frame);
   void peer_lost(NodeId peer);
@@ -101,6 +102,8 @@ class Snapshots {
     std::shared_ptr<storage::FileHash> hash;  // of what was read of the file
     uint64_t sent = 0, confirmed = 0;
     bool reading = false;
+    bool broken = false;  // the connection was lost; the receiver is asked where to go on
+    Instant ask_at = 0;
     Instant progress = 0;  // of the receiver; the checkpoint that comes before may take as long as it likes
     bool sending() const { return !checkpoint.dir.empty(); }
   };
@@ -117,6 +120,7 @@ class Snapshots {
     uint64_t received = 0, expected = 0;
     uint64_t confirmed = 0;          // of them, to the sender
     std::deque<SharedBytes> chunks;  // to be written, in order
+    bool broken = false;
     bool writing = false;
     bool installing = false;
     std::shared_ptr<std::vector<std::unique_ptr<storage::File>>> files;
@@ -129,6 +133,10 @@ class Snapshots {
   void asked(NodeId from, const SnapshotRequestFrame& request);
   void start_queued();
   void send_more(uint64_t id);
+  bool keeps_pace(uint64_t id, uint64_t bytes);
+  void resume(Outgoing& out, uint64_t bytes);
+  void on_chunk(NodeId from, const SharedBytes& frame);
+  void on_resume(NodeId from, uint64_t transfer);
   void read_failed(uint64_t id, const Error& error);
   // Empty `failure`: it was installed.
   void end_outgoing(uint64_t id, const std::string& failure);
@@ -147,6 +155,7 @@ class Snapshots {
 
   static constexpr size_t kOutgoingMax = 2;
   static constexpr Duration kStandstill = 10 * kSecond;  // without a sign of progress from the other side
+  static constexpr Duration kResumeWithin = 60 * kSecond;
   // A receiver that checks files tells nothing meanwhile in older builds.
   static constexpr Duration kNanosecondsAByte = 100;
 
@@ -158,6 +167,7 @@ class Snapshots {
   std::map<std::pair<RangeId, NodeId>, Failure> failures_;
   std::map<RangeId, Instant> logs_kept_;  // for replicas that catch up after a snapshot, and until when
   SnapshotMetrics metrics_;
+  Instant send_at_ = 0;  // the next chunk, by the rate
   std::shared_ptr<bool> alive_;
 };
 

@@ -114,10 +114,9 @@ std::optional<SnapshotMeta> SnapshotMeta::decode(std::string_view bytes) {
   return meta;
 }
 
-void Snapshots::ask(const Replica& replica) {
-  const NodeId leader = replica.core().leader();
-  const bool receiving =
-      std::ranges::any_of(incoming_, [&](const auto& in) { return in.second.begin.range == replica.range(); });
+void Snapshots::ask(const Replica& replica, NodeId leader) {
+  const bool receiving = std::ranges::any_of(
+      incoming_, [&](const auto& in) { return in.second.begin.range == replica.range() && !in.second.broken; });
   if (leader.value == 0 || receiving) return;
   host_.send_bulk(leader, SnapshotRequestFrame{replica.range(), replica.id()}.encode());
 }
@@ -126,7 +125,7 @@ void Snapshots::reply(const Incoming& incoming, SnapshotReplyFrame::Status statu
   SnapshotReplyFrame frame;
   frame.transfer = incoming.transfer;
   frame.status = status;
-  frame.bytes = incoming.confirmed;
+  frame.bytes = status == SnapshotReplyFrame::Status::kResumeAt ? incoming.received : incoming.confirmed;
   host_.send_bulk(incoming.from, frame.encode());
 }
 
@@ -134,6 +133,8 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   const Replica* replica = host_.find_replica(begin.range);
   if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
   if (begin.term < replica->core().term()) return "its sender leads no longer";
+  if (replica->changes_tablet()) return "the range is being split or replaced here";
+  if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
   if (!replica->may_install(begin.position)) return "what is here is as new";
   if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
   return "";
@@ -173,6 +174,36 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
   incoming_.emplace(key, std::move(incoming));
   if (!prepared) return write_failed(key, prepared.error());
   write_more(key);
+}
+
+void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
+  const auto chunk = SnapshotChunkFrame::decode(frame.view());
+  if (!chunk) return;
+  for (auto& [key, incoming] : incoming_) {
+    if (incoming.from != from || incoming.transfer != chunk->transfer) continue;
+    const auto& files = incoming.begin.files;
+    if (crc32c(chunk->data) != chunk->crc || chunk->file >= files.size() ||
+        chunk->offset + chunk->data.size() > files[chunk->file].bytes) {
+      return end_incoming(key, "a piece of it was damaged on its way");
+    }
+    uint64_t place = chunk->offset;
+    for (size_t file = 0; file < chunk->file; ++file) place += files[file].bytes;
+    if (place != incoming.received) return;  // from before or behind a lost connection
+    incoming.received += chunk->data.size();
+    metrics_.bytes_received.add_owned(chunk->data.size());
+    incoming.chunks.push_back(frame);
+    return write_more(key);
+  }
+}
+
+void Snapshots::on_resume(NodeId from, uint64_t transfer) {
+  for (auto& [key, incoming] : incoming_) {
+    if (incoming.from != from || incoming.transfer != transfer) continue;
+    incoming.broken = false;
+    incoming.progress = env_.clock->now();
+    return reply(incoming, SnapshotReplyFrame::Status::kResumeAt);
+  }
+  host_.send_bulk(from, SnapshotReplyFrame{transfer, SnapshotReplyFrame::Status::kFailed}.encode());
 }
 
 void Snapshots::write_more(uint64_t key) {
@@ -219,7 +250,8 @@ void Snapshots::received_all(uint64_t key) {
   Incoming& incoming = incoming_.at(key);
   const SnapshotBeginFrame& begin = incoming.begin;
   Replica* replica = host_.find_replica(begin.range);
-  if (replica == nullptr || !replica->may_install(begin.position)) return end_incoming(key, why_refused(begin));
+  if (replica == nullptr || replica->id() != begin.to || !replica->may_install(begin.position))
+    return end_incoming(key, why_refused(begin));
   incoming.installing = true;
   replica->begin_install();
   storage::SnapshotMarkRecord mark;
@@ -268,8 +300,9 @@ void Snapshots::tell_progress(Instant now) {
       incoming.progress = now;
     }
     const bool works = incoming.writing || incoming.installing;
-    const Duration limit =
-        works ? kDiskStandstill + (incoming.installing ? incoming.expected * kNanosecondsAByte : 0) : kStandstill;
+    const Duration limit = works ? kDiskStandstill + (incoming.installing ? incoming.expected * kNanosecondsAByte : 0)
+                           : incoming.broken ? kResumeWithin
+                                             : kStandstill;
     if (now > incoming.progress + limit) {
       if (!works) late.push_back(key);
     } else if (works && now >= incoming.told_at + kTellEvery) {

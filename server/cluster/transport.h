@@ -34,7 +34,8 @@ class Transport {
   using CallDone = std::move_only_function<void(Result<std::string>)>;
   virtual ~Transport() = default;
 
-  // Where a node is reached, "host:port". Unknown nodes are not connected to. Idempotent.
+  // Where a node is reached, "host:port". Unknown nodes are not connected to; an empty address forgets a node.
+  // Idempotent.
   virtual void set_address(NodeId node, const std::string& address) = 0;
   // Best effort, first-in first-out while the connection lives; queued while it is made. What is dropped (bound
   // reached, no connection) consensus repeats; of forwards on_disconnected or on_unsent tells

@@ -7,6 +7,7 @@ namespace cairn::server {
 
 inline constexpr uint32_t kFirstLevel = 2;        // of builds that name no level
 inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams; scripts and messages
-inline constexpr uint32_t kBuildLevel = kCollectionsLevel;
+inline constexpr uint32_t kOrdersLevel = 4;       // ranges move, split and merge; nodes leave
+inline constexpr uint32_t kBuildLevel = kOrdersLevel;
 
 }  // namespace cairn::server

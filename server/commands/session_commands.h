@@ -109,7 +109,7 @@ inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
      .differs = "Slots never move half-way"},
     {.name = "CLUSTER", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kCluster,
      .summary = "Commands about the cluster and its slots", .since = "3.0.0",
-     .differs = "Every node is a master. ADDSLOTS, FAILOVER, FORGET, MEET, REPLICATE, RESET, SETSLOT and the "
+     .differs = "Every node is a master. ADDSLOTS, REPLICATE, RESET, SETSLOT and the "
                 "like are refused: the cluster does this itself. With `cluster.sharding: whole` CLUSTER is an "
                 "error, as in a standalone Redis"},
     {.name = "CLUSTERSCAN", .arity = -2, .flags = kReadOnly, .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kWalk,

@@ -60,6 +60,8 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_descriptions(table, texts);
   add_cluster_routes(table, sources_);
   add_range_routes(table, sources_);
+  add_placement_routes(table, sources_);
+  add_job_routes(table, sources_);
   add_storage_routes(table, sources_);
   add_scrub_routes(table, sources_);
   add_node_routes(table, sources_);

@@ -63,6 +63,8 @@ class AdminApi {
 void add_health_routes(RouteTable& table, const AdminSources& sources);
 void add_cluster_routes(RouteTable& table, const AdminSources& sources);
 void add_range_routes(RouteTable& table, const AdminSources& sources);
+void add_placement_routes(RouteTable& table, const AdminSources& sources);
+void add_job_routes(RouteTable& table, const AdminSources& sources);
 void add_storage_routes(RouteTable& table, const AdminSources& sources);
 void add_scrub_routes(RouteTable& table, const AdminSources& sources);
 void add_node_routes(RouteTable& table, const AdminSources& sources);

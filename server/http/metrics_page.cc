@@ -164,6 +164,9 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
                "direction=\"out\",result=\"ok\"");
   page.counter("cairn_consensus_snapshots_total", "", snapshots.failed, "direction=\"out\",result=\"failed\"");
   page.counter("cairn_consensus_snapshots_total", "", snapshots.received, "direction=\"in\",result=\"ok\"");
+  page.counter("cairn_consensus_snapshot_bytes_total", "Bytes of snapshots.", snapshots.bytes_sent,
+               "direction=\"out\"");
+  page.counter("cairn_consensus_snapshot_bytes_total", "", snapshots.bytes_received, "direction=\"in\"");
   page.counter("cairn_consensus_snapshots_damaged_total", "Snapshots refused because their files were damaged.",
                snapshots.damaged_out, "direction=\"out\"");
   page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
@@ -182,15 +185,15 @@ void add_shards(MetricsText& page, const NodeAdmin& node) {
 }
 
 // What the replicas here say, in one pass.
-struct RangeFacts {
+struct ReplicaFacts {
   size_t leaders = 0, leaderless = 0, damaged = 0;
   std::map<storage::TabletCondition, size_t> conditions;
   std::map<NodeId, uint64_t> lag;                             // of followers, the largest over the ranges led here
   std::map<RangeId, std::pair<uint64_t, uint64_t>> by_range;  // lag of its farthest follower (0 if not led), bytes
 };
 
-RangeFacts look_at_ranges(const NodeAdmin& node) {
-  RangeFacts facts;
+ReplicaFacts look_at_ranges(const NodeAdmin& node) {
+  ReplicaFacts facts;
   for (const PeerView& peer : node.peers()) {
     if (peer.record.id != node.identity().node) facts.lag[peer.record.id] = 0;
   }
@@ -214,7 +217,7 @@ RangeFacts look_at_ranges(const NodeAdmin& node) {
 }
 
 void add_ranges(MetricsText& page, const NodeAdmin& node) {
-  const RangeFacts facts = look_at_ranges(node);
+  const ReplicaFacts facts = look_at_ranges(node);
   const size_t all = node.local_ranges().size();
   const std::string protocol = fmt::format("protocol=\"{}\"", node.default_keyspace().consensus);
   page.gauge("cairn_consensus_groups", "Replicas on this node by role.", number(facts.leaders),

@@ -37,7 +37,7 @@ json parameters_of(const Route& route) {
     if (parameter.kind == ParameterKind::kNumber) example = std::stoull(std::string(parameter.example));
     list.push_back({{"name", parameter.name},
                     {"in", in_path ? "path" : "query"},
-                    {"required", in_path},
+                    {"required", in_path || parameter.required},
                     {"description", parameter.help},
                     {"schema", schema_of_parameter(parameter)},
                     {"example", std::move(example)}});

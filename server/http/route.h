@@ -29,6 +29,7 @@ struct Parameter {
   std::string_view example;
   std::string_view choices = {};  // "a|b|c"
   uint64_t low = 0, high = (uint64_t{1} << 53) - 1;
+  bool required = false;  // one in the path always is
 };
 
 struct Answer {

@@ -212,6 +212,13 @@ std::optional<Problem> Router::fill(const Route& route, std::string_view path, s
     const std::string_view raw = equals == std::string_view::npos ? std::string_view() : item.substr(equals + 1);
     if (auto wrong = take(name, raw, false)) return wrong;
   }
+  for (const Parameter& parameter : route.parameters) {
+    if (!parameter.required || call.parameters.contains(std::string(parameter.name))) continue;
+    return Problem{.status = 400,
+                   .detail = fmt::format("`{}` is missing", parameter.name),
+                   .hint = fmt::format("It is the {}.", parameter.help),
+                   .field = std::string(parameter.name)};
+  }
   return std::nullopt;
 }
 

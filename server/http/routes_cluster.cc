@@ -7,7 +7,7 @@
 #include "base/version.h"
 #include "server/cluster/cluster_health.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/snapshots.h"
+#include "server/cluster/range_facts.h"
 #include "server/http/admin_api.h"
 #include "server/http/node_watch.h"
 #include "server/http/replica_calls.h"
@@ -26,10 +26,26 @@ json keyspace_json(const NodeAdmin& node, std::string_view name) {
           {"sharding", facts.whole ? "whole" : "hash"},
           {"replication_factor", facts.replication_factor},
           {"ranges", facts.ranges},
+          {"rebalancing", sharding::to_string(facts.rebalancing)},
           {"durability", "always"},
           {"compaction", {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}}},
           {"compression",
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
+}
+
+std::optional<Problem> choose_placement(const Directory& directory, const json& body, KeyspaceRecord& record) {
+  for (const char* field : {"rebalancing", "replication_factor"}) {
+    if (!body.contains(field) || directory.level() >= kOrdersLevel) continue;
+    return Problem{.status = 409,
+                   .detail = fmt::format("the cluster is below level {}", kOrdersLevel),
+                   .hint = "The level rises when all nodes have run this version for cluster.upgrade_delay.",
+                   .field = field};
+  }
+  record.replication_factor = body.value("replication_factor", record.replication_factor);
+  if (!body.contains("rebalancing")) return std::nullopt;
+  record.rebalancing = sharding::parse_rebalancing(body.at("rebalancing").get<std::string>());
+  if (!directory.whole() || record.rebalancing == sharding::Rebalancing::kFixed) return std::nullopt;
+  return Problem{.status = 409, .detail = "a keyspace with the sharding whole has one range", .field = "rebalancing"};
 }
 
 void patch_keyspace(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -45,7 +61,7 @@ void patch_keyspace(const AdminSources& s, const CallPointer& call, const AdminD
   if (call->body.empty()) {
     return done(Problem{.status = 400,
                         .detail = "nothing is chosen",
-                        .hint = "Name compaction, compression, or both.",
+                        .hint = "Name compaction, compression, rebalancing or replication_factor.",
                         .field = "compaction"}
                     .reply());
   }
@@ -58,6 +74,7 @@ void patch_keyspace(const AdminSources& s, const CallPointer& call, const AdminD
     const json& algorithm = call->body.at("compression");
     record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
   }
+  if (const auto problem = choose_placement(s.node->directory(), call->body, record)) return done(problem->reply());
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(json_reply(keyspace_json(*s.node, "default")));
     done(Problem{.status = 503,
@@ -159,12 +176,13 @@ json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& pe
   const PeerReportFacts report = node.report_of(peer.record.id);
   const std::optional<NodeFacts> facts = self ? watch.own() : report.facts;
   size_t owned = 0, held = 0;
+  uint64_t bytes = 0;
   for (const auto& [id, range] : node.directory().ranges()) {
     owned += node.directory().owner(id) == peer.record.id ? 1 : 0;
-    held += std::any_of(range.members.begin(), range.members.end(),
-                        [&](const auto& member) { return member.first == peer.record.id; })
-                ? 1
-                : 0;
+    if (std::ranges::none_of(range.members, [&](const auto& member) { return member.first == peer.record.id; }))
+      continue;
+    ++held;
+    if (const RangeFacts* told = node.range_facts(id)) bytes += told->bytes;
   }
   return {{"id", peer.record.id.value},
           {"client_addr", peer.record.addresses.client},
@@ -177,6 +195,9 @@ json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& pe
           {"self", self},
           {"disk_full", !report.has_room},
           {"ranges_owned", owned},
+          {"membership", to_string(peer.record.membership)},
+          {"zone", peer.record.zone},
+          {"bytes_held", bytes},
           {"ranges_held", held}};
 }
 
@@ -191,28 +212,6 @@ void node_by_id(const AdminSources& s, const NodeWatch& watch, uint64_t id, cons
     if (peer.record.id.value == id) return done(json_reply(node_json(*s.node, watch, peer)));
   }
   done(Problem{.status = 404, .detail = fmt::format("no node {}", id), .hint = "/v1/nodes lists them.", .field = "id"}
-           .reply());
-}
-
-json job_json(const SnapshotTransfer& transfer) {
-  return {{"id", fmt::format("snapshot-{}-{}", transfer.outgoing ? "out" : "in", transfer.id)},
-          {"kind", transfer.outgoing ? "snapshot_send" : "snapshot_receive"},
-          {"state", transfer.started ? "running" : "queued"},
-          {"range", transfer.range.value},
-          {"node", transfer.peer.value},
-          {"progress", {{"done", transfer.done_bytes}, {"total", transfer.total_bytes}, {"unit", "bytes"}}}};
-}
-
-void jobs(const AdminSources& s, const std::string* id, const AdminDone& done) {
-  json list = json::array();
-  for (const SnapshotTransfer& transfer : s.node->transfers()) {
-    json job = job_json(transfer);
-    if (id != nullptr && job.at("id") == *id) return done(json_reply(job));
-    list.push_back(std::move(job));
-  }
-  if (id == nullptr) return done(json_reply(list));
-  done(Problem{
-      .status = 404, .detail = "no such job runs on this node", .hint = "A job that has ended is gone.", .field = "id"}
            .reply());
 }
 
@@ -283,40 +282,19 @@ void add_cluster_routes(RouteTable& table, const AdminSources& s) {
          if (name == "default" || name == "system") return done(json_reply(keyspace_json(*s.node, name)));
          done(no_keyspace("name").reply());
        }});
-  table.push_back({.method = "PATCH",
-                   .path = "/v1/keyspaces/{name}",
-                   .id = "patchKeyspace",
-                   .summary = "Chooses how a keyspace is compacted and compressed, on all nodes at once and for good",
-                   .access = Access::kToken,
-                   .runs_on = RunsOn::kRangeLoop,
-                   .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
-                   .body = "KeyspaceChange",
-                   .answers = {{200, kJson, "Keyspace", "The keyspace as it is now; this node follows it already"},
-                               {404, kProblemJson, "Problem", "No such keyspace"},
-                               {409, kProblemJson, "Problem", "The system's own has no choices"}},
-                   .run = [&s](const CallPointer& call, const AdminDone& done) { patch_keyspace(s, call, done); }});
-  table.push_back({.method = "GET",
-                   .path = "/v1/jobs",
-                   .id = "listJobs",
-                   .summary = "What is under way on this node: snapshots to and from other nodes",
-                   .access = Access::kToken,
-                   .runs_on = RunsOn::kRangeLoop,
-                   .parameters = {},
-                   .body = {},
-                   .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Job"}})",
-                                "Running and queued ones"}},
-                   .run = [&s](const CallPointer&, const AdminDone& done) { jobs(s, nullptr, done); }});
   table.push_back(
-      {.method = "GET",
-       .path = "/v1/jobs/{id}",
-       .id = "getJob",
-       .summary = "One job",
+      {.method = "PATCH",
+       .path = "/v1/keyspaces/{name}",
+       .id = "patchKeyspace",
+       .summary = "Chooses how a keyspace is compacted, compressed and placed, on all nodes at once and for good",
        .access = Access::kToken,
        .runs_on = RunsOn::kRangeLoop,
-       .parameters = {{.name = "id", .help = "id of the job", .example = "snapshot-out-1"}},
-       .body = {},
-       .answers = {{200, kJson, "Job", "The job"}, {404, kProblemJson, "Problem", "It has ended, or never was"}},
-       .run = [&s](const CallPointer& call, const AdminDone& done) { jobs(s, call->text("id"), done); }});
+       .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
+       .body = "KeyspaceChange",
+       .answers = {{200, kJson, "Keyspace", "The keyspace as it is now; this node follows it already"},
+                   {404, kProblemJson, "Problem", "No such keyspace"},
+                   {409, kProblemJson, "Problem", "The keyspace cannot have this choice"}},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { patch_keyspace(s, call, done); }});
 }
 
 }  // namespace cairn::server

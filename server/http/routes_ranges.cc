@@ -5,6 +5,7 @@
 #include <map>
 
 #include "server/cluster/node_admin.h"
+#include "server/cluster/range_facts.h"
 #include "server/http/admin_api.h"
 #include "server/http/replica_calls.h"
 #include "server/replica/internal_commands.h"
@@ -82,6 +83,8 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     out["slots"] = {descriptor->second.first_slot, descriptor->second.last_slot};
     out["generation"] = descriptor->second.generation;
   }
+  const RangeFacts* told = node.range_facts(id);
+  out["commands_per_s"] = told != nullptr ? told->load : 0;
   const NodeId owner = node.directory().owner(id);
   out["advertised_owner"] = owner.value == 0 ? json(nullptr) : json(owner.value);
   RangeStatus status;

@@ -99,6 +99,7 @@ void PeerTransport::set_identity(const std::string& cluster, PeerIdentity self) 
 }
 
 void PeerTransport::set_address(NodeId node, const std::string& address) {
+  if (address.empty()) return forget(node);
   std::string& known = addresses_[node];
   if (known == address) return;
   known = address;
@@ -108,6 +109,18 @@ void PeerTransport::set_address(NodeId node, const std::string& address) {
       ErrorCodeT ignored;
       found->second->socket.close(ignored);  // what waits on it notices and dials the new address
     }
+  }
+}
+
+void PeerTransport::forget(NodeId node) {
+  if (addresses_.erase(node) == 0) return;
+  for (Channel channel : {Channel::kLink, Channel::kData, Channel::kBulk, Channel::kLarge}) {
+    const auto found = outgoing_.extract({node, channel});
+    if (!found) continue;
+    found.mapped()->dead = true;
+    ErrorCodeT ignored;
+    found.mapped()->socket.close(ignored);
+    dirty_.erase(found.mapped());
   }
 }
 

@@ -48,6 +48,7 @@ class PeerTransport final : public Transport {
   struct Call;
   using Key = std::pair<NodeId, Channel>;
 
+  void forget(NodeId node);
   void dial(const Key& key);
   void connect(const std::shared_ptr<Outgoing>& out);
   // Gives the attempt up unless it has come further by then.

@@ -70,6 +70,11 @@ void OpenPrefixes::delete_abandoned(storage::WriteBatch& batch) {
   close(kAbandoned, batch);
 }
 
+void OpenPrefixes::delete_all(storage::WriteBatch& batch) {
+  while (!open_.empty() && open_.rbegin()->first != kAbandoned) abandon(open_.rbegin()->first);
+  if (has_abandoned()) delete_abandoned(batch);
+}
+
 void OpenPrefixes::write(storage::WriteBatch& batch) const {
   std::string row;
   for (const auto& [command, prefixes] : open_) {

@@ -56,6 +56,7 @@ class OpenPrefixes {
   void open(uint64_t command, const Prefixes& prefixes, storage::WriteBatch& batch);
   void close(uint64_t command, storage::WriteBatch& batch);
   void delete_abandoned(storage::WriteBatch& batch);
+  void delete_all(storage::WriteBatch& batch);
 
  private:
   static constexpr uint64_t kAbandoned = 0;

@@ -35,6 +35,10 @@ struct ReplyTarget {
 // Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
 using ClosedClients = std::map<std::pair<NodeId, uint64_t>, bool>;
 
+// For a command that names a range and no key. Who has sent it looks the ranges up again.
+inline constexpr std::string_view kReshaped =
+    "-TRYAGAIN the range has split or merged; the command was not applied\r\n";
+
 using KeyNames = std::set<std::string, std::less<>>;
 
 // Views: valid while the caller's bytes are.
@@ -76,6 +80,7 @@ class OwnedCommand {
     return {spec_, argv, place_, proto_, target_};
   }
   const CommandSpec* spec() const { return spec_; }
+  KeyPlace place() const { return place_; }
   const ReplyTarget& target() const { return target_; }
   size_t size() const { return (whole_ ? whole_->bytes() : bytes_.size()) + 128; }
   void reset() {

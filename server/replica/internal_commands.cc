@@ -33,6 +33,11 @@ EvalStatus run_swap_row(EvalContext& context, Argv argv) {
   context.reply.ok();
   return EvalStatus::kDone;
 }
+EvalStatus run_flush(EvalContext& context, Argv /*argv*/) {
+  context.rows.clear_all();
+  context.reply.ok();
+  return EvalStatus::kDone;
+}
 
 }  // namespace
 
@@ -46,13 +51,23 @@ const CommandSpec kReadIndexCommand = internal_command("\x01READINDEX", 1, kRead
 const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite, &run_probe);
 const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite, &run_put_row);
 const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite, &run_swap_row, true);
+const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
+const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite, &run_flush);
+const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
+
+bool goes_by_slot(const CommandSpec& spec) {
+  if (spec.place == CommandPlace::kEverywhere || spec.evaluate == nullptr) return false;
+  return &spec != &kProbeCommand && &spec != &kPutRowCommand && &spec != &kSwapRowCommand &&
+         &spec != &kFlushGenerationCommand;
+}
 
 const CommandSpec* find_internal_command(std::string_view name) {
   for (const CommandSpec* spec :
-       {&kCountKeysCommand, &kRangeStatusCommand, &kReadIndexCommand, &kProbeCommand, &kPutRowCommand,
-        &kScanRangeCommand, &kWatchCommand, &kExecCommand, &kExecDeletingCommand, &kExecReadingCommand,
-        &kMemoryUsageCommand, &kSlotKeysCommand, &kAttemptCommand, &kPublishCommand, &kExecScriptingCommand,
-        &kKillScriptsCommand, &kSwapRowCommand}) {
+       {&kCountKeysCommand,    &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,
+        &kPutRowCommand,       &kScanRangeCommand,       &kWatchCommand,           &kExecCommand,
+        &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
+        &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
+        &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand}) {
     if (spec->name == name) return spec;
   }
   return find_queued_command(name);

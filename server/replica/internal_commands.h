@@ -22,6 +22,13 @@ extern const CommandSpec kProbeCommand;        // writes one row outside the use
 extern const CommandSpec kPutRowCommand;       // argv: name, key, value; of the system range
 extern const CommandSpec kSwapRowCommand;      // argv: name, key, hash64 of its value, next value; reply: OK, or 0
 extern const CommandSpec kReadIndexCommand;    // reply: bulk, encoded ReadIndex, from the confirmed leader
+// COUNT and FLUSHALL of a range that has split or merged. argv: name, generation. Reply: kReshaped if it has a higher
+// one.
+extern const CommandSpec kCountGenerationCommand;
+extern const CommandSpec kFlushGenerationCommand;
+extern const CommandSpec kRequestCommand;  // argv: name, an encoded OperatorRequest; of the system range
+// False: the command is for a range, whatever its slot.
+bool goes_by_slot(const CommandSpec& spec);
 // Any command or none of Redis' by name, then the internal ones.
 const CommandSpec* find_any_command(std::string_view name);
 

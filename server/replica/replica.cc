@@ -23,13 +23,12 @@ sharding::RangeDescriptor decoded(std::string_view descriptor) {
 }
 }  // namespace
 
-Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string descriptor,
+Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_view descriptor,
                  std::unique_ptr<consensus::ReplicatedLog> core, storage::Tablet& tablet, const Options& options)
     : host_(host),
       range_(range),
       id_(id),
-      descriptor_(std::move(descriptor)),
-      bounds_(decoded(descriptor_)),
+      bounds_(decoded(descriptor)),
       tablet_(tablet),
       log_(host, static_cast<LogDriverOwner&>(*this), range, id, std::move(core)),
       options_(options),
@@ -38,6 +37,8 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string des
       queues_(options, host.metrics().waiting_bytes),
       receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
+  blank_ = !bounds_.is_first();
+  follow_state();
   clock_.followed(tablet.applied().time_ms, host_.now());
   evaluator_.connect(
       *audience_, [this](std::string_view key) { return queues_.may_use(evaluating_, key); },
@@ -47,6 +48,7 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string des
 Replica::~Replica() { *alive_ = false; }
 
 void Replica::step(const consensus::Input& input) {
+  if (std::holds_alternative<consensus::Transfer>(input)) propose_batch();  // afterwards it would be refused
   log_.give(input);
   host_.touch(*this);  // its deadline may have moved
   log_.carry_out();
@@ -85,7 +87,12 @@ void Replica::read_ready(const consensus::ReadReady& ready) {
 
 void Replica::core_changed() {
   const bool leader = core().role() == consensus::Role::kLeader;
-  if (leading_ && (!leader || core().term() != leading_term_)) lose_leadership();
+  if (leading_ && (!leader || core().term() != leading_term_)) {
+    lose_leadership();
+    closing_ = false;
+    shape_proposed_ = {};
+    preparations_ = 0;
+  }
   if (leader && !leading_) {
     leading_ = true;
     leading_term_ = core().term();
@@ -244,7 +251,7 @@ void Replica::compact_log(bool force) {
 }
 
 bool Replica::may_install(const storage::AppliedPosition& position) const {
-  if (installing_ || core().role() == consensus::Role::kLeader) return false;
+  if (changes_tablet() || core().role() == consensus::Role::kLeader) return false;
   const LogIndex commit = core().commit_index();
   return position.index > commit || (core().damaged() && position.index == commit);
 }
@@ -255,6 +262,8 @@ void Replica::end_install(bool ok, const storage::AppliedPosition& position, con
   if (!ok) return;
   parts_applied_ = part_place_ = 0;
   open_chunks_.clear();
+  skipped_ = false;
+  follow_state();
   receipts_.missed_up_to(position.index);
   log_.snapshot_installed();
   clock_.followed(position.time_ms, host_.now());
@@ -264,6 +273,13 @@ void Replica::end_install(bool ok, const storage::AppliedPosition& position, con
   installed.configuration = configuration;
   installed.time_ms = position.time_ms;
   step(installed);
+}
+
+bool Replica::idle() const {
+  if (!leading_ || !unapplied_.empty()) return unapplied_.empty();
+  return pending_.empty() && queues_.all().empty() && waiters_.size() == 0 && !waiters_.has_work() &&
+         long_scripts_.empty() && open_prefixes_.loaded() && !open_prefixes_.has_abandoned() &&
+         tablet_.row_sum().expiring == 0;
 }
 
 RangeStatus Replica::status() const {

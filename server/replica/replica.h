@@ -23,6 +23,7 @@
 #include "server/replica/command_queues.h"
 #include "server/replica/evaluator.h"
 #include "server/replica/internal_commands.h"
+#include "server/replica/load_sample.h"
 #include "server/replica/log_driver.h"
 #include "server/replica/long_scripts.h"
 #include "server/replica/outbox.h"
@@ -30,6 +31,7 @@
 #include "server/replica/receipts.h"
 #include "server/replica/replica_host.h"
 #include "server/replica/replica_options.h"
+#include "server/replica/shape_entry.h"
 #include "server/replica/waiters.h"
 #include "sharding/range_descriptor.h"
 #include "storage/log/shared_log.h"
@@ -49,22 +51,26 @@ class Replica final : private LogDriverOwner {
  public:
   using Options = ReplicaOptions;
 
-  Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string descriptor,
+  Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_view descriptor,
           std::unique_ptr<consensus::ReplicatedLog> core, storage::Tablet& tablet, const Options& options);
   ~Replica() override;
 
   RangeId range() const { return range_; }
   ReplicaId id() const { return id_; }
-  const std::string& descriptor() const { return descriptor_; }
+  const sharding::RangeDescriptor& shape() const { return bounds_; }  // as of applied()
+  // It has come late to its range, and waits for a snapshot. Its shape is the row that it was made from.
+  bool blank() const { return blank_; }
   KeyspaceId keyspace() const { return bounds_.keyspace_id; }
   const consensus::ReplicatedLog& core() const { return log_.core(); }
   storage::Tablet& tablet() { return tablet_; }
   storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
-  bool leads() const { return core().may_propose() && !installing_ && applied() >= leads_from_; }
+  bool leads() const { return !closing_ && !frozen() && directs(); }
   // What the tablet holds is a prefix of what is committed, and whole: it may be shown to whoever knows that it is new
   // enough.
-  bool may_follow() const { return !installing_ && parts_applied_ == 0 && !core().suspect() && !core().damaged(); }
+  bool may_follow() const {
+    return !changes_tablet() && !blank_ && parts_applied_ == 0 && !core().suspect() && !core().damaged();
+  }
   LogIndex applied() const override;
   RangeStatus status() const;
   // What replies wait for, for people who look for one that does not come.
@@ -136,6 +142,17 @@ class Replica final : private LogDriverOwner {
   void begin_install() { installing_ = true; }
   void end_install(bool ok, const storage::AppliedPosition& position, const std::string& configuration);
 
+  // Orders of group 0 (replica_orders.cc). The leader takes the next step of the order in `row`, if one is due.
+  void pursue(const sharding::RangeDescriptor& row);
+  bool has_carried_out(const sharding::RangeDescriptor& row) const;
+  // Between the two it applies nothing. The tablet may have another state afterwards.
+  void begin_reshape() { reshaping_ = true; }
+  void end_reshape();
+  bool changes_tablet() const { return installing_ || reshaping_; }
+  bool sound() const { return !blank_ && !skipped_ && !core().damaged(); }  // its rows are those of applied()
+  LoadSample& load() { return load_; }
+  bool idle() const;  // tick(), stalled(), resume_held() and expire_due() would find nothing to do
+
   // Answers every waiting command and forgets pending effects: shutdown, or the replica is going away.
   void abandon();
 
@@ -176,7 +193,18 @@ class Replica final : private LogDriverOwner {
     std::vector<ParkedReply> replies;  // after_applied
   };
 
+  // Orders (replica_orders.cc)
+  bool directs() const { return core().may_propose() && !installing_ && applied() >= leads_from_; }
+  bool frozen() const { return bounds_.order.kind == sharding::RangeOrder::Kind::kFreeze; }
+  void move_on();
+  void prepare_split();
+  void close_and_propose(const ShapeEntry& entry);
+  void propose_shape(const ShapeEntry& entry);
+  bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);
+  void follow_state();
+
   // Evaluation (replica_evaluate.cc)
+  std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
   void begin_turn();
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
@@ -287,8 +315,7 @@ class Replica final : private LogDriverOwner {
   ReplicaHost& host_;
   const RangeId range_;
   const ReplicaId id_;
-  const std::string descriptor_;
-  const sharding::RangeDescriptor bounds_;  // what `descriptor_` says
+  sharding::RangeDescriptor bounds_;
   storage::Tablet& tablet_;
   LogDriver log_;
   storage::WritePacer pacer_{kMillisecond};
@@ -302,12 +329,22 @@ class Replica final : private LogDriverOwner {
   size_t parts_applied_ = 0;                // operations of the first one
   size_t part_place_ = 0;                   // bytes of its payload that they take
   bool applying_later_ = false;
+  bool blank_ = false;
+  bool reshaping_ = false;
+  bool skipped_ = false;    // an entry could not be applied
+  LogIndex shape_index_;    // of the newest shape entry that was applied in this life
+  Instant reshape_at_ = 0;  // not before, after a failure
+  LoadSample load_;
 
   // While leading
   bool leading_ = false;  // role at the last look
   Term leading_term_;
   uint64_t leadership_ = 0;  // counts times of leading; stale callbacks are recognised by it
   LogIndex leads_from_;      // entries whose effects are no longer known in advance end here
+  bool closing_ = false;     // it takes no commands, because it is about to split or freeze
+  LogIndex shape_proposed_;
+  uint32_t preparations_ = 0;  // of the next split
+  Instant next_move_at_ = 0;
   Evaluator evaluator_;
   bool evaluator_leads_ = false;  // it has begun this leadership
   uint64_t done_batch_ = 0;       // newest committed batch

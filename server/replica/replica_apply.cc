@@ -31,7 +31,8 @@ void Replica::committed(const std::vector<consensus::Entry>& entries) {
   if (entries.empty()) return;
   const Instant began = host_.now();
   for (const consensus::Entry& entry : entries) {
-    if (unapplied_.empty() && entry.payload.size() <= options_.applied_whole_max) {
+    const bool shape = entry.type == consensus::EntryType::kShape;
+    if (unapplied_.empty() && !shape && !reshaping_ && entry.payload.size() <= options_.applied_whole_max) {
       size_t all = ~size_t{0};
       (void)apply_part(entry, all);
       continue;
@@ -61,13 +62,16 @@ void Replica::apply_later() {
 }
 
 void Replica::apply_some() {
-  if (installing_) return;  // end_install() goes on
+  if (changes_tablet()) return;  // it goes on afterwards
   size_t left = options_.operations_at_once;
-  while (!unapplied_.empty() && left > 0) {
+  bool held = false;  // by a split
+  while (!unapplied_.empty() && left > 0 && !held) {
     const consensus::Entry entry = unapplied_.front();
-    if (apply_part(entry, left)) unapplied_.pop_front();
+    const bool done = apply_part(entry, left);
+    if (done) unapplied_.pop_front();
+    held = !done && entry.type == consensus::EntryType::kShape;
   }
-  if (!unapplied_.empty()) apply_later();
+  if (!unapplied_.empty() && !held) apply_later();
   host_.touch(*this);
   if (log_.report_applied()) log_.carry_out();
 }
@@ -84,9 +88,11 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   } else {
     clock_.followed(entry.time_ms, host_.now());
   }
+  if (entry.type == consensus::EntryType::kShape) return apply_shape(entry, position);
   const auto data = entry.type == consensus::EntryType::kData ? DataEntry::decode(entry.payload.view()) : DataEntry();
-  if (!data) {
-    host_.replica_failed(*this, Error{ErrorCode::kCorruption, "an entry is too short"});
+  if (!data || entry.type > consensus::EntryType::kShape) {
+    skipped_ = true;
+    host_.replica_failed(*this, Error{ErrorCode::kCorruption, "an entry is malformed"});
     return true;
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
@@ -97,6 +103,7 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   const bool last = part.size() == operations.size();
   if (const auto applied = tablet_.apply_part(position, part, parts_applied_, last); !applied) {
     parts_applied_ = part_place_ = 0;
+    skipped_ = true;
     host_.replica_failed(*this, applied.error());
     return true;
   }

@@ -1,8 +1,10 @@
 // Commands on the leader: whether they run now, and what their replies wait for.
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "server/commands/arguments.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
@@ -34,10 +36,23 @@ void Replica::begin_turn() {
     evaluator_.reserve_versions(kMarkedVersions);
 }
 
-bool Replica::execute(const CommandCall& call, RespWriter& reply) {
-  begin_turn();
-  if (call.spec == &kCountKeysCommand) {
+// Commands of the nodes themselves. None: it is evaluated like those of clients.
+std::optional<bool> Replica::execute_inner(const CommandCall& call, RespWriter& reply) {
+  const bool counts = call.spec == &kCountKeysCommand || call.spec == &kCountGenerationCommand;
+  if (counts || call.spec == &kFlushGenerationCommand || call.spec->place == CommandPlace::kEverywhere) {
+    int64_t generation = 1;
+    if (is_internal(call.spec->name) && call.argv.size() > 1) (void)parse_integer(call.argv[1], generation);
+    if (std::cmp_greater(bounds_.generation, generation)) {
+      reply.raw(kReshaped);
+      return true;
+    }
+  }
+  if (counts) {
     count_keys(call);
+    return false;
+  }
+  if (call.spec == &kRequestCommand) {
+    host_.request(call.argv.back(), call.target);
     return false;
   }
   if (call.spec == &kRangeStatusCommand) {
@@ -56,6 +71,15 @@ bool Replica::execute(const CommandCall& call, RespWriter& reply) {
     reply.error("BUSY a node takes messages more slowly than they come; the message was not sent");
     return true;
   }
+  return std::nullopt;
+}
+
+bool Replica::execute(const CommandCall& call, RespWriter& reply) {
+  begin_turn();
+  if (is_internal(call.spec->name) || call.spec->place == CommandPlace::kEverywhere) {
+    if (const auto replied = execute_inner(call, reply)) return *replied;
+  }
+  load_.count(call.place.slot);
   if ((call.spec->flags & kDenyOom) != 0 && !can_store()) {
     reply.error(no_room_error());
     return true;

@@ -16,8 +16,13 @@
 #include "server/replica/command_call.h"
 
 namespace cairn::storage {
+struct AppliedPosition;
 class SharedLog;
 }  // namespace cairn::storage
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}  // namespace cairn::sharding
 
 namespace cairn::server {
 
@@ -53,6 +58,7 @@ class ReplicaHost {
   virtual uint64_t random() = 0;
   virtual uint32_t level() const = 0;  // of the cluster
   virtual storage::SharedLog& log() = 0;
+  virtual const consensus::LivenessView& liveness() const = 0;
   // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
   virtual void touch(Replica& replica) = 0;
   virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
@@ -75,6 +81,9 @@ class ReplicaHost {
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order
+  // The replica has reached an entry that splits it. The host splits the tablet, and calls Replica::end_reshape().
+  virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
+  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // of an operator, to group 0
   virtual void event(Replica& replica, const consensus::Event& event) = 0;
   virtual void replica_failed(Replica& replica, const Error& error) = 0;
   virtual bool has_room() const = 0;              // false: disk full, new writes are refused

@@ -125,6 +125,7 @@ class Daemon {
     shard_.router().hub().set_parameters(live_);
     apply(config_);
     data_net_.set_events(&shard_);
+    node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
     allow_huge_pages(huge_pages_.wanted());
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
@@ -372,6 +373,7 @@ class Daemon {
   }
 
   void shut_down() {
+    if (std::exchange(stopping_, true)) return;
     notify_manager("STOPPING=1");
     log_line(LogLevel::kInfo, "stopping: handing over leadership");
     clients_.stop_accepting();
@@ -468,6 +470,7 @@ class Daemon {
   CommandStats stats_;
   SpareMemory spare_memory_;
   HugePages huge_pages_;
+  bool stopping_ = false;
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_
   ClientServer clients_;

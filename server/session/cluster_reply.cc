@@ -140,7 +140,17 @@ void answer_links(const Topology& topology, RespWriter& reply) {
   }
 }
 
-// The node named by a subcommand's argument; null: an error was written.
+// It dials nobody.
+void answer_meet(const Topology& topology, Argv argv, RespWriter& reply) {
+  const auto is_there = [&](const TopologyNode& node) {
+    return node.host == argv[2] && std::to_string(node.port) == argv[3];
+  };
+  if (std::ranges::any_of(topology.nodes, is_there)) return reply.ok();
+  reply.error("ERR a node joins when it is started with --join and the peer address of a member");
+}
+
+}  // namespace
+
 const TopologyNode* named_node(const Topology& topology, std::string_view hex, RespWriter& reply) {
   for (const TopologyNode& node : topology.nodes) {
     if (node.hex_id == hex) return &node;
@@ -149,14 +159,13 @@ const TopologyNode* named_node(const Topology& topology, std::string_view hex, R
   return nullptr;
 }
 
-}  // namespace
-
 void answer_cluster(std::string_view subcommand, Argv argv, const Topology& topology, RespWriter& reply) {
-  if (!topology.cluster_mode) return reply.error("ERR This instance has cluster support disabled");
+  if (!topology.cluster_mode) return reply.error(kNoClusterSupport);
   if (subcommand == "SLOTS") return answer_slots(topology, reply);
   if (subcommand == "SHARDS") return answer_shards(topology, reply);
   if (subcommand == "NODES") return answer_nodes(topology, reply);
   if (subcommand == "INFO") return answer_info(topology, reply);
+  if (subcommand == "MEET") return answer_meet(topology, argv, reply);
   if (subcommand == "LINKS") return answer_links(topology, reply);
   if (subcommand == "REPLICAS" || subcommand == "SLAVES") {
     if (named_node(topology, argv[2], reply) != nullptr) reply.array(0);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <span>
 #include <string>
@@ -100,6 +101,11 @@ class CommandSink {
   // A replica of its range is on this node: it may answer connections that sent READONLY.
   virtual bool has_replica(KeyPlace /*place*/) const { return false; }
   virtual Topology topology() const = 0;
+
+  // Requests to group 0. `done` gets +OK, or an error.
+  using Done = std::function<void(std::string_view reply)>;
+  virtual void decommission(NodeId /*node*/, Done done) { done("-ERR this node has no cluster\r\n"); }
+  virtual void lead_one_more(Done done) { done("-ERR this node has no cluster\r\n"); }  // range
 
   // The leader of its range is on this node.
   virtual bool leads_here(KeyPlace /*place*/) const { return false; }

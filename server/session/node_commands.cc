@@ -4,12 +4,33 @@
 
 #include "base/version.h"
 #include "server/commands/command_info.h"
+#include "server/commands/key_access.h"
 #include "server/session/cluster_reply.h"
 #include "server/session/info_reply.h"
 #include "server/session/own_commands.h"
 
 namespace cairn::server {
 namespace {
+
+void forget(const OwnCall& call) {
+  const Topology topology = call.sink.topology();
+  if (!topology.cluster_mode) return call.reply.error(kNoClusterSupport);
+  const TopologyNode* node = named_node(topology, call.argv[2], call.reply);
+  if (node == nullptr) return;
+  if (node->id == topology.self) return call.reply.error("ERR a node cannot forget itself; ask another one");
+  call.answer_later([&sink = call.sink, id = node->id](ReplyDone done) { sink.decommission(id, std::move(done)); });
+}
+
+// No option skips the agreement of the majority.
+void failover(const OwnCall& call) {
+  const auto is_option = [](std::string_view word) {
+    return equals_ignoring_case(word, "FORCE") || equals_ignoring_case(word, "TAKEOVER");
+  };
+  if (call.sink.whole()) return call.reply.error(kNoClusterSupport);
+  if (call.argv.size() > 3 || (call.argv.size() == 3 && !is_option(call.argv[2])))
+    return call.reply.error(kSyntaxError);
+  call.answer_later([&sink = call.sink](ReplyDone done) { sink.lead_one_more(std::move(done)); });
+}
 
 void cluster(const OwnCall& call) {
   const std::string_view subcommand = call.subcommand_name();
@@ -70,6 +91,8 @@ void copies_now(const OwnCall& call) {
 constexpr OwnCommand kNodeAnswers[] = {
     {"ACL", [](const OwnCall& c) { answer_acl(c.subcommand_name(), c.argv, !c.sink.requirepass().empty(), c.reply); }},
     {"CLUSTER", cluster},
+    {"CLUSTER FAILOVER", failover},
+    {"CLUSTER FORGET", forget},
     {"COMMAND", [](const OwnCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
     {"INFO", info},
     {"LATENCY", latency},

@@ -301,7 +301,10 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
     return reject(wrong_arity(full_name(*spec, subcommand)));
   }
   if (!authenticated() && !(spec->flags & kNoAuth)) return reject("NOAUTH Authentication required.");
-  if (spec->level > kFirstLevel && spec->level > sink_.level()) return reject(needs_level(spec->name));
+  if (spec->level > kFirstLevel && spec->level > sink_.level()) {
+    return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
+                                     : needs_level(spec->name));
+  }
   if (client_.subscribed && !may_run_subscribed(*spec)) {
     return reject("ERR Can't execute '" + full_name(*spec, subcommand) +
                   "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");

@@ -6,9 +6,12 @@
 #include <vector>
 
 #include "server/cluster/peer_frames.h"
+#include "server/cluster/range_facts.h"
 #include "server/cluster/relay.h"
+#include "server/cluster/requests.h"
 #include "server/cluster/snapshot_frames.h"
 #include "server/net/peer_wire.h"
+#include "server/replica/shape_entry.h"
 #include "test/fuzz/check.h"
 
 using namespace cairn;
@@ -48,6 +51,10 @@ void decode_all(std::string_view payload) {
   round_trip<SnapshotChunkFrame>(payload, "snapshot chunk");
   round_trip<SnapshotReplyFrame>(payload, "snapshot reply");
   round_trip<SnapshotRequestFrame>(payload, "snapshot request");
+  round_trip<SnapshotResumeFrame>(payload, "snapshot resume");
+  round_trip<RangeFactsFrame>(payload, "range facts");
+  round_trip<Request>(payload, "request");
+  round_trip<ShapeEntry>(payload, "shape");
   round_trip<JoinFrame>(payload, "join");
   round_trip<JoinReplyFrame>(payload, "join reply");
   round_trip<LifeFrame>(payload, "life");

@@ -1,20 +1,20 @@
 "use strict";
 // The console asks the node that served it, every two seconds, and keeps nothing but the last two minutes in memory.
 
-const PERIOD_MS = 2000, HISTORY = 60, WINDOW = 5, RANGES_EVERY = 2, RANGES_MAX = 5000, ROWS = 50;
+const PERIOD_MS = 2000, HISTORY = 60, WINDOW = 5, RANGES_EVERY = 2, RANGES_MAX = 5000, ROWS = 50, DECISIONS = 8;
 const $ = (id) => document.getElementById(id);
 const state = {
   token: null, samples: [], history: {}, ranges: [], nodes: [], order: new Map(), sort: ["id", 1], rows: ROWS,
-  found: null, turn: 0, failures: 0, running: false,
+  found: null, turn: 0, asked: 0, decided: 0, failures: 0, running: false,
 };
 
 class Unauthorized extends Error {}
 
 // ---- asking ----
 
-async function ask(path) {
+async function ask(path, method = "GET") {
   const headers = state.token ? { Authorization: "Bearer " + state.token } : {};
-  const reply = await fetch(path, { headers, cache: "no-store", credentials: "omit" });
+  const reply = await fetch(path, { method, headers, cache: "no-store", credentials: "omit" });
   if (reply.status === 401) throw new Unauthorized();
   if (!reply.ok) {
     const problem = await reply.json().catch(() => ({}));
@@ -114,6 +114,7 @@ function age(s) {
   return Math.floor(s / 86400) + " days";
 }
 const count = (n, one, many) => plain.format(n) + " " + (n === 1 ? one : many || one + "s");
+const sentence = (text) => text[0].toUpperCase() + text.slice(1);
 
 function make(tag, className, text) {
   const element = document.createElement(tag);
@@ -171,7 +172,7 @@ function showHealth(cluster) {
     `${count(cluster.ranges.total, "range")}, ${cluster.keyspaces[0].replication_factor} replicas each. ${spare}`;
   $("messages").replaceChildren(...cluster.messages.map((m) => {
     const item = make("li", m.severity);
-    item.append(make("b", "", m.text[0].toUpperCase() + m.text.slice(1)), make("span", "", m.hint));
+    item.append(make("b", "", sentence(m.text)), make("span", "", m.hint));
     return item;
   }));
   $("whoami").textContent = `node ${cluster.node} of cluster ${cluster.id.slice(0, 8)}`;
@@ -272,18 +273,22 @@ function factLines({ facts, state }) {
 }
 
 function showNodes(nodes, led) {
+  const all = nodes.reduce((sum, n) => sum + n.bytes_held, 0), share = (node) => (all ? node.bytes_held / all : 0);
   $("n-nodes").textContent = count(nodes.length, "member");
   $("nodes").replaceChildren(...nodes.map((node) => {
     const card = make("div", "node" + (node.state === "reachable" ? "" : " down"));
     const name = make("div", "name");
     name.append(make("i", "swatch " + colour(node.id)), make("span", "", "Node " + node.id));
     if (node.self) name.append(make("em", "", "this one"));
+    if (node.membership !== "up") name.append(make("span", "tag " + node.membership, node.membership));
     if (node.disk_full) name.append(make("span", "tag damaged", "disk full"));
     name.append(make("span", "tag " + node.state, node.state === "reachable" ? "up" : "down"));
     const list = make("dl");
     const facts = [["Clients", node.client_addr]];
     if (node.state !== "reachable") facts.push(["Down since", node.down_since ? clock(node.down_since) : "before this node started"]);
-    facts.push(["Leads", `${led.get(node.id) || 0} of its ${count(node.ranges_held, "range")}`], ...factLines(node));
+    facts.push(["Leads", `${led.get(node.id) || 0} of its ${count(node.ranges_held, "range")}`]);
+    facts.push(["Share", `${bytes(node.bytes_held).join(" ")}, ${Math.round(100 * share(node))} % of all copies`], ...factLines(node));
+    if (node.zone) facts.push(["Zone", node.zone]);
     facts.push(["Starts", node.incarnation || "not heard of"]);
     for (const [term, value] of facts) list.append(make("dt", "", term), make("dd", "", value));
     list.append(make("dt", "", "Admin"));
@@ -297,7 +302,10 @@ function showNodes(nodes, led) {
       there.append(link);
     }
     list.append(there);
-    card.append(name, list);
+    const meter = make("div", "meter"), bar = make("i");
+    bar.style.width = (100 * share(node)).toFixed(1) + "%";
+    meter.append(bar);
+    card.append(name, list, meter, nodeButtons(node));
     return card;
   }));
 }
@@ -327,18 +335,135 @@ function showSlots(ranges, led) {
   }));
 }
 
+function showHeat(ranges) {
+  const users = ranges.filter((r) => r.slots).sort((a, b) => a.slots[0] - b.slots[0]);
+  const pieces = [];
+  for (const range of users) {
+    // With many ranges, neighbours are drawn as one.
+    const last = pieces[pieces.length - 1];
+    if (last && users.length > 256 && range.slots[1] - last.from < 64) {
+      last.to = range.slots[1];
+      last.load += range.commands_per_s;
+    } else {
+      pieces.push({ from: range.slots[0], to: range.slots[1], load: range.commands_per_s });
+    }
+  }
+  const density = (p) => p.load / (p.to - p.from + 1), most = Math.max(0, ...pieces.map(density));
+  const scale = Math.max(most, 4 * pieces.reduce((sum, p) => sum + p.load, 0) / 16384);  // an even load stays pale
+  $("heat").replaceChildren(...pieces.map((p) => {
+    const bar = make("i");
+    bar.style.flexGrow = String(p.to - p.from + 1);
+    bar.style.opacity = (0.04 + (most ? 0.96 * density(p) / scale : 0)).toFixed(2);
+    bar.title = `slots ${p.from}–${p.to}: ${short(p.load)} commands/s`;
+    return bar;
+  }));
+  const hottest = pieces.find((p) => most && density(p) === most);
+  $("heat-sub").textContent = hottest ? `Load for each slot. The hottest are ${hottest.from}–${hottest.to}, with ${short(hottest.load)} commands/s.` : "No load.";
+}
+
 function showJobs(jobs) {
   $("jobs-card").hidden = jobs.length === 0;
-  $("n-jobs").textContent = count(jobs.length, "job") + " on this node";
+  $("n-jobs").textContent = count(jobs.length, "job");
   $("jobs").replaceChildren(...jobs.map((job) => {
-    const line = make("div", "job"), share = job.progress.total ? job.progress.done / job.progress.total : 0;
-    const text = job.kind === "snapshot_send" ? `Snapshot of range ${job.range} to node ${job.node}` : `Snapshot of range ${job.range} from node ${job.node}`;
+    const line = make("div", "job " + job.state), { done, total, unit } = job.progress;
     const meter = make("div", "meter"), bar = make("i");
-    bar.style.width = (100 * share).toFixed(1) + "%";
+    bar.style.width = (total ? 100 * done / total : 0).toFixed(1) + "%";
     meter.append(bar);
-    line.append(make("span", "", text), meter, make("span", "count", bytes(job.progress.done).join(" ") + " of " + bytes(job.progress.total).join(" ")));
+    const amount = unit === "bytes" ? bytes(done).join(" ") + " of " + bytes(total).join(" ") : `${done} of ${count(total, "range")}`;
+    line.append(make("span", "", sentence([job.text, ...job.blocked_by].join("; "))), meter, make("span", "count", amount));
     return line;
   }));
+}
+
+function showDecisions(decisions) {
+  $("decisions-card").hidden = decisions.length === 0;
+  $("decisions").replaceChildren(...decisions.slice(0, DECISIONS).map((d) => {
+    const item = make("li");
+    item.append(make("span", "count", age(Math.max(0, (Date.now() - d.at_ms) / 1000)) + " ago"), make("span", "count", d.by), make("span", "", sentence(d.text)));
+    return item;
+  }));
+}
+
+// ---- requests of the operator ----
+
+function openAsker(name, choices) {
+  $("asker-name").textContent = name;
+  $("asker-choices").replaceChildren(...choices);
+  $("asker-yes").disabled = true;
+  $("asker").showModal();
+}
+
+function tell(text, wrong) {
+  $("asker-text").textContent = text;
+  $("asker-text").className = wrong ? "wrong" : "";
+}
+
+// Says first what would happen. `choices`: parameter -> ids of nodes.
+function propose(name, path, choices = {}) {
+  const selects = Object.entries(choices).map(([parameter, ids]) => {
+    const select = make("select");
+    select.name = parameter;
+    select.append(...ids.map((id) => new Option("node " + id, id)));
+    select.addEventListener("change", () => send(true));
+    return select;
+  });
+  async function send(dry) {
+    const query = new URLSearchParams([...selects.map((s) => [s.name, s.value]), ["dry_run", dry]]), turn = ++state.asked;
+    $("asker-yes").disabled = true;
+    tell("Asking…");
+    try {
+      const { effect } = await (await ask(path + "?" + query, "POST")).json();
+      if (turn !== state.asked) return;
+      tell(sentence(effect) + ".");
+      $("asker-yes").disabled = !dry;
+      if (dry) return;
+      state.turn = 0;
+      $("asker").close();
+    } catch (error) {
+      if (turn === state.asked) tell(sentence(error.message || "the token is no longer accepted") + ".", true);
+    }
+  }
+  $("asker-form").onsubmit = (event) => { event.preventDefault(); send(false); };
+  $("asker-yes").hidden = false;
+  openAsker(name, selects.map((select) => {
+    const label = make("label", "", select.name + " ");
+    label.append(select);
+    return label;
+  }));
+  selects.every((s) => s.value) ? send(true) : tell("There is no other node for it.", true);
+}
+
+// `actions`: [word, path, choices].
+function buttons(what, actions) {
+  const row = make("div", "acts");
+  row.append(...actions.map(([word, path, choices]) => {
+    const button = make("button", "act", word);
+    button.setAttribute("aria-label", `${word} ${what}`);
+    button.addEventListener("click", () => propose(`${word} ${what}`, path, choices));
+    return button;
+  }));
+  return row;
+}
+
+function nodeButtons({ id, membership }) {
+  const path = `/v1/nodes/${id}/`, first = membership === "up" ? ["Drain", path + "drain"] : ["Resume", path + "resume"];
+  return buttons("node " + id, membership === "lost" ? [] : membership === "leaving" ? [first] : [first, ["Decommission", path + "decommission"]]);
+}
+
+function rangeButtons(range) {
+  const path = `/v1/ranges/${range.id}/`, holders = range.replicas.map((r) => r.node);
+  const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
+  return buttons("range " + range.id, range.slots ? [
+    ["Split", path + "split"], ["Merge", path + "merge"], ["Move", path + "move", { from: holders, to: others }],
+    ["Transfer", path + "transfer", { to: holders.filter((id) => !range.leader || id !== range.leader.node) }]] : []);
+}
+
+function explainJoin() {
+  const member = state.nodes.find((n) => n.self);
+  ++state.asked;
+  $("asker-yes").hidden = true;
+  tell(`Start cairnd on the new machine, with an empty data directory and this cluster's peer.secret:\n\ncairnd start --config cairn.yaml --join ${member.peer_addr}\n\nIt then takes its share of copies and leaderships by itself.`);
+  openAsker("Add a node", []);
 }
 
 function showSlow(commands) {
@@ -358,6 +483,7 @@ const farthest = (range) => Math.max(0, ...range.replicas.map((r) => r.lag));
 const ORDER = {
   id: (r) => r.id, slot: (r) => (r.slots ? r.slots[0] : -1), state: (r) => ["damaged", "leaderless", "degraded", "healthy"].indexOf(r.state),
   leader: (r) => (r.leader ? r.leader.node : -1), lag: farthest, commit: (r) => r.commit, size: (r) => r.size_bytes,
+  load: (r) => r.commands_per_s,
 };
 
 function fits(range, words, wantedState) {
@@ -390,7 +516,9 @@ function rangeRow(range) {
   }
   replicas.append(list);
   row.append(tag, leader, replicas, make("td", "num", range.leader ? short(farthest(range)) : "–"),
-             make("td", "num", plain.format(range.commit)), make("td", "num", bytes(range.size_bytes).join(" ")));
+             make("td", "num", plain.format(range.commit)), make("td", "num", bytes(range.size_bytes).join(" ")),
+             make("td", "num", short(range.commands_per_s) + "/s"), make("td"));
+  row.lastChild.append(rangeButtons(range));
   return row;
 }
 
@@ -426,10 +554,13 @@ function showGate(wrong) {
 }
 
 async function turn() {
-  const [cluster, nodes, jobs, slow, text] = await Promise.all(
-    [askJson("/v1/cluster"), askJson("/v1/nodes"), askJson("/v1/jobs"), askJson("/v1/node/slow-commands?limit=10"), ask("/metrics").then((r) => r.text())]);
+  const [cluster, nodes, jobs, decisions, slow, text] = await Promise.all(
+    [askJson("/v1/cluster"), askJson("/v1/nodes"), askJson("/v1/jobs"), askJson("/v1/balancer/decisions"),
+     askJson("/v1/node/slow-commands?limit=10"), ask("/metrics").then((r) => r.text())]);
   const now = { at: performance.now(), metrics: parseMetrics(text) };
-  if (state.turn++ % RANGES_EVERY === 0) state.ranges = await askRanges();
+  const decided = decisions.length ? decisions[0].at_ms : 0, moving = jobs.length > 0 || decided !== state.decided;
+  state.decided = decided;
+  if (state.turn++ % RANGES_EVERY === 0 || moving) state.ranges = await askRanges();
   state.samples.push(now);
   if (state.samples.length > WINDOW + 1) state.samples.shift();
   state.nodes = nodes;
@@ -440,7 +571,9 @@ async function turn() {
   showFigures(now);
   showNodes(nodes, led);
   showSlots(state.ranges, led);
+  showHeat(state.ranges);
   showJobs(jobs);
+  showDecisions(decisions);
   showSlow(slow);
   showRanges();
   connection(true, "live · up " + age(total(now.metrics, "cairn_uptime_seconds")));
@@ -465,7 +598,7 @@ async function run() {
         state.failures += 1;
         const text = error instanceof TypeError ? "the node does not answer" : error.message;
         connection(false, text);
-        $("loading").textContent = text[0].toUpperCase() + text.slice(1) + ". Asking again…";
+        $("loading").textContent = sentence(text) + ". Asking again…";
         $("loading").className = "notice error";
         state.samples = [];  // rates across a gap would be wrong
       }
@@ -504,6 +637,8 @@ for (const link of document.querySelectorAll("footer nav a")) {
     $("viewer").showModal();
   });
 }
+$("join").addEventListener("click", explainJoin);
+$("asker-no").addEventListener("click", () => $("asker").close());
 $("search").addEventListener("input", () => { state.rows = ROWS; showRanges(); });
 $("state").addEventListener("change", () => { state.rows = ROWS; showRanges(); });
 $("by-key").addEventListener("submit", findKey);
@@ -512,7 +647,7 @@ $("more").addEventListener("click", () => { state.rows += 4 * ROWS; showRanges()
 for (const head of document.querySelectorAll("th[data-sort]")) {
   head.addEventListener("click", () => {
     const key = head.dataset.sort;
-    state.sort = [key, state.sort[0] === key ? -state.sort[1] : (key === "lag" || key === "size" || key === "commit" ? -1 : 1)];
+    state.sort = [key, state.sort[0] === key ? -state.sort[1] : (["lag", "size", "commit", "load"].includes(key) ? -1 : 1)];
     showRanges();
   });
 }

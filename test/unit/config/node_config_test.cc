@@ -235,7 +235,7 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
                               : key.kind == KeyKind::kBool     ? "true"
                               : key.kind == KeyKind::kBytes    ? "32MiB"
                               : key.kind == KeyKind::kDuration ? (key.low > kMillisecond ? "1s" : "1ms")
-                              : key.kind == KeyKind::kCount    ? "2"
+                              : key.kind == KeyKind::kCount    ? std::to_string(std::max<uint64_t>(key.low, 2))
                               : key.kind == KeyKind::kChoice   ? std::string(key.range.substr(0, key.range.find(' ')))
                                                                : std::string(16, 'x');
     std::vector<std::pair<std::string, std::string>> flags{{"data_dir", "d"}};

@@ -113,7 +113,7 @@ TEST_CASE("a node with a full disk leads nothing, others take the writes, and it
   full.fill_disk(false);
   c.wait([&] { return c.led_by(full) >= 2; }, "the node with room to lead again", 60 * kSecond);
   c.wait([&] { return full->health().summary().messages.empty(); }, "all to be well");
-  CHECK(advertised(full, {1}));
+  c.wait([&] { return advertised(full, {1}); }, "the node to learn of its slots", kSecond);
 }
 
 TEST_CASE("with one disk full and another node down, reads go on and writes are refused with the reason") {
@@ -175,4 +175,31 @@ TEST_CASE("a node starts on a full disk, and gives its reserve up for that") {
   node.running = &c.h.start(options);
   c.wait([&] { return node->ready(nullptr); }, "the node");
   CHECK(c.ask(node, {"GET", "k"}) == "$1\r\nv\r\n");
+}
+
+TEST_CASE("a follower without memory for entries learns of a new leader") {
+  test::UnwellNodes c(3, 3, [](NodeOptions& o) {
+    o.ranges = 1;
+    o.store.memtable_bytes = 16 << 10;
+    o.store.memtable_budget_bytes = 64 << 10;
+  });
+  test::UnwellNode& leader = *c.leader_of({1});
+  const auto first = static_cast<size_t>(&leader - c.nodes.data());
+  test::UnwellNode& stuck = c.nodes[(first + 1) % 3];
+  storage::FaultPolicy policy;
+  policy.fail = [](storage::FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op == storage::FileOp::kWrite && path.contains("/sst/")) return Error{ErrorCode::kNoSpace, path};
+    return std::nullopt;
+  };
+  stuck.disk->set_policy(std::move(policy));
+  for (int i = 0; stuck->shard(0).store().has_memory(); ++i) {
+    REQUIRE(i < 1000);
+    REQUIRE(c.ask(leader, {"SET", "k" + std::to_string(i), std::string(2000, 'v')}) == "+OK\r\n");
+  }
+  const NodeId next = c.nodes[(first + 2) % 3]->identity().node;
+  leader->shard(0).hand_over(*leader->replicas().at({1}), next);
+  c.h.run_for(20 * kMillisecond);
+  REQUIRE(leader->replicas().at({1})->core().term() == stuck->replicas().at({1})->core().term());
+  CHECK(stuck->replicas().at({1})->core().leader().value != 0);
+  CHECK(c.ask(stuck, {"STRLEN", "k0"}) == ":2000\r\n");
 }

@@ -11,6 +11,8 @@ namespace {
 struct PlannedCluster {
   Directory directory;
   consensus::Status group0;
+  config::NodeSettings settings;
+  FactsByRange reports;
   PlannerFacts facts;
   Planner planner;
 
@@ -19,6 +21,8 @@ struct PlannedCluster {
     facts.now = kSecond;
     facts.directory = &directory;
     facts.group0 = &group0;
+    facts.settings = &settings;
+    facts.ranges = &reports;
     group0.configuration.voters = {{NodeId{1}, ReplicaId{1}}};
   }
   void found(uint32_t nodes, uint32_t ranges) {
@@ -135,7 +139,7 @@ TEST_CASE("slots of a node that is away, leaves or has a full disk are advertise
   const PlannedNode before{.reachable = true, .hears = {NodeId{1}}};
   CHECK(c.idle());  // it may be a moment only
   c.facts.now += kSecond;
-  CHECK(std::get<SystemRows>(c.next()).event == "slot map version 2");
+  CHECK(std::get<SystemRows>(c.next()).events.back() == "slot map version 2");
   CHECK(c.owned(2) == 0);
   node = before;
   CHECK(c.idle());
@@ -149,7 +153,7 @@ TEST_CASE("slots of a node that is away, leaves or has a full disk are advertise
 TEST_CASE("the level rises when all members have been able to read it for the delay") {
   PlannedCluster c;
   c.complete();
-  c.facts.upgrade_delay = 10 * kSecond;
+  c.settings.upgrade_delay = 10 * kSecond;
   const auto level_after = [&](Duration time) {
     (void)c.next();
     c.facts.now += time;

@@ -1,0 +1,32 @@
+#include "server/cluster/range_facts.h"
+
+#include "server/cluster/frame_codec.h"
+
+namespace cairn::server {
+
+std::string RangeFactsFrame::encode() const {
+  std::string out = begin(FrameKind::kRangeFacts);
+  put_bytes(out, zone);
+  put_varint(out, ranges.size());
+  for (const auto& [range, facts] : ranges) {
+    for (const uint64_t number : {range.value, facts.generation, facts.bytes, facts.load, facts.hot_split})
+      put_varint(out, number);
+    put_u8(out, facts.healthy ? 1 : 0);
+  }
+  return out;
+}
+
+std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kRangeFacts)) return std::nullopt;
+  RangeFactsFrame f;
+  f.zone = in.bytes();
+  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
+    RangeFacts& facts = f.ranges[in.number<RangeIdTag>()];
+    for (uint64_t* number : {&facts.generation, &facts.bytes, &facts.load, &facts.hot_split}) *number = in.varint();
+    facts.healthy = in.u8() != 0;
+  }
+  return finish(in, std::move(f));
+}
+
+}  // namespace cairn::server

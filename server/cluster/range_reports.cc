@@ -1,0 +1,96 @@
+#include "server/cluster/range_reports.h"
+
+#include <algorithm>
+
+#include "server/cluster/node.h"
+#include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kMeasureEvery = kSecond;
+constexpr Duration kMeasureUnwellEvery = 100 * kMillisecond;  // the planner waits for it
+constexpr Duration kTellAllEvery = 10 * kSecond;              // frames may be lost
+constexpr uint64_t kHealthyLag = 1024;                        // entries
+constexpr uint64_t kNewsShare = 50;                           // a figure that has changed by less is not told
+
+bool differ(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b) > std::max(a, b) / kNewsShare; }
+}  // namespace
+
+void RangeReports::tick(Instant now) {
+  const NodeState& state = node_.state_;
+  if (!state.directory_loaded || state.identity.node.value == 0) return;
+  RangeFactsFrame frame{state.options.zone, {}};
+  for (Replica* replica : node_.attended()) {
+    if (replica->range() != kSystemRange && replica->leads()) measure(*replica, now, frame.ranges);
+  }
+  const bool all = now >= tell_all_at_;
+  if (all) {
+    tell_all_at_ = now + kTellAllEvery;
+    std::erase_if(measured_, [&](const auto& entry) {
+      const Replica* replica = node_.find_replica(entry.first);
+      return replica == nullptr || replica->core().role() != consensus::Role::kLeader;
+    });
+    for (const auto& [range, known] : measured_) frame.ranges.emplace_hint(frame.ranges.end(), range, known.told);
+    std::erase_if(facts_,
+                  [&](const auto& entry) { return !node_.shard_of(entry.first).ranges().map().has(entry.first); });
+  }
+  if (!all && frame.ranges.empty()) return;
+  const std::string bytes = frame.encode();
+  for (const auto& [id, record] : state.directory.nodes()) {
+    if (id != state.identity.node && node_.peer(id).reachable) node_.send(id, bytes);
+  }
+  take(state.identity.node, std::move(frame));
+}
+
+void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
+  const auto [entry, first] = measured_.try_emplace(replica.range());
+  Measured& known = entry->second;
+  const sharding::RangeDescriptor& shape = replica.shape();
+  const bool anew = first || known.term != replica.core().term() || known.told.generation != shape.generation;
+  if (!anew && now < known.at + (known.told.healthy ? kMeasureEvery : kMeasureUnwellEvery)) return;
+  const storage::TabletStats stats = replica.tablet().stats();
+  const uint64_t commands = replica.load().commands();
+  RangeFacts facts{shape.generation, stats.amplification.live_bytes + stats.memtable_bytes};
+  facts.load = anew ? 0 : (commands - std::min(commands, known.commands)) * kMillisecond / ((now - known.at) / 1000);
+  facts.healthy = healthy(replica);
+  const NodeOptions& options = node_.state_.options;
+  known.hot_since = facts.load > options.split_load ? std::min(known.hot_since, known.at) : kNever;
+  if (known.hot_since != kNever && now >= known.hot_since + options.split_load_time) {
+    facts.hot_split = replica.load().middle(shape.first_slot, shape.last_slot);
+  }
+  known.at = now;
+  known.commands = commands;
+  known.term = replica.core().term();
+  const RangeFacts& told = known.told;
+  if (anew || differ(facts.bytes, told.bytes) || differ(facts.load, told.load) || facts.healthy != told.healthy ||
+      facts.hot_split != told.hot_split) {
+    news[replica.range()] = known.told = facts;
+  }
+}
+
+bool RangeReports::healthy(const Replica& replica) const {
+  const consensus::Status status = replica.core().status();
+  return std::ranges::all_of(status.peers, [&](const consensus::PeerStatus& peer) {
+    const NodeId node = peer.member.node;
+    return node_.peer(node).reachable && !peer.snapshotting && !peer.probing && !peer.suspect &&
+           peer.match.value + kHealthyLag >= status.last_index.value &&
+           node_.health_.takes_leadership(node, replica.range());
+  });
+}
+
+void RangeReports::on_frame(NodeId from, std::string_view frame) {
+  if (auto decoded = RangeFactsFrame::decode(frame)) take(from, std::move(*decoded));
+}
+
+void RangeReports::take(NodeId from, RangeFactsFrame frame) {
+  ++version_;
+  zones_[from] = std::move(frame.zone);
+  for (auto& [range, facts] : frame.ranges) {
+    facts.leader = from;
+    RangeFacts& known = facts_[range];
+    if (facts.generation >= known.generation) known = facts;
+  }
+}
+
+}  // namespace cairn::server

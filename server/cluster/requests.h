@@ -1,0 +1,57 @@
+// What operators and ranges ask of the leader of group 0 (docs/formats/system-range.md).
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/codec.h"
+#include "base/types.h"
+#include "storage/version/position.h"
+
+namespace cairn::server {
+
+struct Request {
+  enum class Kind : uint8_t {
+    kCarriedOut,    // the replica of `range` on `node` has carried out the order `serial`, and stands at `position`
+    kSplit,         // `range`, before `slot`; 0: in the middle
+    kMerge,         // `range`, with its right neighbour
+    kMove,          // the replica of `range` on `from`, to `node`
+    kTransfer,      // the leadership of `range`, to `node`
+    kDrain,         // `node`
+    kResume,        // `node`, after a drain or in a decommission
+    kDecommission,  // `node`
+  };
+  Kind kind = Kind::kCarriedOut;
+  RangeId range = {};
+  NodeId node = {}, from = {};
+  uint64_t slot = 0;
+  uint64_t serial = 0;
+  storage::AppliedPosition position = {};
+
+  std::string encode() const {
+    std::string out;
+    put_u8(out, static_cast<uint8_t>(kind));
+    for (const uint64_t number : {range.value, node.value, from.value, slot, serial, position.index.value,
+                                  position.term.value, position.version_counter}) {
+      put_varint(out, number);
+    }
+    return out;
+  }
+  // Bytes behind the known fields are those of a later version.
+  static std::optional<Request> decode(std::string_view bytes) {
+    Decoder in(bytes);
+    Request r{static_cast<Kind>(in.u8())};
+    for (uint64_t* number : {&r.range.value, &r.node.value, &r.from.value, &r.slot, &r.serial, &r.position.index.value,
+                             &r.position.term.value, &r.position.version_counter}) {
+      *number = in.varint();
+    }
+    return in.ok() && r.kind <= Kind::kDecommission ? std::optional(r) : std::nullopt;
+  }
+};
+
+// The codes of the errors that refuse one.
+inline constexpr std::string_view kNoSuchThing = "-NOTFOUND ", kCannotBe = "-CONFLICT ";
+
+}  // namespace cairn::server

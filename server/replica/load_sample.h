@@ -1,0 +1,43 @@
+// How many commands a range has served, and where its load divides. Pure.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <vector>
+
+namespace cairn::server {
+
+class LoadSample {
+ public:
+  void count(uint16_t slot) {
+    if (++commands_ % kEvery == 0) slots_.at(commands_ / kEvery % kKept) = slot;
+  }
+  uint64_t commands() const { return commands_; }
+
+  // The slot from which on about half of the recent commands in [first, last] lie. 0: a split would not help, because
+  // one slot has nearly all of them.
+  uint32_t middle(uint32_t first, uint32_t last) const {
+    if (commands_ < kEvery * kKept) return 0;
+    std::vector<uint16_t> sorted;
+    std::ranges::copy_if(slots_, std::back_inserter(sorted),
+                         [&](uint16_t slot) { return slot >= first && slot <= last; });
+    std::ranges::sort(sorted);
+    size_t best = 0, smaller_side = kKept / kSmallestShare;
+    for (size_t below = 1; below < sorted.size(); ++below) {
+      const size_t side = std::min(below, sorted.size() - below);
+      if (sorted[below] == sorted[below - 1] || side <= smaller_side) continue;
+      best = below;
+      smaller_side = side;
+    }
+    return best == 0 ? 0 : sorted[best];
+  }
+
+ private:
+  static constexpr uint64_t kEvery = 61;  // a prime, so that it does not fall in step with a pipeline
+  static constexpr size_t kKept = 64, kSmallestShare = 5;
+  uint64_t commands_ = 0;
+  std::array<uint16_t, kKept> slots_{};
+};
+
+}  // namespace cairn::server
