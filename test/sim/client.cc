@@ -57,7 +57,9 @@ size_t SimClient::record(OpKind kind, const std::string& key, const std::string&
 
 bool SimClient::connect() {
   if (session_) return true;
-  SimMachine& machine = *machines_[world_.random.below(machines_.size())];
+  size_t chosen = world_.random.below(machines_.size());
+  while (machines_[chosen]->retired) chosen = world_.random.below(machines_.size());
+  SimMachine& machine = *machines_[chosen];
   if (!machine.running() || machine.node()->draining()) return false;
   machine_ = &machine;
   server::SessionOptions options;

@@ -17,7 +17,13 @@ void Invariants::after_turn(SimMachine& machine) {
   server::Node* node = machine.node();
   if (node == nullptr) return;
   std::map<RangeId, Seen>& seen_here = seen_[&machine];
-  const std::map<RangeId, Term>& votes = voted_[&machine];
+  const auto& votes = voted_[&machine];
+  std::erase_if(seen_here, [&](const auto& entry) {
+    const auto now = node->replicas().find(entry.first);
+    const bool gone = now == node->replicas().end() || now->second->id() != entry.second.replica;
+    if (gone) replica_gone(machine, entry.first, entry.second.replica);
+    return gone;
+  });
   for (const auto& [id, replica] : node->replicas()) {
     const auto& core = replica->core();
     const auto& tablet = replica->tablet();
@@ -30,7 +36,7 @@ void Invariants::after_turn(SimMachine& machine) {
           machine.address(), id.value, core.first_index().value, core.last_index().value, core.commit_index().value,
           tablet.applied().index.value, core.term().value));
     }
-    const auto vote = votes.find(id);
+    const auto vote = votes.find({id, replica->id()});
     if (vote != votes.end() && core.term() < vote->second && !machine.fragile)
       fail(fmt::format("{}: range {} voted in term {} and forgot it", machine.address(), id.value, vote->second.value));
     if (core.term() < seen.term) fail(fmt::format("{}: term of range {} went back", machine.address(), id.value));
@@ -40,8 +46,18 @@ void Invariants::after_turn(SimMachine& machine) {
       fail(fmt::format("{}: applied index of range {} went back", machine.address(), id.value));
     if (tablet.flushed().index > tablet.applied().index)
       fail(fmt::format("{}: flushed > applied in range {}", machine.address(), id.value));
-    seen = {core.term(), core.commit_index(), tablet.applied().index, tablet.flushed().index};
+    seen = {core.term(),
+            core.commit_index(),
+            tablet.applied().index,
+            tablet.flushed().index,
+            replica->id(),
+            first_look ? world_.now() : seen.since};
+    if (replica->blank() && core.last_index().value == 0 && !core.configuration().voters.empty()) {
+      fail(fmt::format("{}: the blank replica of range {} knows voters", machine.address(), id.value));
+    }
     if (core.role() != consensus::Role::kLeader) continue;
+    if (replica->blank()) fail(fmt::format("{}: a blank replica leads range {}", machine.address(), id.value));
+    if (replica->shape().generation > 1 && world_.now() < seen.since + kSecond) check_slots(machine, *replica);
     const auto [at, fresh] = leaders_.try_emplace({id, core.term()}, machine.address());
     if (!fresh && at->second != machine.address()) {
       fail(fmt::format("range {} has two leaders in term {}: {} and {}", id.value, core.term().value, at->second,
@@ -60,10 +76,42 @@ void Invariants::after_turn(SimMachine& machine) {
   }
 }
 
+// A range that is new must not serve beside the one that it came from.
+void Invariants::check_slots(SimMachine& machine, const server::Replica& replica) {
+  if (!replica.leads() || !replica.core().may_serve(machine.clock().now()) || machine.paused()) return;
+  const sharding::RangeDescriptor& own = replica.shape();
+  for (const auto& other : machines_) {
+    if (!other->running() || other->paused()) continue;
+    for (const auto& [id, theirs] : other->node()->replicas()) {
+      const sharding::RangeDescriptor& shape = theirs->shape();
+      if (id == own.id || id == server::kSystemRange || shape.last_slot < own.first_slot ||
+          own.last_slot < shape.first_slot)
+        continue;
+      if (theirs->leads() && theirs->core().may_serve(other->clock().now())) {
+        fail(fmt::format("range {} on {} and range {} on {} serve the same slots", own.id.value, machine.address(),
+                         id.value, other->address()));
+      }
+    }
+  }
+}
+
+void Invariants::replica_gone(SimMachine& machine, RangeId range, ReplicaId replica) {
+  if (machine.node()->directory().find_range(range) == nullptr) return;  // it has merged
+  for (const auto& other : machines_) {
+    if (!other->running() || other->paused()) continue;
+    const auto leader = other->node()->replicas().find(range);
+    if (leader == other->node()->replicas().end() || !leader->second->core().may_serve(other->clock().now())) continue;
+    const consensus::Member* member = leader->second->core().configuration().find(machine.node()->identity().node);
+    if (member != nullptr && member->replica == replica) {
+      fail(fmt::format("{} has destroyed its replica of range {}, which is a member", machine.address(), range.value));
+    }
+  }
+}
+
 void Invariants::machine_gone(SimMachine& machine) { seen_.erase(&machine); }
 
-void Invariants::vote_left(const SimMachine& machine, RangeId range, Term term) {
-  Term& known = voted_[&machine][range];
+void Invariants::vote_left(const SimMachine& machine, RangeId range, ReplicaId replica, Term term) {
+  Term& known = voted_[&machine][{range, replica}];
   known = std::max(known, term);
 }
 

@@ -17,7 +17,7 @@ class Invariants {
   void after_turn(SimMachine& machine);
   void machine_gone(SimMachine& machine);
   // A vote has left `machine`: whatever happens to it, it must remember the term (raft 5.2: votes are durable first).
-  void vote_left(const SimMachine& machine, RangeId range, Term term);
+  void vote_left(const SimMachine& machine, RangeId range, ReplicaId replica, Term term);
   bool broken() const { return !what_.empty(); }
   const std::string& what() const { return what_; }
   // At rest: replicas of a range that have applied the same index hold the same rows.
@@ -28,14 +28,18 @@ class Invariants {
   struct Seen {
     Term term;
     LogIndex commit, applied, flushed;
+    ReplicaId replica;
+    Instant since = 0;
   };
   void fail(std::string text);
+  void check_slots(SimMachine& machine, const server::Replica& replica);
+  void replica_gone(SimMachine& machine, RangeId range, ReplicaId replica);
 
   World& world_;
   std::vector<std::unique_ptr<SimMachine>>& machines_;
   std::map<std::pair<RangeId, Term>, std::string> leaders_;    // election safety, raft 5.2
   std::map<const SimMachine*, std::map<RangeId, Seen>> seen_;  // of one life
-  std::map<const SimMachine*, std::map<RangeId, Term>> voted_;
+  std::map<const SimMachine*, std::map<std::pair<RangeId, ReplicaId>, Term>> voted_;
   std::string what_;
 };
 

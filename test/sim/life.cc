@@ -16,6 +16,7 @@
 #include "test/sim/collection_workload.h"
 #include "test/sim/invariants.h"
 #include "test/sim/nemesis.h"
+#include "test/sim/operator.h"
 #include "test/sim/script_workload.h"
 #include "test/sim/sim_node.h"
 
@@ -92,27 +93,26 @@ class Life {
       o.replica.whole_bytes_max = r.between(0, 6);
       o.replica.chunk_bytes = static_cast<uint32_t>(r.between(3, 30));
     }
+    o.replace_after = r.chance(0.5) ? r.between(1, 4) * kSecond : o.replace_after;
+    o.rebalancing = static_cast<sharding::Rebalancing>(r.below(sharding::kRebalancingNames.size()));
+    o.settle_time = r.between(1, 20) * kSecond;
+    if (r.chance(0.2)) o.split_bytes = r.between(64, 1024) << 10;
+    if (r.chance(0.3)) o.snapshot_bytes_per_second = 4u << 20;
+    if (r.chance(0.5)) o.snapshot_chunk_bytes = 16u << 10;
+    if (r.chance(0.6)) {  // fewer heartbeats take less time to simulate
+      o.link.heartbeat = 50 * kMillisecond;
+      o.link.short_promise = 150 * kMillisecond;
+    }
+    mixed_promises_ = r.chance(0.3);
+    node_options_ = o;
+    invariants_ = std::make_unique<Invariants>(world_, machines_);
+    network_.on_send = [this](const std::string& from, std::string_view frame) { watch_votes(from, frame); };
     for (uint64_t i = 1; i <= nodes; ++i) {
       server::NodeOptions mine = o;
       mine.bootstrap = i == 1;
       mine.initial_nodes = static_cast<uint32_t>(nodes);
       if (i != 1) mine.join = {"n1"};
-      machines_.push_back(std::make_unique<SimMachine>(world_, network_, fmt::format("n{}", i), mine));
-    }
-    invariants_ = std::make_unique<Invariants>(world_, machines_);
-    network_.on_send = [this](const std::string& from, std::string_view frame) { watch_votes(from, frame); };
-    for (auto& machine : machines_) {
-      machine->after_turn = [this](SimMachine& m) {
-        invariants_->after_turn(m);
-        flush_under_fetches(m);
-      };
-      machine->before_end = [this](SimMachine& m) {
-        invariants_->machine_gone(m);
-        for (auto& client : clients_) client->machine_gone(m);
-      };
-      machine->session_output = [this, m = machine.get()](uint64_t session) {
-        for (auto& client : clients_) client->output_ready(*m, session);
-      };
+      add_machine(fmt::format("n{}", i), std::move(mine));
     }
     workload_.registers = static_cast<uint32_t>(r.between(2, 12));
     workload_.counters = static_cast<uint32_t>(r.between(1, 3));
@@ -132,6 +132,32 @@ class Life {
     }
   }
 
+  SimMachine& add_machine(const std::string& address, server::NodeOptions options) {
+    if (mixed_promises_ && world_.random.chance(0.5)) options.link.short_promise = 0;
+    SimMachine& machine =
+        *machines_.emplace_back(std::make_unique<SimMachine>(world_, network_, address, std::move(options)));
+    machine.after_turn = [this](SimMachine& m) {
+      invariants_->after_turn(m);
+      flush_under_fetches(m);
+    };
+    machine.before_end = [this](SimMachine& m) {
+      invariants_->machine_gone(m);
+      for (auto& client : clients_) client->machine_gone(m);
+    };
+    machine.session_output = [this, &machine](uint64_t session) {
+      for (auto& client : clients_) client->output_ready(machine, session);
+    };
+    return machine;
+  }
+
+  SimMachine& add_joiner(const std::string& address) {
+    server::NodeOptions options = node_options_;
+    for (const auto& machine : machines_) {
+      if (machine->address() != address) options.join.push_back(machine->address());
+    }
+    return add_machine(address, std::move(options));
+  }
+
   // Aimed: now and then everything is deleted while somebody waits for rows from disk.
   void flush_under_fetches(SimMachine& machine) {
     if (!flusher_aims_ || machine.node() == nullptr) return;
@@ -148,9 +174,9 @@ class Life {
     const auto* vote = message ? std::get_if<consensus::VoteReply>(&*message) : nullptr;
     if (vote == nullptr || vote->pre || !vote->granted) return;
     for (const auto& machine : machines_) {
-      if (machine->address() != from) continue;
+      if (machine->address() != from || !machine->running()) continue;
       world_.trace("vote of " + from, consensus->range.value, vote->term.value);
-      invariants_->vote_left(*machine, consensus->range, vote->term);
+      invariants_->vote_left(*machine, consensus->range, consensus->from, vote->term);
       if (nemesis_) nemesis_->vote_left(*machine);
     }
   }
@@ -206,9 +232,12 @@ class Life {
     nemesis_ = std::make_unique<Nemesis>(world_, network_, machines_, options_.mode);
     Nemesis& nemesis = *nemesis_;
     nemesis.start();
+    if (world_.random.chance(0.85)) operator_.start();
     const Instant end = world_.now() + world_.random.between(30, 40) * kSecond;
     run_until(end, [&] { return world_.now() >= end && history_.size() >= 1000 && nemesis.faults() >= 20; });
     nemesis.stop();
+    operator_.stop();
+    for (const auto& [kind, count] : operator_.granted()) report_.faults["(" + kind + ")"] += count;
     flusher_aims_ = false;
     for (const auto& [kind, count] : nemesis.fired()) report_.faults[kind] += count;
     for (const std::string& problem : nemesis.problems()) violation(problem);
@@ -234,20 +263,25 @@ class Life {
     scripts_.stop();
     const Instant healed = world_.now();
     // Processes that ended themselves are started again, as a service manager would.
+    Instant look_at = 0;
     const bool ready = run_until(healed + kHealLimit, [&] {
+      if (world_.now() < look_at) return false;
+      look_at = world_.now() + 10 * kMillisecond;
       bool all = true;
       for (auto& m : machines_) {
+        if (m->retired) continue;
         if (!m->running() && !m->start()) {
           all = false;
           continue;
         }
         all = all && !m->paused() && m->node()->cluster_ready(nullptr);
       }
-      return all;
+      return all && operator_.unrest().empty();
     });
     if (!ready) {
-      std::string text = "not ready 60 s after healing:";
+      std::string text = "not ready 60 s after healing: " + operator_.unrest() + ";";
       for (auto& m : machines_) {
+        if (m->retired) continue;
         std::string why = "ready";
         if (!m->running()) {
           why = "not running: " + to_string(m->error());
@@ -393,6 +427,10 @@ class Life {
   std::unique_ptr<Nemesis> nemesis_;
   CollectionWorkload collections_{world_};
   ScriptWorkload scripts_{world_};
+  Operator operator_{world_, machines_,
+                     [this](const std::string& address) -> SimMachine& { return add_joiner(address); }};
+  server::NodeOptions node_options_;  // of those that join later
+  bool mixed_promises_ = false;       // some nodes name no lengths, like the first version
   bool cold_ = false;
   bool flusher_aims_ = false;
   std::map<const SimMachine*, uint64_t> fetches_seen_;

@@ -120,7 +120,7 @@ void Nemesis::next() {
 void Nemesis::revive(SimMachine& machine, Duration after) {
   world_.after(after, [this, running = running_, &machine] {
     if (!*running) return;  // healing starts what is down
-    if (!machine.running() && !machine.start()) revive(machine, 500 * kMillisecond);
+    if (!machine.running() && !machine.retired && !machine.start()) revive(machine, 500 * kMillisecond);
   });
 }
 
@@ -315,7 +315,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   add("20 pause across lease end", "process", [this] {
     SimMachine* m = leader_machine();
     if (m == nullptr) return false;
-    m->pause(world_.random.between(350, 1300) * kMillisecond);
+    m->pause(world_.random.between(80, 1300) * kMillisecond);
     return true;
   });
   add("21 crash at operation", "process", [this] {

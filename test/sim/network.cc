@@ -14,7 +14,7 @@ constexpr Duration kTcpPatience = 3 * kSecond;  // how long a connection holds o
 
 bool tolerates_loss(std::string_view frame) {
   const auto kind = static_cast<FrameKind>(server::frame_kind(frame));
-  return kind == FrameKind::kHeartbeat || kind == FrameKind::kHeartbeatReply || kind == FrameKind::kConsensus;
+  return kind <= FrameKind::kTimedHeartbeatReply || kind == FrameKind::kConsensus;
 }
 }  // namespace
 

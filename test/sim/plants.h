@@ -32,13 +32,23 @@ inline std::vector<std::string_view> plants() {
           "readmitted-at-once",
           "pop-without-receipt",
           "script-ignores-queues",
-          "long-script-unchecked"};
+          "long-script-unchecked",
+          "serve-after-split-proposed",
+          "blank-is-voter",
+          "destroyed-when-ordered",
+          "follower-read-after-split",
+          "no-bounds-check",
+          "promise-length-ignored",
+          "tombstone-forgotten",
+          "merge-begins-too-low"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
-// time the majorities of a joint configuration overlap by themselves.
+// time the majorities of a joint configuration overlap by themselves. No checker looks at the order within a pipeline,
+// which reroute-without-drain breaks.
 inline std::vector<std::string_view> rare_plants() {
-  return {"commit-old-term", "joint-one-majority", "readindex-without-round", "torn-batch-accepted"};
+  return {"commit-old-term", "joint-one-majority", "readindex-without-round", "reroute-without-drain",
+          "torn-batch-accepted"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {

@@ -95,6 +95,7 @@ std::optional<Error> SimMachine::fault(FileOp op, const std::string& path) {
 
 bool SimMachine::start() {
   CAIRN_ASSERT(!life_);
+  if (retired) return false;
   died_ = false;
   dead_disk_ = false;
   life_ = std::make_unique<Life>();
@@ -147,6 +148,7 @@ bool SimMachine::start() {
     if (!process->alive || died_) return;
     error_ = error;
     died_ = true;
+    retired = error.message.contains("has been removed from the cluster");
     dead_disk_ = true;  // exit at once: nothing more reaches the disk
     world_.trace("fatal", hash64(error.message));
     if (world_.verbose) std::printf("%s fatal: %s\n", address_.c_str(), to_string(error).c_str());
@@ -200,6 +202,11 @@ void SimMachine::kill(bool power, const storage::CrashOptions& crash) {
   if (!life_) return;
   world_.trace(power ? "power" : "kill", hash64(address_));
   bury(power, crash);
+}
+
+void SimMachine::stop_balancing() {
+  options_.balance = false;
+  run_on_loop([this] { node()->reconfigure(options_); });
 }
 
 void SimMachine::pause(Duration d) {

@@ -67,6 +67,8 @@ class SimMachine {
   bool spoil_manifest();
   // Dies at the n-th file operation from now.
   void crash_at_operation(uint64_t n) { crash_in_ = n; }
+  void stop_balancing();    // in later lives too
+  bool retired = false;     // it never starts again: its disk is lost, or it was removed from the cluster
   bool fragile = false;     // its disk may lie: reads come short
   bool cold_reads = false;  // nothing is in the page cache: rows come from disk in the background
   // A second process on the same directory must be refused. True: it was.

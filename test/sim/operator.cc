@@ -1,0 +1,147 @@
+#include "test/sim/operator.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/replica/move_steps.h"
+#include "server/replica/replica.h"
+
+namespace cairn::sim {
+namespace {
+using RequestKind = server::Request::Kind;
+constexpr size_t kRangesSought = 6;  // above it merges are more likely than splits
+
+template <class Range>
+const auto& one_of(Random& random, const Range& range) {
+  return *std::next(range.begin(), static_cast<ptrdiff_t>(random.below(range.size())));
+}
+}  // namespace
+
+Operator::Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machines,
+                   std::function<SimMachine&(const std::string&)> add)
+    : world_(world), machines_(machines), add_(std::move(add)) {}
+
+void Operator::start() {
+  mean_gap_ = world_.random.between(100, 1500) * kMillisecond;
+  joins_left_ = static_cast<uint32_t>(world_.random.below(7 - machines_.size()));
+  loses_a_disk_ = world_.random.chance(0.3);
+  next();
+}
+
+void Operator::stop() {
+  *running_ = false;
+  for (const auto& machine : machines_) machine->stop_balancing();
+}
+
+void Operator::next() {
+  world_.after(world_.exponential(mean_gap_) + kMillisecond, [this, running = running_] {
+    if (!*running) return;
+    SimMachine& machine = *one_of(world_.random, machines_);
+    if (world_.random.chance(0.05) && joins_left_ > 0) {
+      --joins_left_;
+      ++granted_["join"];
+      (void)add_(fmt::format("n{}", machines_.size() + 1)).start();
+    } else if (world_.random.chance(0.05) && loses_a_disk_) {
+      lose_disk();
+    } else {
+      machine.run_on_loop([this, running, &machine] {
+        if (*running && !machine.node()->directory().ranges().empty() && !machine.node()->directory().nodes().empty())
+          act(*machine.node());
+      });
+    }
+    next();
+  });
+}
+
+// The one machine that may have damage. Its successor has none, because the repair may not be over.
+void Operator::lose_disk() {
+  const auto lost =
+      std::ranges::find_if(machines_, [](const auto& machine) { return machine->fragile && !machine->retired; });
+  if (lost == machines_.end()) return;
+  loses_a_disk_ = false;
+  ++granted_["lost disk"];
+  (*lost)->kill(true);
+  (*lost)->retired = true;
+  (void)add_(std::string((*lost)->address())).start();
+}
+
+void Operator::act(server::Node& node) {
+  Random& random = world_.random;
+  const server::Directory& directory = node.directory();
+  const sharding::RangeDescriptor& range = one_of(random, directory.ranges()).second;
+  const NodeId member = one_of(random, range.members).first;
+  const server::NodeRecord& any = one_of(random, directory.nodes()).second;
+  const uint64_t choice = random.below(100);
+  if (choice < (directory.ranges().size() > kRangesSought ? 10 : 30)) {
+    const uint64_t slot = random.between(range.first_slot, range.last_slot);
+    ask(node, "split", {.kind = RequestKind::kSplit, .range = range.id, .slot = slot});
+  } else if (choice < 50) {
+    ask(node, "merge", {.kind = RequestKind::kMerge, .range = range.id});
+  } else if (choice < 85) {
+    ask(node, "move", {.kind = RequestKind::kMove, .range = range.id, .node = any.id, .from = member});
+  } else if (choice < 90) {
+    ask(node, "transfer", {.kind = RequestKind::kTransfer, .range = range.id, .node = member});
+  } else if (any.membership != server::Membership::kUp) {
+    ask(node, "resume", {.kind = RequestKind::kResume, .node = any.id});
+  } else if (choice < 94) {
+    ask(node, "drain", {.kind = RequestKind::kDrain, .node = any.id});
+  } else {
+    ask(node, "decommission", {.kind = RequestKind::kDecommission, .node = any.id});
+  }
+}
+
+void Operator::ask(server::Node& node, const char* name, const server::Request& request) {
+  node.admin().request(request, false, [this, name, running = running_](const std::string& reply) {
+    if (*running && reply.starts_with('+')) ++granted_[name];
+  });
+}
+
+std::string Operator::unrest_of(SimMachine& machine) const {
+  server::Node& node = *machine.node();
+  const server::Directory& directory = node.directory();
+  const NodeId self = node.identity().node;
+  if (!directory.range_map().covers({}) || directory.range_map().spans({}).size() != directory.ranges().size()) {
+    return "its rows do not tile the slots";
+  }
+  const auto takers = std::ranges::count_if(
+      directory.nodes(), [](const auto& entry) { return entry.second.membership == server::Membership::kUp; });
+  for (const auto& [id, record] : directory.nodes()) {
+    // With fewer it may have nowhere to go.
+    if (record.leaves() && takers >= directory.replication_factor())
+      return fmt::format("node {} has not left", id.value);
+  }
+  for (const auto& [id, row] : directory.ranges()) {
+    if (directory.ordered().contains(id)) return "an order is open: " + row.decision.text;
+    if (row.members.size() != directory.replication_factor())
+      return fmt::format("range {} has {} copies", id.value, row.members.size());
+    const auto found = node.replicas().find(id);
+    if ((found != node.replicas().end()) != (row.replica_on(self).value != 0))
+      return fmt::format("the replica of range {} is missing, or has not gone", id.value);
+    if (found == node.replicas().end()) continue;
+    const server::Replica& replica = *found->second;
+    const sharding::RangeDescriptor& shape = replica.shape();
+    if (replica.blank() || shape.generation != row.generation || shape.serial != row.serial ||
+        shape.first_slot != row.first_slot || shape.last_slot != row.last_slot ||
+        replica.core().configuration() != server::voters_only(row.members)) {
+      return fmt::format("the replica of range {} is not what its row says", id.value);
+    }
+  }
+  for (const auto& [id, replica] : node.replicas()) {
+    if (id != server::kSystemRange && directory.find_range(id) == nullptr)
+      return fmt::format("range {} has no row", id.value);
+  }
+  return {};
+}
+
+std::string Operator::unrest() const {
+  for (const auto& machine : machines_) {
+    if (machine->retired) continue;
+    const std::string why =
+        machine->running() ? unrest_of(*machine) : "it does not run: " + to_string(machine->error());
+    if (!why.empty()) return machine->address() + ": " + why;
+  }
+  return {};
+}
+
+}  // namespace cairn::sim

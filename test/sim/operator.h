@@ -1,0 +1,45 @@
+// Plays the operator of a simulated cluster: splits, merges and moves ranges, and adds, drains, removes and replaces
+// nodes.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/cluster/requests.h"
+#include "test/sim/sim_node.h"
+
+namespace cairn::sim {
+
+class Operator {
+ public:
+  // `add`: makes a machine at this address, which joins when it is started.
+  Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machines,
+           std::function<SimMachine&(const std::string& address)> add);
+
+  void start();
+  void stop();  // the planner only repairs from then on
+  const std::map<std::string, uint64_t>& granted() const { return granted_; }
+  // Empty: no order is open, no node is on its way out, and every range has its copies, and no others.
+  std::string unrest() const;
+
+ private:
+  void next();
+  void act(server::Node& node);
+  void ask(server::Node& node, const char* name, const server::Request& request);
+  void lose_disk();
+  std::string unrest_of(SimMachine& machine) const;
+
+  World& world_;
+  std::vector<std::unique_ptr<SimMachine>>& machines_;
+  std::function<SimMachine&(const std::string&)> add_;
+  std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
+  Duration mean_gap_ = kSecond;
+  uint32_t joins_left_ = 0;
+  bool loses_a_disk_ = false;
+  std::map<std::string, uint64_t> granted_;
+};
+
+}  // namespace cairn::sim
