@@ -1,6 +1,7 @@
 """Starts, finds, stops and kills real nodes. Every process is ended by its own pid; nothing is waited for by sleeping."""
 import argparse
 import atexit
+import contextlib
 import http.client
 import json
 import os
@@ -167,6 +168,10 @@ class Node:
 
     def running(self):
         return self.process is not None and self.process.poll() is None
+
+    def inside(self):
+        """Where its ports can be reached."""
+        return contextlib.nullcontext()
 
     def ready(self):
         if not self.running():

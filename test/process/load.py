@@ -320,7 +320,7 @@ def key_in(first_slot, last_slot, tag):
     raise AssertionError("no key for slots %d-%d" % (first_slot, last_slot))
 
 
-def first_writes(ports, keys, limit=20.0, from_time=None):
+def first_writes(ports, keys, limit=20.0, from_time=None, patience=0.4):
     """Writes every key through `ports`, retrying, until each was acknowledged once: key -> seconds since `from_time`.
 
     An unanswered write is left waiting, and another connection tries as well: what counts is the first that is heard of."""
@@ -340,7 +340,7 @@ def first_writes(ports, keys, limit=20.0, from_time=None):
             return
         open_clients.append(client)
         selector.register(client.socket, selectors.EVENT_READ, (client, key, index))
-        again.append((now + 0.4, key, index + 1))
+        again.append((now + patience, key, index + 1))
 
     for i, key in enumerate(keys):
         attempt(key, i, begin)

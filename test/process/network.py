@@ -68,6 +68,9 @@ class NamespaceNode(Node):
     def start(self, prefix=(), binary=None, cwd="/"):
         return super().start([*self.namespace.prefix, *prefix], binary, cwd)
 
+    def inside(self):
+        return self.namespace.inside()
+
     def ready(self):
         with self.namespace.inside():
             return super().ready()

@@ -103,6 +103,16 @@ def request_body(document, operation):
 OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409}
 
 
+def check_order(port, document, operation, target):
+    """run_placement.py carries orders out."""
+    query = [p for p in operation["parameters"] if p["in"] == "query"]
+    for left_out in [None] + [p for p in query if p["name"] != "dry_run"]:
+        named = target + "?" + "&".join("%s=%s" % (p["name"], p["example"]) for p in query if p is not left_out)
+        answer = ask(port, "POST", named)
+        expect(answer.status in ((400,) if left_out and left_out["required"] else (200, 409)), "POST %s answers %d" % (named, answer.status))
+        check_against(document, operation, answer, named)
+
+
 def every_operation(workspace):
     cluster = Cluster(workspace.path).start()
     port = cluster.nodes[1].admin
@@ -120,6 +130,9 @@ def every_operation(workspace):
                 jsonschema.validate(parameter["example"], parameter["schema"])
                 if parameter["in"] == "path":
                     target = target.replace("{%s}" % parameter["name"], str(parameter["example"]))
+            if "dry_run" in (parameter["name"] for parameter in operation["parameters"]):
+                check_order(port, document, operation, target)
+                continue
             body = request_body(document, operation)
             headers = {"Content-Type": "application/json"} if body is not None else {}
             text = json.dumps(body) if body is not None else None

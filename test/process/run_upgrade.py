@@ -4,6 +4,9 @@ CAIRND_RELEASED names a cairnd of commit 82ce15c."""
 import os
 
 from cluster import BINARY, Cluster, Node, Runner, expect, free_base, wait_for
+from load import Load
+from operations import get, join, order, wait_whole
+from run_failover import check_history
 
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
@@ -15,39 +18,52 @@ def ask(node, *argv):
 
 def has_level(node):
     with open(os.path.join(node.directory, "data", "IDENTITY")) as identity:
-        return "level 3\n" in identity.read()
+        return "level 4\n" in identity.read()
 
 
 def upgrade(workspace):
     cluster = Cluster(workspace.path, binary=RELEASED).start()
     first, second, third = cluster.nodes
     ask(first, "SET", "old", "value")
+    load = Load(cluster.ports(), rate=3000)
+    load.start()
 
     def replace(node, binary):
+        writes = load.writes
+        wait_for(lambda: load.writes > writes + 1000, "load")
+        load.down.add(node.client)
         node.terminate()
         node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [], binary)
         cluster.wait_ready()
+        load.down.discard(node.client)
 
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
         reply = ask(first, "LPUSH", "list", "a")
         expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
     replace(second, BINARY)
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 3 on all nodes")
-    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 3")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 4 on all nodes")
+    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 4")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
+    join(cluster)
+    wait_for(lambda: all(node["ranges_held"] == 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
+    order(cluster, "/v1/ranges/1/split")
+    order(cluster, "/v1/ranges/2/merge")
+    wait_whole(cluster)
+    check_history(load, cluster)
+    load.stop()
 
     third.terminate()
-    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 3")
+    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 4")
     third.start(binary=BINARY).wait_ready()
-    late = Node(workspace.sub("late"), free_base(), 4, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
+    late = Node(workspace.sub("late"), free_base(), 5, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
     expect(late.process.wait(20) != 0 and "newer version" in late.tail(), "the released build joins: " + late.tail())
 
 
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 3 on all nodes")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 4 on all nodes")
 
 
 def main():

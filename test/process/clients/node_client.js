@@ -49,14 +49,14 @@ async function main() {
     commands += 6;
   }
   console.log('ready');
-  let ending = false, longest = 0, errors = 0, writes = 0;
+  let ending = false, longest = 0, errors = 0, failed = 0, writes = 0;
   process.stdin.on('data', () => { ending = true; });
   process.stdin.on('end', () => { ending = true; });
   const last = {};
   while (!ending) {
     for (let i = 0; i < 32 && !ending; ++i) {
       const key = `${library}-count-${i}`, began = Date.now();
-      for (;;) {
+      for (let tries = 1;; ++tries) {
         try {
           // Known or not, a SET may be sent again.
           await Promise.race([client.call('SET', key, String(writes)),
@@ -64,6 +64,7 @@ async function main() {
           break;
         } catch (error) {
           ++errors;
+          if (tries > 1 || /^[A-Z]{3,} /.test(error.message)) ++failed;  // more than one lost connection, or an error reply
           last.error = String(error.message);
           await new Promise(yes => setTimeout(yes, 20));
         }
@@ -72,7 +73,7 @@ async function main() {
       longest = Math.max(longest, Date.now() - began);
     }
   }
-  console.log('done ' + JSON.stringify({commands, writes, errors, longest_ms: longest, last_error: last.error}));
+  console.log('done ' + JSON.stringify({commands, writes, errors, failed, longest_ms: longest, last_error: last.error}));
   client.end();
   process.exit(0);
 }

@@ -1,4 +1,5 @@
 """redis_py_client.py MODE PORT... : as node_client.js, with redis-py."""
+import itertools
 import json
 import os
 import select
@@ -35,20 +36,21 @@ def main():
         pipe.set("py-p%d" % i, i)
     assert pipe.execute() == [True] * 50
     print("ready", flush=True)
-    longest, errors, writes, last = 0.0, 0, 0, None
+    longest, errors, failed, writes, last = 0.0, 0, 0, 0, None
     while not select.select([sys.stdin], [], [], 0)[0]:
         began = time.monotonic()
-        while True:
+        for tries in itertools.count(1):
             try:
                 client.set("py-count-%d" % (writes % 32), writes)
                 break
             except redis.exceptions.RedisError as error:
                 errors, last = errors + 1, str(error)
+                failed += tries > 1 or type(error) is not redis.exceptions.ConnectionError
                 time.sleep(0.02)
         writes += 1
         longest = max(longest, time.monotonic() - began)
-    print("done " + json.dumps({"commands": commands, "writes": writes, "errors": errors, "longest_ms": int(longest * 1000),
-                                "last_error": last}), flush=True)
+    print("done " + json.dumps({"commands": commands, "writes": writes, "errors": errors, "failed": failed,
+                                "longest_ms": int(longest * 1000), "last_error": last}), flush=True)
 
 
 main()

@@ -1,0 +1,74 @@
+"""What an operator does with a cluster whose ranges live: requests to the admin API, and waiting for their end."""
+import json
+import os
+from typing import Any
+
+from cluster import Cluster, Node, expect, free_base, http_get, http_request, process_state, wait_for
+
+
+def answering(cluster: Cluster) -> list[Node]:
+    return [node for node in cluster.nodes if node.running() and process_state(node.pid) != "T"]
+
+
+def get(cluster: Cluster, path: str) -> Any:
+    node = answering(cluster)[0]
+    with node.inside():
+        return json.loads(http_get(node.admin, path))
+
+
+def post(cluster: Cluster, path: str) -> tuple[int, Any]:
+    node = answering(cluster)[0]
+    with node.inside():
+        status, text = http_request(node.admin, "POST", path, 15)
+    return status, json.loads(text)
+
+
+def id_of(node: Node) -> int:
+    return int(json.loads(http_get(node.admin, "/v1/cluster"))["node"])
+
+
+def rest(cluster: Cluster, limit: float = 60) -> None:
+    wait_for(lambda: not get(cluster, "/v1/jobs"), "the end of all jobs", limit)
+
+
+def order(cluster: Cluster, path: str) -> None:
+    """Asks until the range is free for it, and waits for the end."""
+    def granted() -> bool:
+        status, answer = post(cluster, path)
+        expect(status in (202, 409), "POST %s answers %d: %s" % (path, status, answer))
+        if status == 409:
+            raise ValueError(answer["detail"])
+        return True
+    wait_for(granted, path)
+    rest(cluster)
+
+
+def join(cluster: Cluster, settings: dict[str, Any] | None = None) -> Node:
+    number = len(cluster.nodes) + 1
+    directory = os.path.join(os.path.dirname(cluster.nodes[0].directory), "node%d" % number)
+    node = Node(directory, free_base(), number, settings, ["--join", "127.0.0.1:%d" % answering(cluster)[0].peer])
+    cluster.nodes.append(node)
+    node.start().wait_ready()
+    return node
+
+
+def wait_whole(cluster: Cluster, limit: float = 60) -> None:
+    def whole() -> bool:
+        state = get(cluster, "/v1/cluster")
+        if state["messages"]:
+            raise ValueError(state["messages"])
+        return bool(state["can_lose_one_more_node"]) and not get(cluster, "/v1/jobs")
+    wait_for(whole, "a whole cluster", limit, 0.05)
+
+
+def reshape_at_random(cluster: Cluster, chance: Any) -> str:
+    """One request that may be refused. Returns what was granted, or nothing."""
+    ranges = get(cluster, "/v1/ranges?keyspace=default")
+    chosen = chance.choice(ranges)
+    holders = [replica["node"] for replica in chosen["replicas"]]
+    others = [node["id"] for node in get(cluster, "/v1/nodes") if node["id"] not in holders]
+    requests = ["split" if len(ranges) < 24 else "merge", "merge"]
+    if holders and others:
+        requests += ["move?from=%d&to=%d" % (chance.choice(holders), chance.choice(others)), "transfer?to=%d" % chance.choice(holders)]
+    request: str = chance.choice(requests)
+    return request.split("?")[0] if post(cluster, "/v1/ranges/%d/%s" % (chosen["id"], request))[0] == 202 else ""
