@@ -41,6 +41,14 @@ bool take_back_move(PlanDraft& draft, PlanDraft::Range& range) {
   return false;
 }
 
+// A move that is taken back may have come so far that it now waits for the very node that is to be replaced.
+bool may_repair(const PlanDraft& draft, const PlanDraft::Range& range) {
+  const auto ordered = [&] {
+    return std::ranges::find(draft.orders, range.is->id, &Order::range) != draft.orders.end();
+  };
+  return range.is->led && (!range.busy || (range.is->moving_to == range.is->replicas && !ordered()));
+}
+
 void repair(PlanDraft& draft, PlanDraft::Range& range, Role role) {
   const auto lost = std::ranges::find(range.replicas, role, [&](NodeId id) { return draft.node(id).is->role; });
   if (lost == range.replicas.end()) return;
@@ -123,13 +131,13 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
 // Lost copies first, then missing ones, then those that are still there.
 void plan_repairs(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!take_back_move(draft, range) && !range.busy && range.is->led) repair(draft, range, Role::kDead);
+    if (!take_back_move(draft, range) && may_repair(draft, range)) repair(draft, range, Role::kDead);
   }
   for (PlanDraft::Range& range : draft.ranges) {
     if (!range.busy && range.is->led) count_copies(draft, range);
   }
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!range.busy && range.is->led) repair(draft, range, Role::kLeaving);
+    if (may_repair(draft, range)) repair(draft, range, Role::kLeaving);
   }
 }
 

@@ -124,3 +124,13 @@ TEST_CASE("what an operator has placed stays") {
   for (RangeCondition& range : c.facts.ranges) range.pinned = true;
   CHECK(plan(c.facts, c.options).empty());
 }
+
+TEST_CASE("a move that is taken back does not wait for a dead member") {
+  ClusterFacts facts;
+  facts.nodes = {{.id = {1}}, {.id = {2}}, {.id = {3}, .role = NodeCondition::Role::kDead}, {.id = {4}}};
+  const std::vector<NodeId> members{{1}, {2}, {3}};
+  facts.ranges = {{.id = {1}, .replicas = members, .moving_to = members, .preferred = {1}, .busy = true}};
+  const std::vector<Order> orders = plan(facts, {});
+  REQUIRE(orders.size() == 1);
+  CHECK(orders[0].nodes == std::vector<NodeId>{{1}, {2}, {4}});
+}
