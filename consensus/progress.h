@@ -53,7 +53,7 @@ struct Progress {
   State state = State::kProbe;
   LogIndex match;        // durable at the follower and equal to ours up to here
   LogIndex next;         // first entry to send
-  LogIndex told_commit;  // highest commit it can know from what was sent
+  LogIndex told_commit;  // it knows this commit index once it has confirmed `round_wanted`
   InflightWindow inflight;
   bool probing = false;         // kProbe: a probe is on its way
   bool snapshot_asked = false;  // kSnapshot: NeedSnapshot was given out
@@ -72,7 +72,7 @@ struct Progress {
   // It says so: every other voter must have answered this round before it is readmitted; 0: not begun. Else: what it
   // answers to this round it says after it was told. Once it is sound again: what it answers to earlier ones is late.
   uint64_t settled_round = 0;
-  bool readmission_sent = false;
+  uint64_t readmitted_from = 0;  // the round in which its first readmission was sent; 0: none was
   Instant readmit_at = kNever;  // it is sent again then
 
   // The newest life and support epoch in which it acknowledged an append of this leader's term.
@@ -91,7 +91,7 @@ struct Progress {
     match = {};
     match_life = {};
     settled_round = 0;
-    readmission_sent = false;
+    readmitted_from = 0;
     readmit_at = kNever;
   }
   void trust(uint64_t next_round) {
@@ -102,6 +102,7 @@ struct Progress {
   void to_probe(LogIndex from) {
     state = State::kProbe;
     next = from;
+    told_commit = {};
     probing = false;
     snapshot_asked = false;
     inflight.clear();

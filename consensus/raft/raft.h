@@ -97,6 +97,7 @@ class Raft final : public ReplicatedLog {
   void send_entries(Progress& peer);
   void send_empty(Progress& peer);
   void send_round(Progress& peer);
+  void send_new_round(Progress& peer);
   void ask_snapshot(Progress& peer);
   void arm_retry(Progress& peer);
   void retry(Progress& peer);

@@ -27,9 +27,7 @@ void Raft::begin_round() {
   ++lead.round;
   lead.reads.begin(lead.round);
   for (Progress& peer : lead.peers) {
-    if (!configuration().is_voter(peer.member.node)) continue;
-    peer.round_wanted = lead.round;
-    send_empty(peer);
+    if (configuration().is_voter(peer.member.node)) send_new_round(peer);
   }
 }
 

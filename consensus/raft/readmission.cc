@@ -19,8 +19,13 @@ bool Raft::heed(Progress& peer, const AppendReply& reply, bool suspect) {
     return true;
   }
   if (!peer.suspect) return true;
+  if (!new_life && peer.readmitted_from != 0 && reply.read_seq >= peer.readmitted_from) {
+    // It is readmitted, and its word of that is lost or still to come. An answer with a match has waited for its disk.
+    if (reply.match.value != 0) trust(peer);
+    return true;
+  }
   if (!new_life) return !peer.says_so;  // else it was said before it knew
-  if (peer.readmission_sent) {
+  if (peer.readmitted_from != 0) {
     trust(peer);  // readmitted, and it ended before it could say so
   } else {
     distrust(peer, reply.incarnation, false);  // the life before it may have ended before it had written that it knows
@@ -70,7 +75,7 @@ void Raft::readmit_followers() {
       peer.readmit_at = kNever;
     } else if (peer.readmit_at == kNever || now_ >= peer.readmit_at) {
       send(peer.member.node, Readmission{hard_.term, peer.life, peer.wanted, configuration().encode()});
-      peer.readmission_sent = true;
+      if (peer.readmitted_from == 0) peer.readmitted_from = peer.settled_round;
       peer.readmit_at = now_ + options_.retry_interval;
     }
   }

@@ -101,7 +101,6 @@ void Raft::send_entries(Progress& peer) {
   } else {
     peer.probing = true;
   }
-  peer.told_commit = std::max(peer.told_commit, std::min(commit_, index.prev()));
   tell_lost(peer);
   send(peer.member.node, std::move(request));
   arm_retry(peer);
@@ -114,7 +113,6 @@ void Raft::send_empty(Progress& peer) {
   request.prev_term = *log_.term_at(request.prev_index);
   request.commit = commit_;
   request.read_seq = as_leader()->round;
-  peer.told_commit = std::max(peer.told_commit, std::min(commit_, request.prev_index));
   tell_lost(peer);
   send(peer.member.node, std::move(request));
   arm_retry(peer);
@@ -122,7 +120,15 @@ void Raft::send_empty(Progress& peer) {
 
 // An empty append whose answer is waited for.
 void Raft::send_round(Progress& peer) {
-  peer.round_wanted = ++as_leader()->round;
+  ++as_leader()->round;
+  send_new_round(peer);
+}
+
+// The first message of the present round. Only such a one counts as telling the commit index: any other may be lost
+// while an older one is answered in its place.
+void Raft::send_new_round(Progress& peer) {
+  peer.round_wanted = as_leader()->round;
+  peer.told_commit = std::min(commit_, peer.next.prev());
   send_empty(peer);
 }
 
@@ -198,6 +204,7 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply, bool suspect) 
     // A log that has what it acknowledged agrees with ours at least up to there.
     const bool lost = reply.hint_index < peer->match && reply.incarnation > peer->match_life;
     if (lost && !peer->suspect) distrust(*peer, reply.incarnation, false);
+    peer->told_commit = {};  // a round that is refused is answered, but has told nothing
     refused(*peer, reply);
   }
   replicate(*peer);

@@ -103,13 +103,16 @@ def refusals(workspace):
                 raise ValueError("%d %s" % (code, problem))
             return True
         wait_for(refused, path, 5)
-    expect(get(cluster, "/v1/balancer/decisions") == [], "a refused request has decided something")
+
+    def by_operator():
+        return [decision["text"] for decision in get(cluster, "/v1/balancer/decisions") if decision["by"] == "operator"]
+    expect(by_operator() == [], "a refused request has decided something")
     with cluster.nodes[0].client_connection() as client:
         expect(client("CLUSTER", "MEET", "127.0.0.1", cluster.nodes[1].client) == b"OK", "MEET of a member")
         expect("--join" in client("CLUSTER", "MEET", "127.0.0.1", 1), "MEET of a stranger")
         expect("Unknown node" in client("CLUSTER", "FORGET", "abc"), "FORGET of a stranger")
-        expect(client("CLUSTER", "FAILOVER") == b"OK", "FAILOVER")
-    expect(get(cluster, "/v1/balancer/decisions")[0]["text"].startswith("node 1 leads"), "FAILOVER begins a transfer")
+        wait_for(lambda: client("CLUSTER", "FAILOVER") == b"OK", "FAILOVER")
+    wait_for(lambda: by_operator() and by_operator()[0].startswith("node 1 leads"), "the transfer that FAILOVER begins")
 
 
 def grows(workspace):

@@ -95,6 +95,27 @@ class World final : public Cluster {
     }
     return false;
   }
+  // The requests end while messages are lost. Nothing later tells the members what they have missed.
+  bool comes_to_rest() {
+    loss_ = 0.2;
+    run(200, true);
+    quiet_ = true;
+    run(200, true);
+    loss_ = 0;
+    for (int i = 0; i < 200 && !agrees(); ++i) run(100, true);
+    quiet_ = false;
+    return agrees();
+  }
+  bool agrees() {
+    for (auto& [id, n] : nodes) {
+      const Status status = n->core->status();
+      const auto follows = [&](const PeerStatus& peer) {
+        return !peer.suspect && node(peer.member.node).core->commit_index() == status.last_index;
+      };
+      if (status.role == Role::kLeader && std::ranges::all_of(status.peers, follows)) return true;
+    }
+    return false;
+  }
   size_t committed() const { return committed_.size(); }
   uint64_t served = 0, reads_done = 0, leaders = 0, snapshots = 0, changes = 0, readmitted = 0;
   bool sound() const {
@@ -144,6 +165,7 @@ class World final : public Cluster {
 
   void act(bool calm) {
     const uint64_t dice = random_.below(1000);
+    if (quiet_ && dice >= 850 && dice < 985 && dice / 2 != 490) return;  // no requests, but damage is mended
     if (dice < 450) {
       move_message();
     } else if (dice < 600) {
@@ -260,7 +282,7 @@ class World final : public Cluster {
         at_a = {life, {}, {}, 0, true};
         step(a, LivenessChanged{b});
       }
-      if (up && random_.below(10) != 0) {
+      if (up && (quiet_ || random_.below(10) != 0)) {
         if (!support.granted) {
           support.epoch = support.epoch.next();
           support.granted = true;
@@ -382,6 +404,7 @@ class World final : public Cluster {
   SeededRandom random_;
   bool reconfigure_;
   bool rots_ = false;
+  bool quiet_ = false;
   double loss_ = 0;
   uint64_t counter_ = 0;
   NodeId new_leader_;
@@ -404,6 +427,9 @@ void live(uint64_t seed, bool reconfigure, uint64_t* totals) {
   if (!world.progressed(before)) WARN(world.describe_all());
   CHECK(world.progressed(before));
   CHECK(world.readmits());
+  for (int i = 0; i < 3; ++i) {
+    if (!world.comes_to_rest()) FAIL(world.describe_all());
+  }
   totals[0] += world.committed();
   totals[1] += world.leaders;
   totals[2] += world.served;
