@@ -112,7 +112,7 @@ def refusals(workspace):
         expect("--join" in client("CLUSTER", "MEET", "127.0.0.1", 1), "MEET of a stranger")
         expect("Unknown node" in client("CLUSTER", "FORGET", "abc"), "FORGET of a stranger")
         wait_for(lambda: client("CLUSTER", "FAILOVER") == b"OK", "FAILOVER")
-    wait_for(lambda: by_operator() and by_operator()[0].startswith("node 1 leads"), "the transfer that FAILOVER begins")
+    expect(by_operator()[0].startswith("node 1 leads"), "FAILOVER begins a transfer")  # the planner may have gone on
 
 
 def grows(workspace):
