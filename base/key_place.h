@@ -7,13 +7,24 @@
 
 namespace cairn {
 
-// sharding::RangeMap finds its range.
+// The id of a keyspace is a serial number, with bits that tell its sharding. `default` has 0, whatever its sharding is.
+inline constexpr uint32_t kWholeKeyspace = 1U << 29, kOrderedKeyspace = 1U << 30;
+// In row keys only: the id stands for a database of `default`.
+inline constexpr uint32_t kDatabaseOfDefault = 1U << 31;
+constexpr uint32_t serial_of(KeyspaceId keyspace) { return keyspace.value & (kWholeKeyspace - 1); }
+constexpr bool is_default(KeyspaceId keyspace) { return keyspace.value == 0; }
+constexpr bool is_ordered(KeyspaceId keyspace) { return keyspace.value >> 30 == 1; }
+// Holds the positions of SCANs in ordered keyspaces. No client can select it.
+inline constexpr KeyspaceId kCursorKeyspace{kWholeKeyspace};
+
+// sharding::RangeMap finds its range; in an ordered keyspace together with the key.
 struct KeyPlace {
   KeyspaceId keyspace;
-  uint16_t slot = 0;  // of hash keyspaces
+  uint16_t slot = 0;     // of hash keyspaces
+  uint8_t database = 0;  // in `default`, if its sharding is whole
 
   constexpr KeyPlace() = default;
-  constexpr KeyPlace(KeyspaceId in, uint16_t at) : keyspace(in), slot(at) {}
+  constexpr KeyPlace(KeyspaceId in, uint16_t at, uint8_t of = 0) : keyspace(in), slot(at), database(of) {}
   friend bool operator==(const KeyPlace&, const KeyPlace&) = default;
 };
 

@@ -73,7 +73,7 @@ struct Progress {
   // answers to this round it says after it was told. Once it is sound again: what it answers to earlier ones is late.
   uint64_t settled_round = 0;
   uint64_t readmitted_from = 0;  // the round in which its first readmission was sent; 0: none was
-  Instant readmit_at = kNever;  // it is sent again then
+  Instant readmit_at = kNever;   // it is sent again then
 
   // The newest life and support epoch in which it acknowledged an append of this leader's term.
   bool acknowledged = false;

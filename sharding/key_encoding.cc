@@ -4,11 +4,20 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "base/key_place.h"
 
 namespace cairn::sharding {
 namespace {
-constexpr char kHashKeyspace = 0x01;
-constexpr size_t kHeader = 4 + 1 + 2 + 4;
+constexpr char kHashRows = 0x01, kOrderedRows = 0x02;
+constexpr size_t kKeyspaceHeader = 4 + 1, kHeader = kKeyspaceHeader + 2 + 4;
+
+// Where the user key begins; npos: it is no row of a key.
+size_t header_of(std::string_view row_key) {
+  if (row_key.size() <= kKeyspaceHeader) return std::string_view::npos;
+  if (row_key[4] == kHashRows) return kHeader;
+  return row_key[4] == kOrderedRows && is_ordered({get_big_u32(row_key.data())}) ? kKeyspaceHeader
+                                                                                 : std::string_view::npos;
+}
 
 void append_escaped(std::string& out, std::string_view user_key) {
   for (;;) {
@@ -25,7 +34,7 @@ void append_escaped(std::string& out, std::string_view user_key) {
 
 // Offset just behind the terminated user key, or npos.
 size_t end_of_user_key(std::string_view row_key, std::string* unescaped) {
-  size_t i = kHeader;
+  size_t i = header_of(row_key);
   for (;;) {
     const size_t zero = row_key.find('\0', i);
     if (zero == std::string_view::npos || zero + 1 >= row_key.size()) return std::string_view::npos;
@@ -42,8 +51,10 @@ size_t end_of_user_key(std::string_view row_key, std::string* unescaped) {
 void append_key_prefix(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key) {
   out.reserve(out.size() + kHeader + user_key.size() + 3);
   append_keyspace_prefix(out, keyspace);
-  put_big_u16(out, slot);
-  put_big_u32(out, hash32(user_key));
+  if (!is_ordered(keyspace)) {
+    put_big_u16(out, slot);
+    put_big_u32(out, hash32(user_key));
+  }
   append_escaped(out, user_key);
 }
 
@@ -90,7 +101,7 @@ std::string slot_bound(KeyspaceId keyspace, uint32_t slot) {
   std::string out;
   if (slot >= 16384) {
     put_big_u32(out, keyspace.value);
-    out.push_back(kHashKeyspace + 1);
+    out.push_back(kHashRows + 1);
     return out;
   }
   append_keyspace_prefix(out, keyspace);
@@ -98,13 +109,38 @@ std::string slot_bound(KeyspaceId keyspace, uint32_t slot) {
   return out;
 }
 
+std::string key_bound(KeyspaceId keyspace, std::string_view user_key) {
+  std::string out;
+  append_keyspace_prefix(out, keyspace);
+  append_escaped(out, user_key);
+  out.resize(out.size() - 2);
+  return out;
+}
+
+std::string ordered_end(KeyspaceId keyspace) {
+  std::string out;
+  put_big_u32(out, keyspace.value);
+  out.push_back(kOrderedRows + 1);
+  return out;
+}
+
+std::optional<std::string> key_of_bound(std::string_view bound) {
+  if (bound.size() < kKeyspaceHeader || bound[4] != kOrderedRows) return std::nullopt;
+  std::string key;
+  for (size_t at = kKeyspaceHeader; at < bound.size(); ++at) {
+    const char byte = bound[at];
+    if (byte == '\0' && (++at == bound.size() || bound[at] != '\xFF')) break;
+    key.push_back(byte);
+  }
+  return key;
+}
+
 std::optional<DecodedKey> decode_row_key(std::string_view row_key) {
-  if (row_key.size() < kHeader || row_key[4] != kHashKeyspace) return std::nullopt;
   DecodedKey key;
-  key.keyspace = {get_big_u32(row_key.data())};
-  key.slot = get_big_u16(row_key.data() + 5);
   size_t at = end_of_user_key(row_key, &key.user_key);
   if (at == std::string_view::npos || at >= row_key.size()) return std::nullopt;
+  key.keyspace = {get_big_u32(row_key.data())};
+  if (!is_ordered(key.keyspace)) key.slot = get_big_u16(row_key.data() + kKeyspaceHeader);
   key.kind = static_cast<RowKind>(row_key[at++]);
   if (key.kind == RowKind::kMeta || key.kind == RowKind::kMark)
     return at == row_key.size() ? std::optional(std::move(key)) : std::nullopt;
@@ -127,7 +163,6 @@ std::optional<DecodedKey> decode_row_key(std::string_view row_key) {
 
 bool user_key_of_meta_row(std::string_view row_key, std::string& user_key) {
   user_key.clear();
-  if (row_key.size() < kHeader || row_key[4] != kHashKeyspace) return false;
   const size_t at = end_of_user_key(row_key, &user_key);
   return at != std::string_view::npos && at + 1 == row_key.size() && row_key[at] == static_cast<char>(RowKind::kMeta);
 }
@@ -138,7 +173,6 @@ bool is_meta_row(std::string_view row_key) {
 }
 
 std::string_view key_prefix_of(std::string_view row_key) {
-  if (row_key.size() <= kHeader || row_key[4] != kHashKeyspace) return {};
   const size_t end = end_of_user_key(row_key, nullptr);
   return end == std::string_view::npos ? std::string_view() : row_key.substr(0, end);
 }
@@ -155,7 +189,13 @@ std::string meta_row_behind(std::string_view row_key) {
 
 void append_keyspace_prefix(std::string& out, KeyspaceId keyspace) {
   put_big_u32(out, keyspace.value);
-  out.push_back(kHashKeyspace);
+  out.push_back(is_ordered(keyspace) ? kOrderedRows : kHashRows);
+}
+
+std::string in_first_database(std::string_view row_key) {
+  std::string first(row_key);
+  if (first.size() >= 4 && (get_big_u32(first.data()) & kDatabaseOfDefault) != 0) first.replace(0, 4, 4, '\0');
+  return first;
 }
 
 }  // namespace cairn::sharding

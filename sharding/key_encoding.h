@@ -3,7 +3,7 @@
 //   hash keyspace     [keyspace u32 BE][0x01][slot u16 BE][hash32 of the user key BE][user key, 00 -> 00 FF, end 00 01]
 //                     [kind u8][version u64 BE][hash32 of the element BE][element]
 //                     or   [kind u8][owner u64 BE, of an element's value][version u64 BE][number u32 BE]
-//   ordered keyspace  [keyspace u32 BE][0x02][user key, escaped and terminated][kind][version][element]
+//   ordered keyspace  [keyspace u32 BE][0x02][user key, escaped and terminated], and the same behind it
 //
 // A meta row ends after its kind; element rows have version, hash and element, chunk rows version and number. Those of
 // an element's value have the version of the collection, their owner, before their own.
@@ -46,6 +46,12 @@ std::string version_prefix(std::string_view key_prefix, RowKind kind, uint64_t v
 // First row key of a slot: the bound of ranges in a hash keyspace. slot may be 16384 (the end of the keyspace).
 std::string slot_bound(KeyspaceId keyspace, uint32_t slot);
 
+// The bound of ranges in an ordered keyspace: the rows of this key and of greater ones lie from there on.
+std::string key_bound(KeyspaceId keyspace, std::string_view user_key);
+std::string ordered_end(KeyspaceId keyspace);  // the bound behind all keys
+// The user key of a bound, or of a row key of an ordered keyspace, also if that is cut short. None: ordered_end().
+std::optional<std::string> key_of_bound(std::string_view bound);
+
 struct DecodedKey {
   KeyspaceId keyspace;
   uint16_t slot = 0;
@@ -56,16 +62,19 @@ struct DecodedKey {
   std::string element;   // element rows; the name of a collection row
   uint32_t number = 0;   // chunk rows
 };
-std::optional<DecodedKey> decode_row_key(std::string_view row_key);  // nullopt: not a row of a hash keyspace
+std::optional<DecodedKey> decode_row_key(std::string_view row_key);  // nullopt: not a row of a key
 // The same of a meta row, into memory that is used again. False: it is none; `user_key` may be anything then.
 bool user_key_of_meta_row(std::string_view row_key, std::string& user_key);
-// True if the row is a meta row; cheap, for counting. Requires: a well-formed row key of a hash keyspace.
+// True if the row is a meta row; cheap, for counting. Requires: a well-formed row key.
 bool is_meta_row(std::string_view row_key);
 // Of any but a meta row: the meta row of its key, which comes behind all of them. Empty for every other row.
 std::string meta_row_behind(std::string_view row_key);
-// What append_key_prefix() made: all that the rows of a key begin with. Empty: not a row of a hash keyspace.
+// What append_key_prefix() made: all that the rows of a key begin with. Empty: not a row of a key.
 std::string_view key_prefix_of(std::string_view row_key);
-// All rows of a hash keyspace start with this; slot and hash of the key follow, 6 bytes.
+// All rows of a keyspace start with this. In a hash keyspace slot and hash of the key follow, 6 bytes.
 void append_keyspace_prefix(std::string& out, KeyspaceId keyspace);
+
+// Of a row key or prefix of `default`: the same in its first database.
+std::string in_first_database(std::string_view row_key);
 
 }  // namespace cairn::sharding

@@ -48,6 +48,12 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.decision.time_ms);
   put_u8(out, d.decision.by_operator ? 1 : 0);
   put_bytes(out, d.decision.text);
+  if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty()) return;
+  put_bytes(out, d.order.key);
+  put_u8(out, d.order.fences ? 1 : 0);
+  put_varint(out, d.number);
+  put_varint(out, d.fenced.size());
+  for (const std::string& prefix : d.fenced) put_bytes(out, prefix);
 }
 
 void get_later_fields(Decoder& in, RangeDescriptor& d) {
@@ -64,7 +70,6 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
   d.begins_term = in.number<TermTag>();
   const uint64_t parents = in.varint();
   if (d.order.kind > RangeOrder::Kind::kFreeze || (parents != 0 && parents != 2)) return in.fail();
-  if (d.order.kind == RangeOrder::Kind::kSplit && (slot <= d.first_slot || slot > d.last_slot)) return in.fail();
   for (uint64_t i = 0; i < parents; ++i) {
     const RangeId range = in.number<RangeIdTag>();
     d.made_from.emplace_back(range, in.varint());
@@ -72,6 +77,14 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
   d.decision.time_ms = in.varint();
   d.decision.by_operator = in.u8() != 0;
   d.decision.text = in.bytes();
+  if (!in.at_end()) {
+    d.order.key = in.bytes();
+    d.order.fences = in.u8() != 0;
+    d.number = static_cast<uint32_t>(in.varint());
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) d.fenced.emplace_back(in.bytes());
+  }
+  if (d.order.kind == RangeOrder::Kind::kSplit && (slot >= kSlots || !splits_at(d, d.order.slot, d.order.key)))
+    in.fail();
 }
 }  // namespace
 
@@ -146,6 +159,38 @@ RangeDescriptor make_slot_range(RangeId id, std::string keyspace, KeyspaceId key
   std::sort(members.begin(), members.end());
   d.members = std::move(members);
   return d;
+}
+
+RangeDescriptor make_ordered_range(RangeId id, std::string keyspace, KeyspaceId keyspace_id, Members members) {
+  RangeDescriptor d = make_slot_range(id, std::move(keyspace), keyspace_id, 0, kSlots - 1, std::move(members));
+  d.start_key = key_bound(keyspace_id, {});
+  d.end_key = ordered_end(keyspace_id);
+  return d;
+}
+
+bool splits_at(const RangeDescriptor& range, uint32_t slot, std::string_view key) {
+  if (!is_ordered(range.keyspace_id)) return slot > range.first_slot && slot <= range.last_slot;
+  const std::string bound = key_bound(range.keyspace_id, key);
+  return bound > range.start_key && bound < range.end_key;
+}
+
+std::string bounds_text(const RangeDescriptor& range) {
+  if (!is_ordered(range.keyspace_id))
+    return "slots " + std::to_string(range.first_slot) + "-" + std::to_string(range.last_slot);
+  const auto end = key_of_bound(range.end_key);
+  return "keys from " + quoted(key_of_bound(range.start_key).value_or("")) + (end ? " below " + quoted(*end) : " on");
+}
+
+std::string quoted(std::string_view key) {
+  constexpr size_t kShownMax = 64;
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string text = "\"";
+  for (const char byte : key.substr(0, kShownMax)) {
+    const bool plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
+    const auto code = static_cast<uint8_t>(byte);
+    text += plain ? std::string{byte} : std::string{'\\', 'x', kDigits[code / 16], kDigits[code % 16]};
+  }
+  return text + (key.size() > kShownMax ? "\"..." : "\"");
 }
 
 }  // namespace cairn::sharding

@@ -8,7 +8,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/key_place.h"
 #include "base/types.h"
+#include "sharding/key_encoding.h"
 
 namespace cairn::sharding {
 
@@ -20,9 +22,11 @@ using Members = std::vector<std::pair<NodeId, ReplicaId>>;  // sorted by node
 struct RangeOrder {
   enum class Kind : uint8_t { kNone, kMove, kSplit, kFreeze };
   Kind kind = Kind::kNone;
-  Members members;    // kMove: the voters afterwards
-  uint32_t slot = 0;  // kSplit: the first one of the new range
-  RangeId other;      // kSplit: the new range. Else the neighbour that this range is to merge with, or 0
+  Members members;      // kMove: the voters afterwards
+  uint32_t slot = 0;    // kSplit: the first one of the new range
+  RangeId other;        // kSplit: the new range. Else the neighbour that this range is to merge with, or 0
+  std::string key;      // kSplit in an ordered keyspace: the first one of the new range
+  bool fences = false;  // the range may not know RangeDescriptor::fenced yet
   friend bool operator==(const RangeOrder&, const RangeOrder&) = default;
 };
 
@@ -57,6 +61,10 @@ struct RangeDescriptor {
       {};  // after a merge: both parents, and the serials that froze them
   Decision decision = {};
 
+  uint32_t number = 0;  // of its keyspace, as SELECT takes it
+  // It runs no command on keys with these prefixes: rules give them to other keyspaces. Sorted.
+  std::vector<std::string> fenced = {};
+
   // Its members may begin it with empty logs. In any other range a new replica needs a snapshot.
   bool is_first() const { return generation <= 1 && serial == 0; }
   ReplicaId replica_on(NodeId node) const;  // among members and joining ones; 0: none
@@ -68,6 +76,13 @@ struct RangeDescriptor {
     return row_key >= start_key && (end_key.empty() || row_key < end_key);
   }
   bool contains_slot(uint32_t slot) const { return slot >= first_slot && slot <= last_slot; }
+  // `key` counts in an ordered keyspace, whose ranges have all slots.
+  bool holds(uint32_t slot, std::string_view key) const {
+    return is_ordered(keyspace_id) ? contains(key_bound(keyspace_id, key)) : contains_slot(slot);
+  }
+  bool overlaps(const RangeDescriptor& other) const {
+    return keyspace_id == other.keyspace_id && start_key < other.end_key && other.start_key < end_key;
+  }
   friend bool operator==(const RangeDescriptor&, const RangeDescriptor&) = default;
 };
 
@@ -80,5 +95,13 @@ std::optional<RangeDescriptor> decode_range_descriptor(std::string_view bytes);
 // A range of a hash keyspace that holds [first_slot, last_slot]: bounds from slots, generation 1.
 RangeDescriptor make_slot_range(RangeId id, std::string keyspace, KeyspaceId keyspace_id, uint32_t first_slot,
                                 uint32_t last_slot, std::vector<std::pair<NodeId, ReplicaId>> members);
+// The one range of a new ordered keyspace.
+RangeDescriptor make_ordered_range(RangeId id, std::string keyspace, KeyspaceId keyspace_id, Members members);
+
+// A new range that begins there leaves something on both sides. `key`: as in holds().
+bool splits_at(const RangeDescriptor& range, uint32_t slot, std::string_view key);
+
+std::string bounds_text(const RangeDescriptor& range);  // "slots 0-1023", or its keys
+std::string quoted(std::string_view key);               // for people: printable, and cut if it is long
 
 }  // namespace cairn::sharding

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <map>
 #include <span>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/key_place.h"
@@ -19,6 +21,7 @@ class RangeMap {
     uint32_t first_slot = 0, last_slot = 0;  // inclusive
     RangeId range;
     uint64_t generation = 0;
+    std::string start_key = {}, end_key = {};  // in an ordered keyspace: as in the descriptor
     friend bool operator==(const Span&, const Span&) = default;
   };
 
@@ -28,15 +31,20 @@ class RangeMap {
                     std::span<const RangeDescriptor* const> others = {});
 
   // 0: none yet. Range 0, which holds the records of the cluster, is in no map.
-  RangeId find(KeyPlace place) const;
-  bool covers(KeyspaceId keyspace) const;  // each of its slots belongs to a range
+  RangeId find(KeyPlace place, std::string_view key = {}) const;  // `key`: in an ordered keyspace
+  bool covers(KeyspaceId keyspace) const;                         // each of its keys belongs to a range
   bool has(RangeId range) const;
-  std::span<const Span> spans(KeyspaceId keyspace) const;         // by slot
+  std::span<const Span> spans(KeyspaceId keyspace) const;         // in the order of their rows
   const Span* span_at(KeyspaceId keyspace, uint32_t slot) const;  // null: none
+  const Span* span_at_start(const RangeDescriptor& range) const;
+  const Span* span_behind(const RangeDescriptor& range) const;
+  const Span* span_below(KeyspaceId ordered, std::string_view bound) const;  // with the last rows below the bound
   // The ranges of `earlier` that have other slots here, or none.
   std::vector<RangeId> changed_since(const RangeMap& earlier) const;
 
  private:
+  const Span* overlapping(KeyspaceId keyspace, const Span& wanted) const;  // the first one
+
   struct Slots {
     std::vector<Span> spans;
     bool covered = false;

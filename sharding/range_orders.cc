@@ -9,7 +9,7 @@ namespace {
 RangeOrder& next_order(RangeDescriptor& range, RangeOrder::Kind kind) {
   ++range.serial;
   for (const auto& [node, replica] : range.members) range.last_replica = std::max(range.last_replica, replica);
-  range.order = {};
+  range.order.fences = std::exchange(range.order, {}).fences;
   range.order.kind = kind;
   return range.order;
 }
@@ -36,9 +36,18 @@ RangeDescriptor order_move(RangeDescriptor range, std::span<const NodeId> nodes)
   return range;
 }
 
-RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right) {
+RangeDescriptor order_fences(RangeDescriptor range, std::vector<std::string> prefixes) {
+  RangeOrder& order = next_order(range, RangeOrder::Kind::kMove);
+  order.members = range.members;
+  order.fences = true;
+  range.fenced = std::move(prefixes);
+  return range;
+}
+
+RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right, std::string key) {
   RangeOrder& order = next_order(range, RangeOrder::Kind::kSplit);
   order.slot = slot;
+  order.key = std::move(key);
   order.other = right;
   return range;
 }
@@ -64,10 +73,14 @@ std::pair<RangeDescriptor, RangeDescriptor> after_split(RangeDescriptor range, L
   ++range.generation;
   range.made_from.clear();
   RangeDescriptor right = range;
-  range.last_slot = order.slot - 1;
-  range.end_key = right.start_key = slot_bound(range.keyspace_id, order.slot);
+  if (is_ordered(range.keyspace_id)) {
+    range.end_key = right.start_key = key_bound(range.keyspace_id, order.key);
+  } else {
+    range.last_slot = order.slot - 1;
+    right.first_slot = order.slot;
+    range.end_key = right.start_key = slot_bound(range.keyspace_id, order.slot);
+  }
   right.id = order.other;
-  right.first_slot = order.slot;
   right.serial = 0;
   right.begins_at = index;
   right.begins_term = term;

@@ -16,7 +16,9 @@ std::vector<NodeId> nodes_of(const Members& members);
 // order back.
 RangeDescriptor order_move(RangeDescriptor range, std::span<const NodeId> nodes);
 // Requires: first_slot < slot <= last_slot.
-RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right);
+RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right, std::string key = {});
+// A move that changes no member, and brings the range other fences. Requires: it has no order.
+RangeDescriptor order_fences(RangeDescriptor range, std::vector<std::string> prefixes);
 RangeDescriptor order_freeze(RangeDescriptor range, RangeId neighbour);
 
 RangeDescriptor after_move(RangeDescriptor range);

@@ -21,6 +21,7 @@ void BlockedClients::add(const ClientId& client, const CommandCall& call, const 
                     .unserved_to = host_.last_applied(range).first.value};
   blocked.words.assign(call.argv.begin(), call.argv.end());
   blocked.call = {&kAttemptCommand, {}, call.place, call.proto, call.target};
+  blocked.key = ordering_key(call);
   blocked.range = range;
   blocked.takes = wait.takes();
   blocked.deadline = host_.deadline_in(wait.timeout_ms);
@@ -29,7 +30,7 @@ void BlockedClients::add(const ClientId& client, const CommandCall& call, const 
 
 // `blocked` may be gone afterwards.
 void BlockedClients::send(Blocked& blocked) {
-  if (const RangeId now = host_.range_at(blocked.call.place);
+  if (const RangeId now = host_.range_at(blocked.call.place, blocked.key);
       now != blocked.range && now.value != 0 && blocked.under_way == 0) {
     blocked.range = now;  // it has no receipts of the range that it came from
     blocked.ticket.unserved_to = blocked.unsure ? 0 : host_.last_applied(now).first.value;

@@ -29,6 +29,7 @@ class BlockedClients {
     Ticket ticket;
     std::vector<std::string> words;
     CommandCall call;  // without its arguments
+    std::string key;   // see ordering_key()
     RangeId range;
     bool takes = false;
     Instant deadline = kNever, due = kNever;

@@ -120,12 +120,13 @@ class Summary {
       heard += fit != Fitness::kAway ? 1 : 0;
     }
     const size_t majority = copies.size() / 2 + 1;
-    const size_t wanted = std::min<size_t>(view_.copies, view_.nodes.size());
+    const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
     if (whole.size() < std::max(copies.size(), wanted)) {
       ++out_.short_of_copies;
       out_.led_short_of_copies += claim.leader != nullptr && claim.leader->id == view_.self ? 1 : 0;
     }
     never_made_ += copies.size() < wanted && view_.now >= view_.settled_at ? 1 : 0;
+    if (copies.size() < wanted) most_wanted_ = std::max(most_wanted_, wanted);
     if (heard < majority || !is_led(range, claim)) {
       ++out_.leaderless;
     } else if (whole.size() + weak < majority) {
@@ -209,8 +210,7 @@ class Summary {
     tell_lags();
     if (never_made_ > 0) {
       tell("copies_missing",
-           fmt::format("{} fewer copies than the {} that are wanted", of_ranges(never_made_),
-                       std::min<size_t>(view_.copies, view_.nodes.size())),
+           fmt::format("{} fewer copies than the {} that are wanted", of_ranges(never_made_), most_wanted_),
            "Until they are made, the loss of one node can stop these ranges, and the loss of its disk their data.");
     }
   }
@@ -266,6 +266,7 @@ class Summary {
 
   const HealthView& view_;
   std::vector<Claim> claims_;  // of view_.ranges, in their order
+  size_t most_wanted_ = 0;     // of one of the following
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
   HealthSummary out_;
 };

@@ -30,6 +30,7 @@ struct HealthView {
     std::vector<NodeId> members;  // as far as is known here: its leader knows better
     NodeId leader;                // as the replica here knows it; 0: it knows none, or there is none here
     NodeId hint;                  // without a replica here: who led when it was last asked; 0: not known
+    uint32_t copies = 0;          // that its keyspace wants; 0: HealthView::copies
   };
   Instant now = 0;
   NodeId self;

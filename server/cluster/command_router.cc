@@ -92,7 +92,13 @@ bool CommandRouter::crowded() const {
 
 bool CommandRouter::has_replica(KeyPlace place) const { return shard_.ranges_.at(place) != nullptr; }
 
-bool CommandRouter::ranges_known() const { return node_.directory_loaded && shard_.ranges_.map().covers({}); }
+bool CommandRouter::ranges_known(KeyspaceId keyspace) const {
+  return node_.directory_loaded && shard_.ranges_.map().covers(keyspace);
+}
+
+bool CommandRouter::deleted(KeyspaceId keyspace) const {
+  return !is_default(keyspace) && node_.directory_loaded && node_.directory.deleted(keyspace);
+}
 
 bool CommandRouter::advertised_here(KeyPlace place, std::string* moved_to) const {
   const NodeId owner = node_.directory.owner(node_.directory.range_map().find(place));
@@ -198,9 +204,9 @@ bool CommandRouter::leads(RangeId range) {
   return replica != nullptr && replica->leads();
 }
 
-bool CommandRouter::takes(const Replica& replica, const CommandSpec& spec, uint16_t slot) {
+bool CommandRouter::takes(const Replica& replica, const CommandCall& call) {
   if (CAIRN_PLANTED("no-bounds-check")) return replica.leads();
-  return replica.leads() && (replica.shape().contains_slot(slot) || !goes_by_slot(spec));
+  return replica.leads() && (replica.shape().holds(call.place.slot, ordering_key(call)) || !goes_by_slot(*call.spec));
 }
 
 bool CommandRouter::execute_here(RangeId range, const CommandCall& call, std::string& bytes) {
@@ -275,7 +281,7 @@ bool CommandRouter::dispatch(uint64_t session, RangeId range, const CommandCall&
                              Instant deadline) {
   if (!forwarding_.busy(session, range)) {
     Replica* replica = find_replica(range);
-    if (replica != nullptr && takes(*replica, *call.spec, call.place.slot)) return run_here(*replica, call, reply);
+    if (replica != nullptr && takes(*replica, call)) return run_here(*replica, call, reply);
   }
   forwarding_.add(session, range, call, deadline);
   return false;
@@ -286,18 +292,19 @@ bool CommandRouter::leads_here(KeyPlace place) const {
   return replica != nullptr && replica->leads();
 }
 
-RangeId CommandRouter::range_at(KeyPlace place) const {
+RangeId CommandRouter::range_at(KeyPlace place, std::string_view key) const {
   const Replica* replica = shard_.ranges_.at(place);
-  return replica != nullptr ? replica->range() : shard_.ranges_.map().find(place);
+  return replica != nullptr ? replica->range() : shard_.ranges_.map().find(place, key);
 }
 
 Destination CommandRouter::destination(const OwnedCommand& command, RangeId range) {
   if (range == kSystemRange) return {.range = range};
+  if (deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
   if (!goes_by_slot(*command.spec())) {
     const bool gone = ranges_known() && !shard_.ranges_.map().has(range);
     return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
   }
-  const RangeId now = range_at(command.place());
+  const RangeId now = range_at(command.place(), command.key());
   if (now.value == 0) return {Destination::Kind::kUnknown};
   // The ticket of an attempt names a term and an index of its range.
   const bool bound = now != range && command.spec() == &kAttemptCommand;
@@ -346,9 +353,10 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     forwarding_.add_unrouted(where.session, call);
     return false;
   }
-  if ((spec.flags & kBlocking) != 0 && range_at(place).value != 0 && block(call, range_at(place))) return false;
+  if ((spec.flags & kBlocking) != 0 && range_at(call).value != 0 && block(call, range_at(call))) return false;
   const Execution execution = execution_of(node_.directory.protocol(place.keyspace), call);
-  Replica* replica = shard_.ranges_.at(place);
+  Replica* replica =
+      is_ordered(place.keyspace) ? shard_.ranges_.at(place, ordering_key(call)) : shard_.ranges_.at(place);
   const bool reading = replica != nullptr && follower_reads_.busy(where.session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(where.session, replica->range())) {
     shard_.metrics_.commands_local.add_owned();
@@ -358,8 +366,11 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     const auto taken = follower_reads_.offer(call, execution, replica->range(), reply);
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
-  if (const RangeId range = range_at(place); range.value != 0) {
+  if (const RangeId range = range_at(call); range.value != 0) {
     forwarding_.add(where.session, range, call);
+  } else if (deleted(place.keyspace)) {
+    reply.raw(kKeyspaceDeleted);
+    return true;
   } else {
     forwarding_.add_unrouted(where.session, call);
   }
@@ -367,12 +378,16 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
 }
 
 bool CommandRouter::route(const CommandCall& call, Instant deadline) {
+  if (deleted(call.place.keyspace)) {
+    deliver(call.target, kKeyspaceDeleted);
+    return true;
+  }
   if (call.spec->place == CommandPlace::kEverywhere || call.spec->place == CommandPlace::kWalk) {
-    if (!ranges_known()) return false;
+    if (!ranges_known(call.place.keyspace)) return false;
     run_everywhere(call, deadline);
     return true;
   }
-  const RangeId range = range_at(call.place);
+  const RangeId range = range_at(call);
   if (range.value == 0) return false;
   if (block(call, range)) return true;
   std::string bytes;

@@ -90,6 +90,8 @@ class CommandRouter final : public CommandSink,
   void ask_leader(const CommandSpec& spec, RangeId range, std::function<void(std::string_view)> done,
                   std::string_view argument = {});
   void ask(CommandCall call, RangeId range, std::function<void(std::string_view)> done) override;
+  // A command of CommandPlace::kWalk whose arguments are right. `done` gets its reply in a later turn.
+  void walk(KeyPlace place, Argv argv, KeyspaceWalk::Done done);
   // For a ReplyTarget of Kind::kCallback.
   uint64_t add_callback(std::function<void(std::string_view)> done);
   // Status of a range as its leader confirms it; nullopt: no leader answered.
@@ -99,12 +101,12 @@ class CommandRouter final : public CommandSink,
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
-  void execute_everywhere(const CommandSpec& spec, Argv argv, ReplySlot where, int proto) override;
-  bool scan_at_once(Argv argv, uint64_t session, RespWriter& reply) override;
+  void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
+  bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;
   void client_closed(uint64_t session) override;
   bool unblock(uint64_t session, Unblock reason) override;
   int64_t certain_followers() const override;
-  bool await_copies(const CopyRequest& request, WrittenSlots written, ReplySlot where) override;
+  bool await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) override;
   bool whole() const override;
   uint32_t level() const override;
   RedirectMode redirect_mode() const override;
@@ -149,11 +151,12 @@ class CommandRouter final : public CommandSink,
   // KeyspaceWalkHost
   void ask_range(Argv argv, KeyPlace place, std::function<void(std::string_view)> done) override;
   void run_later(Task task) override;
-  bool wanted(uint64_t walk) const override { return hub_.sessions().contains(walk); }
+  bool wanted(uint64_t walk) const override { return walk == 0 || hub_.sessions().contains(walk); }
 
   // WaitingHost
   void run_after(Duration delay, Task task) override;
-  RangeId range_at(KeyPlace place) const override;
+  RangeId range_at(KeyPlace place, std::string_view key) const override;
+  RangeId range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
   std::pair<LogIndex, Term> last_applied(RangeId range) override;
 
   static constexpr uint64_t kSystemSessions = uint64_t{1} << 63;  // stream ids of the node's own commands
@@ -164,16 +167,17 @@ class CommandRouter final : public CommandSink,
   // Takes effect at the end of the turn, for all replicas and all clients at once.
   void withdraw(NodeId node, uint64_t session, bool gone);
   void end_stalls();
-  static bool takes(const Replica& replica, const CommandSpec& spec, uint16_t slot);  // it leads, and has the slot
+  static bool takes(const Replica& replica, const CommandCall& call);  // it leads, and has the keys
   // Runs a command of connection `session` for one range: here, or by forwarding.
   bool dispatch(uint64_t session, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
-  bool ranges_known() const;
+  bool ranges_known(KeyspaceId keyspace = {}) const;
+  bool deleted(KeyspaceId keyspace) const;
   void run_everywhere(const CommandCall& call, Instant deadline);
   struct Everywhere;
   void ask_all_ranges(const std::shared_ptr<Everywhere>& all);
   void range_answered(const std::shared_ptr<Everywhere>& all, std::string_view reply);
   void request(const Request& request, Done done);
-  void run_walk(const CommandCall& call);
+  void run_walk(const CommandCall& call, uint64_t id, KeyspaceWalk::Done done);
   // What SCAN, KEYS, RANDOMKEY and DBSIZE go through: everything, or what is advertised here, for clients that put
   // together what all nodes say.
   bool asks_for_share(const CommandCall& call) const;

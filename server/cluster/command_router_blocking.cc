@@ -40,11 +40,17 @@ int64_t CommandRouter::certain_followers() const {
   return static_cast<int64_t>(fewest / 2);
 }
 
-bool CommandRouter::await_copies(const CopyRequest& request, WrittenSlots written, ReplySlot where) {
-  std::vector<KeyPlace> ranges;
+bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) {
+  CopyWaits::Places ranges;
+  const auto add = [&](KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+    ranges.emplace_back(KeyPlace(keyspace, static_cast<uint16_t>(span.first_slot)),
+                        sharding::key_of_bound(span.start_key).value_or(""));
+  };
   for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans({})) {
-    if (written.concerns(span.first_slot, span.last_slot))
-      ranges.push_back({{}, static_cast<uint16_t>(span.first_slot)});
+    if (written.concerns(span.first_slot, span.last_slot)) add({}, span);
+  }
+  for (const KeyspaceId keyspace : written.others()) {
+    for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans(keyspace)) add(keyspace, span);
   }
   if (!ranges.empty())
     copy_waits_.add({ReplyTarget::Kind::kSession, {}, where.session, where.sequence}, request, ranges);

@@ -1,12 +1,13 @@
 // Commands on all keys, which many ranges answer together, and those that the node itself sends to leaders.
 #include <algorithm>
 #include <array>
-#include <bitset>
 #include <cstdlib>
 #include <memory>
 
 #include "server/cluster/command_router.h"
+#include "server/cluster/ordered_walk.h"
 #include "server/cluster/shard.h"
+#include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
@@ -19,12 +20,41 @@ constexpr Duration kReshapePause = 5 * kMillisecond;
 constexpr std::string_view kFlushedInPart =
     "-INDETERMINATE ranges have split or merged meanwhile, and only some keys are deleted; repeat the command\r\n";
 constexpr RangeId kAnyRange{~uint64_t{0}};  // for a command that finds its range by its slot
+
+// The rows that a FLUSHALL has deleted so far. None of them may be deleted a second time.
+class FlushedRows {
+ public:
+  enum class Share : uint8_t { kNone, kPart, kAll };
+  bool empty() const { return by_end_.empty(); }
+  void add(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+    auto [start, end] = bounds_of(keyspace, span);
+    by_end_.emplace(std::move(end), std::move(start));
+  }
+  Share share_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) const {
+    const auto [start, end] = bounds_of(keyspace, span);
+    auto next = by_end_.upper_bound(start);
+    if (next == by_end_.end() || next->second >= end) return Share::kNone;
+    std::string_view reached = start;
+    for (; reached < end && next != by_end_.end() && next->second <= reached; ++next) reached = next->first;
+    return reached < end ? Share::kPart : Share::kAll;
+  }
+
+ private:
+  static std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+    if (is_ordered(keyspace)) return {span.start_key, span.end_key};
+    return {sharding::slot_bound(keyspace, span.first_slot), sharding::slot_bound(keyspace, span.last_slot + 1)};
+  }
+  std::map<std::string, std::string> by_end_;  // -> start
+};
 }  // namespace
 
-void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, ReplySlot where, int proto) {
-  const CommandCall call{
-      &spec, argv, {}, static_cast<uint8_t>(proto), {ReplyTarget::Kind::kSession, {}, where.session, where.sequence}};
-  if (!ranges_known() || forwarding_.unrouted(where.session)) {
+void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
+  const CommandCall call{&spec,
+                         argv,
+                         place,
+                         static_cast<uint8_t>(proto),
+                         {ReplyTarget::Kind::kSession, {}, where.session, where.sequence}};
+  if (!ranges_known(place.keyspace) || forwarding_.unrouted(where.session)) {
     forwarding_.add_unrouted(where.session, call);
   } else {
     run_everywhere(call, kNever);
@@ -32,12 +62,11 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, Reply
 }
 
 // Of a SCAN nearly always: the cursor lies in a range that is led here, and one page of it is in memory.
-bool CommandRouter::scan_at_once(Argv argv, uint64_t session, RespWriter& reply) {
-  if (!ranges_known() || forwarding_.unrouted(session)) return false;
+bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) {
+  if (!ranges_known(place.keyspace) || forwarding_.unrouted(session)) return false;
   uint64_t cursor = 0;
   (void)parse_scan_cursor(argv[1], cursor);
-  const auto slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
-  const KeyPlace place{{}, slot};
+  place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
   Replica* replica = shard_.ranges_.at(place);
   const CommandCall call{&kScanAtOnceCommand,
                          argv,
@@ -51,17 +80,19 @@ bool CommandRouter::scan_at_once(Argv argv, uint64_t session, RespWriter& reply)
 // Each page is its own turn of the loop. They need no place among the commands of the connection: it sends nothing more
 // before it has the reply.
 void CommandRouter::ask_range(Argv argv, KeyPlace place, std::function<void(std::string_view)> done) {
-  auto command = std::make_shared<OwnedCommand>(CommandCall{&kScanRangeCommand, argv, place, 2, {}});
+  auto command = std::make_shared<OwnedCommand>(CommandCall{find_any_command(argv[0]), argv, place, 2, {}});
   run_later([this, command, done = std::move(done)]() mutable {
     std::vector<std::string_view> argv;
     const CommandCall call = command->call(argv);
-    const RangeId range = range_at(call.place);
+    const RangeId range = range_at(call);
     ask(call, range.value != 0 ? range : kAnyRange, std::move(done));
   });
 }
 
 bool CommandRouter::asks_for_share(const CommandCall& call) const {
-  if (whole() || (call.spec->flags & kWrite) != 0 || call.spec->name == "CLUSTERSCAN") return false;
+  if (whole() || !is_default(call.place.keyspace) || (call.spec->flags & kWrite) != 0 ||
+      call.spec->name == "CLUSTERSCAN")
+    return false;
   const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
   return session != nullptr && session->of_cluster_client();
 }
@@ -69,7 +100,8 @@ bool CommandRouter::asks_for_share(const CommandCall& call) const {
 KeyspaceWalk::Slots CommandRouter::advertised_slots() const {
   KeyspaceWalk::Slots slots;
   for (const auto& [id, range] : node_.directory.ranges()) {
-    if (node_.directory.owner(id) == node_.identity.node) slots.emplace_back(range.first_slot, range.last_slot);
+    if (is_default(range.keyspace_id) && node_.directory.owner(id) == node_.identity.node)
+      slots.emplace_back(range.first_slot, range.last_slot);
   }
   std::sort(slots.begin(), slots.end());
   return slots;
@@ -82,62 +114,74 @@ void CommandRouter::tell_cluster_client(std::string_view host, std::string_view 
   }
 }
 
-void CommandRouter::run_walk(const CommandCall& call) {
+void CommandRouter::run_walk(const CommandCall& call, uint64_t id, KeyspaceWalk::Done done) {
+  if (is_ordered(call.place.keyspace))
+    return OrderedWalk::start({*this, *this, shard_.ranges_.map()}, id, call, std::move(done));
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
   if (asks_for_share(call)) slots = advertised_slots();
-  KeyspaceWalk::start(*this, call.target.id, std::move(slots), *call.spec, call.argv, call.proto,
-                      [this, target = call.target](std::string_view reply) { deliver(target, reply); });
+  KeyspaceWalk::start(*this, id, call.place, std::move(slots), *call.spec, call.argv, call.proto, std::move(done));
 }
 
-// DBSIZE, FLUSHALL or FLUSHDB. Each round asks the ranges as they are known then.
+void CommandRouter::walk(KeyPlace place, Argv argv, KeyspaceWalk::Done done) {
+  run_walk({find_command(argv[0]), argv, place, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, 0, std::move(done));
+}
+
+// DBSIZE, FLUSHALL or FLUSHDB. Each round asks the ranges of one keyspace as they are known then.
 struct CommandRouter::Everywhere {
   OwnedCommand command;
+  std::vector<KeyspaceId> keyspaces;  // the last one is being asked
   bool share = false;
   Instant deadline = 0;
   size_t left = 0;  // answers of this round
   int64_t sum = 0;
   std::string error;
-  std::bitset<sharding::kSlots> flushed;
+  FlushedRows flushed;
   bool counts() const { return command.spec()->evaluate == nullptr; }
 };
 
 void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
-  if (call.spec->place == CommandPlace::kWalk) return run_walk(call);
+  if (call.spec->place == CommandPlace::kWalk)
+    return run_walk(call, call.target.id,
+                    [this, target = call.target](std::string_view reply) { deliver(target, reply); });
   const auto all = std::make_shared<Everywhere>();
   all->command = OwnedCommand(call);
+  all->keyspaces = {call.place.keyspace};
+  if (call.spec->name == "FLUSHALL") {
+    for (const auto& [number, keyspace] : hub_.keyspaces.by_number) all->keyspaces.push_back(keyspace);
+  }
   all->share = asks_for_share(call);
   all->deadline = std::min(deadline, now() + node_.options.wait_for_leader);
   ask_all_ranges(all);
 }
 
 void CommandRouter::ask_all_ranges(const std::shared_ptr<Everywhere>& all) {
+  const KeyspaceId keyspace = all->keyspaces.back();
   std::vector<sharding::RangeMap::Span> spans;
   all->sum = 0;
-  all->error = ranges_known() ? "" : kReshaped;
-  for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans({})) {
+  all->error = deleted(keyspace) ? kKeyspaceDeleted : ranges_known(keyspace) ? "" : kReshaped;
+  for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans(keyspace)) {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     if (all->share && node_.directory.owner(node_.directory.range_map().find(first)) != node_.identity.node) continue;
-    uint32_t flushed = 0;
-    for (uint32_t slot = span.first_slot; slot <= span.last_slot; ++slot) flushed += all->flushed[slot] ? 1 : 0;
-    if (flushed == 0) spans.push_back(span);
-    if (flushed != 0 && flushed <= span.last_slot - span.first_slot) all->error = kFlushedInPart;
+    const FlushedRows::Share flushed = all->flushed.share_of(keyspace, span);
+    if (flushed == FlushedRows::Share::kNone) spans.push_back(span);
+    if (flushed == FlushedRows::Share::kPart) all->error = kFlushedInPart;
   }
   all->left = spans.size() + 1;
   std::vector<std::string_view> words;
-  const CommandCall call = all->command.call(words);
+  CommandCall call = all->command.call(words);
+  call.place.keyspace = keyspace;
+  const bool databases = is_default(keyspace) && has_databases(*this);
   for (const sharding::RangeMap::Span& span : spans) {
     CommandCall part = call;
     const std::string generation = std::to_string(span.generation);
     if (span.generation > 1) part.spec = all->counts() ? &kCountGenerationCommand : &kFlushGenerationCommand;
-    if (span.generation <= 1 && all->counts()) part.spec = &kCountKeysCommand;
+    if (span.generation <= 1 && all->counts()) part.spec = databases ? &kCountDatabaseCommand : &kCountKeysCommand;
     const std::array<std::string_view, 2> argv{part.spec->name, generation};
     part.argv = Argv(argv).first(span.generation > 1 ? 2 : 1);
     part.target = {ReplyTarget::Kind::kCallback,
                    {},
-                   add_callback([this, all, span](std::string_view reply) {
-                     for (uint32_t slot = span.first_slot; slot <= span.last_slot && reply.starts_with('+'); ++slot) {
-                       all->flushed.set(slot);
-                     }
+                   add_callback([this, all, keyspace, span](std::string_view reply) {
+                     if (reply.starts_with('+')) all->flushed.add(keyspace, span);
                      range_answered(all, reply);
                    }),
                    0};
@@ -156,7 +200,12 @@ void CommandRouter::range_answered(const std::shared_ptr<Everywhere>& all, std::
   if (all->error == kReshaped) {
     if (now() < all->deadline && wanted(target.id))
       return shard_.run_after(kReshapePause, [this, all] { ask_all_ranges(all); });
-    all->error = all->flushed.any() ? kFlushedInPart : kReshaped;
+    all->error = all->flushed.empty() ? kReshaped : kFlushedInPart;
+  }
+  if (all->keyspaces.size() > 1 && (all->error.empty() || all->error == kKeyspaceDeleted)) {
+    all->keyspaces.pop_back();
+    all->deadline = now() + node_.options.wait_for_leader;
+    return ask_all_ranges(all);
   }
   if (!all->error.empty()) return deliver(target, all->error);
   deliver(target, all->counts() ? ":" + std::to_string(all->sum) + "\r\n" : "+OK\r\n");

@@ -120,16 +120,11 @@ void CommandRouter::run_forward(const PeerIdentity& from, const SharedBytes& byt
   const ReplyTarget target{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch};
   const CommandSpec* spec = find_any_command(frame->argv.front());
   Replica* replica = find_replica(frame->range);
-  if (spec == nullptr || replica == nullptr || !takes(*replica, *spec, frame->slot) ||
-      refused_.refused(target, frame->range)) {
+  const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
+  const CommandCall call{spec, frame->argv, place, frame->proto, target};
+  if (spec == nullptr || replica == nullptr || !takes(*replica, call) || refused_.refused(target, frame->range)) {
     return refuse(target, frame->range, replica != nullptr ? replica->core().leader() : NodeId{});
   }
-  CommandCall call;
-  call.spec = spec;
-  call.argv = frame->argv;
-  call.place = {replica->keyspace(), frame->slot};
-  call.proto = frame->proto;
-  call.target = target;
   std::string bytes_out;
   RespWriter reply(bytes_out, frame->proto);
   if (replica->execute(call, reply)) deliver(call.target, bytes_out);

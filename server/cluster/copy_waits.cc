@@ -14,10 +14,11 @@ int64_t CopyWaits::Waiting::followers() const {
   return std::ranges::min_element(ranges, {}, &Range::followers)->followers;
 }
 
-void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const std::vector<KeyPlace>& ranges) {
+void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const Places& ranges) {
   const auto waiting = waiting_[target.id] =
       std::make_shared<Waiting>(Waiting{target, request, host_.deadline_in(request.timeout_ms), {}});
-  for (const KeyPlace place : ranges) waiting->ranges.push_back({place, host_.range_at(place), {}, request.certain});
+  for (const auto& [place, key] : ranges)
+    waiting->ranges.push_back({place, key, host_.range_at(place, key), {}, request.certain});
   after(0, waiting);
 }
 
@@ -52,7 +53,7 @@ void CopyWaits::heard(Waiting& waiting, size_t number, std::string_view reply) {
   ReplyHead head;
   const bool bulk = read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$';
   Range& known = waiting.ranges[number];
-  if (const RangeId merged = host_.range_at(known.place); reply == kReshaped && merged.value != 0) {
+  if (const RangeId merged = host_.range_at(known.place, known.key); reply == kReshaped && merged.value != 0) {
     known.id = merged;
     known.wanted = {};
   }

@@ -14,16 +14,18 @@ namespace cairn::server {
 // then. Thread safety: on the range loop.
 class CopyWaits {
  public:
+  using Places = std::vector<std::pair<KeyPlace, std::string>>;
   explicit CopyWaits(WaitingHost& host) : host_(host) {}
 
   // The reply goes to `target`, never inside these calls. `ranges` is not empty.
-  // `ranges`: a place in each.
-  void add(const ReplyTarget& target, const CopyRequest& request, const std::vector<KeyPlace>& ranges);
+  // `ranges`: a place in each, with its key if that counts.
+  void add(const ReplyTarget& target, const CopyRequest& request, const Places& ranges);
   bool unblock(uint64_t session, Unblock reason);
 
  private:
   struct Range {
     KeyPlace place;
+    std::string key;
     RangeId id;
     LogIndex wanted;  // 0: its leader has not answered yet
     int64_t followers = 0;

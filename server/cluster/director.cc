@@ -6,9 +6,11 @@
 #include <set>
 
 #include "base/plant.h"
+#include "server/cluster/keyspace_grants.h"
 #include "server/cluster/range_edits.h"
 #include "server/replica/data_entry.h"
 #include "sharding/range_orders.h"
+#include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
@@ -16,6 +18,7 @@ using sharding::RangeDescriptor;
 using OrderKind = sharding::RangeOrder::Kind;
 using NodeRole = sharding::NodeCondition::Role;
 
+constexpr uint32_t kSplitsAtOnce = 4;
 constexpr Duration kFrozenAtMost = kSecond;
 constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
@@ -35,12 +38,19 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
   return nodes;
 }
 
-std::vector<sharding::RangeCondition> range_conditions(const PlannerFacts& facts) {
+// The planner knows slots. A range of an ordered keyspace stands for two, or for one if it cannot split.
+void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits) {
+  range.first_slot = static_cast<uint32_t>(2 * place);
+  range.last_slot = range.first_slot + (splits ? 1 : 0);
+  if (range.hot_split != 0) range.hot_split = range.last_slot;
+}
+
+void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<sharding::RangeCondition>& ranges) {
   const Directory& directory = *facts.directory;
   std::set<RangeId> awaited;  // by a neighbour that comes to merge
   for (const RangeId id : directory.ordered()) awaited.insert(directory.find_range(id)->order.other);
-  std::vector<sharding::RangeCondition> ranges;
-  for (const sharding::RangeMap::Span& span : directory.range_map().spans({})) {
+  const auto spans = directory.range_map().spans(keyspace);
+  for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
     const RangeFacts* led = facts.led(row);
     const auto known = facts.ranges->find(row.id);
@@ -63,20 +73,37 @@ std::vector<sharding::RangeCondition> range_conditions(const PlannerFacts& facts
          .bytes = last.bytes,
          .load = last.load,
          .hot_split = static_cast<uint32_t>(last.hot_split)});
+    if (!is_ordered(keyspace)) continue;
+    const bool has_room = spans.size() + directory.ordered().size() + kSplitsAtOnce < sharding::kSlots;
+    stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
   }
-  return ranges;
 }
 
-sharding::PlannerOptions planner_options(const PlannerFacts& facts) {
+// Keyspaces of one range that have as many copies are planned as one, so that they spread.
+std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(const PlannerFacts& facts) {
+  std::map<KeyspaceId, std::vector<sharding::RangeCondition>> plans;
+  std::map<uint32_t, KeyspaceId> first_whole;
+  for (const auto& [id, record] : facts.directory->keyspaces()) {
+    const bool whole = is_default(id) ? facts.directory->whole() : record.sharding == Sharding::kWhole;
+    add_conditions(
+        facts, id,
+        plans[whole ? first_whole.try_emplace(facts.directory->replication_factor(id), id).first->second : id]);
+  }
+  return plans;
+}
+
+sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId keyspace) {
   const ClusterRecord& cluster = *facts.directory->cluster();
   const uint32_t founders = std::max(cluster.initial_nodes, 1u);
-  return {.policy = facts.directory->rebalancing(),
-          .copies = facts.directory->replication_factor(),
+  const uint32_t ranges = is_default(keyspace) ? cluster.ranges : facts.directory->keyspace(keyspace).ranges;
+  return {.policy = facts.directory->rebalancing(keyspace),
+          .copies = facts.directory->replication_factor(keyspace),
           .balance = facts.settings->balance,
           .split_bytes = facts.settings->split_bytes,
           .split_load = facts.settings->split_load,
-          .ranges_min = cluster.ranges,
-          .ranges_per_node = (cluster.ranges + founders - 1) / founders};
+          .ranges_min = ranges,
+          .ranges_per_node = (ranges + founders - 1) / founders,
+          .reshapes_max = kSplitsAtOnce};
 }
 
 bool holds_replicas(const Directory& directory, NodeId node) {
@@ -96,6 +123,18 @@ void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
       continue;
     }
     change.nodes.push_back(std::move(record));
+  }
+}
+
+void give(const sharding::Order& order, const PlannerFacts& facts, RangeEdits& edits) {
+  const RangeDescriptor& row = *facts.directory->find_range(order.range);
+  const bool by_key = is_ordered(row.keyspace_id);
+  switch (order.kind) {
+    case sharding::Order::Kind::kMove: return edits.move(row, order.nodes, order.reason);
+    case sharding::Order::Kind::kSplit:
+      return edits.split(row, by_key ? 0 : order.slot, by_key ? facts.ranges->at(row.id).middle : "", order.reason);
+    case sharding::Order::Kind::kMerge: return edits.merge(*facts.directory->find_range(order.left), row, order.reason);
+    case sharding::Order::Kind::kLead: return edits.prefer(row, order.nodes.front(), order.reason);
   }
 }
 
@@ -119,7 +158,7 @@ void Director::carried_out(const Request& report) {
 void Director::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeEdits& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.kind == OrderKind::kFreeze) {
-    if (other != nullptr && row.first_slot < other->first_slot) conclude_merge(facts, row, *other, edits);
+    if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
     return;
   }
   if (progress_of(row.id, row.serial).done.empty()) return;
@@ -130,7 +169,7 @@ void Director::conclude(const PlannerFacts& facts, const RangeDescriptor& row, R
   }
   RangeDescriptor moved = sharding::after_move(row);
   const bool merges = other != nullptr && other->order.kind == OrderKind::kNone &&
-                      !edits.change.ranges.contains(other->id) && other->last_slot + 1 == row.first_slot &&
+                      !edits.change.ranges.contains(other->id) && other->end_key == row.start_key &&
                       sharding::nodes_of(other->members) == sharding::nodes_of(moved.members);
   merges ? edits.freeze(*other, moved) : edits.put(std::move(moved));
 }
@@ -184,15 +223,12 @@ DirectoryChange Director::next(const PlannerFacts& facts) {
 
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
   if (!plan_is_due(facts, cluster.nodes)) return {};
-  cluster.ranges = range_conditions(facts);
-  for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts))) {
-    const RangeDescriptor& row = *directory.find_range(order.range);
-    switch (order.kind) {
-      case sharding::Order::Kind::kMove: edits.move(row, order.nodes, order.reason); break;
-      case sharding::Order::Kind::kSplit: edits.split(row, order.slot, order.reason); break;
-      case sharding::Order::Kind::kMerge: edits.merge(*directory.find_range(order.left), row, order.reason); break;
-      case sharding::Order::Kind::kLead: edits.prefer(row, order.nodes.front(), order.reason); break;
-    }
+  follow_rules(directory, edits);
+  if (!edits.change.empty()) return std::move(edits.change);
+  for (auto& [keyspace, ranges] : range_conditions(facts)) {
+    cluster.ranges = std::move(ranges);
+    for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
+      give(order, facts, edits);
   }
   return std::move(edits.change);
 }

@@ -17,7 +17,6 @@ constexpr char kSlotMapRow = 's';
 constexpr char kKeyspaceRow = 'k';
 constexpr char kLibrariesRow = 'f';
 constexpr char kEventClassesRow = 'e';
-constexpr KeyspaceId kDefaultKeyspace{0};
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -35,8 +34,10 @@ std::string_view to_string(Membership membership) {
 std::string cluster_row_key() { return std::string(1, kClusterRow); }
 std::string node_row_key(NodeId node) { return numbered(kNodeRow, node.value); }
 std::string range_row_key(RangeId range) { return numbered(kRangeRow, range.value); }
-std::string slot_map_row_key() { return std::string(1, kSlotMapRow); }
-std::string keyspace_row_key() { return numbered(kKeyspaceRow, kDefaultKeyspace.value); }
+std::string slot_map_row_key(KeyspaceId keyspace) {
+  return is_default(keyspace) ? std::string(1, kSlotMapRow) : numbered(kSlotMapRow, keyspace.value);
+}
+std::string keyspace_row_key(KeyspaceId keyspace) { return numbered(kKeyspaceRow, keyspace.value); }
 
 std::string ClusterRecord::encode() const {
   std::string out;
@@ -48,6 +49,10 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
+  if (last_keyspace == 0) return out;
+  put_varint(out, last_keyspace);
+  put_varint(out, last_number);
+  put_varint(out, last_range.value);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -61,6 +66,11 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
   r.replication_factor = static_cast<uint32_t>(in.varint());
   if (!in.at_end()) r.level = static_cast<uint32_t>(in.varint());
   if (!in.at_end()) r.rebalancing = static_cast<sharding::Rebalancing>(in.u8());
+  if (!in.at_end()) {
+    r.last_keyspace = static_cast<uint32_t>(in.varint());
+    r.last_number = static_cast<uint32_t>(in.varint());
+    r.last_range = in.number<RangeIdTag>();
+  }
   if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;
@@ -94,39 +104,6 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
     r.leaves_with = in.varint();
   }
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
-  return r;
-}
-
-std::string KeyspaceRecord::encode() const {
-  std::string out;
-  put_u8(out, kVersion);
-  put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
-  put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  if (!rebalancing && replication_factor == 0) return out;
-  put_bytes(out, rebalancing ? sharding::to_string(*rebalancing) : std::string_view());
-  put_varint(out, replication_factor);
-  return out;
-}
-std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  if (in.u8() != kVersion) return std::nullopt;
-  KeyspaceRecord r;
-  const std::string_view name = in.bytes();
-  if (!name.empty()) {
-    r.strategy = storage::parse_strategy_kind(name);
-    if (!r.strategy) return std::nullopt;
-  }
-  // Earlier records end here.
-  const std::string_view packing = in.at_end() ? std::string_view() : in.bytes();
-  if (!packing.empty()) {
-    r.compression = storage::parse_compression(packing);
-    if (!r.compression) return std::nullopt;
-  }
-  if (!in.at_end()) {
-    r.rebalancing = sharding::parse_rebalancing(in.bytes());
-    r.replication_factor = static_cast<uint32_t>(in.varint());
-  }
-  if (!in.ok()) return std::nullopt;
   return r;
 }
 
@@ -168,23 +145,8 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
       return true;
     }
     case kRangeRow: return apply_range(RangeId{id}, value);
-    case kSlotMapRow: {
-      if (!value) return false;
-      auto map = sharding::decode_slot_map(*value);
-      if (!map) return false;
-      if (map->version < slot_map_.version) return true;
-      slot_map_ = std::move(*map);
-      owners_.clear();
-      for (const auto& entry : slot_map_.owners) owners_[entry.range] = entry.owner;
-      return true;
-    }
-    case kKeyspaceRow: {
-      if (id != kDefaultKeyspace.value) return false;
-      auto record = value ? KeyspaceRecord::decode(*value) : KeyspaceRecord{};
-      if (!record) return false;
-      keyspace_ = *record;
-      return true;
-    }
+    case kSlotMapRow: return apply_slot_map({static_cast<uint32_t>(id)}, value);
+    case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
     case kLibrariesRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
@@ -221,13 +183,54 @@ const sharding::RangeDescriptor* Directory::find_range(RangeId range) const {
   return found == ranges_.end() ? nullptr : &found->second;
 }
 
-sharding::Rebalancing Directory::rebalancing() const {
-  if (whole() || !cluster_) return sharding::Rebalancing::kFixed;
-  return keyspace_.rebalancing.value_or(cluster_->rebalancing);
+bool Directory::apply_slot_map(KeyspaceId id, std::optional<std::string_view> value) {
+  auto map = value ? sharding::decode_slot_map(*value) : std::nullopt;
+  if (!map && (value || is_default(id))) return false;
+  if (map && map->version < slot_map(id).version) return true;
+  for (const auto& entry : slot_map(id).owners) owners_.erase(entry.range);
+  slot_maps_.erase(id);
+  if (!map) return true;
+  for (const auto& entry : map->owners) owners_[entry.range] = entry.owner;
+  slot_maps_.emplace(id, std::move(*map));
+  return true;
 }
 
-uint32_t Directory::replication_factor() const {
-  if (keyspace_.replication_factor != 0) return keyspace_.replication_factor;
+bool Directory::apply_keyspace(KeyspaceId id, std::optional<std::string_view> value) {
+  auto record = value ? KeyspaceRecord::decode(*value) : KeyspaceRecord{};
+  if (!record || (value && record->name.empty() != is_default(id))) return false;
+  ++ranges_version_;
+  keyspaces_[id] = std::move(*record);
+  if (!value && !is_default(id)) keyspaces_.erase(id);
+  return true;
+}
+
+const sharding::SlotMap& Directory::slot_map(KeyspaceId id) const {
+  static const sharding::SlotMap kNone;
+  const auto found = slot_maps_.find(id);
+  return found == slot_maps_.end() ? kNone : found->second;
+}
+
+const KeyspaceRecord& Directory::keyspace(KeyspaceId id) const {
+  static const KeyspaceRecord kNone;
+  const auto found = keyspaces_.find(id);
+  return found == keyspaces_.end() ? kNone : found->second;
+}
+
+std::optional<KeyspaceId> Directory::keyspace_named(std::string_view name) const {
+  for (const auto& [id, record] : keyspaces_) {
+    if (name == (is_default(id) ? std::string_view("default") : record.name)) return id;
+  }
+  return std::nullopt;
+}
+
+sharding::Rebalancing Directory::rebalancing(KeyspaceId id) const {
+  if (!cluster_ || (is_default(id) ? whole() : keyspace(id).sharding == Sharding::kWhole))
+    return sharding::Rebalancing::kFixed;
+  return keyspace(id).rebalancing.value_or(is_default(id) ? cluster_->rebalancing : sharding::Rebalancing::kDynamic);
+}
+
+uint32_t Directory::replication_factor(KeyspaceId id) const {
+  if (keyspace(id).replication_factor != 0) return keyspace(id).replication_factor;
   return cluster_ ? cluster_->replication_factor : 1;
 }
 

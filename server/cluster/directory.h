@@ -13,13 +13,12 @@
 
 #include "base/types.h"
 #include "consensus/protocol.h"
+#include "server/cluster/keyspace_record.h"
 #include "server/cluster/peer_frames.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
 #include "sharding/rebalancing.h"
 #include "sharding/slot_map.h"
-#include "storage/compaction/options.h"
-#include "storage/rows/compression.h"
 
 namespace cairn::server {
 
@@ -33,6 +32,9 @@ struct ClusterRecord {
   uint32_t replication_factor = 3;
   uint32_t level = kFirstLevel;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
+  // The highest ones that were given out, also to keyspaces that are deleted.
+  uint32_t last_keyspace = 0, last_number = 0;
+  RangeId last_range = {};  // as of the last deletion
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
@@ -58,23 +60,12 @@ struct NodeRecord {
   static std::optional<NodeRecord> decode(std::string_view bytes);
 };
 
-// What the owner of the default keyspace has chosen; what it has not, each node's configuration says.
-struct KeyspaceRecord {
-  std::optional<storage::StrategyKind> strategy;
-  std::optional<storage::Compression> compression = std::nullopt;
-  std::optional<sharding::Rebalancing> rebalancing = std::nullopt;
-  uint32_t replication_factor = 0;  // 0: as the cluster was created
-  std::string encode() const;
-  static std::optional<KeyspaceRecord> decode(std::string_view bytes);
-  friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;
-};
-
 // Keys of the system range's rows.
 std::string cluster_row_key();
 std::string node_row_key(NodeId node);
 std::string range_row_key(RangeId range);
-std::string keyspace_row_key();
-std::string slot_map_row_key();
+std::string keyspace_row_key(KeyspaceId keyspace = {});
+std::string slot_map_row_key(KeyspaceId keyspace = {});
 
 struct RangeDecision {
   RangeId range;
@@ -96,18 +87,24 @@ class Directory {
   const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }  // without those that are gone
   const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
-  const sharding::RangeDescriptor* find_range(RangeId range) const;          // null: it has no row
-  uint64_t ranges_version() const { return ranges_version_; }                // rises with every change of ranges()
-  const std::set<RangeId>& ordered() const { return ordered_; }              // the ranges that have an order
+  const sharding::RangeDescriptor* find_range(RangeId range) const;  // null: it has no row
+  uint64_t ranges_version() const { return ranges_version_; }    // rises with every change of ranges() or keyspaces()
+  const std::set<RangeId>& ordered() const { return ordered_; }  // the ranges that have an order
   const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
-  sharding::Rebalancing rebalancing() const;
-  uint32_t replication_factor() const;
-  const sharding::SlotMap& slot_map() const { return slot_map_; }
+  sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;
+  uint32_t replication_factor(KeyspaceId id = {}) const;
+  // Clients are told that of `default`. In an ordered keyspace the slot of a range is its place among the others.
+  const sharding::SlotMap& slot_map(KeyspaceId id = {}) const;
   bool whole() const { return cluster_ && cluster_->whole; }
   uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
   // No row records a protocol: every keyspace has Raft.
   consensus::Protocol protocol(KeyspaceId /*keyspace*/) const { return consensus::Protocol::kRaft; }
-  const KeyspaceRecord& keyspace() const { return keyspace_; }
+  const std::map<KeyspaceId, KeyspaceRecord>& keyspaces() const { return keyspaces_; }  // `default` among them
+  const KeyspaceRecord& keyspace(KeyspaceId id = {}) const;                             // empty if there is none
+  std::optional<KeyspaceId> keyspace_named(std::string_view name) const;
+  bool deleted(KeyspaceId id) const {
+    return !keyspaces_.contains(id) && id != kCursorKeyspace && cluster_ && serial_of(id) <= cluster_->last_keyspace;
+  }
 
   // What clients have set for the cluster (SharedValues), by the one letter of its key. Empty: nothing.
   struct Shared {
@@ -124,6 +121,8 @@ class Directory {
  private:
   void rebuild_nodes();
   bool apply_range(RangeId id, std::optional<std::string_view> value);
+  bool apply_slot_map(KeyspaceId id, std::optional<std::string_view> value);
+  bool apply_keyspace(KeyspaceId id, std::optional<std::string_view> value);
   std::string own_cluster_;
   std::optional<ClusterRecord> cluster_;
   std::map<NodeId, NodeRecord> recorded_;  // nodes as their rows have them
@@ -132,10 +131,10 @@ class Directory {
   uint64_t ranges_version_ = 0;
   std::set<RangeId> ordered_;
   std::deque<RangeDecision> decisions_;  // by time
-  sharding::SlotMap slot_map_;
-  KeyspaceRecord keyspace_;
+  std::map<KeyspaceId, sharding::SlotMap> slot_maps_;
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_{{KeyspaceId{}, KeyspaceRecord{}}};
   std::map<char, Shared> shared_;
-  std::map<RangeId, NodeId> owners_;                     // of slot_map_
+  std::map<RangeId, NodeId> owners_;                     // of slot_maps_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made
 };
 

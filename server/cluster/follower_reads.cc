@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/commands/databases.h"
 #include "server/replica/committed_rows.h"
 #include "server/replica/follower_view.h"
 #include "server/replica/replica.h"
@@ -158,7 +159,8 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
   Replica* replica = host_.find_replica(read->range);
   // One that leads by now has effects of its own that a reader must see.
   if (replica == nullptr || !replica->may_follow() || replica->leads()) return pass_on(*read);
-  if (!replica->shape().contains_slot(read->command.place().slot) && !CAIRN_PLANTED("follower-read-after-split"))
+  if (!replica->shape().holds(read->command.place().slot, read->command.key()) &&
+      !CAIRN_PLANTED("follower-read-after-split"))
     return pass_on(*read);
   std::vector<std::string_view> argv;
   const CommandCall call = read->command.call(argv);
@@ -175,11 +177,10 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
 std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const CommandCall& call, const ReadIndex& index,
                                                   const FetchedRows* fetched, RespWriter& reply,
                                                   storage::FetchRequest& missing) {
-  FollowerView view(replica.tablet(), fetched, index.time_ms, [this] { return host_.random(); });
+  FollowerView view(replica.tablet(), replica.shape(), fetched, index.time_ms, [this] { return host_.random(); });
   const size_t start = reply.size();
   KeyLookups lookups;
-  EvalContext context{view, reply, call.place.keyspace, call.place.slot, &lookups, asks_for_keys(*call.spec)};
-  const EvalStatus status = call.spec->evaluate(context, call.argv);
+  const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, view, reply, lookups);
   if (status == EvalStatus::kDone && !view.leader_wanted()) {
     metrics_.served.add_owned();
     metrics_.lookups.add(lookups);

@@ -143,8 +143,8 @@ void Forwarding::pump(const Key& key) {
   while (stream.sent < stream.items.size()) {
     const auto [kind, range] = host_.destination(stream.items[stream.sent].command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
-    const bool reshaped = kind == Destination::Kind::kReshaped;
-    const bool here = reshaped || host_.leads(range);
+    const bool gone = kind != Destination::Kind::kRange;
+    const bool here = gone || host_.leads(range);
     if (here ? stream.sent > 0 : !may_send(range, stream)) break;  // earlier ones are still away
     std::string frame = here ? std::string() : encode(key, stream, argv);
     if (!here && frame.size() <= kFrameBytesMax - kRelayHeaderMax && argv.size() <= kForwardArgumentsMax) {
@@ -156,8 +156,10 @@ void Forwarding::pump(const Key& key) {
     stream.items.erase(next);
     --waiting_;
     std::string reply;
-    if (!here || reshaped) {
-      host_.deliver(item.command.target(), reshaped ? kReshaped : kTooLong);
+    if (gone) {
+      host_.deliver(item.command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
+    } else if (!here) {
+      host_.deliver(item.command.target(), kTooLong);
     } else if (host_.execute_here(range, item.command.call(argv), reply)) {
       host_.deliver(item.command.target(), reply);
     }
@@ -213,6 +215,7 @@ std::string Forwarding::encode(const Key& key, const Stream& stream, std::vector
   frame.epoch = stream.epoch;
   frame.proto = call.proto;
   frame.slot = call.place.slot;
+  frame.database = call.place.database;
   frame.argv.assign(call.argv.begin(), call.argv.end());
   return frame.encode();
 }

@@ -39,11 +39,14 @@ struct ForwardWay {
 };
 
 // Where a command runs, by the ranges as they are now.
+inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
+
 struct Destination {
   enum class Kind : uint8_t {
     kRange,
     kUnknown,   // no range has its slot just now
     kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
+    kDeleted,   // its keyspace: the reply is kKeyspaceDeleted
   };
   Kind kind = Kind::kRange;
   RangeId range = {};

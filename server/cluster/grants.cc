@@ -5,8 +5,10 @@
 #include <algorithm>
 #include <set>
 
+#include "server/cluster/keyspace_grants.h"
 #include "server/cluster/range_edits.h"
 #include "sharding/range_orders.h"
+#include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
@@ -51,6 +53,9 @@ class Grant {
       case Request::Kind::kDrain: CAIRN_TRY_VOID(drain()); break;
       case Request::Kind::kResume: CAIRN_TRY_VOID(resume()); break;
       case Request::Kind::kDecommission: CAIRN_TRY_VOID(decommission()); break;
+      case Request::Kind::kCreateKeyspace:
+      case Request::Kind::kChangeKeyspace:
+      case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
     }
     return std::move(edits_.change);
@@ -81,18 +86,33 @@ class Grant {
   Result<void> split() {
     CAIRN_TRY(const auto row, free_range(request_.range, true));
     if (row.whole) return refusal("a keyspace with the sharding whole has one range");
+    if (directory_.range_map().spans(row.keyspace_id).size() >= sharding::kSlots)
+      return refusal("a keyspace has at most {} ranges", sharding::kSlots);
+    if (is_ordered(row.keyspace_id)) return split_by_key(row);
+    if (!request_.text.empty()) return refusal("range {} splits before a slot, not before a key", row.id.value);
     if (row.first_slot == row.last_slot) return refusal("range {} has only one slot", row.id.value);
     const uint64_t slot = request_.slot != 0 ? request_.slot : (row.first_slot + row.last_slot + 1) / 2;
     if (slot <= row.first_slot || slot > row.last_slot) {
       return refusal("range {} can split before the slots {} to {}", row.id.value, row.first_slot + 1, row.last_slot);
     }
-    edits_.split(row, static_cast<uint32_t>(slot), {});
+    edits_.split(row, static_cast<uint32_t>(slot), {}, {});
+    return {};
+  }
+
+  Result<void> split_by_key(const sharding::RangeDescriptor& row) {
+    if (request_.slot != 0) return refusal("range {} splits before a key, not before a slot", row.id.value);
+    const std::string& key = request_.text.empty() ? facts_.led(row)->middle : request_.text;
+    if (key.empty()) return refusal("range {} has too little on the disk to find its middle; name a key", row.id.value);
+    if (key.size() > kSplitKeyMax) return refusal("a key to split before has at most {} bytes", kSplitKeyMax);
+    if (!sharding::splits_at(row, 0, key))
+      return refusal("range {} has the {}, and must keep the first", row.id.value, sharding::bounds_text(row));
+    edits_.split(row, 0, key, {});
     return {};
   }
 
   Result<void> merge() {
     CAIRN_TRY(const auto left, free_range(request_.range, true));
-    const auto* next = directory_.range_map().span_at(left.keyspace_id, left.last_slot + 1);
+    const auto* next = directory_.range_map().span_behind(left);
     if (next == nullptr) return refusal("range {} has no right neighbour", left.id.value);
     CAIRN_TRY(const auto right, free_range(next->range, true));
     for (const auto& [node, replica] : left.members) {
@@ -175,7 +195,7 @@ class Grant {
       if (row.replica_on(node.id).value == 0) continue;
       ++held;
       if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
-      const size_t copies = std::min<size_t>(row.members.size(), directory_.replication_factor());
+      const size_t copies = std::min<size_t>(row.members.size(), directory_.replication_factor(row.keyspace_id));
       if (node.leaves()) continue;
       if (staying < copies)
         return refusal("range {} has {} copies, and only {} nodes would be left; add a node first", id.value, copies,
@@ -226,7 +246,7 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
       continue;
     }
     std::string reasons;
-    bool placed = row.members.size() > facts.directory->replication_factor();
+    bool placed = row.members.size() > facts.directory->replication_factor(row.keyspace_id);
     for (const auto& [other, record] : facts.directory->nodes()) {
       if (std::ranges::find(row.members, other, &sharding::Members::value_type::first) != row.members.end()) continue;
       const std::string why = why_no_destination(record, facts);

@@ -318,6 +318,7 @@ HealthView Health::view() const {
   const std::map<RangeId, NodeId> leaders = node_.leaders();
   for (const auto& [id, descriptor] : directory.ranges()) {
     HealthView::Range& range = add(id);
+    range.copies = directory.replication_factor(descriptor.keyspace_id);
     if (!range.members.empty()) continue;
     for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
     const auto hint = leaders.find(id);

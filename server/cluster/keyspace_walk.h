@@ -23,7 +23,7 @@ class KeyspaceWalkHost {
   virtual ~KeyspaceWalkHost() = default;
   virtual Instant now() const = 0;
   virtual uint64_t random() = 0;
-  // Runs kScanRangeCommand on the leader of the slot's range. `done` gets the reply, never inside this call; not at all
+  // Runs the command on the leader of the place's range. `done` gets the reply, never inside this call; not at all
   // if the node goes first.
   virtual void ask_range(Argv argv, KeyPlace place, std::function<void(std::string_view reply)> done) = 0;
   virtual void run_later(Task task) = 0;  // in a turn of its own
@@ -39,8 +39,8 @@ class KeyspaceWalk : public std::enable_shared_from_this<KeyspaceWalk> {
 
   // Goes through `slots`, of which each stretch is of whole ranges. `id`: for KeyspaceWalkHost::wanted(). Requires:
   // scan_error() finds nothing wrong. The arguments are copied; `done` is never called inside this call.
-  static void start(KeyspaceWalkHost& host, uint64_t id, Slots slots, const CommandSpec& spec, Argv argv, int proto,
-                    Done done);
+  static void start(KeyspaceWalkHost& host, uint64_t id, KeyPlace place, Slots slots, const CommandSpec& spec,
+                    Argv argv, int proto, Done done);
 
  private:
   enum class Kind : uint8_t { kScan, kClusterScan, kKeys, kRandomKey };
@@ -59,6 +59,7 @@ class KeyspaceWalk : public std::enable_shared_from_this<KeyspaceWalk> {
 
   KeyspaceWalkHost& host_;
   const uint64_t id_;
+  KeyPlace place_;  // without the slot
   Slots slots_;
   const Kind kind_;
   const int proto_;

@@ -112,7 +112,7 @@ void Messaging::deliver(Notice notice) {
     }
     case Notice::Kind::kCommand:
       if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
-        listeners.show(shard_.router_.wall_us(), "lua", words);
+        listeners.show(shard_.router_.wall_us(), static_cast<uint32_t>(notice.number), "lua", words);
       return;
     case Notice::Kind::kChanged:
     case Notice::Kind::kAllChanged:

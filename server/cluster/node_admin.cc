@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/cluster/grants.h"
+#include "server/cluster/keyspace_grants.h"
 #include "server/cluster/node.h"
 #include "server/cluster/shard_facts.h"
 #include "server/replica/replica.h"
@@ -14,6 +15,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kSeenHere = 3 * kSecond;  // what the leader of group 0 has acknowledged reaches a healthy follower
+constexpr Duration kRulesAwaited = 3 * kSecond;
 }  // namespace
 
 Instant NodeAdmin::now() const { return node_.now(); }
@@ -40,26 +42,30 @@ std::vector<std::string> NodeAdmin::hindrances(NodeId leaving) const {
   return server::hindrances(leaving, node_.planner_.facts());
 }
 
-KeyspaceFacts NodeAdmin::default_keyspace() const {
-  return {.consensus = consensus::to_string(directory().protocol({})),
-          .whole = directory().whole(),
-          .replication_factor = directory().cluster() ? directory().replication_factor() : 0,
-          .ranges = directory().ranges().size(),
-          .strategy = node_.state_.compaction_strategy(),
-          .compression = node_.state_.compression(),
-          .rebalancing = directory().rebalancing(),
-          .chosen = directory().keyspace()};
+KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
+  return {.consensus = consensus::to_string(directory().protocol(id)),
+          .sharding = is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding,
+          .replication_factor = directory().cluster() ? directory().replication_factor(id) : 0,
+          .ranges = directory().range_map().spans(id).size(),
+          .strategy = node_.state_.compaction_strategy(id),
+          .compression = node_.state_.compression(id),
+          .rebalancing = directory().rebalancing(id),
+          .chosen = directory().keyspace(id)};
 }
 
 KeyspaceFacts NodeAdmin::system_keyspace() const {
   const Replica* system = node_.system_replica();
   return {.consensus = consensus::to_string(directory().protocol({})),
-          .whole = true,
+          .sharding = Sharding::kWhole,
           .replication_factor = system != nullptr ? system->core().configuration().voters.size() : 0,
           .ranges = 1,
           .strategy = node_.options().store.strategy,
           .compression = node_.options().store.compression,
           .chosen = {}};
+}
+
+KeyspaceId NodeAdmin::keyspace_of(KeyspaceId selected, std::string_view key) const {
+  return node_.system_shard().router().hub().keyspaces.keyspace_of({.keyspace = selected}, key);
 }
 
 // ---- data ----
@@ -167,6 +173,34 @@ void NodeAdmin::request(const Request& request, bool dry_run, std::function<void
   node_.system_shard().request_of_group0(
       request, [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
 }
+
+Result<DirectoryChange> NodeAdmin::preview(const Request& request) const {
+  return grant(request, node_.planner_.facts());
+}
+
+void NodeAdmin::find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done) {
+  server::find_key_with_prefix(node_.system_shard().router(), keyspace, prefix, std::move(done));
+}
+
+void NodeAdmin::await_rules(std::function<void()> done) {
+  const auto settled = [this] {
+    return std::ranges::all_of(directory().keyspaces(), [this](const auto& keyspace) {
+      return std::ranges::all_of(keyspace.second.rules, &PrefixRule::active) &&
+             fences_stand(directory(), keyspace.first);
+    });
+  };
+  if (settled()) return done();
+  node_.poll_until(now() + kRulesAwaited, settled,
+                   [this, done = std::move(done)] { node_.system_shard().when_all_nodes_know(done); });
+}
+
+void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
+                     std::function<void(std::string_view)> done) {
+  const std::vector<std::string_view> argv(words.begin(), words.end());
+  node_.system_shard().router().walk({keyspace, 0}, argv, std::move(done));
+}
+
+bool NodeAdmin::has_password() const { return !node_.options().requirepass.empty(); }
 
 void NodeAdmin::flush(RangeId range) { node_.replicas().at(range)->tablet().flush(); }
 

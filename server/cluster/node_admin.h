@@ -13,11 +13,13 @@
 #include "server/cluster/footprint.h"
 #include "server/cluster/identity.h"
 #include "server/cluster/node_facts.h"
+#include "server/cluster/prefix_search.h"
 #include "storage/tablet/scrub_status.h"
 
 namespace cairn::server {
 
 class Node;
+struct DirectoryChange;
 struct HealthSummary;
 struct RangeFacts;
 struct RangeStatus;
@@ -42,7 +44,7 @@ struct PeerReportFacts {
 
 struct KeyspaceFacts {
   std::string_view consensus;
-  bool whole = false;  // one range holds all keys
+  Sharding sharding = Sharding::kHash;
   size_t replication_factor = 0;
   size_t ranges = 0;
   storage::StrategyKind strategy = storage::kDefaultStrategy;
@@ -69,8 +71,9 @@ class NodeAdmin {
   PeerReportFacts report_of(NodeId node) const;
   const RangeFacts* range_facts(RangeId range) const;  // null: no leader has told them
   std::vector<std::string> hindrances(NodeId leaving) const;
-  KeyspaceFacts default_keyspace() const;
+  KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
+  KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;  // by the prefix rules
 
   // ---- its data ----
   std::vector<RangeId> local_ranges() const;
@@ -95,6 +98,14 @@ class NodeAdmin {
   // Asks the leader of group 0; `done` gets its RESP reply (grants.h), after a grant once this node's directory shows
   // it. A dry run is answered from what this node knows.
   void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
+  // What a request for a keyspace would change, or why it would be refused.
+  Result<DirectoryChange> preview(const Request& request) const;
+  void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
+  // `done` runs when no prefix rule is under way any more and all nodes know, or after some seconds.
+  void await_rules(std::function<void()> done);
+  // SCAN, KEYS or CAIRN.RANGE with right arguments; `done` gets the RESP2 reply.
+  void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(std::string_view)> done);
+  bool has_password() const;  // for clients
   // These two require a replica on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);

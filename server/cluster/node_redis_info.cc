@@ -84,8 +84,8 @@ Topology Node::topology() const {
     topology.nodes.push_back(std::move(self));
   }
   std::map<uint32_t, std::pair<uint32_t, NodeId>> by_slot;
-  for (const auto& [id, range] : state_.directory.ranges())
-    by_slot[range.first_slot] = {range.last_slot, state_.directory.owner(id)};
+  for (const auto& span : state_.directory.range_map().spans({}))
+    by_slot[span.first_slot] = {span.last_slot, state_.directory.owner(span.range)};
   for (const auto& [first, rest] : by_slot) {
     const auto& [last, owner] = rest;
     const auto node = std::find_if(topology.nodes.begin(), topology.nodes.end(),
@@ -114,9 +114,11 @@ InfoSections Node::info_sections() const {
   for (const auto& [id, replica] : replicas_) leading += replica->core().role() == consensus::Role::kLeader ? 1 : 0;
   uint64_t offset = 0;
   for (const auto& [id, replica] : replicas_) offset += replica->core().commit_index().value;
-  storage::RowSum keys;  // of the ranges led here
+  std::map<uint32_t, storage::RowSum> keys;  // of the ranges led here, by the number of their keyspace
   for (const auto& [id, replica] : replicas_) {
-    if (id != kSystemRange && replica->core().role() == consensus::Role::kLeader) keys += replica->tablet().row_sum();
+    if (id != kSystemRange && replica->keyspace() != kCursorKeyspace &&
+        replica->core().role() == consensus::Role::kLeader)
+      keys[replica->shape().number] += replica->tablet().row_sum();
   }
   const Footprint used = footprint(*this);
   ClientTotals clients;
@@ -192,8 +194,10 @@ InfoSections Node::info_sections() const {
   sections.push_back(fields("modules", {}));
   sections.push_back(fields("cluster", {{"cluster_enabled", state_.directory.whole() ? "0" : "1"}}));
   Fields keyspace;
-  if (keys.rows > 0) {
-    keyspace.push_back({"db0", fmt::format("keys={},expires={},avg_ttl=0", keys.rows, keys.expiring)});
+  for (const auto& [number, sum] : keys) {
+    if (sum.rows > 0)
+      keyspace.emplace_back(fmt::format("db{}", number),
+                            fmt::format("keys={},expires={},avg_ttl=0", sum.rows, sum.expiring));
   }
   sections.push_back(fields("keyspace", std::move(keyspace)));
   sections.push_back(fields("consensus", {{"node_id", std::to_string(state_.identity.node.value)},

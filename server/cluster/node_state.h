@@ -30,12 +30,12 @@ struct NodeState final : consensus::LivenessView {
     const auto found = liveness.find(node);
     return found == liveness.end() ? kUnknown : found->second.liveness;
   }
-  // Of the default keyspace: its own choice, or else that of the configuration.
-  storage::StrategyKind compaction_strategy() const {
-    return directory.keyspace().strategy.value_or(options.store.strategy);
+  // Of a keyspace: its own choice, or else that of the configuration.
+  storage::StrategyKind compaction_strategy(KeyspaceId id = {}) const {
+    return directory.keyspace(id).strategy.value_or(options.store.strategy);
   }
-  storage::Compression compression() const {
-    return directory.keyspace().compression.value_or(options.store.compression);
+  storage::Compression compression(KeyspaceId id = {}) const {
+    return directory.keyspace(id).compression.value_or(options.store.compression);
   }
 };
 

@@ -87,6 +87,7 @@ std::string ForwardFrame::encode() const {
   put_u16(out, slot);
   put_varint(out, argv.size());
   for (std::string_view arg : argv) put_bytes(out, arg);
+  if (database != 0) put_u8(out, database);
   return out;
 }
 std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
@@ -102,6 +103,10 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
   const uint64_t n = count(in);
   f.argv.reserve(n);
   for (uint64_t i = 0; i < n; ++i) f.argv.push_back(in.bytes());
+  if (in.ok() && !in.at_end()) {
+    f.database = in.u8();
+    if (f.database == 0 || f.database >= 16) return std::nullopt;
+  }
   if (f.argv.empty() || (f.proto != 2 && f.proto != 3) || f.slot >= 16384) return std::nullopt;
   return finish(in, std::move(f));
 }

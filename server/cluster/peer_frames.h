@@ -89,6 +89,7 @@ struct ForwardFrame {
   uint8_t proto = 2;
   uint16_t slot = 0;
   std::vector<std::string_view> argv;  // views into the frame
+  uint8_t database = 0;                // sent only if it is not 0
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame);
 };

@@ -97,6 +97,31 @@ std::map<RangeId, NodeId> first_preferred(const Directory& directory) {
 
 bool rows_name_preferred(const Directory& directory) { return directory.ranges().begin()->second.preferred.value != 0; }
 
+// What the slot map of each keyspace is made of.
+std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const DirectoryChange& change,
+                                                                     const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  std::vector<const sharding::RangeDescriptor*> rows;
+  for (const auto& [id, row] : directory.ranges()) {
+    if (!change.ranges.contains(id)) rows.push_back(&row);
+  }
+  for (const auto& [id, row] : change.ranges) {
+    if (row) rows.push_back(&*row);
+  }
+  std::ranges::sort(rows, {}, &sharding::RangeDescriptor::start_key);
+  const auto placed = rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : first_preferred(directory);
+  std::map<KeyspaceId, std::vector<sharding::RangeFacts>> all;
+  for (const sharding::RangeDescriptor* row : rows) {
+    std::vector<sharding::RangeFacts>& ranges = all[row->keyspace_id];
+    const bool by_key = is_ordered(row->keyspace_id);
+    const auto place = static_cast<uint32_t>(ranges.size());
+    ranges.push_back({by_key ? place : row->first_slot, by_key ? place : row->last_slot, row->id,
+                      sharding::nodes_of(row->members), placed.contains(row->id) ? placed.at(row->id) : row->preferred,
+                      facts.leader_of(row->id)});
+  }
+  return all;
+}
+
 // Once, in one entry that carries each range's full initial configuration.
 PlannedStep first_ranges(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
@@ -236,27 +261,21 @@ SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
   if (change.empty() && inputs == mapped_) return {};
 
   SystemRows step{{}, std::move(change.events)};
-  std::vector<sharding::RangeFacts> ranges;
-  const auto add = [&](const sharding::RangeDescriptor& row, NodeId preferred) {
-    ranges.push_back(
-        {row.first_slot, row.last_slot, row.id, sharding::nodes_of(row.members), preferred, facts.leader_of(row.id)});
-  };
-  const auto placed = rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : first_preferred(directory);
-  for (const auto& [id, row] : directory.ranges()) {
-    if (!change.ranges.contains(id)) add(row, placed.empty() ? row.preferred : placed.at(id));
-  }
   for (const auto& [id, row] : change.ranges) {
-    if (!row) {
-      step.removed.push_back(range_row_key(id));
-      continue;
-    }
-    add(*row, row->preferred);
-    sharding::encode(step.rows.emplace_back(range_row_key(id), "").second, *row);
+    if (row) sharding::encode(step.rows.emplace_back(range_row_key(id), "").second, *row);
+    if (!row) step.removed.push_back(range_row_key(id));
   }
   for (const NodeRecord& node : change.nodes) step.rows.emplace_back(node_row_key(node.id), node.encode());
-  if (const auto next = sharding::next_slot_map(directory.slot_map(), ranges, states, kOwners)) {
-    sharding::encode(step.rows.emplace_back(slot_map_row_key(), "").second, *next);
-    step.events.push_back(fmt::format("slot map version {}", next->version));
+  if (change.cluster) step.rows.emplace_back(cluster_row_key(), change.cluster->encode());
+  for (const auto& [id, record] : change.keyspaces) {
+    if (record) step.rows.emplace_back(keyspace_row_key(id), record->encode());
+    if (!record) step.removed.insert(step.removed.end(), {keyspace_row_key(id), slot_map_row_key(id)});
+  }
+  for (const auto& [keyspace, ranges] : ranges_after(change, facts)) {
+    const auto next = sharding::next_slot_map(directory.slot_map(keyspace), ranges, states, kOwners);
+    if (!next) continue;
+    sharding::encode(step.rows.emplace_back(slot_map_row_key(keyspace), "").second, *next);
+    if (is_default(keyspace)) step.events.push_back(fmt::format("slot map version {}", next->version));
   }
   if (step.rows.empty()) mapped_ = std::move(inputs);
   return step;

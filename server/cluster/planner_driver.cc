@@ -3,7 +3,9 @@
 #include <utility>
 
 #include "server/cluster/grants.h"
+#include "server/cluster/keyspace_grants.h"
 #include "server/cluster/node.h"
+#include "server/cluster/prefix_search.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -46,6 +48,11 @@ void PlannerDriver::go_on() {
   const consensus::Status group0 = replica->core().status();
   PlannerFacts known = facts();
   known.group0 = &group0;
+  if (const auto checked = std::exchange(checked_, {}); checked && checked->term == group0.term) {
+    DirectoryChange change = conclude_rule(*known.directory, checked->keyspace, checked->rule, checked->found);
+    if (!change.empty()) return write(planner_.rows_of(std::move(change), known));
+  }
+  check_rule();
   PlannedStep step = planner_.next(known);
   if (auto* rows = std::get_if<SystemRows>(&step)) return write(std::move(*rows));
   if (!requests_.empty()) {
@@ -56,6 +63,20 @@ void PlannerDriver::go_on() {
   }
   if (auto* change = std::get_if<consensus::ChangeConfig>(&step)) replica->step(std::move(*change));
   if (const auto* transfer = std::get_if<consensus::Transfer>(&step)) replica->step(*transfer);
+}
+
+// After an error it looks again.
+void PlannerDriver::check_rule() {
+  const auto due = checking_ ? std::nullopt : rule_to_check(node_.state_.directory);
+  if (!due) return;
+  checking_ = true;
+  const Checked asked{node_.system_replica()->core().term(), due->first, due->second};
+  find_key_with_prefix(node_.system_shard().router(), asked.rule.from, asked.rule.prefix,
+                       [this, asked](const Result<std::optional<std::string>>& key) {
+                         checking_ = false;
+                         if (key) checked_.emplace(asked).found = key->has_value();
+                         if (key) go_on_later();
+                       });
 }
 
 void PlannerDriver::go_on_later() {

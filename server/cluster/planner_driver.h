@@ -28,6 +28,7 @@ class PlannerDriver {
 
  private:
   void watch_silence();
+  void check_rule();
   void go_on();
   void go_on_later();
   void serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
@@ -36,6 +37,14 @@ class PlannerDriver {
   Planner planner_;
   bool writing_ = false;
   bool later_ = false;
+  bool checking_ = false;  // the keys of a rule
+  struct Checked {
+    Term term;
+    KeyspaceId keyspace;
+    PrefixRule rule;
+    bool found = false;
+  };
+  std::optional<Checked> checked_;
   std::deque<std::pair<Request, ReplyTarget>> requests_;
   std::map<NodeId, Instant> heard_at_;  // by this node or one that it reaches
 };

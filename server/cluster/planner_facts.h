@@ -61,8 +61,10 @@ struct PlannerFacts {
 struct DirectoryChange {
   std::map<RangeId, std::optional<sharding::RangeDescriptor>> ranges;  // none: the row goes
   std::vector<NodeRecord> nodes;
+  std::map<KeyspaceId, std::optional<KeyspaceRecord>> keyspaces;
+  std::optional<ClusterRecord> cluster;
   std::vector<std::string> events;  // for people
-  bool empty() const { return ranges.empty() && nodes.empty(); }
+  bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty(); }
 };
 
 }  // namespace cairn::server

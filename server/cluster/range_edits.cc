@@ -22,10 +22,10 @@ sharding::Decision RangeEdits::decide(std::string what, const std::string& why) 
   return {facts_.wall_ms, by_operator_, change.events.back()};
 }
 
-// A row goes only in a merge, which makes a higher id.
+// A merge makes a higher id than those of the rows that it removes.
 RangeId RangeEdits::new_id() {
   const Directory& directory = *facts_.directory;
-  last_id_ = std::max(last_id_, directory.ranges().rbegin()->first);
+  last_id_ = std::max({last_id_, directory.ranges().rbegin()->first, directory.cluster()->last_range});
   for (const RangeId range : directory.ordered())
     last_id_ = std::max(last_id_, directory.find_range(range)->order.other);
   return last_id_ = last_id_.next();
@@ -41,11 +41,17 @@ void RangeEdits::move(const RangeDescriptor& row, const std::vector<NodeId>& nod
   put(std::move(next));
 }
 
-void RangeEdits::split(const RangeDescriptor& row, uint32_t slot, const std::string& why) {
-  RangeDescriptor next = sharding::order_split(row, slot, new_id());
-  next.decision = decide(fmt::format("range {} gives slots {}-{} to the new range {}", row.id.value, slot,
-                                     row.last_slot, next.order.other.value),
+void RangeEdits::split(const RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why) {
+  RangeDescriptor next = sharding::order_split(row, slot, new_id(), key);
+  next.decision = decide(fmt::format("range {} gives {} to the new range {}", row.id.value,
+                                     sharding::bounds_text(sharding::after_split(next).second), next.order.other.value),
                          why);
+  put(std::move(next));
+}
+
+void RangeEdits::fence(const RangeDescriptor& row, const std::vector<std::string>& prefixes) {
+  RangeDescriptor next = sharding::order_fences(row, prefixes);
+  next.decision = {facts_.wall_ms, false, fmt::format("the ranges of {} follow the prefix rules", row.keyspace)};
   put(std::move(next));
 }
 

@@ -14,7 +14,8 @@ class RangeEdits {
 
   // `why` may be empty. The ranges have no order, but move() may replace one.
   void move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why);
-  void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& why);
+  void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
+  void fence(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
   // The right one moves to the nodes of the left one first, if it is elsewhere.
   void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
   void prefer(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);

@@ -13,6 +13,11 @@ std::string RangeFactsFrame::encode() const {
       put_varint(out, number);
     put_u8(out, facts.healthy ? 1 : 0);
   }
+  for (const auto& [range, facts] : ranges) {
+    if (facts.middle.empty()) continue;
+    put_varint(out, range.value);
+    put_bytes(out, facts.middle);
+  }
   return out;
 }
 
@@ -25,6 +30,11 @@ std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
     RangeFacts& facts = f.ranges[in.number<RangeIdTag>()];
     for (uint64_t* number : {&facts.generation, &facts.bytes, &facts.load, &facts.hot_split}) *number = in.varint();
     facts.healthy = in.u8() != 0;
+  }
+  while (in.ok() && !in.at_end()) {
+    const auto facts = f.ranges.find(in.number<RangeIdTag>());
+    if (facts == f.ranges.end()) return std::nullopt;
+    facts->second.middle = in.bytes();
   }
   return finish(in, std::move(f));
 }

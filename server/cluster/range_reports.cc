@@ -15,6 +15,15 @@ constexpr uint64_t kHealthyLag = 1024;                        // entries
 constexpr uint64_t kNewsShare = 50;                           // a figure that has changed by less is not told
 
 bool differ(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b) > std::max(a, b) / kNewsShare; }
+
+// Empty: the range cannot split. A key with more than half of the bytes gets a range of its own.
+std::string middle_by_bytes(Replica& replica) {
+  std::optional<std::string> key = sharding::key_of_bound(replica.tablet().middle_key());
+  if (!key) return {};
+  key->resize(std::min(key->size(), kSplitKeyMax - 1));
+  if (!sharding::splits_at(replica.shape(), 0, *key)) key->push_back('\0');
+  return sharding::splits_at(replica.shape(), 0, *key) ? *key : "";
+}
 }  // namespace
 
 void RangeReports::tick(Instant now) {
@@ -56,7 +65,14 @@ void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
   facts.healthy = healthy(replica);
   const NodeOptions& options = node_.state_.options;
   known.hot_since = facts.load > options.split_load ? std::min(known.hot_since, known.at) : kNever;
-  if (known.hot_since != kNever && now >= known.hot_since + options.split_load_time) {
+  const bool hot = known.hot_since != kNever && now >= known.hot_since + options.split_load_time;
+  if (is_ordered(shape.keyspace_id)) {
+    if (hot) facts.middle = replica.load().middle_key(shape);
+    facts.hot_split = facts.middle.empty() ? 0 : 1;
+    if (facts.middle.empty()) facts.middle = middle_by_bytes(replica);
+    // Only SSTables tell the middle.
+    if (facts.bytes > options.split_bytes && 2 * stats.memtable_bytes > facts.bytes) replica.tablet().flush();
+  } else if (hot) {
     facts.hot_split = replica.load().middle(shape.first_slot, shape.last_slot);
   }
   known.at = now;
@@ -64,7 +80,7 @@ void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
   known.term = replica.core().term();
   const RangeFacts& told = known.told;
   if (anew || differ(facts.bytes, told.bytes) || differ(facts.load, told.load) || facts.healthy != told.healthy ||
-      facts.hot_split != told.hot_split) {
+      facts.hot_split != told.hot_split || facts.middle != told.middle) {
     news[replica.range()] = known.told = facts;
   }
 }

@@ -17,16 +17,13 @@ namespace cairn::server {
 namespace {
 constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
 constexpr Duration kNewbornFor = 2 * kSecond;
+constexpr Duration kCreatingAtOnce = 20 * kMillisecond;  // each new tablet waits for the disk
 constexpr size_t kIdleATick = 32;
 
 std::string encoded(const sharding::RangeDescriptor& range) {
   std::string out;
   sharding::encode(out, range);
   return out;
-}
-
-bool overlap(const sharding::RangeDescriptor& a, const sharding::RangeDescriptor& b) {
-  return a.keyspace_id == b.keyspace_id && a.first_slot <= b.last_slot && b.first_slot <= a.last_slot;
 }
 
 // An answer counts for a member of the configuration. Other messages may come from its successor on that node.
@@ -44,6 +41,12 @@ Ranges::~Ranges() = default;
 Replica* Ranges::find(RangeId range) const {
   const auto found = replicas_.find(range);
   return found == replicas_.end() ? nullptr : found->second.get();
+}
+
+Replica* Ranges::at(KeyPlace place, std::string_view key) const {
+  if (!is_ordered(place.keyspace)) return at(place);
+  Replica* replica = find(map_.find(place, key));
+  return replica != nullptr && !replica->blank() ? replica : nullptr;
 }
 
 bool Ranges::established(const Replica& replica) const {
@@ -145,6 +148,7 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
                                            std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
   shard_.host_.replica_added(added);
+  if (!is_default(range.keyspace_id)) shard_.follow_keyspace(added);
   added.step(consensus::TimeReached{});
   return added;
 }
@@ -223,12 +227,12 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
     return other.range() != kSystemRange && !other.blank() && other.shape().generation < row.generation &&
-           overlap(other.shape(), row) && !is_replaced(other);
+           other.shape().overlaps(row) && !is_replaced(other);
   };
   if (row.generation > 1 && std::ranges::any_of(replicas_, is_parent)) return {};
   CAIRN_TRY(const Replica* replica, begin(row, row.replica_on(node_.identity.node)));
-  shard_.note(LogLevel::kInfo, fmt::format("range {}: {}replica created, slots {}-{}", row.id.value,
-                                           replica->blank() ? "blank " : "", row.first_slot, row.last_slot));
+  shard_.note(LogLevel::kInfo, fmt::format("range {}: {}replica created, {}", row.id.value,
+                                           replica->blank() ? "blank " : "", sharding::bounds_text(row)));
   // The advertised owner stands first: no election among equals at the start.
   if (row.is_first() && node_.directory.owner(row.id) == node_.identity.node) {
     shard_.run_after(20 * kMillisecond, [this, id = row.id] {
@@ -257,13 +261,14 @@ Result<void> Ranges::begin_system() {
 bool Ranges::is_replaced(const Replica& replica) const {
   const sharding::RangeDescriptor& shape = replica.shape();
   if (node_.directory.find_range(shape.id) != nullptr) return false;
-  const auto* now = node_.directory.range_map().span_at(shape.keyspace_id, shape.first_slot);
+  const auto* now = node_.directory.range_map().span_at_start(shape);
   return now != nullptr && now->generation > shape.generation;
 }
 
 // A row names every replica that may be in the configuration, until the range has committed one without it.
 bool Ranges::is_needless(const Replica& replica) const {
   if (replica.range() == kSystemRange) return false;
+  if (node_.directory.deleted(replica.keyspace())) return true;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
     if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
       return !voters_only(row->order.members).is_voter(node_.identity.node);
@@ -273,7 +278,7 @@ bool Ranges::is_needless(const Replica& replica) const {
   // The rows of a merged range stay until their successor is filled here.
   const auto waits = [&](const auto& entry) {
     const sharding::RangeDescriptor& row = entry.second;
-    if (!overlap(row, replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
+    if (!row.overlaps(replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
     return find(row.id) == nullptr || find(row.id)->blank();
   };
   return is_replaced(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
@@ -322,7 +327,10 @@ void Ranges::reconcile() {
     }
   }
   for (const RangeId id : needless) destroy(id);
+  const Instant until = shard_.now() + kCreatingAtOnce;
+  const size_t had = replicas_.size();
   for (const auto& [id, row] : node_.directory.ranges()) {
+    if (may_make(row) && shard_.now() > until && replicas_.size() > had) return shapes_changed();
     const auto created = shard_.host_.shard_number(id) == shard_.number() ? create(row) : Result<void>();
     if (created) continue;
     reconciled_ = 0;
@@ -346,7 +354,9 @@ void Ranges::follow_shapes() {
   sharding::RangeMap map(node_.directory.ranges(), shapes);
   const std::vector<RangeId> changed = map.changed_since(map_);
   std::set<KeyspaceId> keyspaces{KeyspaceId{}};
-  for (const auto& [id, row] : node_.directory.ranges()) keyspaces.insert(row.keyspace_id);
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (!is_ordered(id)) keyspaces.insert(id);
+  }
   by_place_.clear();
   for (const KeyspaceId keyspace : keyspaces) {
     by_place_.emplace_back(keyspace, SlotReplicas(map.spans(keyspace), [&](RangeId id) {
@@ -360,7 +370,7 @@ void Ranges::follow_shapes() {
     Replica* replica = find(id);
     if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) continue;
     const sharding::RangeDescriptor& shape = replica->shape();
-    const auto* now = map_.span_at(shape.keyspace_id, shape.first_slot);
+    const auto* now = map_.span_at_start(shape);
     if (now != nullptr && now->generation > shape.generation) replica->give_up_pending();
   }
   shard_.router_.ranges_changed(changed);

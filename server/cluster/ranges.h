@@ -55,6 +55,7 @@ class Ranges {
     }
     return nullptr;
   }
+  Replica* at(KeyPlace place, std::string_view key) const;  // also in an ordered keyspace
   // It has had the time to learn its leader, and is not about to go.
   bool established(const Replica& replica) const;
 

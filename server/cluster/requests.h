@@ -15,13 +15,17 @@ namespace cairn::server {
 struct Request {
   enum class Kind : uint8_t {
     kCarriedOut,    // the replica of `range` on `node` has carried out the order `serial`, and stands at `position`
-    kSplit,         // `range`, before `slot`; 0: in the middle
+    kSplit,         // `range`, before `slot`, or before the key `text`; neither: in the middle
     kMerge,         // `range`, with its right neighbour
     kMove,          // the replica of `range` on `from`, to `node`
     kTransfer,      // the leadership of `range`, to `node`
     kDrain,         // `node`
     kResume,        // `node`, after a drain or in a decommission
     kDecommission,  // `node`
+    // `text` is a KeyspaceRecord. A change takes its choices and adds its rules; a deletion takes only its name.
+    kCreateKeyspace,
+    kChangeKeyspace,
+    kDeleteKeyspace,
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -29,7 +33,9 @@ struct Request {
   uint64_t slot = 0;
   uint64_t serial = 0;
   storage::AppliedPosition position = {};
+  std::string text = {};
 
+  bool of_keyspace() const { return kind >= Kind::kCreateKeyspace; }
   std::string encode() const {
     std::string out;
     put_u8(out, static_cast<uint8_t>(kind));
@@ -37,6 +43,7 @@ struct Request {
                                   position.term.value, position.version_counter}) {
       put_varint(out, number);
     }
+    if (!text.empty()) put_bytes(out, text);
     return out;
   }
   // Bytes behind the known fields are those of a later version.
@@ -47,7 +54,8 @@ struct Request {
                              &r.position.term.value, &r.position.version_counter}) {
       *number = in.varint();
     }
-    return in.ok() && r.kind <= Kind::kDecommission ? std::optional(r) : std::nullopt;
+    if (!in.at_end()) r.text = in.bytes();
+    return in.ok() && r.kind <= Kind::kDeleteKeyspace ? std::optional(r) : std::nullopt;
   }
 };
 

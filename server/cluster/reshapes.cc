@@ -39,8 +39,8 @@ void Reshapes::split(Replica& parent, const sharding::RangeDescriptor& order, co
     shard_.ranges_.shapes_changed();
     shard_.touch(parent);
     shard_.note(LogLevel::kInfo,
-                fmt::format("range {}: slots {}-{} are range {} now, after {} us", parent.range().value,
-                            right.first_slot, right.last_slot, right.id.value, (shard_.now() - began) / kMicrosecond));
+                fmt::format("range {}: {} are range {} now, after {} us", parent.range().value,
+                            sharding::bounds_text(right), right.id.value, (shard_.now() - began) / kMicrosecond));
   };
   shard_.when_log_durable(shard_.unless_stopped([this, what = std::move(what), done = std::move(done)]() mutable {
     shard_.store_->reshape(std::move(what), std::move(done));

@@ -67,6 +67,10 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
 
   // `done` gets the reply of the leader of group 0; after a grant, once the directory here shows it.
   void request_of_group0(const Request& request, ReplyDone done) { shared_rows_.request(request, std::move(done)); }
+  // `done` runs when they have what group 0 has committed so far, or have been silent for a second.
+  void when_all_nodes_know(const std::function<void()>& done) {
+    shared_rows_.spread([done](std::string_view) { done(); });
+  }
   void hand_over(Replica& replica, NodeId to);  // its leadership
   void send_data(NodeId to, std::string frame, bool large);
   // The task runs in a later turn, unless the shard stops first.
@@ -131,6 +135,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void on_log_durable(LogPosition position);
   void arm_deadline_timer();
   void follow_keyspace();
+  void follow_keyspace(Replica& replica);
   void forget(Replica& replica);  // it is about to be destroyed
   void resume_writes();
   double follower_write_delay(const Replica& replica) const;

@@ -109,6 +109,16 @@ void Shard::follow_keyspace() {
   }
   if (store_->compression() != node_.compression()) store_->set_compression(node_.compression());
   if (system != nullptr) system->set_compression(node_.options.store.compression);
+  if (node_.directory.keyspaces().size() == 1) return;
+  for (const auto& [id, replica] : ranges_.all()) {
+    if (!is_default(replica->keyspace())) follow_keyspace(*replica);
+  }
+}
+
+// The store itself has the choices of `default`.
+void Shard::follow_keyspace(Replica& replica) {
+  replica.tablet().set_strategy(node_.compaction_strategy(replica.keyspace()));
+  replica.tablet().set_compression(node_.compression(replica.keyspace()));
 }
 
 }  // namespace cairn::server

@@ -1,5 +1,7 @@
 #include "server/cluster/shared_rows.h"
 
+#include <algorithm>
+
 #include "base/checksum.h"
 #include "server/cluster/shard.h"
 #include "server/commands/messages/events.h"
@@ -26,6 +28,16 @@ const Libraries& SharedRows::libraries() {
 
 void SharedRows::follow_directory() {
   shard_.messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
+  KeyspaceChoices choices;
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (record.number != 0) choices.by_number[record.number] = id;
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});
+    }
+  }
+  std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
+  // A snapshot empties the directory for a moment.
+  if (node_.directory_loaded) shard_.router_.hub().keyspaces = std::move(choices);
 }
 
 void SharedRows::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
@@ -90,8 +102,9 @@ void SharedRows::try_change(Name name, Change change, ReplyDone done, int confli
 }
 
 void SharedRows::request(const Request& request, ReplyDone done) {
-  const auto answered = [this, done = std::move(done)](std::string_view reply) {
+  const auto answered = [this, everywhere = request.of_keyspace(), done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
+    if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
     catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
   };
   shard_.router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());

@@ -29,13 +29,14 @@ class SharedRows final : public SharedValues {
   // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
   void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
 
-  void request(const Request& request, ReplyDone done);  // see Shard
+  // See Shard.
+  void request(const Request& request, ReplyDone done);
+  void spread(ReplyDone done);
 
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up(std::function<void(LogIndex)> done);
   void try_change(Name name, Change change, ReplyDone done, int conflicts);
-  void spread(ReplyDone done);
 
   Shard& shard_;
   const NodeState& node_;

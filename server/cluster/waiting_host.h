@@ -19,7 +19,7 @@ class WaitingHost {
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // `done` gets the reply of the range's leader once, perhaps inside this call.
   virtual void ask(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
-  virtual RangeId range_at(KeyPlace place) const = 0;  // 0: not known yet
+  virtual RangeId range_at(KeyPlace place, std::string_view key) const = 0;  // see ordering_key(); 0: not known yet
   // Of the entries that the replica here has applied; 0 without one.
   virtual std::pair<LogIndex, Term> last_applied(RangeId range) = 0;
 

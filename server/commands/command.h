@@ -44,7 +44,13 @@ struct EvalContext {
   uint16_t slot = 0;              // of all keys
   KeyLookups* lookups = nullptr;  // null: not counted
   bool asking = false;            // asks_for_keys() of the client's command
+  uint8_t database = 0;           // see databases.h; `keyspace` is the id in its rows
 };
+
+// For a command that is meant for a range as it was. Who has sent it looks the ranges up again.
+inline constexpr std::string_view kReshaped =
+    "-TRYAGAIN the range has split or merged; the command was not applied\r\n";
+inline constexpr std::string_view kRangeReshaped = kReshaped.substr(1, kReshaped.size() - 3);  // its text
 
 // Where and how a command runs.
 enum class CommandPlace : uint8_t {
@@ -52,7 +58,7 @@ enum class CommandPlace : uint8_t {
   kRange,       // on the leader of its key's range, all keys in one slot
   kScatter,     // over several slots: split by slot, run as kRange each, replies merged (MGET, DEL, EXISTS)
   kEverywhere,  // on every range: DBSIZE, FLUSHALL
-  kWalk,        // on one range after another: SCAN, KEYS, RANDOMKEY
+  kWalk,        // on one range after another: SCAN, KEYS, RANDOMKEY, CAIRN.RANGE
   kScript,      // as kRange, after the session has found its text: EVAL, FCALL
   kHome,        // on the home of its channel: PUBLISH
 };
@@ -123,6 +129,7 @@ enum class SessionCommand : uint8_t {
   kReset,
   kSelect,
   kSubscription,
+  kSwapdb,
   kWait,
   kMulti,  // from here to kWatch: never queued
   kDiscard,
@@ -218,6 +225,7 @@ std::span<const SubcommandSpec> subcommand_table();  // sorted by container and 
 const CommandSpec* find_command(std::string_view name);
 // Case-insensitive in `name`; `container` in upper case. Null: unknown.
 const SubcommandSpec* find_subcommand(std::string_view container, std::string_view name);
+std::string_view first_key(const CommandSpec& spec, Argv argv);  // empty: it has none
 inline bool arity_matches(int arity, size_t arguments) {
   return arity >= 0 ? arguments == static_cast<size_t>(arity) : arguments >= static_cast<size_t>(-arity);
 }

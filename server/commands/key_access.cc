@@ -82,7 +82,7 @@ KeyAccess::KeyAccess(EvalContext& ctx, std::string_view user_key)
 KeyState KeyAccess::load() {
   KeyState state = load_expiring(kFieldsExpiredAtOnce);
   while (state == KeyState::kFound && has_due_fields(ctx_, meta_)) {
-    state = ctx_.rows.defer_expiry(user_key_) ? KeyState::kNeedsRows : load_expiring(kFieldsExpiredAtOnce);
+    state = ctx_.rows.defer_expiry(meta_key_) ? KeyState::kNeedsRows : load_expiring(kFieldsExpiredAtOnce);
   }
   return state;
 }

@@ -1,5 +1,6 @@
 #include "server/commands/keys.h"
 
+#include "server/commands/generic/ordered_page.h"
 #include "server/resp/number.h"
 #include "sharding/slot.h"
 
@@ -16,14 +17,22 @@ void for_each_naming_option(MovableKeys movable, Argv argv, Fn fn) {
 }
 }  // namespace
 
-bool patterns_stay_in_slot(const CommandSpec& spec, Argv argv, uint16_t slot) {
+bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place) {
   bool stay = true;
   for_each_naming_option(spec.movable_keys, argv, [&](bool stores, Argv name) {
     const size_t star = name[0].find('*'), open = name[0].find('{'), close = name[0].find('}', open);
     if (!stores && star != std::string_view::npos)
-      stay &= close < star && close > open + 1 && sharding::key_slot(name[0]) == slot;
+      stay &=
+          !is_ordered(place.keyspace) && close < star && close > open + 1 && sharding::key_slot(name[0]) == place.slot;
   });
   return stay;
+}
+
+std::string_view first_key(const CommandSpec& spec, Argv argv) {
+  if (&spec == &kOrderedPageCommand && argv.size() > 1) return argv[1];
+  std::optional<std::string_view> first;
+  for_each_key(spec, argv, [&](std::string_view key) { first = first.value_or(key); });
+  return first.value_or("");
 }
 
 Argv find_movable_keys(MovableKeys movable, Argv argv) {

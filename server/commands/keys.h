@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/key_place.h"
 #include "server/commands/command.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
@@ -33,7 +34,7 @@ Argv find_movable_keys(MovableKeys movable, Argv argv);
 // It may read keys that it does not name. The queues of keys cannot order it among the commands of its connection.
 inline bool reads_by_pattern(const CommandSpec& spec) { return spec.movable_keys.kind == MovableKeys::Kind::kSort; }
 // Whether a hash tag confines the keys that the patterns of a SORT can name.
-bool patterns_stay_in_slot(const CommandSpec& spec, Argv argv, uint16_t slot);
+bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place);
 
 // Calls fn(key) for every key, in their order.
 template <class Fn>

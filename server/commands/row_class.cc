@@ -7,6 +7,9 @@ namespace cairn::server {
 
 storage::RowClass classify_row(std::string_view row_key, std::string_view value) {
   constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta);
+  constexpr size_t kDatabasePrefix = 5;
+  if (row_key.size() == kDatabasePrefix && value.empty() && row_key.back() == '\x01')
+    return {.counted = true};                                 // FLUSHDB
   if (row_key.empty() || row_key.back() != kMeta) return {};  // most rows of large collections
   if (sharding::key_prefix_of(row_key).size() + 1 != row_key.size()) return {};
   storage::RowClass row;

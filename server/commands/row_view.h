@@ -9,12 +9,17 @@
 #include <string_view>
 #include <utility>
 
+#include "server/commands/level.h"
 #include "server/commands/messages/notice.h"
 #include "server/commands/work_budget.h"
 
 namespace cairn::storage {
 struct RowPage;
 }  // namespace cairn::storage
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}  // namespace cairn::sharding
 
 namespace cairn::server {
 
@@ -70,13 +75,15 @@ class RowView {
   // that a key has none.
   virtual bool has_marks() const { return false; }
   // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
-  virtual bool defer_expiry(std::string_view /*user_key*/) { return false; }
+  virtual bool defer_expiry(std::string_view /*meta_key*/) { return false; }
 
   // Effects. Visible to later reads of this evaluation and of later ones.
   virtual void put(std::string_view row_key, std::string_view value) = 0;
   virtual void remove(std::string_view row_key) = 0;
   virtual void remove_prefix(std::string_view prefix) = 0;
   virtual void clear_all() = 0;  // every row of the range
+  // Keys have other rows from now on: commands that wait read theirs again.
+  virtual void void_reads() {}
 
   // Whether rows under fresh versions may fill many log entries. Only then the next two may be called. The evaluation
   // does not read the rows under `to`, the prefix of a fresh version, afterwards.
@@ -137,6 +144,8 @@ class RowView {
   void drop_kept() { kept_.clear(); }
 
   WorkBudget work;
+  const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
+  uint32_t level = kBuildLevel;                      // of the cluster; kept where the range has databases
 
   const Audience* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                 // see notify()

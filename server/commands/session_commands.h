@@ -9,6 +9,7 @@
 namespace cairn::server {
 
 EvalStatus evaluate_flush(EvalContext& ctx, Argv argv);
+EvalStatus evaluate_flushdb(EvalContext& ctx, Argv argv);
 
 // clang-format off
 inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
@@ -33,8 +34,8 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Makes the connection as if it were new", .since = "6.2.0"},
     {.name = "SELECT", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kSelect,
      .arguments = "index:int",
-     .summary = "Chooses the database; there is only 0", .since = "1.0.0",
-     .differs = "There is only database 0"},
+     .summary = "Chooses a keyspace or a database", .since = "1.0.0",
+     .differs = "[Keyspaces](keyspaces.md)"},
 });
 
 inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
@@ -70,10 +71,10 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .differs = "Each range is emptied at its own moment. The answer comes when all are"},
     {.name = "FLUSHDB", .arity = -1, .flags = kWrite,
      .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kEverywhere,
-     .evaluate = &evaluate_flush, .tips = "request_policy:all_shards response_policy:all_succeeded",
+     .evaluate = &evaluate_flushdb, .tips = "request_policy:all_shards response_policy:all_succeeded",
      .arguments = "[async=(ASYNC@4.0.0|SYNC@6.2.0)]",
-     .summary = "Deletes all keys", .since = "1.0.0",
-     .differs = "The same as FLUSHALL"},
+     .summary = "Deletes the keys of the selected keyspace or database", .since = "1.0.0",
+     .differs = "As FLUSHALL"},
     {.name = "INFO", .arity = -1, .flags = kLoading | kStale, .categories = kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special", .arguments = "[section]...",
      .summary = "Facts and counters of this server", .since = "1.0.0",
@@ -95,10 +96,10 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "SLOWLOG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the log of slow commands", .since = "2.2.12",
      .differs = "Commands that came through this node. An EXEC shows what it ran. [Times](#times)"},
-    {.name = "SWAPDB", .arity = 3, .flags = kWrite | kFast, .categories = kAclKeyspace | kAclWrite | kAclFast | kAclDangerous, .session = SessionCommand::kOther,
+    {.name = "SWAPDB", .arity = 3, .flags = kWrite | kFast, .categories = kAclKeyspace | kAclWrite | kAclFast | kAclDangerous, .session = SessionCommand::kSwapdb,
      .arguments = "index1:int index2:int",
-     .summary = "Refused: there is only database 0", .since = "4.0.0",
-     .differs = "Refused, but for 0 with 0 under `cluster.sharding: whole`"},
+     .summary = "Exchanges two databases", .since = "4.0.0",
+     .differs = "Needs [databases](keyspaces.md#databases)"},
     {.name = "TIME", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast, .session = SessionCommand::kOther,
      .tips = "nondeterministic_output", .summary = "Time of this server", .since = "2.6.0"},
 });

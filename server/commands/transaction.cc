@@ -1,5 +1,6 @@
 #include "server/commands/transaction.h"
 
+#include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/scripting/script_call.h"
@@ -31,20 +32,26 @@ EvalStatus watch(EvalContext& ctx, Argv argv) {
   if (needs_rows) return EvalStatus::kNeedsRows;
   ctx.reply.array(expiries.size());
   for (size_t i = 0; i < expiries.size(); ++i) {
-    ctx.reply.bulk(WatchMark{ctx.rows.watch(key_prefix(ctx, argv[1 + i])), expiries[i]}.encode());
+    const WatchMark mark{ctx.rows.watch(key_prefix(ctx, argv[1 + i])), expiries[i], ctx.database,
+                         has_databases(ctx) ? ctx.keyspace : KeyspaceId{}};
+    ctx.reply.bulk(mark.encode());
   }
   return EvalStatus::kDone;
 }
 
 // Whether a watched key was changed, or has become due, which deletes it. Goes on if the rows that this takes are
 // there.
-Answered find_changes(EvalContext& ctx, std::string_view watched, bool& changed) {
+Answered find_changes(EvalContext ctx, std::string_view watched, bool& changed) {
   std::vector<std::string_view> words;
   if (!read_words(watched, words) || words.size() % 2 != 0) return fail(ctx, kMalformed);
   bool needs_rows = false;
   for (size_t i = 0; i < words.size(); i += 2) {
     const auto mark = WatchMark::decode(words[i + 1]);
     if (!mark) return fail(ctx, kMalformed);
+    if (has_databases(ctx)) {
+      if (const Answered answered = enter_database(ctx, mark->database)) return answered;
+      changed = changed || ctx.keyspace != mark->rows;
+    }
     const bool due = mark->expire_ms != 0 && mark->expire_ms <= ctx.rows.now_ms();
     changed = due || ctx.rows.changed_since(key_prefix(ctx, words[i]), mark->moment) || changed;
     if (due) needs_rows = KeyAccess(ctx, words[i]).load() == KeyState::kNeedsRows || needs_rows;
@@ -56,13 +63,19 @@ Answered find_changes(EvalContext& ctx, std::string_view watched, bool& changed)
 EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
   std::vector<std::string_view> words;
   const CommandSpec* spec = read_words(bytes, words) && !words.empty() ? find_queued_command(words[0]) : nullptr;
-  if (spec == nullptr || spec->evaluate == nullptr) return fail(ctx, kMalformed);
+  if (spec == nullptr) return fail(ctx, kMalformed);
+  if (spec->evaluate == nullptr || spec->place == CommandPlace::kEverywhere) {
+    const EvaluateFn evaluate = arity_matches(spec->arity, words.size()) ? database_command(*spec) : nullptr;
+    return evaluate != nullptr ? evaluate(ctx, words) : fail(ctx, kMalformed);
+  }
+  if (const Answered answered = admit(ctx, *spec, words)) return *answered;
   std::optional<uint16_t> slot;  // of the first key
   for_each_key(key_positions(*spec), words, [&](std::string_view key) {
     if (!slot) slot = sharding::key_slot(key);
   });
-  if (spec->place == CommandPlace::kEverywhere) return fail(ctx, kMalformed);
-  EvalContext command{ctx.rows, ctx.reply, ctx.keyspace, slot.value_or(ctx.slot), ctx.lookups, asks_for_keys(*spec)};
+  EvalContext command = ctx;
+  command.slot = slot.value_or(ctx.slot);
+  command.asking = asks_for_keys(*spec);
   return spec->evaluate(command, words);
 }
 
@@ -110,6 +123,9 @@ std::string WatchMark::encode() const {
   for (const uint64_t part : {moment.range, moment.term, moment.leadership, moment.number, expire_ms}) {
     put_varint(out, part);
   }
+  if (database == 0 && rows.value == 0) return out;
+  put_u8(out, database);
+  put_u32(out, rows.value);
   return out;
 }
 
@@ -120,7 +136,11 @@ std::optional<WatchMark> WatchMark::decode(std::string_view bytes) {
        {&mark.moment.range, &mark.moment.term, &mark.moment.leadership, &mark.moment.number, &mark.expire_ms}) {
     *part = in.varint();
   }
-  if (!in.ok() || !in.at_end()) return std::nullopt;
+  if (!in.at_end()) {
+    mark.database = in.u8();
+    mark.rows.value = in.u32();
+  }
+  if (!in.ok() || !in.at_end() || mark.database >= kDatabases) return std::nullopt;
   return mark;
 }
 

@@ -25,6 +25,8 @@ inline constexpr std::string_view kTooManyWatched =
 struct WatchMark {
   RowView::Moment moment;
   uint64_t expire_ms = 0;  // 0: never
+  uint8_t database = 0;
+  KeyspaceId rows = {};  // the id that the database had then; 0 where there are no databases
   std::string encode() const;
   static std::optional<WatchMark> decode(std::string_view bytes);
 };

@@ -59,6 +59,8 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_health_routes(table, sources_);
   add_descriptions(table, texts);
   add_cluster_routes(table, sources_);
+  add_keyspace_routes(table, sources_);
+  add_key_routes(table, sources_);
   add_range_routes(table, sources_);
   add_placement_routes(table, sources_);
   add_job_routes(table, sources_);

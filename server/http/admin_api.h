@@ -62,6 +62,8 @@ class AdminApi {
 // The operations by topic (routes_*.cc). `sources` outlives the table.
 void add_health_routes(RouteTable& table, const AdminSources& sources);
 void add_cluster_routes(RouteTable& table, const AdminSources& sources);
+void add_keyspace_routes(RouteTable& table, const AdminSources& sources);
+void add_key_routes(RouteTable& table, const AdminSources& sources);
 void add_range_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
 void add_job_routes(RouteTable& table, const AdminSources& sources);
@@ -70,6 +72,10 @@ void add_scrub_routes(RouteTable& table, const AdminSources& sources);
 void add_node_routes(RouteTable& table, const AdminSources& sources);
 void add_live_routes(RouteTable& table, const AdminSources& sources);
 void add_console_routes(RouteTable& table);
+
+nlohmann::json keyspaces_json(const NodeAdmin& node);  // without the system's
+// Of an error that the leader of group 0 has answered (grants.h). `lists`: the routes that show what there is.
+AdminReply refusal_of(std::string_view reply, std::string_view lists);
 
 // What the kernel says. It may take its time: not on the range loop.
 struct HostFacts {

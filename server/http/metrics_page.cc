@@ -179,7 +179,7 @@ void add_shards(MetricsText& page, const NodeAdmin& node) {
     add_sessions(page, shard);
     add_log(page, shard);
     add_consensus(page, shard);
-    add_store_metrics(page, shard, node.default_keyspace().strategy);
+    add_store_metrics(page, shard, node.keyspace().strategy);
   }
   page.set_common_label("");
 }
@@ -219,7 +219,7 @@ ReplicaFacts look_at_ranges(const NodeAdmin& node) {
 void add_ranges(MetricsText& page, const NodeAdmin& node) {
   const ReplicaFacts facts = look_at_ranges(node);
   const size_t all = node.local_ranges().size();
-  const std::string protocol = fmt::format("protocol=\"{}\"", node.default_keyspace().consensus);
+  const std::string protocol = fmt::format("protocol=\"{}\"", node.keyspace().consensus);
   page.gauge("cairn_consensus_groups", "Replicas on this node by role.", number(facts.leaders),
              protocol + ",role=\"leader\"");
   page.gauge("cairn_consensus_groups", "", number(all - facts.leaders), protocol + ",role=\"follower\"");

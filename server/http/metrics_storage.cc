@@ -154,11 +154,17 @@ void add_reads(MetricsText& page, const ShardFacts& shard) {
 }  // namespace
 
 void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footprint& used) {
-  const KeyspaceFacts keyspace = node.default_keyspace();
-  page.gauge("cairn_lsm_compaction_strategy_info", "The compaction strategy of a keyspace.", 1,
-             fmt::format("keyspace=\"default\",strategy=\"{}\"", storage::to_string(keyspace.strategy)));
-  page.gauge("cairn_lsm_compression_info", "The compression of a keyspace's SSTables.", 1,
-             fmt::format("keyspace=\"default\",compression=\"{}\"", storage::to_string(keyspace.compression)));
+  std::map<std::string, KeyspaceFacts> keyspaces;
+  for (const auto& [id, record] : node.directory().keyspaces())
+    keyspaces[is_default(id) ? "default" : record.name] = node.keyspace(id);
+  for (const auto& [name, keyspace] : keyspaces) {
+    page.gauge("cairn_lsm_compaction_strategy_info", "The compaction strategy of a keyspace.", 1,
+               fmt::format("keyspace=\"{}\",strategy=\"{}\"", name, storage::to_string(keyspace.strategy)));
+  }
+  for (const auto& [name, keyspace] : keyspaces) {
+    page.gauge("cairn_lsm_compression_info", "The compression of a keyspace's SSTables.", 1,
+               fmt::format("keyspace=\"{}\",compression=\"{}\"", name, storage::to_string(keyspace.compression)));
+  }
   page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
              "When the newest complete scrub ended; 0: none was since the start.",
              number(node.scrub_status().ended_ms) / 1000);

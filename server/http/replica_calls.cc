@@ -14,7 +14,9 @@ std::vector<RangeId> replicas_of(const NodeAdmin& node, const RouteCall& call) {
   const std::string* keyspace = call.text("keyspace");
   for (const RangeId id : node.local_ranges()) {
     if (wanted && id.value != *wanted) continue;
-    if (keyspace != nullptr && (id == kSystemRange) != (*keyspace == "system")) continue;
+    const sharding::RangeDescriptor* row = node.directory().find_range(id);
+    if (keyspace != nullptr && *keyspace != (row != nullptr ? row->keyspace : id == kSystemRange ? "system" : ""))
+      continue;
     found.push_back(id);
   }
   return found;
@@ -34,7 +36,7 @@ std::vector<Parameter> replica_parameters() {
            .kind = ParameterKind::kNumber,
            .help = "only this range; it has a replica here",
            .example = "1"},
-          {.name = "keyspace", .help = "only the ranges of this keyspace: default or system", .example = "default"}};
+          {.name = "keyspace", .help = "only the ranges of this keyspace", .example = "default"}};
 }
 
 Problem no_keyspace(std::string_view field) {
@@ -47,7 +49,7 @@ Problem no_keyspace(std::string_view field) {
 Handler about_replicas(const AdminSources& sources, ReplicaAnswer answer) {
   return [&sources, answer](const CallPointer& call, const AdminDone& done) {
     const std::string* keyspace = call->text("keyspace");
-    if (keyspace != nullptr && *keyspace != "default" && *keyspace != "system") {
+    if (keyspace != nullptr && *keyspace != "system" && !sources.node->directory().keyspace_named(*keyspace)) {
       return done(no_keyspace("keyspace").reply());
     }
     const auto replicas = replicas_of(*sources.node, *call);

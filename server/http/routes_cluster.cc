@@ -1,4 +1,4 @@
-// The cluster in one document, its nodes, its keyspaces, and what is under way.
+// The cluster in one document, and its nodes.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,79 +10,12 @@
 #include "server/cluster/range_facts.h"
 #include "server/http/admin_api.h"
 #include "server/http/node_watch.h"
-#include "server/http/replica_calls.h"
 #include "server/replica/internal_commands.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
-
-json keyspace_json(const NodeAdmin& node, std::string_view name) {
-  const KeyspaceFacts facts = name == "system" ? node.system_keyspace() : node.default_keyspace();
-  const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
-  return {{"name", name},
-          {"consensus", facts.consensus},
-          {"sharding", facts.whole ? "whole" : "hash"},
-          {"replication_factor", facts.replication_factor},
-          {"ranges", facts.ranges},
-          {"rebalancing", sharding::to_string(facts.rebalancing)},
-          {"durability", "always"},
-          {"compaction", {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}}},
-          {"compression",
-           {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
-}
-
-std::optional<Problem> choose_placement(const Directory& directory, const json& body, KeyspaceRecord& record) {
-  for (const char* field : {"rebalancing", "replication_factor"}) {
-    if (!body.contains(field) || directory.level() >= kOrdersLevel) continue;
-    return Problem{.status = 409,
-                   .detail = fmt::format("the cluster is below level {}", kOrdersLevel),
-                   .hint = "The level rises when all nodes have run this version for cluster.upgrade_delay.",
-                   .field = field};
-  }
-  record.replication_factor = body.value("replication_factor", record.replication_factor);
-  if (!body.contains("rebalancing")) return std::nullopt;
-  record.rebalancing = sharding::parse_rebalancing(body.at("rebalancing").get<std::string>());
-  if (!directory.whole() || record.rebalancing == sharding::Rebalancing::kFixed) return std::nullopt;
-  return Problem{.status = 409, .detail = "a keyspace with the sharding whole has one range", .field = "rebalancing"};
-}
-
-void patch_keyspace(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  const std::string& name = *call->text("name");
-  if (name == "system") {
-    return done(Problem{.status = 409,
-                        .detail = "the system's keyspace has no choices",
-                        .hint = "Its range follows storage.compaction_strategy and storage.compression of each node.",
-                        .field = "name"}
-                    .reply());
-  }
-  if (name != "default") return done(no_keyspace("name").reply());
-  if (call->body.empty()) {
-    return done(Problem{.status = 400,
-                        .detail = "nothing is chosen",
-                        .hint = "Name compaction, compression, rebalancing or replication_factor.",
-                        .field = "compaction"}
-                    .reply());
-  }
-  KeyspaceRecord record = s.node->directory().keyspace();
-  if (call->body.contains("compaction")) {
-    const json& strategy = call->body.at("compaction").at("strategy");
-    record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
-  }
-  if (call->body.contains("compression")) {
-    const json& algorithm = call->body.at("compression");
-    record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
-  }
-  if (const auto problem = choose_placement(s.node->directory(), call->body, record)) return done(problem->reply());
-  s.node->change_keyspace(record, [&s, done](const std::string& error) {
-    if (error.empty()) return done(json_reply(keyspace_json(*s.node, "default")));
-    done(Problem{.status = 503,
-                 .detail = "the system range did not take it: " + error.substr(1),
-                 .hint = "GET /v1/keyspaces/default tells what holds; the request may be repeated."}
-             .reply());
-  });
-}
 
 json message(std::string_view name, bool error, std::string_view text, std::string_view hint) {
   return {{"name", name}, {"severity", error ? "error" : "warning"}, {"text", text}, {"hint", hint}};
@@ -156,7 +89,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                      {"refusing_writes", health.refusing},
                      {"short_of_copies", health.short_of_copies},
                      {"decisive_nodes", decisive_json(health)}}},
-                   {"keyspaces", json::array({keyspace_json(node, "default")})},
+                   {"keyspaces", keyspaces_json(node)},
                    {"can_lose_one_more_node", ready && health.survives_a_loss()}}));
 }
 
@@ -253,48 +186,6 @@ void add_cluster_routes(RouteTable& table, const AdminSources& s) {
                    .run = [&s, watch](const CallPointer& call, const AdminDone& done) {
                      node_by_id(s, *watch, call->number("id").value_or(0), done);
                    }});
-  table.push_back(
-      {.method = "GET",
-       .path = "/v1/keyspaces",
-       .id = "listKeyspaces",
-       .summary = "The keyspaces and how they are kept",
-       .access = Access::kToken,
-       .runs_on = RunsOn::kRangeLoop,
-       .parameters = {},
-       .body = {},
-       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Keyspace"}})",
-                    "The users' keyspace and the system's own"}},
-       .run = [&s](const CallPointer&, const AdminDone& done) {
-         done(json_reply(json::array({keyspace_json(*s.node, "default"), keyspace_json(*s.node, "system")})));
-       }});
-  table.push_back(
-      {.method = "GET",
-       .path = "/v1/keyspaces/{name}",
-       .id = "getKeyspace",
-       .summary = "One keyspace",
-       .access = Access::kToken,
-       .runs_on = RunsOn::kRangeLoop,
-       .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
-       .body = {},
-       .answers = {{200, kJson, "Keyspace", "The keyspace"}, {404, kProblemJson, "Problem", "No such keyspace"}},
-       .run = [&s](const CallPointer& call, const AdminDone& done) {
-         const std::string& name = *call->text("name");
-         if (name == "default" || name == "system") return done(json_reply(keyspace_json(*s.node, name)));
-         done(no_keyspace("name").reply());
-       }});
-  table.push_back(
-      {.method = "PATCH",
-       .path = "/v1/keyspaces/{name}",
-       .id = "patchKeyspace",
-       .summary = "Chooses how a keyspace is compacted, compressed and placed, on all nodes at once and for good",
-       .access = Access::kToken,
-       .runs_on = RunsOn::kRangeLoop,
-       .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
-       .body = "KeyspaceChange",
-       .answers = {{200, kJson, "Keyspace", "The keyspace as it is now; this node follows it already"},
-                   {404, kProblemJson, "Problem", "No such keyspace"},
-                   {409, kProblemJson, "Problem", "The keyspace cannot have this choice"}},
-       .run = [&s](const CallPointer& call, const AdminDone& done) { patch_keyspace(s, call, done); }});
 }
 
 }  // namespace cairn::server

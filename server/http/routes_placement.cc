@@ -16,20 +16,7 @@ AdminReply answer_of(std::string_view reply, bool dry_run) {
   reply = reply.substr(0, reply.find('\r'));
   if (reply.starts_with('+'))
     return json_reply({{"dry_run", dry_run}, {"effect", reply.substr(1)}}, dry_run ? 200 : 202);
-  if (reply.starts_with(kNoSuchThing)) {
-    return Problem{.status = 404,
-                   .detail = std::string(reply.substr(kNoSuchThing.size())),
-                   .hint = "/v1/ranges and /v1/nodes list them."}
-        .reply();
-  }
-  if (reply.starts_with(kCannotBe)) {
-    return Problem{.status = 409, .detail = std::string(reply.substr(kCannotBe.size())), .hint = "Nothing was changed."}
-        .reply();
-  }
-  return Problem{.status = 503,
-                 .detail = std::string(reply.substr(1)),
-                 .hint = "/v1/balancer/decisions and /v1/jobs tell what holds."}
-      .reply();
+  return refusal_of(reply, "/v1/ranges, /v1/nodes or /v1/jobs");
 }
 
 struct Operation {
@@ -53,7 +40,8 @@ Route route_of(const AdminSources& s, Operation operation) {
                           .range = {of_range ? id : 0},
                           .node = {of_range ? call->number("to").value_or(0) : id},
                           .from = {call->number("from").value_or(0)},
-                          .slot = call->number("slot").value_or(0)};
+                          .slot = call->number("slot").value_or(0),
+                          .text = call->text("key") != nullptr ? *call->text("key") : ""};
     const bool dry_run = call->text("dry_run") != nullptr && *call->text("dry_run") == "true";
     s.node->request(request, dry_run, [done, dry_run](const std::string& reply) { done(answer_of(reply, dry_run)); });
   };
@@ -85,6 +73,17 @@ json decisions_json(const Directory& directory) {
 
 }  // namespace
 
+AdminReply refusal_of(std::string_view reply, std::string_view lists) {
+  reply = reply.substr(0, reply.find('\r'));
+  const std::string hint = "See " + std::string(lists) + ".";
+  if (reply.starts_with(kNoSuchThing))
+    return Problem{.status = 404, .detail = std::string(reply.substr(kNoSuchThing.size())), .hint = hint}.reply();
+  if (!reply.starts_with(kCannotBe))
+    return Problem{.status = 503, .detail = std::string(reply.substr(1)), .hint = hint}.reply();
+  return Problem{.status = 409, .detail = std::string(reply.substr(kCannotBe.size())), .hint = "Nothing was changed."}
+      .reply();
+}
+
 void add_placement_routes(RouteTable& table, const AdminSources& sources) {
   using Kind = Request::Kind;
   const Parameter from{.name = "from",
@@ -100,8 +99,12 @@ void add_placement_routes(RouteTable& table, const AdminSources& sources) {
                        .example = "512",
                        .low = 1,
                        .high = sharding::kSlots - 1};
+  const Parameter key{.name = "key",
+                      .kind = ParameterKind::kBytes,
+                      .help = "the same in an ordered keyspace: first key of the new range",
+                      .example = "m"};
   for (Operation& operation : std::vector<Operation>{
-           {Kind::kSplit, "/v1/ranges/{id}/split", "splitRange", "Makes two ranges of one", {slot}},
+           {Kind::kSplit, "/v1/ranges/{id}/split", "splitRange", "Makes two ranges of one", {slot, key}},
            {Kind::kMerge, "/v1/ranges/{id}/merge", "mergeRange", "Makes one range of this one and its right neighbour"},
            {Kind::kMove, "/v1/ranges/{id}/move", "moveRange", "Moves one copy of a range to another node", {from, to}},
            {Kind::kTransfer, "/v1/ranges/{id}/transfer", "transferRange", "Lets another node lead a range", {to}},

@@ -74,13 +74,22 @@ json local_json(const RangeStatus& status) {
           {"memtable_bytes", status.tablet.memtable_bytes}};
 }
 
+json bound_json(const std::string& bound) {
+  const auto key = sharding::key_of_bound(bound);
+  return key ? json(percent_encode(*key)) : json(nullptr);
+}
+
 // As its confirmed leader tells it, or as far as this node knows without one.
 json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStatus>& confirmed) {
-  json out = {{"id", id.value}, {"keyspace", "system"}, {"slots", nullptr}, {"generation", 0}};
+  json out = {{"id", id.value}, {"keyspace", "system"}, {"slots", nullptr}, {"keys", nullptr}, {"generation", 0}};
   const auto descriptor = node.directory().ranges().find(id);
   if (descriptor != node.directory().ranges().end()) {
     out["keyspace"] = descriptor->second.keyspace;
-    out["slots"] = {descriptor->second.first_slot, descriptor->second.last_slot};
+    if (is_ordered(descriptor->second.keyspace_id)) {
+      out["keys"] = {bound_json(descriptor->second.start_key), bound_json(descriptor->second.end_key)};
+    } else {
+      out["slots"] = {descriptor->second.first_slot, descriptor->second.last_slot};
+    }
     out["generation"] = descriptor->second.generation;
   }
   const RangeFacts* told = node.range_facts(id);
@@ -197,10 +206,11 @@ void range_list(const AdminSources& s, const CallPointer& call, const AdminDone&
   std::vector<RangeId> ids;
   if ((keyspace == nullptr || *keyspace == "system") && !after) ids.push_back(kSystemRange);
   bool more = false;
-  if (keyspace == nullptr || *keyspace == "default") {
-    auto range = after ? node.directory().ranges().upper_bound(RangeId{*after}) : node.directory().ranges().begin();
-    for (; range != node.directory().ranges().end() && ids.size() < limit; ++range) ids.push_back(range->first);
-    more = range != node.directory().ranges().end();
+  const auto& rows = node.directory().ranges();
+  for (auto range = rows.upper_bound(RangeId{after.value_or(0)}); range != rows.end() && !more; ++range) {
+    if (keyspace != nullptr && range->second.keyspace != *keyspace) continue;
+    more = ids.size() >= limit;
+    if (!more) ids.push_back(range->first);
   }
   const std::string link = more ? next_link(*call, ids.back().value) : "";
   std::make_shared<Gather>(s, [call, done, link](const std::map<uint64_t, json>& found) {
@@ -216,12 +226,12 @@ void range_list(const AdminSources& s, const CallPointer& call, const AdminDone&
 
 void ranges(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string* keyspace = call->text("keyspace");
-  if (keyspace != nullptr && *keyspace != "default" && *keyspace != "system") {
-    return done(no_keyspace("keyspace").reply());
-  }
+  const auto named = keyspace != nullptr ? s.node->directory().keyspace_named(*keyspace) : KeyspaceId{};
+  if (!named && *keyspace != "system") return done(no_keyspace("keyspace").reply());
   const std::string* key = call->text("key");
   if (key == nullptr) return range_list(s, call, done);
-  const RangeId id = s.node->directory().range_map().find({{}, sharding::key_slot(*key)});
+  const KeyspaceId holder = s.node->keyspace_of(named.value_or(KeyspaceId{}), *key);
+  const RangeId id = s.node->directory().range_map().find({holder, sharding::key_slot(*key)}, *key);
   if (id.value == 0) return done(Problem{.status = 503, .detail = "the ranges are not created yet"}.reply());
   one_range(s, id, done);
 }
@@ -241,7 +251,7 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
              .kind = ParameterKind::kBytes,
              .help = "a key: the answer is its range's object, not a list",
              .example = "user:42"},
-            {.name = "keyspace", .help = "default or system", .example = "default"},
+            {.name = "keyspace", .help = "name of a keyspace", .example = "default"},
             {.name = "node",
              .kind = ParameterKind::kNumber,
              .help = "only ranges with a replica there",

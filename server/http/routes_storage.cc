@@ -155,7 +155,7 @@ void amplification(const AdminSources& s, const std::vector<RangeId>& replicas, 
     gauges.temp_bytes += shard.gauges.temp_bytes;
     gauges.compaction_bytes_per_second += shard.gauges.compaction_bytes_per_second;
   }
-  done(json_reply({{"strategy", storage::to_string(s.node->default_keyspace().strategy)},
+  done(json_reply({{"strategy", storage::to_string(s.node->keyspace().strategy)},
                    {"recent_write", gauges.recent_write_amplification},
                    {"temp_bytes", gauges.temp_bytes},
                    {"compaction_bytes_per_second", gauges.compaction_bytes_per_second},

@@ -35,10 +35,6 @@ struct ReplyTarget {
 // Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
 using ClosedClients = std::map<std::pair<NodeId, uint64_t>, bool>;
 
-// For a command that names a range and no key. Who has sent it looks the ranges up again.
-inline constexpr std::string_view kReshaped =
-    "-TRYAGAIN the range has split or merged; the command was not applied\r\n";
-
 using KeyNames = std::set<std::string, std::less<>>;
 
 // Views: valid while the caller's bytes are.
@@ -50,6 +46,11 @@ struct CommandCall {
   ReplyTarget target;
   const std::shared_ptr<LongCommand>* whole = nullptr;  // what `argv` points into, if that can be shared
 };
+
+// What finds the range beside the place: in an ordered keyspace the one key of the command.
+inline std::string_view ordering_key(const CommandCall& call) {
+  return is_ordered(call.place.keyspace) ? first_key(*call.spec, call.argv) : std::string_view();
+}
 
 // The same, owning its bytes, or sharing those of a long command.
 class OwnedCommand {
@@ -81,6 +82,11 @@ class OwnedCommand {
   }
   const CommandSpec* spec() const { return spec_; }
   KeyPlace place() const { return place_; }
+  std::string_view key() const {  // see ordering_key()
+    if (!is_ordered(place_.keyspace)) return {};
+    std::vector<std::string_view> argv;
+    return ordering_key(call(argv));
+  }
   const ReplyTarget& target() const { return target_; }
   size_t size() const { return (whole_ ? whole_->bytes() : bytes_.size()) + 128; }
   void reset() {

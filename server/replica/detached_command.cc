@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "server/replica/committed_rows.h"
@@ -27,6 +28,8 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       random_(facts.seed),
       last_version_(facts.version_counter),
       bulk_(options.bulk_piece_bytes) {
+  range = &facts_.range;
+  level = facts_.level;
   audience = facts_.audience.get();
   events = audience->events();
 }
@@ -41,8 +44,7 @@ void DetachedCommand::evaluate() {
   std::vector<std::string_view> argv;
   const CommandCall call = command_.call(argv);
   RespWriter reply(reply_, call.proto);
-  EvalContext context{*this, reply, call.place.keyspace, call.place.slot, &lookups_, asks_for_keys(*call.spec)};
-  const EvalStatus status = call.spec->evaluate(context, call.argv);
+  const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
   drop_kept();
   own_.drop();
   if (status != EvalStatus::kDone || leader_wanted_) {

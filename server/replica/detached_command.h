@@ -15,6 +15,7 @@
 #include "server/replica/data_entry.h"
 #include "server/replica/overlay.h"
 #include "server/replica/replica_options.h"
+#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
 
@@ -27,6 +28,8 @@ class DetachedCommand final : private RowView {
     uint64_t version_counter = 0;
     uint64_t seed = 0;
     std::shared_ptr<const Audience> audience;
+    sharding::RangeDescriptor range;
+    uint32_t level = kBuildLevel;
   };
 
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
@@ -67,6 +70,7 @@ class DetachedCommand final : private RowView {
   void remove(std::string_view row_key) override { effects_.remove(row_key); }
   void remove_prefix(std::string_view prefix) override { effects_.remove_prefix(prefix); }
   void clear_all() override { leader_wanted_ = true; }
+  void void_reads() override { leader_wanted_ = true; }
   bool writes_bulk() const override;
   void copy_bulk(std::string_view from, std::string_view to) override { transfer(from, to, true); }
   void move_bulk(std::string_view from, std::string_view to) override { transfer(from, to, false); }

@@ -16,7 +16,7 @@ struct EvaluationState {
   uint64_t seed = 0;                   // every evaluation draws the same random numbers; 0: none was drawn
   uint32_t rounds = 0;                 // evaluations of a script that have lacked rows
   bool on_loop = false;                // the background could not evaluate it
-  std::optional<std::string> overdue;  // a hash whose due fields are deleted first
+  std::optional<std::string> overdue;  // the meta row of a hash whose due fields are deleted first
 };
 
 }  // namespace cairn::server

@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "server/commands/blocking/attempt.h"
+#include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
@@ -14,8 +15,8 @@ constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
-  return !is_internal(spec.name) || is_exec(spec) || (spec.flags & kRunsScripts) != 0 ? WorkBudget(units)
-                                                                                      : WorkBudget();
+  const bool may_be_long = is_exec(spec) || (spec.flags & kRunsScripts) != 0 || &spec == &kCountDatabaseCommand;
+  return !is_internal(spec.name) || may_be_long ? WorkBudget(units) : WorkBudget();
 }
 }  // namespace
 
@@ -78,8 +79,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   begin(state);
   work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
-  EvalContext context{*this, reply, call.place.keyspace, call.place.slot, &result.lookups, asks_for_keys(*call.spec)};
-  const EvalStatus status = call.spec->evaluate(context, call.argv);
+  const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
   committed_.end();
   drop_kept();
   state_ = nullptr;
@@ -104,6 +104,13 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
+}
+
+bool Evaluator::certainly_lacks(std::string_view row_key) {
+  committed_.begin(nullptr);
+  const bool absent = get(row_key).state == RowState::kAbsent;
+  committed_.end();
+  return absent;
 }
 
 bool Evaluator::use_key(std::string_view key) {

@@ -43,7 +43,9 @@ class Evaluator final : private RowView {
   // `tablet`, `bounds` and `options` outlive the evaluator. `seeds` gives random numbers.
   Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
             std::function<uint64_t()> seeds)
-      : bounds_(bounds), options_(options), seeds_(std::move(seeds)), committed_(tablet) {}
+      : bounds_(bounds), options_(options), seeds_(std::move(seeds)), committed_(tablet) {
+    range = &bounds;
+  }
 
   // Call it before the first command of a leadership. `leadership` tells those of one term apart.
   void begin_leadership(Term term, uint64_t leadership, uint64_t version_counter);
@@ -91,8 +93,11 @@ class Evaluator final : private RowView {
   // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
+  void set_level(uint32_t of_cluster) { level = of_cluster; }
+  bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
-  // Rises when rows that were fetched earlier become void: with a clear, and at the end of a leadership.
+  // Rises when rows that were fetched earlier become void: with a clear, a change of databases, and at the end of a
+  // leadership.
   uint64_t data_epoch() const { return data_epoch_; }
 
  private:
@@ -107,11 +112,12 @@ class Evaluator final : private RowView {
   void remove(std::string_view row_key) override;
   void remove_prefix(std::string_view prefix) override;
   void clear_all() override;
+  void void_reads() override { ++data_epoch_; }
   // Only exploded collections and long strings get versions. A range without a version never had one of them.
   bool may_be_exploded(std::string_view) override { return has_given_versions(version_counter_); }
   bool has_marks() const override { return version_counter_ >= kMarkedVersions; }
-  bool defer_expiry(std::string_view user_key) override {
-    overdue_ = user_key;
+  bool defer_expiry(std::string_view meta_key) override {
+    overdue_ = meta_key;
     return true;
   }
   Effects written() const override { return {batch_.bytes().size() + chunked_bytes_, batch_.count()}; }

@@ -15,9 +15,10 @@ namespace cairn::server {
 class FollowerView final : public RowView {
  public:
   // `leader_ms`: by the leader's clock, of a moment that is not over for longer than the read may be stale.
-  FollowerView(storage::Tablet& tablet, const FetchedRows* fetched, uint64_t leader_ms,
-               std::function<uint64_t()> random)
+  FollowerView(storage::Tablet& tablet, const sharding::RangeDescriptor& shape, const FetchedRows* fetched,
+               uint64_t leader_ms, std::function<uint64_t()> random)
       : rows_(tablet), now_ms_(std::max(leader_ms, tablet.applied().time_ms)), random_(std::move(random)) {
+    range = &shape;
     rows_.begin(fetched);
     work = WorkBudget(ReplicaOptions().work_here_max);
   }

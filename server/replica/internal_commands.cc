@@ -3,6 +3,8 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/commands/databases.h"
+#include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/messages/publish.h"
@@ -67,7 +69,8 @@ const CommandSpec* find_internal_command(std::string_view name) {
         &kPutRowCommand,       &kScanRangeCommand,       &kWatchCommand,           &kExecCommand,
         &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
         &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
-        &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand}) {
+        &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand,
+        &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand}) {
     if (spec->name == name) return spec;
   }
   return find_queued_command(name);

@@ -4,14 +4,25 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <string>
+#include <string_view>
 #include <vector>
+
+#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
 
 class LoadSample {
  public:
-  void count(uint16_t slot) {
-    if (++commands_ % kEvery == 0) slots_.at(commands_ / kEvery % kKept) = slot;
+  // True: the command is a sample. In an ordered keyspace note_key() follows.
+  bool count(uint16_t slot) {
+    if (++commands_ % kEvery != 0) return false;
+    slots_.at(commands_ / kEvery % kKept) = slot;
+    return true;
+  }
+  void note_key(std::string_view key) {
+    keys_.resize(kKept);
+    keys_[commands_ / kEvery % kKept] = key.substr(0, kKeyBytes);
   }
   uint64_t commands() const { return commands_; }
 
@@ -22,6 +33,20 @@ class LoadSample {
     std::vector<uint16_t> sorted;
     std::ranges::copy_if(slots_, std::back_inserter(sorted),
                          [&](uint16_t slot) { return slot >= first && slot <= last; });
+    return halve(std::move(sorted));
+  }
+  // The same by keys. Empty: no.
+  std::string middle_key(const sharding::RangeDescriptor& range) const {
+    if (commands_ < kEvery * kKept) return {};
+    std::vector<std::string> inside;
+    std::ranges::copy_if(keys_, std::back_inserter(inside),
+                         [&](const std::string& key) { return range.holds(0, key); });
+    return halve(std::move(inside));
+  }
+
+ private:
+  template <class Place>
+  static Place halve(std::vector<Place> sorted) {
     std::ranges::sort(sorted);
     size_t best = 0, smaller_side = kKept / kSmallestShare;
     for (size_t below = 1; below < sorted.size(); ++below) {
@@ -30,14 +55,14 @@ class LoadSample {
       best = below;
       smaller_side = side;
     }
-    return best == 0 ? 0 : sorted[best];
+    return best == 0 ? Place() : sorted[best];
   }
 
- private:
   static constexpr uint64_t kEvery = 61;  // a prime, so that it does not fall in step with a pipeline
-  static constexpr size_t kKept = 64, kSmallestShare = 5;
+  static constexpr size_t kKept = 64, kSmallestShare = 5, kKeyBytes = 256;
   uint64_t commands_ = 0;
   std::array<uint16_t, kKept> slots_{};
+  std::vector<std::string> keys_;
 };
 
 }  // namespace cairn::server

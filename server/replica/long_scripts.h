@@ -47,7 +47,9 @@ class LongScripts {
 
  private:
   static constexpr size_t kPlaces = 1u << 16;
-  static size_t place_of(std::string_view key_prefix) { return hash64(key_prefix) % kPlaces; }
+  static size_t place_of(std::string_view key_prefix) {
+    return hash64(sharding::in_first_database(key_prefix)) % kPlaces;
+  }
 
   std::map<uint64_t, Script> scripts_;
   std::vector<uint64_t> written_;  // the last moment of a write

@@ -211,7 +211,7 @@ class Replica final : private LogDriverOwner {
   bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                 WaitingCommand* waiting);
   size_t open_bytes() const { return evaluator_.batch().bytes().size() + receipts_.open_bytes(); }
-  void expire_overdue(WaitingCommand& waiting, std::string_view key);
+  void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
   bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order, uint64_t seen_batch,
                    Notices notices = {});

@@ -47,7 +47,7 @@ bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, Waiti
   if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(host_.wall_ms());
 
   const bool waits = ticket.mode == Ticket::Mode::kWait;
-  if (waits && (ticket.waited || waiters_.has_rival(keyspace(), attempt->wait)))
+  if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
     return add_waiter(call, *attempt, true, reply);
   if (ticket.waited || ticket.mode == Ticket::Mode::kWithdraw)
     return answer(verdict_text(Verdict::kNothing), newest_batch());

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/commands/databases.h"
 #include "server/commands/keys.h"
 #include "server/replica/detached_command.h"
 #include "server/replica/replica.h"
@@ -54,9 +55,14 @@ void Replica::start_detached(WaitingCommand& waiting) {
   if (waiting.data_epoch != evaluator_.data_epoch()) return start_again(waiting);  // a FLUSHALL is not applied yet
   begin_turn();
   std::vector<std::string_view> argv;
-  const DetachedCommand::Facts facts{turn_ms_, evaluator_.version_counter(), host_.random() | 1, audience_};
-  waiting.detached = std::make_shared<DetachedCommand>(waiting.command, facts, options_,
-                                                       tablet_.pin(prefixes_to_pin(waiting.command.call(argv))));
+  const DetachedCommand::Facts facts{turn_ms_,     evaluator_.version_counter(), host_.random() | 1, audience_, bounds_,
+                                     host_.level()};
+  const CommandCall call = waiting.command.call(argv);
+  // Only the evaluation knows where the keys of several databases lie.
+  const bool anywhere = has_databases(bounds_) && (call.place.database != 0 || call.spec == &kCountDatabaseCommand ||
+                                                   !evaluator_.certainly_lacks(kDatabasesRow));
+  waiting.detached = std::make_shared<DetachedCommand>(
+      waiting.command, facts, options_, tablet_.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call)));
   host_.metrics().evaluations.add_owned();
   if (waiting.only_reads && free_reads_ < kFreeReadsMax && core().may_serve(host_.now())) return read_freely(waiting);
   step_detached(waiting);

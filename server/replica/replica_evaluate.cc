@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/commands/arguments.h"
+#include "server/commands/databases.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
@@ -22,6 +23,7 @@ void Replica::begin_turn() {
     turn_ms_ = std::max(turn_ms_, clock_.time_ms(host_.wall_ms(), host_.now()));
     turn_over_ = false;
   }
+  if (bounds_.whole) evaluator_.set_level(host_.level());
   if (!evaluator_leads_) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_leads_ = true;
@@ -47,7 +49,9 @@ std::optional<bool> Replica::execute_inner(const CommandCall& call, RespWriter& 
       return true;
     }
   }
-  if (counts) {
+  const bool only_database =
+      call.spec == &kCountDatabaseCommand && call.place.database == 0 && evaluator_.certainly_lacks(kDatabasesRow);
+  if (counts || only_database) {
     count_keys(call);
     return false;
   }
@@ -79,7 +83,7 @@ bool Replica::execute(const CommandCall& call, RespWriter& reply) {
   if (is_internal(call.spec->name) || call.spec->place == CommandPlace::kEverywhere) {
     if (const auto replied = execute_inner(call, reply)) return *replied;
   }
-  load_.count(call.place.slot);
+  if (load_.count(call.place.slot) && is_ordered(keyspace())) load_.note_key(ordering_key(call));
   if ((call.spec->flags & kDenyOom) != 0 && !can_store()) {
     reply.error(no_room_error());
     return true;

@@ -12,26 +12,31 @@ bool Replica::expire_due(size_t keys_max) {
   sweep_bulk();
   const bool more = due_keys_.empty() && tablet_.take_due(turn_ms_, keys_max, due_keys_);
   if (due_keys_.empty()) return more;
+  // Those of one database at a time.
+  const KeyspaceId rows{get_big_u32(due_keys_.front().data())};
+  const auto elsewhere = [&](const std::string& row_key) { return get_big_u32(row_key.data()) != rows.value; };
   std::vector<std::string> keys(due_keys_.size());
   std::vector<std::string_view> argv{kExpireDueCommand.name};
   for (size_t i = 0; i < due_keys_.size(); ++i) {
-    if (sharding::user_key_of_meta_row(due_keys_[i], keys[i])) argv.push_back(keys[i]);
+    if (!elsewhere(due_keys_[i]) && sharding::user_key_of_meta_row(due_keys_[i], keys[i])) argv.push_back(keys[i]);
   }
   std::string reply;
   RespWriter writer(reply, 2);
-  const bool replied = execute({&kExpireDueCommand, argv, {}, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, writer);
+  const bool replied =
+      execute({&kExpireDueCommand, argv, {rows, 0}, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, writer);
   if (replied && reply.starts_with('-')) return false;  // too much waits: they are tried again
-  due_keys_.clear();
-  return more;
+  std::erase_if(due_keys_, std::not_fn(elsewhere));
+  return more || !due_keys_.empty();
 }
 
 // One step for a command that has met a hash with many due fields. The command holds the key meanwhile.
-void Replica::expire_overdue(WaitingCommand& waiting, std::string_view key) {
-  const std::string_view argv[] = {kExpireDueCommand.name, key};
+void Replica::expire_overdue(WaitingCommand& waiting, std::string_view meta_key) {
+  const sharding::DecodedKey key = *sharding::decode_row_key(meta_key);
+  const std::string_view argv[] = {kExpireDueCommand.name, key.user_key};
   std::string unused;
   RespWriter reply(unused, 2);
   const Evaluation result =
-      evaluator_.evaluate({&kExpireDueCommand, argv, {keyspace(), 0}, 2, {}}, reply, turn_ms_, &waiting.state);
+      evaluator_.evaluate({&kExpireDueCommand, argv, {key.keyspace, 0}, 2, {}}, reply, turn_ms_, &waiting.state);
   if (result.outcome != Evaluation::Outcome::kReplied) return start_fetch(waiting);
   const std::string_view batch = evaluator_.batch().bytes();
   if (result.effect_bytes > 0)

@@ -1,4 +1,5 @@
 // What follows from the effects of an evaluation: for blocked clients, long scripts, caches and subscribers.
+#include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "server/replica/replica.h"
 
@@ -10,7 +11,8 @@ void add_changed_keys(std::string_view operations, uint64_t writer, Notices& not
   std::string_view last;
   std::string meta_key;
   for (storage::Op op; reader.next(op);) {
-    if (op.kind == storage::OpKind::kClear) notices.push_back({.kind = Notice::Kind::kAllChanged});
+    if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow)
+      notices.push_back({.kind = Notice::Kind::kAllChanged});
     const std::string_view prefix = sharding::key_prefix_of(op.key);
     if (prefix.empty() || std::exchange(last, prefix) == prefix) continue;
     Notice& changed = notices.emplace_back(Notice{.kind = Notice::Kind::kChanged, .sender = writer});

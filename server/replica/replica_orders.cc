@@ -20,7 +20,8 @@ constexpr Duration kAfterFailedSplit = 500 * kMillisecond;
 void Replica::pursue(const sharding::RangeDescriptor& row) {
   if (!directs() || reshaping_ || applied() < shape_proposed_ || row.generation != bounds_.generation) return;
   if (row.serial > bounds_.serial) {
-    if (row.order.kind == OrderKind::kFreeze) return close_and_propose({ShapeEntry::Step::kTakeOrder, row});
+    if (row.order.kind == OrderKind::kFreeze || row.fenced != bounds_.fenced)
+      return close_and_propose({ShapeEntry::Step::kTakeOrder, row});
     closing_ = false;
     return propose_shape({ShapeEntry::Step::kTakeOrder, row});
   }
@@ -123,6 +124,7 @@ void Replica::follow_state() {
   auto state = sharding::decode_range_descriptor(tablet_.state());
   if (!state) return;
   bounds_ = std::move(*state);
+  if (CAIRN_PLANTED("fence-ignored")) bounds_.fenced.clear();
   blank_ = false;
 }
 

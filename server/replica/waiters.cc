@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "server/commands/databases.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/rows/write_batch.h"
@@ -15,8 +16,10 @@ std::string meta_key_of(KeyspaceId keyspace, std::string_view key) {
   return meta_key;
 }
 
-std::string line_of(const Wait& wait) {
-  return wait.takes() ? std::string(to_string(wait.type)).append(wait.group.value_or("")) : "";
+// Keys of one name share their lines, whichever database they are in.
+std::string line_of(const Wait& wait, KeyPlace place) {
+  if (!wait.takes()) return {};
+  return std::string(1, static_cast<char>(place.database)).append(to_string(wait.type)).append(wait.group.value_or(""));
 }
 
 size_t memory_of(const Waiter& waiter) { return waiter.command.size() + (1 + waiter.keys.size()) * sizeof(Waiter); }
@@ -36,11 +39,11 @@ bool Waiters::admit(const Ticket& ticket) {
   return true;
 }
 
-bool Waiters::has_rival(KeyspaceId keyspace, const Wait& wait) const {
+bool Waiters::has_rival(KeyPlace place, const Wait& wait) const {
   return !empty() && wait.takes() && std::ranges::any_of(wait.keys, [&](std::string_view key) {
-    const auto lines = lines_.find(meta_key_of(keyspace, key));
+    const auto lines = lines_.find(meta_key_of(place.keyspace, key));
     if (lines == lines_.end()) return false;
-    const auto line = lines->second.by_name.find(line_of(wait));
+    const auto line = lines->second.by_name.find(line_of(wait, place));
     return line != lines->second.by_name.end() &&
            waiters_.at(line->second.begin()->second).keys.find(key)->second.woken;
   });
@@ -49,7 +52,7 @@ bool Waiters::has_rival(KeyspaceId keyspace, const Wait& wait) const {
 void Waiters::add(const CommandCall& call, const Attempt& attempt, bool look, Instant now) {
   const Ticket& ticket = attempt.ticket;
   Waiter& waiter =
-      waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait), {}, now + kWaiterLease};
+      waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
   last_arrival_ = std::max(last_arrival_, ticket.arrival_us);
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
     const std::string name(attempt.wait.keys[index]);
@@ -83,11 +86,13 @@ OwnedCommand Waiters::remove(Waiter& waiter) {
 void Waiters::changed(std::string_view operations) {
   storage::BatchReader reader(operations);
   for (storage::Op op; !empty() && reader.next(op);) {
-    if (op.kind == storage::OpKind::kClear) {
+    if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow) {
       for (const Lines& lines : lines_ | std::views::values) wake(lines);
-    } else if (const auto lines = lines_.find(op.key); lines != lines_.end()) {
-      wake(lines->second);
+      continue;
     }
+    const auto lines =
+        op.key.starts_with('\0') ? lines_.find(op.key) : lines_.find(sharding::in_first_database(op.key));
+    if (lines != lines_.end()) wake(lines->second);
   }
 }
 

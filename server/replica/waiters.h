@@ -38,7 +38,7 @@ class Waiters {
   // Notes the attempt. False: a later one of its client has overtaken it.
   bool admit(const Ticket& ticket);
   // Whether an earlier client is about to get what this one asks for.
-  bool has_rival(KeyspaceId keyspace, const Wait& wait) const;
+  bool has_rival(KeyPlace place, const Wait& wait) const;
   uint64_t next_arrival(uint64_t now_ms) { return last_arrival_ = std::max(last_arrival_ + 1, now_ms * 1000); }
   // `look`: its keys may have something. The client is no waiter yet.
   void add(const CommandCall& call, const Attempt& attempt, bool look, Instant now);

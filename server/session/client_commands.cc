@@ -225,11 +225,12 @@ std::string Session::client_line() const {
   if (client_.no_evict) flags += 'e';
   if (client_.no_touch) flags += 'T';
   if (flags.empty()) flags = "N";
-  std::string line =
-      "id=" + std::to_string(client_.id) + " addr=" + client_.peer_address + " laddr=" + client_.local_address +
-      " fd=" + std::to_string(options_.fd) + " name=" + client_.name + " age=" + seconds(created_) +
-      " idle=" + seconds(last_input_) + " flags=" + flags + " db=0 sub=" + subscriptions(Topic::kChannel) +
-      " psub=" + subscriptions(Topic::kPattern) + " ssub=" + subscriptions(Topic::kShardChannel) + " multi=";
+  std::string line = "id=" + std::to_string(client_.id) + " addr=" + client_.peer_address +
+                     " laddr=" + client_.local_address + " fd=" + std::to_string(options_.fd) +
+                     " name=" + client_.name + " age=" + seconds(created_) + " idle=" + seconds(last_input_) +
+                     " flags=" + flags + " db=" + std::to_string(client_.selected.number) +
+                     " sub=" + subscriptions(Topic::kChannel) + " psub=" + subscriptions(Topic::kPattern) +
+                     " ssub=" + subscriptions(Topic::kShardChannel) + " multi=";
   line += client_.transaction.open() ? std::to_string(client_.transaction.commands().size()) : "-1";
   line += " watch=" + std::to_string(client_.transaction.watched().size());
   line += " qbuf=" + std::to_string(input_.size());

@@ -19,7 +19,7 @@ struct ClientState {
   std::string local_address;  // "host:port" that it connected to
 
   int proto = 2;
-  KeyspaceId keyspace;  // of its keys
+  Selection selected;
   bool authenticated = false;
   bool closing = false;  // the connection ends behind the replies so far; nothing more is read
   std::string name;

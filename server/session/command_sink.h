@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -14,6 +15,7 @@
 #include "config/settings/redirect.h"
 #include "server/commands/command.h"
 #include "server/session/copy_request.h"
+#include "server/session/keyspace_choices.h"
 
 namespace cairn::server {
 
@@ -69,12 +71,14 @@ class CommandSink {
                        RespWriter& reply) = 0;
   // Hints that commands which are executed next read these keys, of these slots.
   virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/) {}
-  // Runs a command of CommandPlace::kEverywhere on every range (the reply is an integer sum, +OK, or the first error),
-  // or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
-  virtual void execute_everywhere(const CommandSpec& spec, Argv argv, ReplySlot where, int proto) = 0;
+  // Runs a command of CommandPlace::kEverywhere on every range of a keyspace (the reply is an integer sum, +OK, or the
+  // first error), or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
+  virtual void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) = 0;
   // A SCAN whose arguments are right. True: its reply was written. False: nothing was, and it is one for
   // execute_everywhere().
-  virtual bool scan_at_once(Argv /*argv*/, uint64_t /*session*/, RespWriter& /*reply*/) { return false; }
+  virtual bool scan_at_once(Argv /*argv*/, KeyPlace /*place*/, uint64_t /*session*/, RespWriter& /*reply*/) {
+    return false;
+  }
 
   // Commands that wait take much memory: a connection that waits for replies sends no more before it has them.
   virtual bool crowded() const { return false; }
@@ -88,7 +92,7 @@ class CommandSink {
   virtual bool unblock(uint64_t /*session*/, Unblock /*reason*/) { return false; }
   virtual int64_t certain_followers() const { return 0; }  // that have every acknowledged write
   // The reply comes later. False: there is no range to ask, and none comes.
-  virtual bool await_copies(const CopyRequest& /*request*/, WrittenSlots /*written*/, ReplySlot /*where*/) {
+  virtual bool await_copies(const CopyRequest& /*request*/, const WrittenSlots& /*written*/, ReplySlot /*where*/) {
     return false;
   }
 
@@ -123,5 +127,8 @@ class CommandSink {
   virtual SessionHub& hub() = 0;
   virtual std::string_view requirepass() const = 0;  // empty: no password
 };
+
+bool has_databases(const CommandSink& sink);
+std::optional<Selection> find_selection(CommandSink& sink, std::string_view number);  // none: SELECT refuses it
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/version.h"
+#include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/own_commands.h"
 #include "server/session/wording.h"
@@ -131,21 +132,18 @@ void select(const OwnCall& call) {
   if (!parse_integer(call.argv[1], index) || index > INT32_MAX || index < INT32_MIN) {
     return call.reply.error(kNotAnInteger);
   }
-  if (index != 0) return call.reply.error("ERR DB index is out of range");
+  const std::optional<Selection> selection = find_selection(call.sink, call.argv[1]);
+  if (!selection) return call.reply.error(kNoSuchDatabase);
+  call.client.selected = *selection;
   call.reply.ok();
 }
 
-// There is one database, and in a cluster Redis has one too.
+// Where there is only one database.
 void swapdb(const OwnCall& call) {
   if (!call.sink.whole()) return call.reply.error("ERR SWAPDB is not allowed in cluster mode");
-  int64_t indexes[2] = {};
-  for (size_t i = 0; i < 2; ++i) {
-    if (!parse_integer(call.argv[1 + i], indexes[i]) || indexes[i] != static_cast<int32_t>(indexes[i])) {
-      return call.reply.error(i == 0 ? "ERR invalid first DB index" : "ERR invalid second DB index");
-    }
-  }
-  if (indexes[0] != 0 || indexes[1] != 0) return call.reply.error("ERR DB index is out of range");
-  call.reply.ok();
+  uint8_t first = 0, second = 0;
+  const std::string_view error = parse_swap(call.argv, 1, first, second);
+  error.empty() ? call.reply.ok() : call.reply.error(error);
 }
 
 void asking(const OwnCall& call) {

@@ -2,26 +2,36 @@
 #pragma once
 
 #include <optional>
+#include <set>
 
+#include "base/key_place.h"
 #include "server/commands/command.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
 
-// Where a connection has written, in 64 stretches of slots.
+// Where a connection has written: in 64 stretches of the slots of `default`, and in other keyspaces.
 class WrittenSlots {
  public:
-  void add(uint16_t slot) { stretches_ |= uint64_t{1} << (slot / kWidth); }
-  void add_all() { stretches_ = ~uint64_t{0}; }
+  void add(KeyPlace place) {
+    if (is_default(place.keyspace)) {
+      stretches_ |= uint64_t{1} << (place.slot / kWidth);
+    } else {
+      others_.insert(place.keyspace);
+    }
+  }
+  void add_all(KeyspaceId keyspace) { is_default(keyspace) ? void(stretches_ = ~uint64_t{0}) : add({keyspace, 0}); }
+  const std::set<KeyspaceId>& others() const { return others_; }
   // A connection that has written nothing asks about all slots.
   bool concerns(uint32_t first, uint32_t last) const {
-    return stretches_ == 0 ||
+    return (stretches_ == 0 && others_.empty()) ||
            (stretches_ & (~uint64_t{0} << (first / kWidth)) & (~uint64_t{0} >> (63 - last / kWidth))) != 0;
   }
 
  private:
   static constexpr uint32_t kWidth = sharding::kSlots / 64;
   uint64_t stretches_ = 0;
+  std::set<KeyspaceId> others_;
 };
 
 struct CopyRequest {

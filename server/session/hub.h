@@ -21,6 +21,7 @@
 #include "server/session/cluster_clients.h"
 #include "server/session/command_stats.h"
 #include "server/session/input_buffer.h"
+#include "server/session/keyspace_choices.h"
 #include "server/session/latency.h"
 #include "server/session/listeners.h"
 #include "server/session/peers.h"
@@ -75,8 +76,9 @@ class SessionHub {
   ClusterClients cluster_clients;
   Listeners listeners{*this};
   ScriptCache scripts;
-  Instant served_at = 0;   // when the clock was asked for the newest reply that came at once from a range
-  Instant replied_at = 0;  // of the replies that come just now; 0: each has a time of its own
+  KeyspaceChoices keyspaces;  // as the directory has them
+  Instant served_at = 0;      // when the clock was asked for the newest reply that came at once from a range
+  Instant replied_at = 0;     // of the replies that come just now; 0: each has a time of its own
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
   Peers* peers = nullptr;                     // the node sets these two when it has loaded

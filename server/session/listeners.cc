@@ -61,8 +61,8 @@ void Listeners::forget(uint64_t session) {
   tracking.closed(session);
 }
 
-void Listeners::show(uint64_t wall_us, std::string_view client, Argv argv) {
-  std::string line = fmt::format("+{}.{:06} [0 {}]", wall_us / 1'000'000, wall_us % 1'000'000, client);
+void Listeners::show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv) {
+  std::string line = fmt::format("+{}.{:06} [{} {}]", wall_us / 1'000'000, wall_us % 1'000'000, database, client);
   const size_t secret = first_secret(argv);
   for (size_t i = 0; i < argv.size(); ++i) {
     if (line.size() + argv[i].size() > kShownBytesMax) {

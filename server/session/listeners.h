@@ -25,7 +25,7 @@ class Listeners {
   const Subscriptions& subscriptions() const { return subscriptions_; }
   bool monitored() const { return !monitors_.empty(); }
   // A command for the monitors. `client`: its address, or "lua".
-  void show(uint64_t wall_us, std::string_view client, Argv argv);
+  void show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);
 
   // A notice waits for deliver(), which the node calls between commands: a connection may be writing a reply now.
   // `foreign`: it is about a slot that cluster clients expect on another node.

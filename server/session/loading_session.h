@@ -33,7 +33,8 @@ class LoadingSink final : public CommandSink {
   }
 
   bool execute(const CommandSpec&, Argv, KeyPlace, ReplySlot, int, RespWriter& reply) override;
-  void execute_everywhere(const CommandSpec&, Argv, ReplySlot, int) override {}  // LoadingSession hands none over
+  void execute_everywhere(const CommandSpec&, Argv, KeyPlace, ReplySlot, int) override {
+  }  // LoadingSession hands none over
   bool whole() const override { return true; }
   RedirectMode redirect_mode() const override { return RedirectMode::kNever; }
   bool advertised_here(KeyPlace, std::string*) const override { return true; }

@@ -35,7 +35,8 @@ void Session::execute_subcommand(const SubcommandSpec& subcommand, Argv argv) {
     return answer_error(count ? "ERR Invalid slot" : "ERR Invalid slot or number of keys");
   }
   const std::string_view inner[] = {kSlotKeysCommand.name, count ? std::string_view() : argv[3]};
-  run(kSlotKeysCommand, inner, {client_.keyspace, static_cast<uint16_t>(slot)});
+  if (is_ordered(client_.selected.keyspace)) return answer_error("ERR an ordered keyspace has no slots");
+  run(kSlotKeysCommand, inner, {client_.selected.keyspace, static_cast<uint16_t>(slot)});
 }
 
 }  // namespace cairn::server

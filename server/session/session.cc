@@ -166,12 +166,15 @@ bool Session::step() {
         return false;
       }
       refuse_waiting(*spec, kClientClosed);
-    } else if (spec != nullptr && (spec->categories & kAclScripting || spec->session == SessionCommand::kContainer) &&
+    } else if (spec != nullptr &&
+               (spec->categories & kAclScripting || spec->session == SessionCommand::kContainer ||
+                spec->session == SessionCommand::kSelect) &&
                (libraries = libraries_for(*spec, parser_.argv())) != SharedValues::Currency::kCurrent) {
       postponed_ = libraries == SharedValues::Currency::kAsking;
       if (postponed_) return false;
-      refuse_waiting(
-          *spec, "CLUSTERDOWN this node cannot tell whether its functions are current; the command was not applied");
+      refuse_waiting(*spec,
+                     "CLUSTERDOWN this node cannot tell whether its functions and keyspaces are current; the command "
+                     "was not applied");
     } else {
       std::shared_ptr<LongCommand>& shared = hub_.long_command;
       if (parser_.long_command()) shared = parser_.long_command();
@@ -320,6 +323,7 @@ void Session::execute(const CommandSpec* spec, Argv argv) {
   if (hub_.listeners.monitored()) show_to_monitors(*spec, subcommand, argv);
   if (any_tracked()) begin_tracked(*spec);
   if (transactional) return execute_transaction(own, argv);
+  if (own == SessionCommand::kSwapdb && has_databases(sink_)) return execute_swap(*spec, argv);
   if (subcommand != nullptr && runs_in_range(*subcommand)) return execute_subcommand(*subcommand, argv);
   if (subcommand != nullptr && own == SessionCommand::kClient) switch_replies(subcommand->name, argv);
   if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
@@ -356,7 +360,9 @@ void Session::execute_own(const CommandSpec& spec, const SubcommandSpec* subcomm
 bool Session::redirected(const CommandSpec& spec, KeyPlace place) {
   const RedirectMode mode = sink_.redirect_mode();
   const bool asks = mode == RedirectMode::kAuto && !client_.cluster_client;
-  if (mode == RedirectMode::kNever || (asks && hub_.cluster_clients.empty()) || sink_.whole()) return false;
+  if (mode == RedirectMode::kNever || (asks && hub_.cluster_clients.empty()) || sink_.whole() ||
+      !is_default(place.keyspace))
+    return false;
   if (sink_.advertised_here(place, &moved_to_) || (asks && !follows_old_map())) return false;
   const bool reads = (spec.flags & kReadOnly) != 0 && &spec != &kWatchCommand;
   if (client_.read_only && reads && sink_.has_replica(place)) return false;
@@ -365,7 +371,7 @@ bool Session::redirected(const CommandSpec& spec, KeyPlace place) {
 }
 
 void Session::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account) {
-  if (spec.flags & kWrite) written_.add(place.slot);
+  if (spec.flags & kWrite) written_.add(place);
   if (any_tracked()) track_reads(spec, argv, sequence);
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
@@ -387,7 +393,7 @@ void Session::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint
 
 void Session::execute_in_range(const CommandSpec& spec, Argv argv) {
   const auto place = place_of_keys(spec, argv);
-  if (!place) return answer_error(kSeveralSlots);
+  if (!place) return refuse_apart(spec, argv);
   if (redirected(spec, *place) || (reads_by_pattern(spec) && !run_alone(spec, argv))) return;
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(spec, sequence);
@@ -403,20 +409,27 @@ void Session::execute_everywhere(const CommandSpec& spec, Argv argv) {
   } else if (const std::string_view error = scan_error(spec, argv); !error.empty()) {
     return answer_error(error);
   }
+  const bool by_order = spec.name == "CAIRN.RANGE";
+  KeyPlace place{by_order ? place_of(argv[1]).keyspace : client_.selected.keyspace, 0, client_.selected.database};
+  if (by_order && !is_ordered(place.keyspace))
+    return answer_error("ERR CAIRN.RANGE needs a keyspace with the sharding range: SELECT one");
+  if (spec.name == "CLUSTERSCAN" && is_ordered(place.keyspace))
+    return answer_error("ERR an ordered keyspace has no slots: use SCAN or CAIRN.RANGE");
   if (!run_alone(spec, argv)) return;
-  if (spec.flags & kWrite) written_.add_all();
+  if (spec.name == "FLUSHALL") place = {};
+  if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(spec, sequence);
-  if (scans_ && scan_at_once(spec, argv, sequence)) return;
+  if (scans_ && scan_at_once(spec, argv, place, sequence)) return;
   answered_later({&spec, nullptr, argv, nullptr}, sequence);
-  sink_.execute_everywhere(spec, argv, {client_.id, sequence}, client_.proto);
+  sink_.execute_everywhere(spec, argv, place, {client_.id, sequence}, client_.proto);
 }
 
-bool Session::scan_at_once(const CommandSpec& spec, Argv argv, uint64_t sequence) {
+bool Session::scan_at_once(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence) {
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
-  if (!sink_.scan_at_once(argv, client_.id, reply)) return false;
+  if (!sink_.scan_at_once(argv, place, client_.id, reply)) return false;
   answered({&spec, nullptr, argv, nullptr}, std::string_view(target).substr(start));
   replies_.finish(sequence);
   return true;
@@ -437,6 +450,7 @@ void Session::execute_held() {
   const std::vector<std::string> owned = std::exchange(held_argv_, {});
   const std::vector<std::string_view> argv(owned.begin(), owned.end());
   if (spec.session == SessionCommand::kExec) return execute_exec();
+  if (spec.session == SessionCommand::kSwapdb) return execute_swap(spec, argv);
   if (reads_by_pattern(spec)) return execute_in_range(spec, argv);
   blocks(spec, argv) ? execute_blocking(spec, argv) : execute_everywhere(spec, argv);
 }

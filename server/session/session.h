@@ -189,18 +189,33 @@ class Session : private ReplyObserver {
   void execute(const CommandSpec* spec, Argv argv);  // null: unknown
   void execute_in_range(const CommandSpec& spec, Argv argv);
   void execute_scattered(const CommandSpec& spec, Argv argv);
+  bool order_by_slot(Argv keys);  // false: one command takes them all
+  bool order_by_place(Argv keys);
   void hand_over_parts();
   void execute_everywhere(const CommandSpec& spec, Argv argv);
-  bool scan_at_once(const CommandSpec& spec, Argv argv, uint64_t sequence);
+  bool scan_at_once(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence);
   bool run_alone(const CommandSpec& spec, Argv argv);  // false: it is held until the earlier replies have come
   void execute_held();
   // session_blocking.cc
   static bool blocks(const CommandSpec& spec, Argv argv);
   void execute_blocking(const CommandSpec& spec, Argv argv);
   void unblocked(const CommandTrace& trace, std::string_view reply);
+  // session_keyspaces.cc
   // Of all keys of a command; none: they are in several. Requires: it has keys.
   std::optional<KeyPlace> place_of_keys(const CommandSpec& spec, Argv argv) const;
-  KeyPlace place_of(std::string_view key) const { return {client_.keyspace, sharding::key_slot(key)}; }
+  const Selection& selection() const {
+    return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
+  }
+  KeyPlace place_of(std::string_view key) const {
+    return {hub_.keyspaces.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
+  }
+  bool is_whole(KeyspaceId keyspace) const {
+    return is_default(keyspace) ? sink_.whole() : (keyspace.value & kWholeKeyspace) != 0;
+  }
+  bool together(KeyPlace a, KeyPlace b) const;
+  void refuse_apart(const CommandSpec& spec, Argv argv);
+  bool concerns_databases(const CommandSpec& spec, Argv argv);
+  void execute_swap(const CommandSpec& spec, Argv argv);
 
   // What a command is accounted for as, and shown as in the slow log.
   struct Account {
@@ -211,11 +226,11 @@ class Session : private ReplyObserver {
   };
 
   // session_scripts.cc
-  Result<const CommandSpec*> resolve_script(const CommandSpec& spec, Argv argv, uint8_t options, std::string& header,
-                                            std::vector<std::string_view>& words);
+  Result<const CommandSpec*> resolve_script(const CommandSpec& spec, Argv argv, bool whole, uint8_t options,
+                                            std::string& header, std::vector<std::string_view>& words);
   void execute_script(const CommandSpec& spec, Argv argv);
   bool send_script_on(std::string_view reply);
-  std::string queued_script(const QueuedCommand& command);
+  std::string queued_script(const QueuedCommand& command, KeyPlace place);
   SharedValues::Currency libraries_for(const CommandSpec& spec, Argv argv);
   void execute_publish(const CommandSpec& spec, Argv argv);
   // session_listening.cc
@@ -324,6 +339,7 @@ class Session : private ReplyObserver {
   // Scratch of execute_scattered.
   std::vector<uint64_t> order_;
   std::vector<uint16_t> slots_;
+  std::vector<KeyPlace> places_;  // of the parts, by the upper half in order_; empty: that is a slot
   std::vector<uint32_t> part_of_key_;
   std::vector<std::string_view> part_argv_;
   std::string moved_to_;

@@ -31,7 +31,7 @@ bool Session::blocks(const CommandSpec& spec, Argv argv) {
 void Session::execute_blocking(const CommandSpec& spec, Argv argv) {
   const bool for_copies = spec.session == SessionCommand::kWait;
   const auto place = place_of_keys(spec, argv);
-  if (!place) return answer_error(kSeveralSlots);
+  if (!place) return refuse_apart(spec, argv);
   if ((!for_copies && redirected(spec, *place)) || !run_alone(spec, argv)) return;
   const uint64_t sequence = replies_.open(bytes_of(argv));
   answered_later({&spec, nullptr, argv, nullptr}, sequence);
@@ -43,7 +43,7 @@ void Session::execute_blocking(const CommandSpec& spec, Argv argv) {
     request.parse(argv);
     if (!sink_.await_copies(request, written_, {client_.id, sequence})) request.answer(request.certain, reply);
   } else {
-    written_.add(place->slot);
+    written_.add(*place);
     sink_.execute(spec, argv, *place, {client_.id, sequence}, client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);

@@ -31,7 +31,7 @@ bool Session::may_run_subscribed(const CommandSpec& spec) const {
 void Session::show_to_monitors(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv) {
   const auto show = [&](const CommandSpec& command, const SubcommandSpec* sub, Argv words) {
     if (((sub != nullptr ? sub->flags : command.flags) & kAdmin) == 0)
-      hub_.listeners.show(sink_.wall_us(), client_.peer_address, words);
+      hub_.listeners.show(sink_.wall_us(), client_.selected.number, client_.peer_address, words);
   };
   if (spec.session == SessionCommand::kExec && !client_.transaction.failed()) {
     std::vector<std::string_view> words;

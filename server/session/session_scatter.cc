@@ -1,5 +1,7 @@
 // A command whose keys are in several slots becomes one command for each slot.
 #include <algorithm>
+#include <map>
+#include <tuple>
 
 #include "server/session/session.h"
 #include "sharding/slot.h"
@@ -26,26 +28,43 @@ void sort_by_slot(const std::vector<uint16_t>& slots, std::vector<uint64_t>& ord
 
 }  // namespace
 
+bool Session::order_by_slot(Argv keys) {
+  if (is_whole(selection().keyspace)) return false;
+  slots_.clear();
+  for (const std::string_view key : keys) slots_.push_back(sharding::key_slot(key));
+  if (std::ranges::adjacent_find(slots_, std::not_equal_to()) == slots_.end()) return false;
+  if (keys.size() <= kKeysExpected) sink_.expect(selection().keyspace, keys, slots_);
+  sort_by_slot(slots_, order_);
+  return true;
+}
+
+// The keys may be in several keyspaces. Each key of an ordered one is a part.
+bool Session::order_by_place(Argv keys) {
+  std::map<std::tuple<KeyspaceId, uint16_t, std::string_view>, uint64_t> parts;
+  order_.clear();
+  for (const std::string_view key : keys) {
+    const KeyPlace place = place_of(key);
+    const auto [part, fresh] = parts.try_emplace(
+        {place.keyspace, is_whole(place.keyspace) ? 0 : place.slot, is_ordered(place.keyspace) ? key : ""},
+        parts.size());
+    if (fresh) places_.push_back(place);
+    order_.push_back(part->second << 32 | order_.size());
+  }
+  std::ranges::sort(order_);
+  return parts.size() > 1;
+}
+
 void Session::execute_scattered(const CommandSpec& spec, Argv argv) {
   const size_t keys = argv.size() - 1;
-  const KeyPlace first = place_of(argv[1]);
-  bool one_slot = true;
-  if (keys > 1 && !sink_.whole()) {
-    slots_.clear();
-    for (size_t i = 0; i < keys; ++i) {
-      const uint16_t slot = i == 0 ? first.slot : sharding::key_slot(argv[i + 1]);
-      one_slot = one_slot && slot == first.slot;
-      slots_.push_back(slot);
-    }
-  }
-  if (one_slot) {
+  const bool by_slot = hub_.keyspaces.rules.empty() && !is_ordered(selection().keyspace);
+  places_.clear();
+  if (keys == 1 || !(by_slot ? order_by_slot(argv.subspan(1)) : order_by_place(argv.subspan(1)))) {
+    const KeyPlace first = place_of(argv[1]);
     if (redirected(spec, first)) return;
     const uint64_t sequence = replies_.open(bytes_of(argv));
     time_reply(spec, sequence);
     return hand_over(spec, argv, first, sequence);
   }
-  if (keys <= kKeysExpected) sink_.expect(client_.keyspace, argv.subspan(1), slots_);
-  sort_by_slot(slots_, order_);
   part_of_key_.assign(keys, 0);
   uint32_t parts = 0;
   for (size_t i = 0; i < keys; ++i) {
@@ -74,11 +93,13 @@ void Session::hand_over_parts() {
   while (next < order_.size()) {
     part_argv_.clear();
     part_argv_.push_back(word(0));
-    const auto slot = static_cast<uint16_t>(order_[next] >> 32);
-    while (next < order_.size() && order_[next] >> 32 == slot) {
+    const uint64_t part = order_[next] >> 32;
+    while (next < order_.size() && order_[next] >> 32 == part) {
       part_argv_.push_back(word(1 + (order_[next++] & 0xFFFFFFFF)));
     }
-    hand_over(spec, part_argv_, {client_.keyspace, slot}, scattering_.parent + 1 + scattering_.part, {});
+    const KeyPlace place =
+        places_.empty() ? KeyPlace(selection().keyspace, static_cast<uint16_t>(part)) : places_[part];
+    hand_over(spec, part_argv_, place, scattering_.parent + 1 + scattering_.part, {});
     if (++scattering_.part % kPartsAtOnce != 0) continue;
     note_time();
     if (used_up() && next < order_.size()) return;
@@ -92,6 +113,7 @@ void Session::hand_over_parts() {
     // An assigned {} would keep their memory.
     std::vector<uint64_t>().swap(order_);
     std::vector<uint16_t>().swap(slots_);
+    std::vector<KeyPlace>().swap(places_);
     std::vector<uint32_t>().swap(part_of_key_);
     std::vector<std::string_view>().swap(part_argv_);
   }

@@ -41,7 +41,7 @@ std::string_view check_key_count(Argv argv, bool function) {
 }  // namespace
 
 // `words` point into `argv`, `header` and the hub.
-Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv argv, uint8_t options,
+Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv argv, bool whole, uint8_t options,
                                                    std::string& header, std::vector<std::string_view>& words) {
   const bool function = spec.name.starts_with("FCALL");
   const std::string_view bad_count = check_key_count(argv, function);
@@ -50,14 +50,14 @@ Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv
     return script_error(bad_count);
   CAIRN_TRY(const FoundProgram found, find_program(hub_, spec, argv[1]));
   if (!bad_count.empty()) return script_error(bad_count);
-  if ((found.flags & lua::kNoCluster) != 0 && !sink_.whole())
+  if ((found.flags & lua::kNoCluster) != 0 && !whole)
     return script_error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
   const bool only_reads = (spec.flags & kReadOnly) != 0, no_writes = (found.flags & lua::kNoWrites) != 0;
   if (only_reads && found.declares_flags && !no_writes)
     return script_error("ERR Can not execute a script with write flag using *_ro command.");
 
   if (only_reads || no_writes) options |= ScriptCall::kOnlyReads;
-  if (sink_.whole()) options |= ScriptCall::kAnySlot;
+  if (whole) options |= ScriptCall::kAnySlot;
   const CommandSpec* carrier = (options & ScriptCall::kOnlyReads) != 0 ? &kScriptReadingCommand
                                : (found.flags & lua::kAllowOom) != 0   ? &kScriptDeletingCommand
                                                                        : &kScriptCommand;
@@ -69,17 +69,18 @@ Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv
 }
 
 void Session::execute_script(const CommandSpec& spec, Argv argv) {
-  const bool keyless = argv[2] == "0", unplaced = keyless && !sink_.whole();
+  const auto place = place_of_keys(spec, argv);
+  const bool whole = place && is_whole(place->keyspace);
+  const bool keyless = argv[2] == "0", unplaced = keyless && !whole && !is_ordered(selection().keyspace);
   std::string header;
   std::vector<std::string_view> words;
   const Account account{&spec, nullptr, argv, nullptr};
-  const auto carrier = resolve_script(spec, argv, unplaced ? ScriptCall::kUnplaced : 0, header, words);
+  const auto carrier = resolve_script(spec, argv, whole, unplaced ? ScriptCall::kUnplaced : 0, header, words);
   if (!carrier) {
     if (options_.stats != nullptr) options_.stats->of(spec).failed.add();
     return answer_error(carrier.error().message);
   }
-  const auto place = place_of_keys(spec, argv);
-  if (!place) return answer_error(kSeveralSlots);
+  if (!place) return refuse_apart(spec, argv);
   if (!keyless && redirected(spec, *place)) return;
   if (unplaced) {
     awaited_ = {.kind = Awaited::Kind::kScript, .place = *place, .keys = {words.begin(), words.end()}, .commands = {}};
@@ -97,7 +98,7 @@ bool Session::send_script_on(std::string_view reply) {
   std::from_chars(reply.begin() + kRunsInSlot.size(), reply.end(), script.place.slot);
   script.place.slot %= sharding::kSlots;
   script.keys[1][0] = static_cast<char>(script.keys[1][0] & ~ScriptCall::kUnplaced);
-  written_.add(script.place.slot);
+  written_.add(script.place);
   const std::vector<std::string_view> words(script.keys.begin(), script.keys.end());
   std::string bytes;
   RespWriter at_once(bytes, client_.proto);
@@ -109,11 +110,11 @@ bool Session::send_script_on(std::string_view reply) {
 }
 
 // The words of a queued script as they travel in EXEC. Where it cannot run, they answer the error in its place.
-std::string Session::queued_script(const QueuedCommand& command) {
+std::string Session::queued_script(const QueuedCommand& command, KeyPlace place) {
   std::vector<std::string_view> argv, words;
   (void)read_words(command.words, argv);
   std::string header, out;
-  const auto carrier = resolve_script(*command.spec, argv, 0, header, words);
+  const auto carrier = resolve_script(*command.spec, argv, is_whole(place.keyspace), 0, header, words);
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};
@@ -122,16 +123,19 @@ std::string Session::queued_script(const QueuedCommand& command) {
   return out;
 }
 
-// FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster.
+// FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
+// refuses a number.
 SharedValues::Currency Session::libraries_for(const CommandSpec& spec, Argv argv) {
-  const bool needs = spec.name.starts_with("FCALL") || spec.name == "FUNCTION";
+  const bool unknown = spec.session == SessionCommand::kSelect && argv.size() == 2 && sink_.level() >= kOrdersLevel &&
+                       !find_selection(sink_, argv[1]);
+  const bool needs = unknown || spec.name.starts_with("FCALL") || spec.name == "FUNCTION";
   if (!needs || spec.level > sink_.level() || !acceptable(spec, argv)) return SharedValues::Currency::kCurrent;
   return hub_.shared == nullptr ? SharedValues::Currency::kCurrent : hub_.shared->currency();  // null: it loads
 }
 
 void Session::execute_publish(const CommandSpec& spec, Argv argv) {
   Notice message = message_of(argv);
-  const KeyPlace home{client_.keyspace, home_slot(message)};
+  const KeyPlace home{{}, home_slot(message)};
   if (spec.first_key != 0 && redirected(spec, home)) return;
   hub_.peers->stamp(message, client_.id);
   std::string encoded;

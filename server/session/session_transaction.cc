@@ -35,26 +35,13 @@ void Session::answer_status(std::string_view text) {
   replies_.settle();
 }
 
-std::optional<KeyPlace> Session::place_of_keys(const CommandSpec& spec, Argv argv) const {
-  std::optional<KeyPlace> place;
-  bool one = true;
-  for_each_key(spec, argv, [&](std::string_view key) {
-    if (place && sink_.whole()) return;
-    const KeyPlace of_key = place_of(key);
-    one = one && (!place || *place == of_key);
-    place = of_key;
-  });
-  // Where malformed arguments name no key, any range can answer the error.
-  if (!place) return client_.transaction.place().value_or(place_of({}));
-  one = one && (!reads_by_pattern(spec) || patterns_stay_in_slot(spec, argv, place->slot) || sink_.whole());
-  return one ? place : std::nullopt;
-}
-
 // True: the keys may be part of the transaction. False: the error was answered.
 bool Session::join_transaction(const CommandSpec& spec, Argv argv, KeyPlace& place) {
   const auto keys = place_of_keys(spec, argv);
-  if (!keys || (!sink_.whole() && client_.transaction.place().value_or(*keys) != *keys)) {
-    answer_error(kSeveralSlots);
+  const std::optional<KeyPlace> earlier = client_.transaction.place();
+  if (!keys || !together(earlier.value_or(*keys), *keys) ||
+      (earlier && is_ordered(keys->keyspace) && client_.transaction.key() != first_key(spec, argv))) {
+    refuse_apart(spec, argv);
     return false;
   }
   place = *keys;
@@ -67,7 +54,12 @@ void Session::queue_command(const CommandSpec& spec, const SubcommandSpec* subco
     answer_error(error);
   };
   if (spec.session == SessionCommand::kHello) return refuse("ERR Command not allowed inside a transaction");
-  if (spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk) {
+  const bool of_databases = concerns_databases(spec, argv);
+  if (of_databases && spec.session != SessionCommand::kSelect) {
+    if (!is_default(client_.transaction.place().value_or(KeyPlace()).keyspace))
+      return refuse("CROSSSLOT the transaction has keys of another keyspace");
+    client_.transaction.use_place({}, {});
+  } else if (spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk) {
     return refuse("ERR " + std::string(spec.name) + " concerns all ranges and cannot be part of a transaction");
   }
   // They are answered elsewhere or later, or have no reply that EXEC could give.
@@ -84,9 +76,9 @@ void Session::queue_command(const CommandSpec& spec, const SubcommandSpec* subco
   if (has_keys) {
     KeyPlace place;
     if (!join_transaction(spec, argv, place)) return client_.transaction.fail();
-    client_.transaction.use_place(place);
+    client_.transaction.use_place(place, first_key(spec, argv));
   }
-  client_.transaction.queue(spec, subcommand, argv);
+  client_.transaction.queue(spec, subcommand, argv, of_databases);
   answer_status("QUEUED");
 }
 
@@ -119,30 +111,33 @@ void Session::execute_watch(Argv argv) {
 
 void Session::execute_exec() {
   if (!client_.transaction.open()) return answer_error("ERR EXEC without MULTI");
-  const auto by_pattern = [](const QueuedCommand& command) { return reads_by_pattern(*command.spec); };
-  if (std::ranges::any_of(client_.transaction.commands(), by_pattern) && !run_alone(*find_command("EXEC"), {})) return;
+  const auto on_any_key = [](const QueuedCommand& command) {
+    return reads_by_pattern(*command.spec) || (command.of_databases && !command.own());
+  };
+  if (std::ranges::any_of(client_.transaction.commands(), on_any_key) && !run_alone(*find_command("EXEC"), {})) return;
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;
   for (const auto& [key, mark] : transaction.watched()) {
-    const std::string_view words[] = {key, mark};
+    const std::string_view words[] = {key.first, mark};
     append_words(watched, words);
   }
+  KeyPlace place = transaction.place().value_or(place_of({}));
+  place.database = client_.selected.database;
   std::vector<std::string_view> argv{{}, watched};
   uint32_t flags = 0;
   std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
     const bool script = command.spec->place == CommandPlace::kScript;
-    argv.push_back(script ? scripts.emplace_back(queued_script(command)) : command.words);
+    argv.push_back(script ? scripts.emplace_back(queued_script(command, place)) : command.words);
     flags |= command.spec->flags;
   }
   if (argv.size() == 2 && watched.empty()) return answer_exec(transaction.commands());
   const CommandSpec& spec = exec_command(flags);
   const Account account{find_command("EXEC"), nullptr, {}, &transaction.commands()};
   argv[0] = spec.name;
-  const KeyPlace place = transaction.place().value_or(place_of({}));
-  if (argv.size() - 2 < transaction.commands().size()) {
+  if (std::ranges::any_of(transaction.commands(), &QueuedCommand::own)) {
     awaited_ = {.kind = Awaited::Kind::kExec, .place = {}, .keys = {}, .commands = transaction.commands()};
     return hand_over_awaited(spec, argv, place, account);
   }
@@ -187,7 +182,7 @@ void Session::answer_queued(const QueuedCommand& command, std::string& target) {
 void Session::hand_over_awaited(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
   runs_alone_ = true;
   scans_ = false;
-  written_.add(place.slot);
+  written_.add(place);
   awaited_.sequence = replies_.open(bytes_of(argv));
   time_reply(*account.spec, awaited_.sequence);
   if (any_tracked()) track_reads(spec, argv, awaited_.sequence);
@@ -222,10 +217,10 @@ void Session::take_marks(const Awaited& awaited, std::string_view marks, RespWri
   for (const std::string& key : awaited.keys) {
     ReplyHead head;
     if (read_reply_head(marks, head) != ReplyState::kComplete) return reply.error(kBadReply);
-    client_.transaction.watch(key, head.text);
+    client_.transaction.watch(key, awaited.place.database, head.text);
     marks.remove_prefix(head.bytes);
   }
-  client_.transaction.use_place(awaited.place);
+  client_.transaction.use_place(awaited.place, awaited.keys.front());
   reply.ok();
 }
 
@@ -241,7 +236,7 @@ void Session::merge_exec(const std::vector<QueuedCommand>& commands, std::string
       out.clear();
       return RespWriter(out, client_.proto).error(kBadReply);
     }
-    out.append(replies.substr(0, length));
+    command.own() ? answer_queued(command, out) : void(out.append(replies.substr(0, length)));
     replies.remove_prefix(length);
   }
 }

@@ -15,7 +15,7 @@ struct RowClass {
   uint64_t more_bytes = 0;  // of other rows that go with it
   RowTag tag() const { return !counted ? RowTag::kOther : expiry_ms == 0 ? RowTag::kCounted : RowTag::kExpiring; }
 };
-// Runs on any thread. `value` is empty for a deletion.
+// Runs on any thread. `value` is empty for a deletion. A deleted prefix counts if rows under it may.
 using RowClassifier = RowClass (*)(std::string_view key, std::string_view value);
 
 struct RowSum {

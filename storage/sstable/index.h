@@ -23,6 +23,7 @@ class TableIndex {
     return {offsets_[block], static_cast<uint32_t>(offsets_[block + 1] - offsets_[block])};
   }
   uint32_t find(std::string_view key) const;  // the only block that may hold it; size() = none
+  std::string separator(uint32_t block) const { return shared_ + std::string(rest(block)); }
 
  private:
   struct Separators;  // while they are parsed

@@ -75,6 +75,7 @@ class Sstable {
   // For who reads a block by itself: where it lies, and what its stored bytes hold.
   const File& file() const { return *file_; }
   BlockHandle handle(uint32_t ordinal) const { return index_.handle(ordinal); }
+  std::string separator(uint32_t ordinal) const { return index_.separator(ordinal); }
   Result<StoredBlock> check(uint32_t ordinal, std::string_view stored) const;
   Result<std::shared_ptr<const Block>> unpack(const StoredBlock& block, BlockMemory& memory) const;
   Result<const BlockRows*> unpack(const StoredBlock& block, PointReader& reader) const;

@@ -41,6 +41,11 @@ class TabletCensus {
     counts_.wrote(written.before, RowTag::kOther);
     if (written.first) first_written(written.entry);
   }
+  // A deleted prefix has taken rows that count. None of them is written again.
+  void removed_many() {
+    give_up_lookups();
+    arm(0);
+  }
   void sealing();  // the mutable memtable is about to be sealed
   void sealed(uint64_t next) { counts_.sealed(next); }
   void flushed(uint64_t memtable) { counts_.flushed(memtable); }

@@ -117,7 +117,10 @@ void TabletImpl::apply_op(const Op& op, uint64_t hash, uint64_t sequence, uint64
   switch (op.kind) {
     case OpKind::kPut: put(op, hash, sequence, time_ms); break;
     case OpKind::kDelete: remove(op, hash, sequence, time_ms); break;
-    case OpKind::kPrefixDelete: mutable_->remove_prefix(op.key, sequence, time_ms); break;
+    case OpKind::kPrefixDelete:
+      mutable_->remove_prefix(op.key, sequence, time_ms);
+      if (census_ && store_.options().classify(op.key, {}).counted) census_->removed_many();
+      break;
     case OpKind::kClear:
       store_.release_in_background({std::exchange(mutable_, new_memtable(mutable_->keeps_order()))});
       mutable_clear_ = clear_sequence_ = sequence;

@@ -99,6 +99,9 @@ class Tablet {
   // Whoever leads deletes them if they still have expired: a row may have been written again. Call it often.
   virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) = 0;
 
+  // A key with about half of the bytes of its SSTables below it. It need not be a row's. Empty: there is no SSTable.
+  virtual std::string middle_key() const { return {}; }
+
   virtual TabletStats stats() const = 0;
   virtual TreeShape shape() = 0;  // for a look now and then
   // False while its memtables cannot be written out, for whatever reason; the owner takes no new writes then. What is

@@ -59,6 +59,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   RowSum row_sum() const override { return census_ ? census_->total() : RowSum{}; }
   void count(std::move_only_function<void(Result<RowSum>)> done) override;
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) override;
+  std::string middle_key() const override { return middle_of(*version_); }
   TabletStats stats() const override;
   TreeShape shape() override;
   bool writable() const override { return !stalled_ && !corruption_; }

@@ -89,6 +89,33 @@ std::shared_ptr<const Version> make_version(Tables tables) {
   return version;
 }
 
+std::string middle_of(const Version& version) {
+  constexpr uint32_t kSamplesMax = 32;                    // of one table
+  std::vector<std::pair<std::string, uint64_t>> samples;  // a key, and the bytes that end there
+  uint64_t all = 0;
+  for (const Run& run : version.runs) {
+    for (size_t i = 0; i < run.tables.size(); ++i) {
+      const Sstable& table = *run.tables[i];
+      const SstableInfo& info = run.infos[i];
+      const uint32_t first = table.block_for(info.smallest);
+      const uint32_t end = std::min(table.block_for(info.largest) + 1, table.blocks());
+      const uint32_t step = (end - std::min(first, end)) / kSamplesMax + 1;
+      for (uint32_t block = first; block < end; block += step) {
+        const uint32_t last = std::min(block + step, end) - 1;
+        const uint64_t bytes = table.handle(last).offset + table.handle(last).size - table.handle(block).offset;
+        samples.emplace_back(std::min(table.separator(last), info.largest), bytes);
+        all += bytes;
+      }
+    }
+  }
+  std::ranges::sort(samples);
+  uint64_t below = 0;
+  for (auto& [key, bytes] : samples) {
+    if (2 * (below += bytes) >= all) return std::move(key);
+  }
+  return {};
+}
+
 Tables tables_of(const Version& version) {
   Tables tables;
   for (const Run& run : version.runs) {

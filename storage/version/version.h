@@ -48,6 +48,7 @@ using Tables = std::vector<std::pair<SstableInfo, std::shared_ptr<Sstable>>>;
 
 std::shared_ptr<const Version> make_version(Tables tables);
 Tables tables_of(const Version& version);
+std::string middle_of(const Version& version);  // see Tablet::middle_key()
 // See Sstable::retire().
 void retire_all(const Tables& tables, const std::shared_ptr<PacedDeleter>& deleter);
 // The first string behind all that start with `prefix`; empty: there is none.

@@ -1,6 +1,8 @@
 """What an operator does with a cluster whose ranges live: requests to the admin API, and waiting for their end."""
 import json
 import os
+import urllib.error
+import urllib.request
 from typing import Any
 
 from cluster import Cluster, Node, expect, free_base, http_get, http_request, process_state, wait_for
@@ -21,6 +23,18 @@ def post(cluster: Cluster, path: str) -> tuple[int, Any]:
     with node.inside():
         status, text = http_request(node.admin, "POST", path, 15)
     return status, json.loads(text)
+
+
+def call(node: Node, method: str, path: str, body: Any = None) -> tuple[int, Any, Any]:
+    """(status, JSON, headers)."""
+    request = urllib.request.Request("http://127.0.0.1:%d%s" % (node.admin, path), body and json.dumps(body).encode(),
+                                     {"Content-Type": "application/json"}, method=method)
+    try:
+        reply = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=15)
+    except urllib.error.HTTPError as error:
+        reply = error
+    with reply:
+        return reply.status, json.load(reply), reply.headers
 
 
 def id_of(node: Node) -> int:

@@ -19,7 +19,7 @@ from browser import Browser
 from cluster import BadStatus, Cluster, Runner, expect, http_request, wait_for
 from load import Load
 from network import Network, NetworkLoad
-from operations import get, id_of, join, order, post, reshape_at_random, rest, wait_whole
+from operations import call, get, id_of, join, order, post, reshape_at_random, rest, wait_whole
 from run_failover import check_history
 
 BY_HAND = {"cluster.balance": False}
@@ -239,6 +239,10 @@ def console(workspace):
         browser.until("document.querySelectorAll('#slots i').length === 17", "the new range")
         browser.until("document.getElementById('decisions').innerText.includes('Range 3 gives slots')", "the decision")
         browser.until("document.getElementById('heat-sub').innerText.includes('hottest')", "the heat map")
+        expect(call(cluster.nodes[0], "POST", "/v1/keyspaces", {"name": "sorted", "sharding": "range"})[0] == 201, "a keyspace")
+        browser.until("document.getElementById('keyspace').options.length === 3", "a choice of keyspaces")
+        browser.value("document.getElementById('keyspace').value = 'sorted'")
+        browser.until("document.querySelector('#slots i').title.startsWith('keys ')", "the range of the ordered keyspace")
         browser.screenshot(os.path.join(os.environ.get("CAIRN_SCREENSHOTS") or workspace.path, "console-placement.png"))
     finally:
         browser.close()

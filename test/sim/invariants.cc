@@ -84,11 +84,9 @@ void Invariants::check_slots(SimMachine& machine, const server::Replica& replica
     if (!other->running() || other->paused()) continue;
     for (const auto& [id, theirs] : other->node()->replicas()) {
       const sharding::RangeDescriptor& shape = theirs->shape();
-      if (id == own.id || id == server::kSystemRange || shape.last_slot < own.first_slot ||
-          own.last_slot < shape.first_slot)
-        continue;
+      if (id == own.id || !shape.overlaps(own)) continue;
       if (theirs->leads() && theirs->core().may_serve(other->clock().now())) {
-        fail(fmt::format("range {} on {} and range {} on {} serve the same slots", own.id.value, machine.address(),
+        fail(fmt::format("range {} on {} and range {} on {} serve the same keys", own.id.value, machine.address(),
                          id.value, other->address()));
       }
     }

@@ -15,6 +15,7 @@
 #include "test/sim/client.h"
 #include "test/sim/collection_workload.h"
 #include "test/sim/invariants.h"
+#include "test/sim/keyspace_workload.h"
 #include "test/sim/nemesis.h"
 #include "test/sim/operator.h"
 #include "test/sim/script_workload.h"
@@ -47,6 +48,8 @@ class Life {
   void violation(std::string text) {
     if (report_.violations.size() < 20) report_.violations.push_back(std::move(text));
   }
+
+  bool with_keyspaces() const { return options_.mode == "keyspaces"; }
 
   bool run_until(Instant limit, const std::function<bool()>& done) {
     while (world_.now() < limit) {
@@ -118,7 +121,7 @@ class Life {
     workload_.counters = static_cast<uint32_t>(r.between(1, 3));
     workload_.hashes = static_cast<uint32_t>(r.between(0, 2));
     workload_.exploded = r.chance(0.5);
-    workload_.flush_all = r.chance(0.4) ? 0.02 : 0;
+    workload_.flush_all = r.chance(0.4) && !with_keyspaces() ? 0.02 : 0;
     if (workload_.flush_all == 0) workload_.stable = static_cast<uint32_t>(r.between(3, 8));
     workload_.pairs = static_cast<uint32_t>(r.between(1, 2));
     workload_.watched = static_cast<uint32_t>(r.between(1, 2));
@@ -222,6 +225,8 @@ class Life {
       for (int i = 0; i < 4; ++i) scripts_.drive(driven_client());
     }
     for (int i = 0; collections && i < 4; ++i) collections_.drive(driven_client());
+    if (with_keyspaces()) keyspaces_.manage();
+    for (int i = 0; with_keyspaces() && i < 3; ++i) keyspaces_.drive(driven_client());
     flusher_aims_ = cold_ && workload_.flush_all > 0;
     if (cold_) {  // rows come from disk, in the background, and take their time
       for (auto& machine : machines_) {
@@ -229,7 +234,7 @@ class Life {
         machine->set_background_slowness(10);
       }
     }
-    nemesis_ = std::make_unique<Nemesis>(world_, network_, machines_, options_.mode);
+    nemesis_ = std::make_unique<Nemesis>(world_, network_, machines_, with_keyspaces() ? "mix" : options_.mode);
     Nemesis& nemesis = *nemesis_;
     nemesis.start();
     if (world_.random.chance(0.85)) operator_.start();
@@ -237,6 +242,7 @@ class Life {
     run_until(end, [&] { return world_.now() >= end && history_.size() >= 1000 && nemesis.faults() >= 20; });
     nemesis.stop();
     operator_.stop();
+    keyspaces_.stop();
     for (const auto& [kind, count] : operator_.granted()) report_.faults["(" + kind + ")"] += count;
     flusher_aims_ = false;
     for (const auto& [kind, count] : nemesis.fired()) report_.faults[kind] += count;
@@ -316,6 +322,7 @@ class Life {
     for (int round = 0; round < 2; ++round) {
       const size_t before = history_.size();
       clients_[static_cast<size_t>(round)]->read_everything();
+      if (with_keyspaces()) keyspaces_.read_back(*clients_[static_cast<size_t>(round)]);
       if (world_.verbose && !run_until(world_.now() + 2 * kSecond, idle)) print_waiting();
       run_until(world_.now() + 20 * kSecond, idle);
       for (size_t i = before; i < history_.size(); ++i) {
@@ -387,6 +394,7 @@ class Life {
     if (invariants_->broken()) violation(invariants_->what());
     for (const std::string& problem : collections_.problems()) violation(problem);
     for (const std::string& problem : scripts_.problems()) violation(problem);
+    for (const std::string& problem : keyspaces_.problems()) violation(problem);
     bool undecided = false;
     for (const std::string& problem : check_history(history_, &undecided)) violation(problem);
     if (undecided) ++report_.faults["(history undecided)"];
@@ -427,6 +435,7 @@ class Life {
   std::unique_ptr<Nemesis> nemesis_;
   CollectionWorkload collections_{world_};
   ScriptWorkload scripts_{world_};
+  KeyspaceWorkload keyspaces_{world_, machines_, history_};
   Operator operator_{world_, machines_,
                      [this](const std::string& address) -> SimMachine& { return add_joiner(address); }};
   server::NodeOptions node_options_;  // of those that join later

@@ -11,7 +11,7 @@
 namespace cairn::sim {
 
 struct LifeOptions {
-  std::string mode = "mix";  // mix, or one of: network, process, clock, disk, power
+  std::string mode = "mix";  // mix, or one of: network, process, clock, disk, power; keyspaces: mix with keyspaces
   bool verbose = false;
 };
 

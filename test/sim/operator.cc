@@ -4,8 +4,10 @@
 
 #include <algorithm>
 
+#include "server/cluster/keyspace_grants.h"
 #include "server/replica/move_steps.h"
 #include "server/replica/replica.h"
+#include "test/sim/keyspace_workload.h"
 
 namespace cairn::sim {
 namespace {
@@ -73,9 +75,14 @@ void Operator::act(server::Node& node) {
   const NodeId member = one_of(random, range.members).first;
   const server::NodeRecord& any = one_of(random, directory.nodes()).second;
   const uint64_t choice = random.below(100);
-  if (choice < (directory.ranges().size() > kRangesSought ? 10 : 30)) {
-    const uint64_t slot = random.between(range.first_slot, range.last_slot);
-    ask(node, "split", {.kind = RequestKind::kSplit, .range = range.id, .slot = slot});
+  if (choice < (directory.range_map().spans(range.keyspace_id).size() > kRangesSought ? 10 : 30)) {
+    server::Request split{.kind = RequestKind::kSplit, .range = range.id};
+    if (is_ordered(range.keyspace_id)) {
+      split.text = KeyspaceWorkload::ordered_key(random.below(KeyspaceWorkload::kOrderedKeys));
+    } else {
+      split.slot = random.between(range.first_slot, range.last_slot);
+    }
+    ask(node, "split", split);
   } else if (choice < 50) {
     ask(node, "merge", {.kind = RequestKind::kMerge, .range = range.id});
   } else if (choice < 85) {
@@ -101,9 +108,14 @@ std::string Operator::unrest_of(SimMachine& machine) const {
   server::Node& node = *machine.node();
   const server::Directory& directory = node.directory();
   const NodeId self = node.identity().node;
-  if (!directory.range_map().covers({}) || directory.range_map().spans({}).size() != directory.ranges().size()) {
-    return "its rows do not tile the slots";
+  size_t spans = 0;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (!directory.range_map().covers(id)) return "its rows leave a gap";
+    spans += directory.range_map().spans(id).size();
+    if (!server::fences_stand(directory, id) || !std::ranges::all_of(record.rules, &server::PrefixRule::active))
+      return "a prefix rule is under way";
   }
+  if (spans != directory.ranges().size()) return "its rows overlap";
   const auto takers = std::ranges::count_if(
       directory.nodes(), [](const auto& entry) { return entry.second.membership == server::Membership::kUp; });
   for (const auto& [id, record] : directory.nodes()) {
@@ -122,7 +134,7 @@ std::string Operator::unrest_of(SimMachine& machine) const {
     const server::Replica& replica = *found->second;
     const sharding::RangeDescriptor& shape = replica.shape();
     if (replica.blank() || shape.generation != row.generation || shape.serial != row.serial ||
-        shape.first_slot != row.first_slot || shape.last_slot != row.last_slot ||
+        shape.start_key != row.start_key || shape.end_key != row.end_key ||
         replica.core().configuration() != server::voters_only(row.members)) {
       return fmt::format("the replica of range {} is not what its row says", id.value);
     }

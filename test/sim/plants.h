@@ -35,6 +35,7 @@ inline std::vector<std::string_view> plants() {
           "long-script-unchecked",
           "serve-after-split-proposed",
           "blank-is-voter",
+          "fence-ignored",
           "destroyed-when-ordered",
           "follower-read-after-split",
           "no-bounds-check",

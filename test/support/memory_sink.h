@@ -69,10 +69,10 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
     queue.push_back({where, std::move(bytes)});
     return false;
   }
-  void execute_everywhere(const server::CommandSpec& spec, server::Argv argv, server::ReplySlot where,
+  void execute_everywhere(const server::CommandSpec& spec, server::Argv argv, KeyPlace place, server::ReplySlot where,
                           int proto) override {
     if (spec.place == server::CommandPlace::kWalk) {
-      server::KeyspaceWalk::start(*this, where.session, {{0, 16383}}, spec, argv, proto,
+      server::KeyspaceWalk::start(*this, where.session, place, {{0, 16383}}, spec, argv, proto,
                                   [this, where](std::string_view reply) {
                                     queue.push_back({where, std::string(reply)});
                                   });
@@ -94,7 +94,7 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
     queue.push_back({where, std::move(bytes)});
   }
 
-  bool scan_at_once(server::Argv argv, uint64_t, server::RespWriter& reply) override {
+  bool scan_at_once(server::Argv argv, KeyPlace, uint64_t, server::RespWriter& reply) override {
     if (!at_once) return false;
     const size_t start = reply.size();
     rows.begin();

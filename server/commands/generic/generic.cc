@@ -1,5 +1,6 @@
 // Commands that work on keys of every type: DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, COPY, and FLUSHALL's part of one
 // range.
+#include <array>
 #include <optional>
 #include <string>
 #include <utility>
@@ -7,6 +8,7 @@
 #include "base/codec.h"
 #include "server/commands/arguments.h"
 #include "server/commands/collection/call.h"
+#include "server/commands/databases.h"
 #include "server/commands/generic/generic_commands.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/row_order.h"
@@ -53,8 +55,8 @@ struct Pair {
   bool to_found = false;
 };
 
-// Goes on with two keys that are found or absent; both are asked for together.
-Answered load_pair(EvalContext& ctx, Argv argv, bool asks_for_source, Pair& pair) {
+// Goes on with two keys that are found or absent; both are asked for together. `there`: the database of the second.
+Answered load_pair(EvalContext& ctx, EvalContext& there, Argv argv, bool asks_for_source, Pair& pair) {
   Answered first, second;
   {
     const Asking asking(ctx, asks_for_source);
@@ -64,8 +66,8 @@ Answered load_pair(EvalContext& ctx, Argv argv, bool asks_for_source, Pair& pair
     pair.from_found = from.found();
   }
   if (first == EvalStatus::kDone) return first;
-  KeyAccess to(ctx, argv[2]);
-  second = load_key(ctx, to);
+  KeyAccess to(there, argv[2]);
+  second = load_key(there, to);
   pair.to_found = to.found();
   return first ? first : second;
 }
@@ -85,7 +87,7 @@ void copy_rows(Call& call, const std::string& from, const std::string& to) {
 }
 
 // Puts what argv[1] holds, expiry included, in place of what argv[2] holds.
-Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
+Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const MetaRow& from) {
   KeyAccess to(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, to)) return answered;
   if (to.found()) notify(ctx, kNewKeyEvent, "new", argv[2]);  // as in Redis, it is deleted and made again
@@ -100,7 +102,7 @@ Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
   std::string_view payload = from.payload;
   if (from.has_more_rows() && call.expect(WorkBudget::kRow * from.count)) {
     std::string source;
-    sharding::append_key_prefix(source, ctx.keyspace, sharding::key_slot(argv[1]), argv[1]);
+    sharding::append_key_prefix(source, from_keyspace, sharding::key_slot(argv[1]), argv[1]);
     const uint64_t version = ctx.rows.next_version();
     const auto copy = [&](sharding::RowKind kind) {
       copy_rows(call, sharding::version_prefix(source, kind, from.version),
@@ -120,11 +122,11 @@ Answered copy_key(EvalContext& ctx, Argv argv, const MetaRow& from) {
 EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   const auto done = [&] { return only_new ? answer(ctx, 1) : answer_ok(ctx); };
   Pair pair;
-  if (const Answered answered = load_pair(ctx, argv, false, pair)) return *answered;
+  if (const Answered answered = load_pair(ctx, ctx, argv, false, pair)) return *answered;
   if (!pair.from_found) return fail(ctx, "ERR no such key");
   if (only_new && pair.to_found) return answer(ctx, 0);
   if (argv[1] == argv[2]) return done();
-  if (const Answered answered = copy_key(ctx, argv, pair.from)) return *answered;
+  if (const Answered answered = copy_key(ctx, ctx.keyspace, argv, pair.from)) return *answered;
   KeyAccess from(ctx, argv[1]);
   from.load();
   from.drop();
@@ -133,31 +135,26 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   return done();
 }
 
-// False: it is not 0, the only one, and an error was written.
-bool read_database(EvalContext& ctx, std::string_view text) {
+// Goes on with `there` in the database that `text` names.
+Answered enter_named(EvalContext& there, std::string_view text) {
   int64_t database = 0;
-  if (!read_integer(ctx, text, database)) return false;
-  if (database != static_cast<int32_t>(database)) {
-    ctx.reply.error("ERR value is out of range, value must between -2147483648 and 2147483647");
-  } else if (database != 0) {
-    ctx.reply.error("ERR DB index is out of range");
-  }
-  return database == 0;
+  if (!read_integer(there, text, database)) return EvalStatus::kDone;
+  if (database != static_cast<int32_t>(database))
+    return fail(there, "ERR value is out of range, value must between -2147483648 and 2147483647");
+  return enter_numbered(there, database);
 }
 
-// False: an error was written.
-bool parse_copy_options(EvalContext& ctx, Argv argv, bool& replace) {
+Answered parse_copy_options(EvalContext& there, Argv argv, bool& replace) {
   for (size_t i = 3; i < argv.size(); ++i) {
     if (equals_ignoring_case(argv[i], "REPLACE")) {
       replace = true;
     } else if (!equals_ignoring_case(argv[i], "DB") || i + 1 == argv.size()) {
-      ctx.reply.error(kSyntaxError);
-      return false;
-    } else if (!read_database(ctx, argv[++i])) {
-      return false;
+      return fail(there, kSyntaxError);
+    } else if (const Answered answered = enter_named(there, argv[++i])) {
+      return answered;
     }
   }
-  return true;
+  return std::nullopt;
 }
 
 }  // namespace
@@ -182,18 +179,34 @@ EvalStatus evaluate_renamenx(EvalContext& ctx, Argv argv) { return rename(ctx, a
 
 EvalStatus evaluate_copy(EvalContext& ctx, Argv argv) {
   bool replace = false;
-  if (!parse_copy_options(ctx, argv, replace)) return EvalStatus::kDone;
-  if (argv[1] == argv[2]) return fail(ctx, kSameObject);
+  EvalContext there = ctx;
+  if (const Answered answered = parse_copy_options(there, argv, replace)) return *answered;
+  if (argv[1] == argv[2] && there.database == ctx.database) return fail(ctx, kSameObject);
   Pair pair;
-  if (const Answered answered = load_pair(ctx, argv, true, pair)) return *answered;
+  if (const Answered answered = load_pair(ctx, there, argv, true, pair)) return *answered;
   if (!pair.from_found || (pair.to_found && !replace)) return answer(ctx, 0);
-  if (const Answered answered = copy_key(ctx, argv, pair.from)) return *answered;
-  notify(ctx, kGenericEvent, "copy_to", argv[2]);
+  if (const Answered answered = admit_write(there, argv[2])) return *answered;
+  if (const Answered answered = copy_key(there, ctx.keyspace, argv, pair.from)) return *answered;
+  notify(there, kGenericEvent, "copy_to", argv[2]);
   return answer(ctx, 1);
 }
 
-void run_move(Call& call) {
-  if (read_database(call.ctx, call.argv[2])) call.reply.error(kSameObject);
+EvalStatus evaluate_move(EvalContext& ctx, Argv argv) {
+  EvalContext there = ctx;
+  if (const Answered answered = enter_named(there, argv[2])) return *answered;
+  if (there.database == ctx.database) return fail(ctx, kSameObject);
+  const std::array words{argv[0], argv[1], argv[1]};
+  Pair pair;
+  if (const Answered answered = load_pair(ctx, there, words, false, pair)) return *answered;
+  if (!pair.from_found || pair.to_found) return answer(ctx, 0);
+  if (const Answered answered = admit_write(there, argv[1])) return *answered;
+  if (const Answered answered = copy_key(there, ctx.keyspace, words, pair.from)) return *answered;
+  KeyAccess from(ctx, argv[1]);
+  from.load();
+  from.drop();
+  notify(ctx, kGenericEvent, "move_from", argv[1]);
+  notify(there, kGenericEvent, "move_to", argv[1]);
+  return answer(ctx, 1);
 }
 
 EvalStatus evaluate_flush(EvalContext& ctx, Argv) {

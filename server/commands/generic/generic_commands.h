@@ -30,7 +30,7 @@ inline constexpr auto kGenericCommands = std::to_array<CommandSpec>({
      .key_flags = "RO access|OW update",
      .arguments = "source:key destination:key1 [DB destination-db:int] [REPLACE]",
      .summary = "Copies a key", .since = "6.2.0",
-     .differs = "Only to database 0"},
+     .differs = "DB needs [databases](keyspaces.md#databases)"},
     {.name = "DEL", .arity = -2, .flags = kWrite, .first_key = 1, .last_key = -1, .step = 1,
      .categories = kAclKeyspace | kAclWrite | kAclSlow, .place = CommandPlace::kScatter, .evaluate = &evaluate_del,
      .tips = "request_policy:multi_shard response_policy:agg_sum", .key_flags = "RM delete",
@@ -124,6 +124,13 @@ inline constexpr auto kGenericCommands = std::to_array<CommandSpec>({
      .arguments = "key:key...",
      .summary = "Deletes keys", .since = "4.0.0",
      .differs = "The same as DEL"},
+});
+
+inline constexpr auto kOrderedCommands = std::to_array<CommandSpec>({
+    {.name = "CAIRN.RANGE", .arity = -3, .flags = kReadOnly, .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kWalk,
+     .arguments = "start end [REV] [LIMIT count:int] [WITHVALUES]",
+     .summary = "Keys of an ordered keyspace, in their order", .since = "7.0.0",
+     .differs = "Not in Redis. [Ordered keyspaces](keyspaces.md#ordered-keyspaces)"},
 });
 // clang-format on
 

@@ -11,6 +11,7 @@
 
 #include "base/codec.h"
 #include "server/commands/arguments.h"
+#include "server/commands/generic/ordered_page.h"
 #include "server/commands/glob.h"
 #include "server/commands/hash/hash_commands.h"
 #include "server/commands/hash/hash_elements.h"
@@ -140,17 +141,6 @@ std::string_view tag_of_slot(uint16_t slot) {
 bool is_of_type(const MetaRow& meta, std::string_view type) {
   const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
   return std::ranges::equal(type, to_string(meta.type()), {}, lower);
-}
-
-// True: `key` is the user key of a meta row that is to be shown. A key that is due is left to those who ask for it.
-bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
-              std::string& key) {
-  if (!sharding::user_key_of_meta_row(row_key, key)) return false;
-  MetaRow meta;
-  const bool known = decode_meta_row(row_value, meta);
-  if (known && meta.expire_ms != 0 && meta.expire_ms <= ctx.rows.now_ms()) return false;
-  if (options.type && !(known && is_of_type(meta, *options.type))) return false;
-  return matches(options.pattern, key);
 }
 
 // The keys of meta rows, as they are sent.
@@ -310,6 +300,16 @@ EvalStatus scan_elements(EvalContext& ctx, const KeyAccess& key, uint64_t cursor
 
 }  // namespace
 
+bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
+              std::string& key) {
+  if (!sharding::user_key_of_meta_row(row_key, key)) return false;
+  MetaRow meta;
+  const bool known = decode_meta_row(row_value, meta);
+  if (known && meta.expire_ms != 0 && meta.expire_ms <= ctx.rows.now_ms()) return false;
+  if (options.type && !(known && is_of_type(meta, *options.type))) return false;
+  return matches(options.pattern, key);
+}
+
 uint64_t rows_to_look_at(const ScanOptions& options) {
   const uint64_t affordable = options.pattern ? kMatchWorkMax / (options.pattern->size() + 1) + 1 : kScanPageKeysMax;
   return std::min({options.count, affordable, kScanPageKeysMax});
@@ -387,6 +387,7 @@ std::string_view scan_error(const CommandSpec& spec, Argv argv) {
   uint64_t cursor = 0;
   ScanOptions options;
   if (spec.name == "CLUSTERSCAN") return parse_cluster_scan(argv, cursor, options);
+  if (KeyInterval interval; spec.name == "CAIRN.RANGE") return parse_key_interval(argv, interval);
   if (spec.name != "SCAN") return {};
   const std::string_view error = parse_scan_cursor(argv[1], cursor);
   return error.empty() ? parse_scan_options(argv.subspan(2), true, options) : error;

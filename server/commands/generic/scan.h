@@ -22,6 +22,9 @@ struct ScanOptions {
   std::optional<uint16_t> slot;          // CLUSTERSCAN
 };
 
+// True: `key` is the user key of a meta row that is to be shown. A key that is due is left to those who ask for it.
+bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
+              std::string& key);
 uint64_t rows_to_look_at(const ScanOptions& options);  // for one page
 
 // Both answer an empty text, or the error in Redis' words. Cursors are read as strtoul() does.
@@ -35,7 +38,7 @@ std::string cluster_scan_cursor(uint64_t cursor);
 // `argv`: the whole command.
 std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& parsed);
 
-// What is wrong with the arguments of SCAN, CLUSTERSCAN, KEYS or RANDOMKEY; empty: nothing.
+// What is wrong with the arguments of SCAN, CLUSTERSCAN, KEYS, RANDOMKEY or CAIRN.RANGE; empty: nothing.
 std::string_view scan_error(const CommandSpec& spec, Argv argv);
 
 // The page of one range, sent to its leader by the node that walks over all ranges. Arguments: cursor, count, pattern,

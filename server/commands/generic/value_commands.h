@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 void run_dump(Call& call);
-void run_move(Call& call);
+EvalStatus evaluate_move(EvalContext& ctx, Argv argv);
 void run_object(Call& call);
 void run_restore(Call& call);
 void run_sort(Call& call);
@@ -22,10 +22,10 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .summary = "The value of a key in the format of Redis", .since = "2.6.0",
      .differs = "Writes plain encodings without compression"},
     {.name = "MOVE", .arity = 3, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
-     .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_move>,
+     .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_move,
      .key_flags = "RW access update", .arguments = "key:key db:int",
-     .summary = "Refused: there is only database 0", .since = "1.0.0",
-     .differs = "Always an error, as in a Redis with one database"},
+     .summary = "Moves a key to another database", .since = "1.0.0",
+     .differs = "Needs [databases](keyspaces.md#databases)"},
     {.name = "OBJECT", .arity = -2, .flags = kReadOnly, .first_key = 2, .last_key = 2, .step = 1,
      .categories = kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_object>,
      .session = SessionCommand::kContainer, .summary = "Facts about the value of a key", .since = "2.2.3"},

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "sharding/slot.h"
 
@@ -38,15 +39,16 @@ std::string event_classes_text(uint32_t classes) {
 }
 
 void send_event(EvalContext& ctx, std::string_view event, std::string_view key) {
+  if (ctx.keyspace == kCursorKeyspace) return;
   const auto send = [&](EventClass on, std::string_view prefix, std::string_view name, std::string_view data) {
     if ((ctx.rows.events & on) == 0) return;
-    std::string channel = std::string(prefix).append(name);
+    std::string channel = (std::string(prefix) + std::to_string(number_of(ctx)) + "__:").append(name);
     if (ctx.rows.audience->receivers(Notice::Kind::kMessage, channel) == 0) return;
     ctx.rows.notices.push_back(
         {.name = std::move(channel), .data = std::string(data), .slot = sharding::key_slot(key)});
   };
-  send(kOnKeyspaceChannel, "__keyspace@0__:", key, event);
-  send(kOnEventChannel, "__keyevent@0__:", event, key);
+  send(kOnKeyspaceChannel, "__keyspace@", key, event);
+  send(kOnEventChannel, "__keyevent@", event, key);
 }
 
 }  // namespace cairn::server

@@ -28,7 +28,7 @@ struct Notice {
     kShardMessage = 2,  // the same, of SPUBLISH
     kChanged = 3,       // the key `name` was written by the connection `sender`; with `number` it is only forgotten
     kAllChanged = 4,    // any key may have been
-    kCommand = 5,       // a script ran the words in `data`
+    kCommand = 5,       // a script ran the words in `data`, in the database `number`
     kLogLine = 6,       // a script logs `data` at the level `number`
 
     kListeners = 16,      // the sending node has `number` of them for the topic `slot` and `name`

@@ -1,6 +1,7 @@
 #include "server/commands/scripting/keyless_commands.h"
 
 #include "base/version.h"
+#include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
@@ -111,7 +112,7 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
   }
   if (is("MEMORY", "USAGE")) return kMemoryUsageCommand.evaluate(ctx, argv.subspan(1, 2));
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));
-  if (name == "SELECT") return argv[1] == "0" ? answer_ok(ctx) : fail(ctx, "ERR DB index is out of range");
+  if (name == "SELECT") return evaluate_select(ctx, argv);
   if (name == "TIME") {
     write_time(ctx);
   } else if (name == "PING" && argv.size() > 2) {

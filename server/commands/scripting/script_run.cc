@@ -1,6 +1,7 @@
 #include "server/commands/scripting/script_run.h"
 
 #include "server/commands/command_info.h"
+#include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/audience.h"
@@ -46,15 +47,22 @@ class ScriptRun final : private lua::Host {
       return true;
     }
     show(argv);
-    EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec)};
+    EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
     if (!use_keys(*spec, argv, inner.slot)) return false;
-    const bool on_keys = spec->evaluate != nullptr && spec->place != CommandPlace::kEverywhere;
-    const EvalStatus status =
-        on_keys ? spec->evaluate(inner, argv) : evaluate_keyless(inner, *spec, argv, has(ScriptCall::kAnySlot));
+    const EvalStatus status = evaluate(inner, *spec, argv);
+    ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
+    ctx_.database = inner.database;
     ctx_.rows.drop_kept();
     if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
     return status == EvalStatus::kDone && within_limits() &&
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
+  }
+
+  EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
+    if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
+      return evaluate_keyless(ctx, spec, argv, has(ScriptCall::kAnySlot));
+    const Answered answered = admit(ctx, spec, argv);
+    return answered ? *answered : spec.evaluate(ctx, argv);
   }
 
   bool spend(uint64_t steps) override { return ctx_.rows.work.spend_steps(steps) && ctx_.rows.script_may_go_on(); }
@@ -95,7 +103,8 @@ class ScriptRun final : private lua::Host {
 
   void show(Argv argv) {
     if (ctx_.rows.audience == nullptr || !ctx_.rows.audience->any(Topic::kCommands)) return;
-    append_words(ctx_.rows.notices.emplace_back(Notice{.kind = Notice::Kind::kCommand}).data, argv);
+    append_words(ctx_.rows.notices.emplace_back(Notice{.kind = Notice::Kind::kCommand, .number = number_of(ctx_)}).data,
+                 argv);
   }
 
   // `slot` becomes that of the command's first key. False: the run ends.
@@ -103,17 +112,19 @@ class ScriptRun final : private lua::Host {
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
     const SubcommandSpec* sub = spec.name == "MEMORY" ? find_subcommand(spec.name, argv[1]) : nullptr;
     bool first = true, free = true, elsewhere = false;
+    const bool ordered = is_ordered(ctx_.keyspace);
     for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
-      elsewhere = elsewhere || own != ctx_.slot;
+      elsewhere = elsewhere || (ordered ? call_.keys.empty() || key != call_.keys[0] : own != ctx_.slot);
       if (has(ScriptCall::kAnySlot) || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
-    elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in_slot(spec, argv, ctx_.slot));
+    elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in(spec, argv, {ctx_.keyspace, ctx_.slot}));
     if (has(ScriptCall::kAnySlot) || !elsewhere) {
       placed_ = placed_ || !first;
       return free;
     }
+    if (ordered) return refuse("ERR in an ordered keyspace a script has one key, and names it; nothing was changed");
     if (has(ScriptCall::kUnplaced) && !placed_) {
       refusal_ = std::string(kRunsInSlot) + std::to_string(slot) + "\r\n";
       return false;

@@ -310,19 +310,47 @@ function showNodes(nodes, led) {
   }));
 }
 
+function showKeyspaces(keyspaces) {
+  const choice = $("keyspace"), chosen = choice.value, names = keyspaces.map((k) => k.name);
+  choice.hidden = names.length < 2;
+  if (names.join() !== [...choice.options].map((o) => o.value).join()) {
+    choice.replaceChildren(...names.map((name) => make("option", "", name)));
+    choice.value = names.includes(chosen) ? chosen : "default";
+  }
+  const ordered = keyspaces.some((k) => k.name === choice.value && k.sharding === "range");
+  $("n-slots").textContent = "who leads which " + (ordered ? "keys" : "of the 16384 hash slots");
+}
+
+// The ranges of the chosen keyspace, in their order. Ordered ones are drawn equally wide.
+function drawnRanges(ranges) {
+  const own = ranges.filter((r) => r.keyspace === $("keyspace").value);
+  if (!own.some((r) => r.keys)) return own.sort((a, b) => a.slots[0] - b.slots[0]);
+  const width = Math.floor(16384 / own.length);
+  own.sort((a, b) => (unescape(a.keys[0]) < unescape(b.keys[0]) ? -1 : 1));
+  return own.map((r, i) => ({ ...r, slots: [i * width, (i + 1) * width - 1] }));
+}
+
+const keysText = (range) => `"${range.keys[0]}" – ` + (range.keys[1] === null ? "end" : `"${range.keys[1]}"`);
+const pieceText = (p) => (p.range.keys ? "keys " + keysText(p.range) : `slots ${p.from}–${p.to}`);
+
+function boundsText(range) {
+  if (range.id === 0) return "system";
+  return (range.keyspace === "default" ? "" : range.keyspace + " ") + (range.keys ? keysText(range) : range.slots.join(" – "));
+}
+
 function showSlots(ranges, led) {
-  const users = ranges.filter((r) => r.slots).sort((a, b) => a.slots[0] - b.slots[0]);
+  const users = drawnRanges(ranges);
   const pieces = [];
   for (const range of users) {
     const leader = range.leader ? range.leader.node : null, last = pieces[pieces.length - 1];
     // With many ranges, neighbours of one leader are drawn as one.
     if (users.length > 256 && last && last.leader === leader) { last.to = range.slots[1]; continue; }
-    pieces.push({ leader, from: range.slots[0], to: range.slots[1], id: range.id });
+    pieces.push({ leader, from: range.slots[0], to: range.slots[1], range });
   }
   $("slots").replaceChildren(...pieces.map((p) => {
     const bar = make("i", p.leader === null ? "none" : colour(p.leader));
     bar.style.flexGrow = String(p.to - p.from + 1);
-    bar.title = `slots ${p.from}–${p.to}: ` + (p.leader === null ? "no leader" : "node " + p.leader);
+    bar.title = pieceText(p) + ": " + (p.leader === null ? "no leader" : "node " + p.leader);
     return bar;
   }));
   const rows = state.nodes.map((n) => ["swatch " + colour(n.id), `node ${n.id} leads ${count(led.get(n.id) || 0, "range")}`]);
@@ -336,7 +364,7 @@ function showSlots(ranges, led) {
 }
 
 function showHeat(ranges) {
-  const users = ranges.filter((r) => r.slots).sort((a, b) => a.slots[0] - b.slots[0]);
+  const users = drawnRanges(ranges);
   const pieces = [];
   for (const range of users) {
     // With many ranges, neighbours are drawn as one.
@@ -345,7 +373,7 @@ function showHeat(ranges) {
       last.to = range.slots[1];
       last.load += range.commands_per_s;
     } else {
-      pieces.push({ from: range.slots[0], to: range.slots[1], load: range.commands_per_s });
+      pieces.push({ from: range.slots[0], to: range.slots[1], load: range.commands_per_s, range });
     }
   }
   const density = (p) => p.load / (p.to - p.from + 1), most = Math.max(0, ...pieces.map(density));
@@ -354,11 +382,11 @@ function showHeat(ranges) {
     const bar = make("i");
     bar.style.flexGrow = String(p.to - p.from + 1);
     bar.style.opacity = (0.04 + (most ? 0.96 * density(p) / scale : 0)).toFixed(2);
-    bar.title = `slots ${p.from}–${p.to}: ${short(p.load)} commands/s`;
+    bar.title = `${pieceText(p)}: ${short(p.load)} commands/s`;
     return bar;
   }));
   const hottest = pieces.find((p) => most && density(p) === most);
-  $("heat-sub").textContent = hottest ? `Load for each slot. The hottest are ${hottest.from}–${hottest.to}, with ${short(hottest.load)} commands/s.` : "No load.";
+  $("heat-sub").textContent = hottest ? `Load. The hottest are the ${pieceText(hottest)}, with ${short(hottest.load)} commands/s.` : "No load.";
 }
 
 function showJobs(jobs) {
@@ -453,7 +481,7 @@ function nodeButtons({ id, membership }) {
 function rangeButtons(range) {
   const path = `/v1/ranges/${range.id}/`, holders = range.replicas.map((r) => r.node);
   const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
-  return buttons("range " + range.id, range.slots ? [
+  return buttons("range " + range.id, range.id !== 0 ? [
     ["Split", path + "split"], ["Merge", path + "merge"], ["Move", path + "move", { from: holders, to: others }],
     ["Transfer", path + "transfer", { to: holders.filter((id) => !range.leader || id !== range.leader.node) }]] : []);
 }
@@ -497,7 +525,7 @@ function fits(range, words, wantedState) {
 
 function rangeRow(range) {
   const row = make("tr", range.id === state.found ? "found" : "");
-  row.append(make("td", "id", range.id), make("td", "", range.slots ? range.slots.join(" – ") : "system"));
+  row.append(make("td", "id", range.id), make("td", "", boundsText(range)));
   const tag = make("td");
   tag.append(make("span", "tag " + range.state, range.state));
   const leader = make("td"), who = make("span", "who");
@@ -566,7 +594,8 @@ async function turn() {
   state.nodes = nodes;
   nodes.map((n) => n.id).sort((a, b) => a - b).forEach((id, i) => state.order.set(id, i));
   const led = new Map();
-  for (const r of state.ranges) if (r.leader && r.slots) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
+  for (const r of state.ranges) if (r.leader && r.id !== 0) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
+  showKeyspaces(cluster.keyspaces);
   showHealth(cluster);
   showFigures(now);
   showNodes(nodes, led);

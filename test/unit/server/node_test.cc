@@ -276,7 +276,7 @@ TEST_CASE("a keyspace's strategy is chosen on any node, followed by all, and kep
   });
   REQUIRE(other != h.nodes.end());
   CHECK(change(*other->second.node, StrategyKind::kLcs).empty());
-  CHECK(other->second.node->admin().default_keyspace().strategy == StrategyKind::kLcs);
+  CHECK(other->second.node->admin().keyspace().strategy == StrategyKind::kLcs);
   CHECK(follows(StrategyKind::kLcs)(*other->second.node));
   REQUIRE(h.run_until([&] { return everywhere(follows(StrategyKind::kLcs)); }));
 

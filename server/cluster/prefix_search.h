@@ -1,0 +1,19 @@
+// Whether a keyspace holds a key with some prefix.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "base/result.h"
+#include "base/types.h"
+
+namespace cairn::server {
+
+class CommandRouter;
+
+// `done` gets such a key, or none, in a later turn. In a hash keyspace it goes through all keys.
+using PrefixFound = std::function<void(const Result<std::optional<std::string>>&)>;
+void find_key_with_prefix(CommandRouter& router, KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
+
+}  // namespace cairn::server

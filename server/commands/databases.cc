@@ -1,0 +1,182 @@
+#include "server/commands/databases.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+
+#include "base/codec.h"
+#include "server/commands/expire_due.h"
+#include "server/commands/keys.h"
+#include "server/commands/scripting/keyless_commands.h"
+#include "server/commands/session_commands.h"
+#include "server/resp/number.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kFenced =
+    "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";
+
+// FLUSHDB gives a database an id that no row has had, so it deletes one prefix and nothing else.
+struct DatabaseIds {
+  std::array<KeyspaceId, kDatabases> ids;
+  uint32_t next = kDatabases;
+  bool stored = false;
+
+  // None: the row is not in memory.
+  static std::optional<DatabaseIds> read(RowView& rows) {
+    const RowResult row = rows.get(kDatabasesRow);
+    if (row.state == RowState::kNeedsRows) return std::nullopt;
+    DatabaseIds all;
+    all.stored = row.state == RowState::kFound;
+    Decoder in(row.value);
+    for (uint32_t number = 0; number < kDatabases; ++number)
+      all.ids.at(number).value = all.stored ? in.u32() : number == 0 ? 0 : kDatabaseOfDefault | number;
+    if (all.stored) all.next = in.u32();
+    return all;
+  }
+  void write(RowView& rows) const {
+    std::string row;
+    for (const KeyspaceId id : ids) put_u32(row, id.value);
+    put_u32(row, next);
+    rows.put(kDatabasesRow, row);
+  }
+};
+
+EvalStatus change_databases(EvalContext& ctx, const DatabaseIds& all) {
+  all.write(ctx.rows);
+  ctx.rows.void_reads();
+  ctx.keyspace = all.ids.at(ctx.database);
+  return answer_ok(ctx);
+}
+
+EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
+  uint8_t first = 0, second = 0;
+  const std::string_view error = parse_swap(argv, has_databases(ctx) ? kDatabases : 1, first, second);
+  if (!error.empty()) return fail(ctx, error);
+  auto all = DatabaseIds::read(ctx.rows);
+  if (!all) return EvalStatus::kNeedsRows;
+  if (first == second) return answer_ok(ctx);
+  std::swap(all->ids.at(first), all->ids.at(second));
+  return change_databases(ctx, *all);
+}
+
+EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
+  const auto is_mode = [](std::string_view word) {
+    return equals_ignoring_case(word, "ASYNC") || equals_ignoring_case(word, "SYNC");
+  };
+  if (argv.size() > 2 || (argv.size() == 2 && !is_mode(argv[1]))) return fail(ctx, kSyntaxError);
+  if (!has_databases(ctx)) return fail(ctx, kNoSuchDatabase);
+  auto all = DatabaseIds::read(ctx.rows);
+  if (!all) return EvalStatus::kNeedsRows;
+  if (all->next + 1 == kDatabaseOfDefault)
+    return fail(ctx, "ERR FLUSHDB has run 2147483631 times; FLUSHALL begins anew");
+  std::string prefix;
+  sharding::append_keyspace_prefix(prefix, ctx.keyspace);
+  ctx.rows.remove_prefix(prefix);
+  all->ids.at(ctx.database).value = kDatabaseOfDefault | all->next++;
+  return change_databases(ctx, *all);
+}
+
+EvalStatus count_database(EvalContext& ctx, Argv /*argv*/) {
+  const CommandSpec& spec = *find_command("DBSIZE");
+  return evaluate_keyless(ctx, spec, {&spec.name, 1}, true);
+}
+
+// The leader names keys that are due by the id in their rows.
+Answered enter_by_id(EvalContext& ctx) {
+  const auto all = DatabaseIds::read(ctx.rows);
+  if (!all) return EvalStatus::kNeedsRows;
+  const auto* const found = std::ranges::find(all->ids, ctx.keyspace);
+  if (found == all->ids.end()) return answer_ok(ctx);  // flushed
+  ctx.database = static_cast<uint8_t>(found - all->ids.begin());
+  return std::nullopt;
+}
+
+Answered note_written(EvalContext& ctx) {
+  if (ctx.database == 0) return std::nullopt;
+  const auto all = DatabaseIds::read(ctx.rows);
+  if (!all) return EvalStatus::kNeedsRows;
+  if (!all->stored) all->write(ctx.rows);
+  return std::nullopt;
+}
+
+bool is_fenced(const EvalContext& ctx, std::string_view key) {
+  return ctx.database == 0 && ctx.rows.range != nullptr &&
+         std::ranges::any_of(ctx.rows.range->fenced,
+                             [&](const std::string& prefix) { return key.starts_with(prefix); });
+}
+
+EvalStatus refuse_fenced(EvalContext& ctx) {
+  ctx.reply.error(kFenced);
+  return EvalStatus::kRefused;
+}
+}  // namespace
+
+Answered enter_database(EvalContext& ctx, uint8_t database) {
+  const auto all = DatabaseIds::read(ctx.rows);
+  if (!all) return EvalStatus::kNeedsRows;
+  ctx.keyspace = all->ids.at(database);
+  ctx.database = database;
+  return std::nullopt;
+}
+
+Answered enter_numbered(EvalContext& ctx, int64_t number) {
+  if (number == number_of(ctx)) return std::nullopt;
+  if (!has_databases(ctx) || ctx.rows.level < kOrdersLevel || number < 0 || number >= kDatabases)
+    return fail(ctx, kNoSuchDatabase);
+  return enter_database(ctx, static_cast<uint8_t>(number));
+}
+
+Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+  if (ctx.rows.range != nullptr && !ctx.rows.range->fenced.empty() && spec.place != CommandPlace::kHome) {
+    bool fenced = false;
+    for_each_key(spec, argv, [&](std::string_view key) { fenced = fenced || is_fenced(ctx, key); });
+    if (fenced) return refuse_fenced(ctx);
+  }
+  return (spec.flags & kWrite) != 0 ? note_written(ctx) : std::nullopt;
+}
+
+Answered admit_write(EvalContext& ctx, std::string_view key) {
+  return is_fenced(ctx, key) ? refuse_fenced(ctx) : note_written(ctx);
+}
+
+Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database) {
+  if (&spec == &kExpireDueCommand) return has_databases(ctx) ? enter_by_id(ctx) : std::nullopt;
+  if (const Answered answered = has_databases(ctx) ? enter_database(ctx, database) : std::nullopt) return answered;
+  return is_exec(spec) ? std::nullopt : admit(ctx, spec, argv);  // each of its commands is admitted
+}
+
+EvaluateFn database_command(const CommandSpec& spec) {
+  if (spec.session == SessionCommand::kSelect) return &evaluate_select;
+  if (spec.session == SessionCommand::kSwapdb) return &swap_databases;
+  return spec.evaluate == &evaluate_flushdb ? &flush_by_prefix : nullptr;
+}
+
+EvalStatus evaluate_select(EvalContext& ctx, Argv argv) {
+  int64_t number = 0;
+  if (!parse_integer(argv[1], number) || number != static_cast<int32_t>(number)) return fail(ctx, kNotAnInteger);
+  const Answered answered = enter_numbered(ctx, number);
+  return answered ? *answered : answer_ok(ctx);
+}
+
+// Where one database is all that there is, its files go at once.
+EvalStatus evaluate_flushdb(EvalContext& ctx, Argv argv) {
+  const auto all = has_databases(ctx) ? DatabaseIds::read(ctx.rows) : DatabaseIds();
+  if (!all) return EvalStatus::kNeedsRows;
+  return all->stored ? flush_by_prefix(ctx, argv.first(1)) : evaluate_flush(ctx, argv);
+}
+
+std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second) {
+  int64_t a = 0, b = 0;
+  if (!parse_integer(argv[1], a) || a != static_cast<int32_t>(a)) return "ERR invalid first DB index";
+  if (!parse_integer(argv[2], b) || b != static_cast<int32_t>(b)) return "ERR invalid second DB index";
+  if (std::min(a, b) < 0 || std::max(a, b) >= databases) return kNoSuchDatabase;
+  first = static_cast<uint8_t>(a);
+  second = static_cast<uint8_t>(b);
+  return {};
+}
+
+const CommandSpec kSwapDatabasesCommand = internal_command("\x01SWAPDB", 3, kWrite, &swap_databases);
+const CommandSpec kCountDatabaseCommand = internal_command("\x01KEYCOUNT", 1, kReadOnly, &count_database);
+
+}  // namespace cairn::server

@@ -1,0 +1,60 @@
+// The 16 databases of `default` where its sharding is whole, and the keys that a range must not serve
+// (docs/keyspaces.md).
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "base/key_place.h"
+#include "server/commands/key_access.h"
+#include "sharding/range_descriptor.h"
+
+namespace cairn::server {
+
+inline constexpr uint8_t kDatabases = 16;
+// Says under which id the rows of each database lie. Absent: only database 0 has been written, under the id 0.
+inline constexpr std::string_view kDatabasesRow =
+    "\xff\xff\xff\xff\x03"
+    "databases";
+inline constexpr std::string_view kNoSuchDatabase = "ERR DB index is out of range";
+
+inline bool has_databases(const sharding::RangeDescriptor& range) {
+  return range.whole && is_default(range.keyspace_id);
+}
+inline bool has_databases(const EvalContext& ctx) {
+  return ctx.rows.range != nullptr && has_databases(*ctx.rows.range);
+}
+// What SELECT calls the place of the evaluation.
+inline uint32_t number_of(const EvalContext& ctx) {
+  return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
+}
+
+// Goes on with `ctx` in that database. Requires has_databases(ctx).
+Answered enter_database(EvalContext& ctx, uint8_t database);
+// The same by the number that a client has sent; without databases only the keyspace's own one is right.
+Answered enter_numbered(EvalContext& ctx, int64_t number);
+// Before a command of a client runs, also in a script or transaction. It is refused if a key is fenced.
+Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
+Answered admit_write(EvalContext& ctx, std::string_view key);  // the same for one key
+
+Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
+// How every replica begins an evaluation.
+inline EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
+                              KeyLookups& lookups) {
+  EvalContext ctx{rows, reply, place.keyspace, place.slot, &lookups, asks_for_keys(spec)};
+  if (rows.range->whole || !rows.range->fenced.empty()) {
+    if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
+  }
+  return spec.evaluate(ctx, argv);
+}
+
+// SELECT, SWAPDB and FLUSHDB in a transaction. Null: it is none of them. They leave `ctx` where later commands run.
+EvaluateFn database_command(const CommandSpec& spec);
+EvalStatus evaluate_select(EvalContext& ctx, Argv argv);
+// Empty, or the error in Redis' words.
+std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);
+
+extern const CommandSpec kSwapDatabasesCommand;  // arguments as SWAPDB
+extern const CommandSpec kCountDatabaseCommand;  // reply: integer
+
+}  // namespace cairn::server

@@ -1,0 +1,136 @@
+#include "server/commands/generic/ordered_page.h"
+
+#include <algorithm>
+
+#include "server/commands/generic/scan.h"
+#include "server/commands/key_access.h"
+#include "server/resp/number.h"
+#include "sharding/key_encoding.h"
+#include "sharding/range_descriptor.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kOrderedPageBytes = 1U << 20;
+constexpr uint64_t kOrderedMetaBytes = 64;  // type, expiry and numbers
+// Going backwards the elements of a collection are passed one by one. The next page begins below them.
+constexpr uint64_t kElementsPassedMax = 256;
+constexpr size_t kOrderedPageWords = 8;
+
+class OrderedPage {
+ public:
+  OrderedPage(EvalContext& ctx, const KeyInterval& interval, const ScanOptions& options)
+      : ctx_(ctx), range_(*ctx.rows.range), interval_(interval), options_(options), writer_(items_, 2) {}
+
+  EvalStatus read() {
+    const std::string start = sharding::key_bound(ctx_.keyspace, interval_.start);
+    const std::string end =
+        interval_.end ? sharding::key_bound(ctx_.keyspace, *interval_.end) : sharding::ordered_end(ctx_.keyspace);
+    if (interval_.reverse && end > range_.end_key) return fail(ctx_, kRangeReshaped);
+    RowView::PageEnd page_end;
+    const auto take = [this](std::string_view key, std::string_view value) { return add(key, value); };
+    if (ctx_.rows.page(page_of(start, end), take, page_end) != RowState::kFound) return EvalStatus::kNeedsRows;
+
+    std::optional<std::string> next;
+    if (looked_at_ == wanted_ || !page_end.complete) {
+      next = sharding::key_of_bound(looked_at_ == wanted_ ? last_ : page_end.reached);
+      if (next && !interval_.reverse) next->push_back('\0');
+    } else if (interval_.reverse ? range_.start_key > start : range_.end_key < end) {
+      next = sharding::key_of_bound(interval_.reverse ? range_.start_key : range_.end_key);
+    }
+    ctx_.reply.array(3);
+    ctx_.reply.integer(static_cast<int64_t>(looked_at_));
+    answer(ctx_, next);
+    ctx_.reply.array(shown_);
+    ctx_.reply.raw(items_);
+    return EvalStatus::kDone;
+  }
+
+ private:
+  storage::RowPage page_of(const std::string& start, const std::string& end) const {
+    storage::RowPage page;
+    sharding::append_keyspace_prefix(page.prefix, ctx_.keyspace);
+    page.reverse = interval_.reverse;
+    page.start_after = page.reverse ? end : start;  // no row has the key of a bound
+    page.bound = page.reverse ? start : end;
+    page.rows_max = wanted_ + (page.reverse ? kElementsPassedMax : 0);
+    page.bytes_max = kOrderedPageBytes;
+    if (!interval_.values) page.value_bytes_max = kOrderedMetaBytes;
+    if (!page.reverse) page.skip = &sharding::meta_row_behind;
+    return page;
+  }
+
+  bool add(std::string_view row_key, std::string_view value) {
+    if (!sharding::is_meta_row(row_key)) return true;
+    if (++looked_at_ == wanted_) last_ = row_key;
+    if (is_shown(ctx_, options_, row_key, value, key_)) {
+      writer_.bulk(key_);
+      if (interval_.values) add_value(value);
+      shown_ += interval_.values ? 2 : 1;
+    }
+    return looked_at_ < wanted_;
+  }
+
+  void add_value(std::string_view row) {
+    MetaRow meta;
+    if (!decode_meta_row(row, meta) || meta.type() != ValueType::kString) return writer_.null();
+    meta.encoding == Encoding::kString ? writer_.bulk(meta.payload) : writer_.integer(1);
+  }
+
+  EvalContext& ctx_;
+  const sharding::RangeDescriptor& range_;
+  const KeyInterval& interval_;
+  const ScanOptions& options_;
+  const uint64_t wanted_ = rows_to_look_at(options_);
+  uint64_t looked_at_ = 0, shown_ = 0;
+  std::string items_, key_, last_;
+  RespWriter writer_;
+};
+
+EvalStatus evaluate_ordered_page(EvalContext& ctx, Argv argv) {
+  int64_t count = 0;
+  if (argv.size() != kOrderedPageWords || !parse_integer(argv[5], count) || count < 1 || !is_ordered(ctx.keyspace))
+    return fail(ctx, kSyntaxError);
+  KeyInterval interval{std::string(argv[2]), std::nullopt, argv[4].contains('r'), argv[4].contains('v')};
+  if (argv[4].contains('e')) interval.end = argv[3];
+  ScanOptions options{.count = static_cast<uint64_t>(count), .pattern = argv[6], .type = {}, .slot = {}};
+  if (!argv[7].empty()) options.type = argv[7];
+  return OrderedPage(ctx, interval, options).read();
+}
+}  // namespace
+
+std::string_view parse_key_interval(Argv argv, KeyInterval& interval) {
+  if (argv[1] != "-") interval.start = argv[1];
+  if (argv[2] != "+" && !argv[2].empty()) interval.end = argv[2];
+  for (size_t at = 3; at < argv.size(); ++at) {
+    if (equals_ignoring_case(argv[at], "REV")) {
+      interval.reverse = true;
+    } else if (equals_ignoring_case(argv[at], "WITHVALUES")) {
+      interval.values = true;
+    } else if (equals_ignoring_case(argv[at], "LIMIT") && ++at < argv.size()) {
+      int64_t limit = 0;
+      if (!parse_integer(argv[at], limit) || limit < 0) return "ERR LIMIT is not an integer, or below 0";
+      interval.limit = static_cast<uint64_t>(limit);
+    } else {
+      return kSyntaxError;
+    }
+  }
+  return {};
+}
+
+std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
+                                            std::string_view pattern, std::string_view type) {
+  return {std::string(kOrderedPageCommand.name),
+          std::string(place),
+          interval.start,
+          interval.end.value_or(""),
+          std::string(interval.end ? "e" : "") + (interval.reverse ? "r" : "") + (interval.values ? "v" : ""),
+          std::to_string(std::min(interval.limit, kScanPageKeysMax)),
+          std::string(pattern),
+          std::string(type)};
+}
+
+const CommandSpec kOrderedPageCommand =
+    internal_command("\x01ORDERED", kOrderedPageWords, kReadOnly, &evaluate_ordered_page);
+
+}  // namespace cairn::server

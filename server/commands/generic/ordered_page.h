@@ -1,0 +1,35 @@
+// Keys of an ordered keyspace in their order: the arguments of CAIRN.RANGE, and the page of one range.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+struct KeyInterval {
+  std::string start;               // inside
+  std::optional<std::string> end;  // outside; none: open
+  bool reverse = false;
+  bool values = false;
+  uint64_t limit = ~uint64_t{0};
+
+  bool empty() const { return limit == 0 || (end && *end <= start); }
+};
+// `argv`: the whole command. Empty, or the error.
+std::string_view parse_key_interval(Argv argv, KeyInterval& interval);
+
+// The words for the leader of the range that holds `place`. `interval.limit`: of the keys that it looks at.
+std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
+                                            std::string_view pattern, std::string_view type);
+
+// Reply, in RESP2: array of the number of keys that were looked at, where to go on, and the keys. The next page has the
+// second as its start, or in reverse as its end; null: there is none. A value follows its key: null for another type
+// than a string, and an integer for a string that is too long for a page.
+extern const CommandSpec kOrderedPageCommand;
+
+}  // namespace cairn::server
