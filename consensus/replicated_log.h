@@ -33,6 +33,9 @@ class LivenessView {
  public:
   virtual ~LivenessView() = default;
   virtual const PeerLiveness& peer(NodeId node) const = 0;
+  // It never comes back, by the word of an operator. A group that has no majority without such nodes decides by its
+  // other voters, and may lose committed entries. LivenessChanged tells of a change.
+  virtual bool given_up(NodeId /*node*/) const { return false; }
 };
 
 // ---- inputs ----
@@ -282,6 +285,8 @@ class ReplicatedLog {
   virtual const Configuration& configuration() const = 0;
   // In force at `index`, which is in the log or its start.
   virtual Configuration configuration_at(LogIndex index) const = 0;
+  // Null: the core does not hold it. Valid until the next step.
+  virtual const Entry* held_entry(LogIndex /*index*/) const { return nullptr; }
   virtual uint64_t log_bytes() const = 0;  // payload bytes of the entries kept in memory
 };
 

@@ -146,7 +146,7 @@ void Raft::ask_promised() {
 void Raft::check_ballots() {
   auto* candidate = std::get_if<Candidate>(&role_);
   if (candidate == nullptr) return;
-  const VoteResult result = tally(configuration(), [&](NodeId node) {
+  const VoteResult result = tally(deciders(), [&](NodeId node) {
     if (node == self_) return Ballot::kYes;
     for (const auto& [voter, ballot] : candidate->ballots) {
       if (voter == node) return ballot;

@@ -8,7 +8,7 @@ namespace cairn::consensus::raft {
 // A follower counts only if it acknowledged an append of this leader's term, in the life and under the
 // support epoch that the link confirms now: any other acknowledgement promised nothing that still binds it.
 Instant Raft::lease_end_now(const Leader& lead) const {
-  return lease_end(configuration(), self_, [&](NodeId node) -> Instant {
+  return lease_end(deciders(), self_, [&](NodeId node) -> Instant {
     for (const Progress& peer : lead.peers) {
       if (peer.member.node != node) continue;
       if (peer.suspect) return 0;

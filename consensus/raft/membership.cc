@@ -65,7 +65,22 @@ void Raft::append_configuration(Configuration next) {
   if (!lead.reads.empty()) begin_round();
 }
 
+void Raft::find_survivors() {
+  survivors_.reset();
+  const auto lost = [this](const Member& member) { return liveness_.given_up(member.node); };
+  for (const auto half : {&Configuration::voters, &Configuration::outgoing}) {
+    const std::vector<Member>& voters = configuration().*half;
+    if (voters.empty() ||
+        voters.size() - static_cast<size_t>(std::ranges::count_if(voters, lost)) >= majority(voters.size()))
+      continue;
+    if (!survivors_) survivors_ = std::make_unique<Configuration>(configuration());
+    std::erase_if((*survivors_).*half, lost);
+  }
+  if (survivors_ && survivors_->voters.empty()) survivors_->voters = std::exchange(survivors_->outgoing, {});
+}
+
 void Raft::configuration_changed() {
+  find_survivors();
   out_->status_changed = true;
   const Configuration& now = configuration();
   event(Event::Kind::kConfigurationChanged, {}, configuration_index());

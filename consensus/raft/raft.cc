@@ -74,6 +74,7 @@ Raft::Raft(NodeId self, ReplicaId replica, Incarnation incarnation, const RaftOp
   delivered_ = applied_;
   durable_index_ = log_.last_index();
   now_ = now;
+  find_survivors();
   // A suspect's configuration may be an old one.
   const bool alone = !suspect_ && configuration().voters.size() == 1 && !configuration().joint() && self_is_voter();
   if (!alone) silent_until_ = now + options_.boot_silence;
@@ -254,7 +255,9 @@ void Raft::on_time() {
 
 void Raft::on_liveness(NodeId node) {
   const PeerLiveness& peer = liveness_.peer(node);
+  if (liveness_.given_up(node)) find_survivors();
   if (Leader* lead = as_leader()) {
+    if (survivors_) maybe_commit();
     check_quorum_reachable();
     Progress* progress = progress_of(node);
     if (progress == nullptr) return;

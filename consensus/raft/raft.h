@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -37,6 +38,9 @@ class Raft final : public ReplicatedLog {
   LogIndex last_index() const override { return log_.last_index(); }
   LogIndex first_index() const override { return log_.first_index(); }
   LogIndex held_from() const override { return log_.held_from(); }
+  const Entry* held_entry(LogIndex index) const override {
+    return index >= log_.held_from() && index <= log_.last_index() ? &log_.at(index) : nullptr;
+  }
   uint64_t log_bytes() const override { return log_.bytes(); }
   const Configuration& configuration() const override { return configurations_.back().second; }
   Configuration configuration_at(LogIndex index) const override;
@@ -138,6 +142,9 @@ class Raft final : public ReplicatedLog {
   void on_change_config(const ChangeConfig& wanted);
   void append_configuration(Configuration next);
   void configuration_changed();
+  // Whose majorities count: the configuration, unless too many of its voters were given up.
+  const Configuration& deciders() const { return survivors_ ? *survivors_ : configuration(); }
+  void find_survivors();
   void leave_joint_if_due();
   bool self_is_voter() const { return configuration().is_voter(self_); }
 
@@ -163,6 +170,7 @@ class Raft final : public ReplicatedLog {
   HardState hard_;  // hard_.commit is what was written, commit_ what is known
   LogView log_;
   std::deque<std::pair<LogIndex, Configuration>> configurations_;  // front: in force at the log's start
+  std::unique_ptr<Configuration> survivors_;
   LogIndex commit_;
   LogIndex applied_;
   LogIndex delivered_;  // handed out in Output::committed

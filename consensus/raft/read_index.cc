@@ -34,7 +34,7 @@ void Raft::begin_round() {
 void Raft::release_reads() {
   Leader& lead = *as_leader();
   if (lead.reads.empty() || commit_ < lead.noop) return;
-  const uint64_t confirmed = quorum_value(configuration(), [&](NodeId node) -> uint64_t {
+  const uint64_t confirmed = quorum_value(deciders(), [&](NodeId node) -> uint64_t {
     if (node == self_) return lead.round;
     const Progress* peer = progress_of(node);
     return peer == nullptr || peer->suspect ? 0 : peer->round_acked;

@@ -99,10 +99,10 @@ bool Raft::forgotten_is_harmless(const Progress& peer) {
   if (CAIRN_PLANTED("readmitted-at-once")) return true;
   const Leader& lead = *as_leader();
   for (const Progress& other : lead.peers) {
-    if (&other == &peer || !configuration().is_voter(other.member.node)) continue;
+    if (&other == &peer || !deciders().is_voter(other.member.node)) continue;
     if (other.round_acked < peer.settled_round) return false;
   }
-  return 0 == quorum_value(configuration(), [&](NodeId node) -> uint64_t {
+  return 0 == quorum_value(deciders(), [&](NodeId node) -> uint64_t {
            const Progress* voter = progress_of(node);
            return voter != nullptr && voter->suspect ? 1 : 0;
          });

@@ -247,7 +247,7 @@ void Raft::on_snapshot_sent(const SnapshotSent& input) {
 
 void Raft::maybe_commit() {
   Leader& lead = *as_leader();
-  const uint64_t reached = quorum_value(configuration(), [&](NodeId node) -> uint64_t {
+  const uint64_t reached = quorum_value(deciders(), [&](NodeId node) -> uint64_t {
     if (node == self_) return durable_index_.value;
     const Progress* peer = progress_of(node);
     return peer == nullptr || peer->suspect ? 0 : peer->match.value;
@@ -299,7 +299,7 @@ void Raft::send_notices() {
 
 void Raft::check_quorum_reachable() {
   Leader& lead = *as_leader();
-  const bool reachable = 1 == quorum_value(configuration(), [&](NodeId node) -> uint64_t {
+  const bool reachable = 1 == quorum_value(deciders(), [&](NodeId node) -> uint64_t {
                            return node == self_ || liveness_.peer(node).reachable ? 1 : 0;
                          });
   if (reachable) {

@@ -31,7 +31,8 @@ class NoRandom final : public Random {
 Error outlived_error(const std::string& data_dir, const Identity& identity) {
   return {ErrorCode::kInvalidArgument,
           fmt::format(
-              "{} is an older copy of the directory of node {}: the other nodes have seen a newer one. What the "
+              "{} is an older copy of the directory of node {}: the other nodes have seen a newer one, or have given "
+              "it up. What the "
               "node has promised since is not in it, so it is refused for good. The other nodes serve without it. "
               "To use copies of all nodes as a cluster of their own, run `cairnd restore --data-dir DIR --name NAME` "
               "on each",

@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/cluster/keyspace_grants.h"
 #include "server/cluster/range_edits.h"
+#include "server/cluster/recovery.h"
 #include "server/replica/data_entry.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
@@ -223,7 +224,8 @@ DirectoryChange Director::next(const PlannerFacts& facts) {
 
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
   if (!plan_is_due(facts, cluster.nodes)) return {};
-  follow_rules(directory, edits);
+  shed_given_up(directory, edits);
+  if (edits.change.empty()) follow_rules(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
   for (auto& [keyspace, ranges] : range_conditions(facts)) {
     cluster.ranges = std::move(ranges);

@@ -49,10 +49,14 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
-  if (last_keyspace == 0) return out;
+  if (last_keyspace == 0 && given_up.empty()) return out;
   put_varint(out, last_keyspace);
   put_varint(out, last_number);
   put_varint(out, last_range.value);
+  put_varint(out, given_up.size());
+  for (const NodeId node : given_up) put_varint(out, node.value);
+  put_varint(out, dropped.size());
+  for (const RangeId range : dropped) put_varint(out, range.value);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -70,6 +74,8 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
     r.last_keyspace = static_cast<uint32_t>(in.varint());
     r.last_number = static_cast<uint32_t>(in.varint());
     r.last_range = in.number<RangeIdTag>();
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.given_up.insert(in.number<NodeIdTag>());
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.dropped.insert(in.number<RangeIdTag>());
   }
   if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;

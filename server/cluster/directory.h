@@ -34,7 +34,10 @@ struct ClusterRecord {
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
   // The highest ones that were given out, also to keyspaces that are deleted.
   uint32_t last_keyspace = 0, last_number = 0;
-  RangeId last_range = {};  // as of the last deletion
+  RangeId last_range = {};  // as of the last deletion or recovery
+  // By recoveries (recovery.h): the nodes, and the ranges whose replicas were of no use any more.
+  std::set<NodeId> given_up = {};
+  std::set<RangeId> dropped = {};
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
@@ -43,7 +46,7 @@ enum class Membership : uint8_t {
   kUp,
   kDrained,  // it leads nothing that another node can lead
   kLeaving,  // its replicas move away
-  kLost,     // the same, and another node has its address
+  kLost,     // the same, and it never comes back: another node has its address, or it was given up
   kGone,     // it has left; its id is not used again
 };
 std::string_view to_string(Membership membership);

@@ -56,6 +56,7 @@ class Grant {
       case Request::Kind::kCreateKeyspace:
       case Request::Kind::kChangeKeyspace:
       case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
+      case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
     }
     return std::move(edits_.change);
@@ -176,7 +177,7 @@ class Grant {
 
   Result<void> resume() {
     CAIRN_TRY(const NodeRecord node, member(request_.node));
-    if (node.membership == Membership::kLost) return refusal("another node has the address of node {}", node.id.value);
+    if (node.membership == Membership::kLost) return refusal("node {} is lost for good", node.id.value);
     become(node, Membership::kUp, fmt::format("node {} takes its share of copies and leaderships", node.id.value));
     return {};
   }

@@ -116,6 +116,8 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
                              level, kBuildLevel)};
   }
   identity.level = static_cast<uint32_t>(level);
+  std::istringstream given_up(fields["given_up"]);
+  for (uint64_t id = 0; given_up >> id;) identity.given_up.insert({id});
   return identity;
 }
 
@@ -128,6 +130,11 @@ Result<void> save_identity(storage::FileSystem& fs, const std::string& data_dir,
   if (!identity.copy.empty()) text += fmt::format("copy {}\n", identity.copy);
   if (identity.outlived.value != 0) text += fmt::format("outlived {}\n", identity.outlived.value);
   if (identity.level > kFirstLevel) text += fmt::format("level {}\n", identity.level);
+  if (!identity.given_up.empty()) {
+    text += "given_up";
+    for (const NodeId node : identity.given_up) text += fmt::format(" {}", node.value);
+    text += "\n";
+  }
   text += fmt::format("crc {:08x}\n", crc32c(text));
   return storage::write_file_atomic(fs, path_of(data_dir), text);
 }

@@ -250,8 +250,8 @@ void Joining::update_peers() {
   addresses.erase(node_.state_.identity.node);
   std::erase_if(addresses, [](const auto& entry) { return entry.second.empty(); });
   for (const auto& [id, record] : node_.state_.directory.all_nodes()) {
-    const bool forgotten =
-        record.membership == Membership::kLost || (record.membership == Membership::kGone && !node_.peer(id).reachable);
+    const bool forgotten = node_.state_.given_up(id) || record.membership == Membership::kLost ||
+                           (record.membership == Membership::kGone && !node_.peer(id).reachable);
     if (forgotten && addresses.contains(id)) addresses[id].clear();
   }
   bool changed = false;
@@ -280,7 +280,7 @@ void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
     return done(refusal.encode());
   }
   for (const auto& [id, record] : node_.state_.directory.all_nodes()) {
-    if (record.uuid != frame.uuid || record.membership < Membership::kLost) continue;
+    if (record.uuid != frame.uuid || (record.membership < Membership::kLost && !node_.state_.given_up(id))) continue;
     refusal.detail = removed_text(id);
     return done(refusal.encode());
   }

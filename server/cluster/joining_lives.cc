@@ -104,7 +104,9 @@ void Joining::serve_life(const LifeFrame& frame, Transport::CallDone done) {
   const Identity& self = node_.state_.identity;
   LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
   const bool member = frame.cluster == self.cluster && !self.cluster.empty() && frame.node.value != 0;
-  if (member && frame.node != self.node) {
+  if (member && node_.state_.given_up(frame.node)) {
+    reply.newer = frame.incarnation.next();  // with others of its kind it would have a majority
+  } else if (member && frame.node != self.node) {
     PeerHint& known = hint(frame.node);
     if (const Incarnation heard = node_.peer(frame.node).incarnation; heard > known.incarnation) {
       known.incarnation = heard;

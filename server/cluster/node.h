@@ -23,6 +23,7 @@
 #include "server/cluster/range_reports.h"
 #include "server/cluster/scrubs.h"
 #include "server/cluster/shard.h"
+#include "server/cluster/survival.h"
 #include "storage/io/disk_reserve.h"
 
 namespace cairn::server {
@@ -139,12 +140,14 @@ class Node final : private ShardHost {
   friend class Scrubs;
   friend class RangeReports;
   friend class NodeAdmin;
+  friend class Survival;
   Joining joining_{*this};
   Health health_{*this};
   PlannerDriver planner_{*this};
   Leaderships leaderships_{*this};
   Scrubs scrubs_{*this};
   RangeReports reports_{*this};
+  Survival survival_{*this};
   NodeAdmin admin_;
 
   static constexpr double kPicoseconds = 1000;  // of a nanosecond

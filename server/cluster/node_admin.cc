@@ -202,6 +202,10 @@ void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
 
 bool NodeAdmin::has_password() const { return !node_.options().requirepass.empty(); }
 
+Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return node_.survival_.losses(lost); }
+
+Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return node_.survival_.give_up(lost); }
+
 void NodeAdmin::flush(RangeId range) { node_.replicas().at(range)->tablet().flush(); }
 
 void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>)> done) {

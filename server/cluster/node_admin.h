@@ -22,6 +22,7 @@ class Node;
 struct DirectoryChange;
 struct HealthSummary;
 struct RangeFacts;
+struct Losses;
 struct RangeStatus;
 struct Request;
 struct ShardFacts;
@@ -106,6 +107,9 @@ class NodeAdmin {
   // SCAN, KEYS or CAIRN.RANGE with right arguments; `done` gets the RESP2 reply.
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(std::string_view)> done);
   bool has_password() const;  // for clients
+  // See Survival.
+  Result<Losses> losses(const std::set<NodeId>& lost) const;
+  Result<void> give_up(const std::set<NodeId>& lost);
   // These two require a replica on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);

@@ -74,10 +74,12 @@ std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
       shift(member, change.voters, change.learners);
       return change;
     }
+    if (facts.directory->cluster()->given_up.contains(id) && configuration.is_voter(id))
+      shift(member, change.voters, change.learners);
     // As long as it is heard it may not have learnt that it is gone.
     if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
   }
-  return voters_change(facts);
+  return change.voters != configuration.voters ? change : voters_change(facts);
 }
 
 // The rows of a range before level 4 do not name its preferred leader: the placement of their creation does.
@@ -175,6 +177,10 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
     if (!facts.founding) return {};
     const auto& [cluster, self] = *facts.founding;
     return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
+  }
+  if (facts.given_up != nullptr && recovery_is_due(*facts.given_up, directory)) {
+    DirectoryChange change = recovery_.next(facts);
+    return change.empty() ? PlannedStep{} : rows_of(std::move(change), facts);
   }
   const std::optional<consensus::ChangeConfig> members = membership(facts);
   if (directory.ranges().empty()) {

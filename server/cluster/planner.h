@@ -11,6 +11,7 @@
 
 #include "server/cluster/director.h"
 #include "server/cluster/planner_facts.h"
+#include "server/cluster/recovery.h"
 #include "sharding/slot_map.h"
 
 namespace cairn::server {
@@ -28,6 +29,7 @@ class Planner {
   // std::monostate: nothing to do now. Ask again when the step before is done, or time has passed.
   PlannedStep next(const PlannerFacts& facts);
   void carried_out(const Request& report) { director_.carried_out(report); }
+  Recovery& recovery() { return recovery_; }
   // With the slot map that goes with them.
   SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);
 
@@ -37,6 +39,7 @@ class Planner {
   std::map<NodeId, sharding::NodeFacts> node_states(const PlannerFacts& facts);
 
   Director director_;
+  Recovery recovery_;
   std::map<NodeId, std::pair<bool, Instant>> serving_;  // reached by a quorum and with room on its disk, since when
   std::vector<uint64_t> mapped_;                        // all that the slot map was last found right for
   std::pair<Term, uint32_t> readable_;                  // the level that all members can read, as seen in this term

@@ -96,6 +96,10 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
     planner_.carried_out(*request);
     return router.deliver(target, "+OK\r\n");
   }
+  if (request->kind == Request::Kind::kSurvivors) {
+    if (auto replicas = decode_survivors(request->text)) planner_.recovery().told(request->node, std::move(*replicas));
+    return router.deliver(target, "+OK\r\n");
+  }
   if (requests_.size() == kRequestsMax)
     return router.deliver(target, "-BUSY too many requests wait; nothing was done\r\n");
   requests_.emplace_back(*request, target);
@@ -119,6 +123,7 @@ PlannerFacts PlannerDriver::facts() const {
   facts.wall_ms = node_.env_.clock->wall_ms();
   facts.directory = &state.directory;
   facts.settings = &options;
+  facts.given_up = &state.identity.given_up;
   if (options.bootstrap && !state.directory.cluster()) {
     ClusterRecord cluster;
     cluster.uuid = state.identity.cluster;

@@ -38,6 +38,7 @@ struct PlannerFacts {
   std::optional<std::pair<ClusterRecord, NodeRecord>> founding;
   std::map<NodeId, PlannedNode> nodes;  // this one among them, without `reachable`, `leaving` and `hears`
   std::function<NodeId(RangeId)> leader_of = [](RangeId) { return NodeId{}; };  // as far as it is known here
+  const std::set<NodeId>* given_up = nullptr;  // by the operator of this node; null: none
   const FactsByRange* ranges = nullptr;
   uint64_t ranges_version = 0;  // rises when they change
 
@@ -64,7 +65,7 @@ struct DirectoryChange {
   std::map<KeyspaceId, std::optional<KeyspaceRecord>> keyspaces;
   std::optional<ClusterRecord> cluster;
   std::vector<std::string> events;  // for people
-  bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty(); }
+  bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty() && !cluster; }
 };
 
 }  // namespace cairn::server

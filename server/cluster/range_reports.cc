@@ -105,7 +105,7 @@ void RangeReports::take(NodeId from, RangeFactsFrame frame) {
   for (auto& [range, facts] : frame.ranges) {
     facts.leader = from;
     RangeFacts& known = facts_[range];
-    if (facts.generation >= known.generation) known = facts;
+    if (facts.generation >= known.generation || node_.state_.given_up(known.leader)) known = facts;
   }
 }
 

@@ -268,7 +268,9 @@ bool Ranges::is_replaced(const Replica& replica) const {
 // A row names every replica that may be in the configuration, until the range has committed one without it.
 bool Ranges::is_needless(const Replica& replica) const {
   if (replica.range() == kSystemRange) return false;
-  if (node_.directory.deleted(replica.keyspace())) return true;
+  const auto& cluster = node_.directory.cluster();
+  if (node_.directory.deleted(replica.keyspace()) || (cluster && cluster->dropped.contains(replica.range())))
+    return true;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
     if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
       return !voters_only(row->order.members).is_voter(node_.identity.node);

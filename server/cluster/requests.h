@@ -26,6 +26,7 @@ struct Request {
     kCreateKeyspace,
     kChangeKeyspace,
     kDeleteKeyspace,
+    kSurvivors,  // `node` holds the replicas in `text` (recovery.h)
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -35,7 +36,7 @@ struct Request {
   storage::AppliedPosition position = {};
   std::string text = {};
 
-  bool of_keyspace() const { return kind >= Kind::kCreateKeyspace; }
+  bool of_keyspace() const { return kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace; }
   std::string encode() const {
     std::string out;
     put_u8(out, static_cast<uint8_t>(kind));
@@ -55,7 +56,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kDeleteKeyspace ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kSurvivors ? std::optional(r) : std::nullopt;
   }
 };
 

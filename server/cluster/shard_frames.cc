@@ -9,7 +9,7 @@
 namespace cairn::server {
 
 void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) {
-  if (stopped_ || !log_) return;
+  if (stopped_ || !log_ || node_.given_up(from.node)) return;
   if (channel == Channel::kBulk) {
     snapshots_.on_frame(from.node, std::move(frame));
     return;

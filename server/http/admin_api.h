@@ -66,6 +66,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources);
 void add_key_routes(RouteTable& table, const AdminSources& sources);
 void add_range_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
+void add_recovery_routes(RouteTable& table, const AdminSources& sources);
 void add_job_routes(RouteTable& table, const AdminSources& sources);
 void add_storage_routes(RouteTable& table, const AdminSources& sources);
 void add_scrub_routes(RouteTable& table, const AdminSources& sources);

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "server/cluster/node_admin.h"
+#include "server/cluster/recovery.h"
 #include "server/cluster/snapshots.h"
 #include "server/http/admin_api.h"
 
@@ -62,8 +63,20 @@ json job_json(const NodeAdmin& node, const NodeRecord& leaving) {
           {"blocked_by", blocked_by}};
 }
 
+json recovery_json() {
+  return {{"id", "recovery"},
+          {"kind", "recovery"},
+          {"state", "running"},
+          {"range", 0},
+          {"node", 0},
+          {"progress", {{"done", 0}, {"total", 1}, {"unit", "ranges"}}},
+          {"text", "this node has given others up; the cluster goes on when every survivor has"},
+          {"blocked_by", json::array()}};
+}
+
 json all_jobs(const NodeAdmin& node, bool with_done) {
   json list = json::array();
+  if (recovery_is_due(node.identity().given_up, node.directory())) list.push_back(recovery_json());
   for (const auto& [id, record] : node.directory().all_nodes()) {
     if (record.leaves() && (with_done || record.membership != Membership::kGone))
       list.push_back(job_json(node, record));
