@@ -290,12 +290,14 @@ void Forwarding::answered(const Key& key, Stream& stream, Item& item, std::strin
   pump(key);
 }
 
+// A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
 void Forwarding::peer_lost(NodeId peer) {
-  give_back(true, [peer](const Item& item) { return item.hop == peer; });
+  give_back(true, [&](const Item& item) { return item.hop == peer || host_.hop_to(item.peer) == peer; });
 }
 
 void Forwarding::relay_lost(NodeId peer, NodeId hop) {
-  give_back(true, [peer, hop](const Item& item) { return item.peer == peer && item.hop == hop; });
+  give_back(true,
+            [&](const Item& item) { return item.peer == peer && (item.hop == hop || host_.hop_to(peer) == hop); });
 }
 
 void Forwarding::peer_unsent(NodeId peer, bool large) {
