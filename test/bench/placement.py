@@ -3,6 +3,7 @@
 
   kill      gap of writes after kill -9 of a leading node under load; etcd beside it, if it is installed
   pause     the same after SIGSTOP
+  cut       the same after all packets from and to the node get lost (needs root)
   reshape   longest wait of a key's writes during a transfer, split, merge and move, at half of the highest load
   steady    changes of leaders in --seconds at the highest load
   join      a fourth node joins --gib of data under 30 % of the highest load
@@ -25,6 +26,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import BINARY, Cluster, Node, Workspace, expect, free_base, metrics, wait_for  # noqa: E402
 from data_types import processor_seconds, settle, status_mib  # noqa: E402
 from load import Load, first_writes, key_in  # noqa: E402
+from network import Network, NetworkLoad  # noqa: E402
 from operations import get, id_of, join, order, wait_whole  # noqa: E402
 from resp import Client, encode  # noqa: E402
 from run_failover import check_history  # noqa: E402
@@ -140,6 +142,40 @@ def pause(options: argparse.Namespace) -> None:
     lose_leaders(options.rounds or 30, signal.SIGSTOP)
 
 
+def cut(options: argparse.Namespace) -> None:
+    workspace, gaps = Workspace("cut"), []
+    network = Network(workspace.path)
+    try:
+        load = NetworkLoad(network.start())
+        load.start()
+        for number in range(options.rounds or 30):
+            victim = network.nodes[number % 3]
+            others = [node for node in network.nodes if node is not victim]
+            with victim.inside():
+                query = "/v1/ranges?keyspace=default&leader=%d" % id_of(victim)
+            wait_whole(network)
+            time.sleep(1)  # leaderships go back to their owners
+            keys = [key_in(r["slots"][0], r["slots"][1], "gap") for r in wait_for(lambda: get(network, query), "leaderships")]
+            began = time.monotonic()
+            for other in others:
+                network.cut(victim, other)
+                network.cut(other, victim)
+            with others[0].inside():
+                times, missing = first_writes([others[0].client], keys, 20, began, 0.05)
+            expect(not missing, "no write to %s" % missing)
+            gaps.append(max(times.values()))
+            time.sleep(1)  # a shorter cut would teach the others to wait longer
+            network.heal()
+            victim.wait_ready()
+        check_history(load, network)
+        load.stop()
+        print(gaps_text("cairn, cut", gaps))
+    finally:
+        for node in network.nodes:
+            node.kill()
+        workspace.remove()
+
+
 def longest_wait(port: int, key: str, action: Callable[[], None]) -> float:
     over, waits = threading.Event(), []
 
@@ -244,7 +280,8 @@ def idle(_options: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    sections = {"kill": kill, "pause": pause, "reshape": reshape, "steady": steady, "join": join_fourth, "idle": idle}
+    sections = {"kill": kill, "pause": pause, "cut": cut, "reshape": reshape, "steady": steady, "join": join_fourth,
+                "idle": idle}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("section", choices=sections)
     parser.add_argument("--rounds", type=int, default=0)

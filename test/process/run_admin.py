@@ -99,8 +99,10 @@ def request_body(document, operation):
     return {name: schema["properties"][name]["example"] for name in names}
 
 
-# What an example may answer that names a job which is not there, or a scrub where one runs already, or none.
-OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409}
+# What an example may answer that names a job which is not there, a scrub where one runs already or none, or a
+# keyspace that is not ordered.
+OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409}
+ONCE = ("createKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
 
 
 def check_order(port, document, operation, target):
@@ -130,6 +132,8 @@ def every_operation(workspace):
                 jsonschema.validate(parameter["example"], parameter["schema"])
                 if parameter["in"] == "path":
                     target = target.replace("{%s}" % parameter["name"], str(parameter["example"]))
+            if operation["operationId"] in ONCE:
+                continue
             if "dry_run" in (parameter["name"] for parameter in operation["parameters"]):
                 check_order(port, document, operation, target)
                 continue
@@ -172,6 +176,13 @@ def every_operation(workspace):
                     answer = ask(port, method.upper(), target, wrong, {"Content-Type": kind})
                     expect(answer.status == wanted, "%s with %s answers %d" % (what, wrong, answer.status))
                     check_against(document, operation, answer, what)
+    for method, path, target, body, statuses in (("post", "/v1/keyspaces", "", '{"name": "new"}', (201, 409)),
+                                                 ("delete", "/v1/keyspaces/{name}", "/new", None, (200, 404))):
+        for status in statuses:
+            answer = ask(port, method.upper(), "/v1/keyspaces" + target, body, {"Content-Type": "application/json"} if body else {})
+            expect(answer.status == status, "%s %s answers %d" % (method, path, answer.status))
+            check_against(document, document["paths"][path][method], answer, path)
+    check_against(document, document["paths"]["/v1/recovery"]["post"], ask(port, "POST", "/v1/recovery?lost=2,3"), "a recovery")
     expect(called >= 25, "only %d operations were called" % called)
     index = json.loads(http_get(port, "/v1"))
     expect(len(index["operations"]) == len(ids), "the index and the description differ")
