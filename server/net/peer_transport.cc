@@ -22,6 +22,7 @@ constexpr Duration kRedialFirst = 20 * kMillisecond;
 constexpr Duration kRedialMax = 200 * kMillisecond;
 constexpr size_t kReadBytes = 256 * 1024;
 constexpr Duration kConnectLimit = 700 * kMillisecond;  // the kernel's own next attempts come after 1, 3 and 7 s
+constexpr Duration kConnectUsual = 5 * kMillisecond;
 
 // A peer that acknowledges nothing for so long gets a new connection: the old one repeats what was lost ever more
 // rarely, and would stay silent for as long again as the network was.
@@ -61,6 +62,7 @@ struct PeerTransport::Outgoing {
   bool rejected = false;    // the peer answered, and does not want this connection
   bool overflowed = false;  // no connection in time for what was queued: it is about to be dropped
   Duration redial = kRedialFirst;
+  Instant dialled_at = 0;
   bool dead = false;
 };
 
@@ -131,6 +133,7 @@ void PeerTransport::dial(const Key& key) {
   if (!out) out = std::make_shared<Outgoing>(loop_.context(), key);
   if (out->state != Outgoing::State::kIdle) return;
   out->state = Outgoing::State::kConnecting;
+  out->dialled_at = RealClock().now();
   names_.find(address->second, [this, o = out](const Result<tcp::endpoint>& endpoint) {
     if (closed_ || o->dead) return;
     if (!endpoint) return lost(o, false);
@@ -363,8 +366,26 @@ void PeerTransport::adopt(tcp::socket socket, const PeerHello& hello) {
   notice_end(in->socket);
   in->space.resize(in->call || in->channel == Channel::kLink ? 4096 : kReadBytes);
   if (!in->call && carries_forwards(in->channel)) replace_predecessor(*in);
+  if (!in->call) dial_anew(in->from.node);
   incoming_.insert(in);
   read(in);
+}
+
+// The peer has come through. An attempt that began before that would only run into its limit, and drop what is queued.
+void PeerTransport::dial_anew(NodeId peer) {
+  for (Channel channel : {Channel::kLink, Channel::kData, Channel::kBulk, Channel::kLarge}) {
+    const auto found = outgoing_.find({peer, channel});
+    if (found == outgoing_.end() || found->second->state != Outgoing::State::kConnecting) continue;
+    Outgoing& old = *found->second;
+    if (old.overflowed || RealClock().now() < old.dialled_at + kConnectUsual) continue;
+    old.dead = true;
+    ErrorCodeT ignored;
+    old.socket.close(ignored);
+    auto next = std::make_shared<Outgoing>(loop_.context(), old.key);
+    next->queue = std::move(old.queue);
+    found->second = std::move(next);
+    dial(found->first);
+  }
 }
 
 // A peer that gives a silent connection up sends no packet about it. Its next connection is the first sign that answers

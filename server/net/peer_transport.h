@@ -65,6 +65,7 @@ class PeerTransport final : public Transport {
   void watch(const std::shared_ptr<Outgoing>& out);
   void read(const std::shared_ptr<Incoming>& in);
   void close_forwards_of(NodeId peer);
+  void dial_anew(NodeId peer);
   void replace_predecessor(const Incoming& successor);
   void connect(const std::shared_ptr<Call>& call, const std::string& address);
   void converse(const std::shared_ptr<Call>& call, const std::string& address,

@@ -14,6 +14,7 @@ struct Host final : ForwardingHost {
   Instant clock = kSecond;
   bool here = false;  // this node leads
   NodeId leader;
+  NodeId hop;                          // 0: the leader is reached directly
   std::vector<std::string> ran;        // keys, in order
   std::vector<std::string> delivered;  // "SEQUENCE REPLY"
   std::vector<std::string> frames;
@@ -30,6 +31,7 @@ struct Host final : ForwardingHost {
   }
   NodeId leader_of(RangeId) override { return leader; }
   void learn_leader(RangeId, NodeId) override {}
+  NodeId hop_to(NodeId to) override { return hop.value != 0 ? hop : to; }
   void send_forward(const ForwardWay& way, std::string frame) override {
     frames.push_back(std::move(frame));
     larges.push_back(way.large);
@@ -413,4 +415,20 @@ TEST_CASE("refusals of a node's former life do not count for the next one") {
   refused.refuse(target(4, 300), kRange);  // late
   CHECK(refused.refused(target(5, 1), kRange));
   CHECK_FALSE(refused.refused(target(5, 2), kRange));
+}
+
+TEST_CASE("a write is given up when the way is lost that its answer may take") {
+  Host host;
+  host.leader = {2};
+  host.hop = {3};
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, "a", 1);
+  forwarding.peer_lost({2});
+  CHECK(host.delivered.empty());
+  host.hop = {};
+  forwarding.peer_lost({2});
+  add_write(forwarding, "b", 2);
+  host.hop = {3};
+  forwarding.relay_lost({2}, {3});
+  CHECK(host.delivered == std::vector<std::string>{"1 -INDETERMINATE", "2 -INDETERMINATE"});
 }
