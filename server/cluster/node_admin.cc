@@ -7,6 +7,7 @@
 #include "server/cluster/node.h"
 #include "server/cluster/shard_facts.h"
 #include "server/replica/replica.h"
+#include "server/resp/reply_parser.h"
 #include "storage/compaction/strategy.h"
 #include "storage/io/paced_deleter.h"
 #include "storage/tablet/tablet.h"
@@ -195,9 +196,22 @@ void NodeAdmin::await_rules(std::function<void()> done) {
 }
 
 void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
-                     std::function<void(std::string_view)> done) {
+                     std::function<void(Result<Elements>)> done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
-  node_.system_shard().router().walk({keyspace, 0}, argv, std::move(done));
+  node_.system_shard().router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-'))
+      return done(Error{ErrorCode::kUnavailable, std::string(reply.substr(1, reply.find('\r') - 1))});
+    const auto next = [&reply] {
+      ReplyHead head;
+      if (read_reply_head(reply, head) == ReplyState::kComplete) reply.remove_prefix(head.bytes);
+      return head;
+    };
+    Elements elements(next().children);
+    for (auto& element : elements) {
+      if (const ReplyHead head = next(); head.number >= 0) element = head.text;
+    }
+    done(std::move(elements));
+  });
 }
 
 bool NodeAdmin::has_password() const { return !node_.options().requirepass.empty(); }

@@ -104,8 +104,9 @@ class NodeAdmin {
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
   // `done` runs when no prefix rule is under way any more and all nodes know, or after some seconds.
   void await_rules(std::function<void()> done);
-  // SCAN, KEYS or CAIRN.RANGE with right arguments; `done` gets the RESP2 reply.
-  void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(std::string_view)> done);
+  // CAIRN.RANGE with right arguments. `done` gets the elements of its reply, which are valid during that call.
+  using Elements = std::vector<std::optional<std::string_view>>;
+  void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
   bool has_password() const;  // for clients
   // See Survival.
   Result<Losses> losses(const std::set<NodeId>& lost) const;

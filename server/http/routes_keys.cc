@@ -7,7 +7,6 @@
 #include "server/cluster/node_admin.h"
 #include "server/http/admin_api.h"
 #include "server/http/replica_calls.h"
-#include "server/resp/reply_parser.h"
 
 namespace cairn::server {
 namespace {
@@ -43,23 +42,21 @@ std::string link_to(const RouteCall& call, std::string_view bound, const std::st
   return link + ">; rel=\"next\"";
 }
 
-AdminReply page_of_keys(const RouteCall& call, std::string_view reply) {
-  if (reply.starts_with('-'))
-    return Problem{.status = 503, .detail = std::string(reply.substr(1, reply.find('\r') - 1))}.reply();
-  const auto next = [&reply] {
-    ReplyHead head;
-    if (read_reply_head(reply, head) == ReplyState::kComplete) reply.remove_prefix(head.bytes);
-    return head;
-  };
-  const bool values = is_chosen(call, "values");
+AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>& reply) {
+  if (!reply) return Problem{.status = 503, .detail = reply.error().message}.reply();
+  const size_t step = is_chosen(call, "values") ? 2 : 1;
   json list = json::array();
   std::string last;
-  for (uint64_t left = next().children / (values ? 2 : 1); left > 0; --left) {
+  for (size_t at = 0; at + step <= reply->size(); at += step) {
     json& item = list.emplace_back(json::object());
-    put_bytes_as(item, "key", last = next().text);
-    if (!values) continue;
-    const ReplyHead value = next();
-    value.number < 0 ? void(item["value"] = nullptr) : put_bytes_as(item, "value", value.text);
+    last = (*reply)[at].value_or("");
+    put_bytes_as(item, "key", last);
+    if (step == 1) continue;
+    if (const std::optional<std::string_view>& value = (*reply)[at + 1]) {
+      put_bytes_as(item, "value", *value);
+    } else {
+      item["value"] = nullptr;
+    }
   }
   AdminReply answer = json_reply(list);
   const bool reverse = is_chosen(call, "reverse");
@@ -83,7 +80,8 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
                                  std::to_string(call->number("limit").value_or(kUsualKeys))};
   if (is_chosen(*call, "reverse")) words.emplace_back("REV");
   if (is_chosen(*call, "values")) words.emplace_back("WITHVALUES");
-  s.node->walk(*id, words, [call, done](std::string_view reply) { done(page_of_keys(*call, reply)); });
+  s.node->walk(*id, words,
+               [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
 }
 
 }  // namespace

@@ -6,13 +6,14 @@ import urllib.request
 from typing import Any
 
 from cluster import Cluster, Node, expect, free_base, http_get, http_request, process_state, wait_for
+from network import Network
 
 
-def answering(cluster: Cluster) -> list[Node]:
+def answering(cluster: Cluster | Network) -> list[Node]:
     return [node for node in cluster.nodes if node.running() and process_state(node.pid) != "T"]
 
 
-def get(cluster: Cluster, path: str) -> Any:
+def get(cluster: Cluster | Network, path: str) -> Any:
     node = answering(cluster)[0]
     with node.inside():
         return json.loads(http_get(node.admin, path))
@@ -66,7 +67,7 @@ def join(cluster: Cluster, settings: dict[str, Any] | None = None) -> Node:
     return node
 
 
-def wait_whole(cluster: Cluster, limit: float = 60) -> None:
+def wait_whole(cluster: Cluster | Network, limit: float = 60) -> None:
     def whole() -> bool:
         state = get(cluster, "/v1/cluster")
         if state["messages"]:
