@@ -2,8 +2,8 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 
+#include "base/lazy_queue.h"
 #include "base/types.h"
 #include "consensus/configuration.h"
 
@@ -40,7 +40,7 @@ class InflightWindow {
     LogIndex last;
     uint64_t bytes;
   };
-  std::deque<Sent> sent_;
+  LazyQueue<Sent> sent_;
   uint64_t bytes_ = 0;
 };
 

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "base/types.h"
 
 namespace cairn::consensus {
@@ -48,7 +48,7 @@ class ReadQueue {
   }
 
  private:
-  std::deque<Waiting> waiting_;  // rounds never decrease; those without one are at the back
+  LazyQueue<Waiting> waiting_;  // rounds never decrease; those without one are at the back
 };
 
 }  // namespace cairn::consensus

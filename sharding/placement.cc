@@ -86,6 +86,12 @@ std::vector<std::pair<uint32_t, uint32_t>> equal_slot_ranges(uint32_t parts) {
   return ranges;
 }
 
+uint64_t ring_place(uint32_t first_slot) {
+  std::string bytes;
+  put_u32(bytes, first_slot);
+  return hash64(bytes);
+}
+
 std::vector<PlacedRange> plan_placement(std::span<const NodeId> nodes, uint32_t ranges, uint32_t replication) {
   std::vector<PlacedRange> plan;
   if (nodes.empty() || ranges == 0 || replication == 0) return plan;
@@ -98,9 +104,7 @@ std::vector<PlacedRange> plan_placement(std::span<const NodeId> nodes, uint32_t 
   }
   const HashRing ring(ring_nodes);
   for (const auto& [first, last] : equal_slot_ranges(ranges)) {
-    std::string bytes;
-    put_u32(bytes, first);
-    PlacedRange range{first, last, ring.owners(hash64(bytes), replication), {}};
+    PlacedRange range{first, last, ring.owners(ring_place(first), replication), {}};
     for (const NodeId node : range.replicas) ++replicas[node];
     plan.push_back(std::move(range));
   }

@@ -25,4 +25,6 @@ struct PlacedRange {
 // an empty plan.
 std::vector<PlacedRange> plan_placement(std::span<const NodeId> nodes, uint32_t ranges, uint32_t replication);
 
+uint64_t ring_place(uint32_t first_slot);  // of a range on the HashRing
+
 }  // namespace cairn::sharding

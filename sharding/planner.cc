@@ -169,10 +169,10 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
   PlanDraft draft(facts, options);
   plan_repairs(draft);
   if (options.balance) {
-    const bool ring = options.policy == Rebalancing::kProportional;
-    if (!ring) plan_zones(draft);
+    plan_zones(draft);
     plan_shapes(draft);
-    ring ? plan_ring(draft) : plan_weights(draft);
+    if (options.policy == Rebalancing::kProportional) plan_ring(draft);
+    plan_weights(draft);
   }
   plan_leaders(draft);
   return std::move(draft.orders);

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <set>
 
-#include "base/checksum.h"
 #include "sharding/hash_ring.h"
+#include "sharding/placement.h"
 #include "sharding/plan_draft.h"
 
 namespace cairn::sharding {
@@ -38,47 +38,20 @@ std::string weights_text(const PlanDraft& draft, const Node& from, const Node& t
   return node_text(from.is->id) + has + ", " + node_text(to.is->id) + " only " + std::to_string(to.weight);
 }
 
-// The next nodes on the ring that are not full, in different zones if there are enough.
-class RingPlaces {
- public:
-  RingPlaces(PlanDraft& draft, const std::vector<RingNode>& members)
-      : draft_(draft), ring_(members), nodes_(members.size()), copies_(std::min<size_t>(draft.options.copies, nodes_)) {
-    const size_t all = draft.ranges.size() * copies_;
-    most_ = std::max((all + nodes_ - 1) / nodes_, 11 * all / (10 * nodes_));
-  }
-
-  std::vector<NodeId> next(const Range& range) {
-    const uint64_t hash = hash64({}, range.is->first_slot);
-    Range placed;
-    take(ring_.owners(hash, 2 * copies_), placed, true, true);
-    if (placed.replicas.size() < copies_) {
-      const std::vector<NodeId> all = ring_.owners(hash, std::min(nodes_, kNodesWalked));
-      take(all, placed, true, true);
-      take(all, placed, true, false);
-      take(all, placed, false, true);
-      take(all, placed, false, false);
-    }
-    return placed.replicas;
-  }
-
- private:
-  static constexpr size_t kNodesWalked = 64;
-  void take(const std::vector<NodeId>& candidates, Range& placed, bool by_zone, bool by_count) {
-    for (const NodeId id : candidates) {
-      if (placed.replicas.size() == copies_) return;
-      if (placed.on(id) || (by_count && counts_[id.value] >= most_)) continue;
-      if (by_zone && draft_.zone_mates(placed, draft_.node(id), nullptr) > 0) continue;
-      placed.replicas.push_back(id);
-      ++counts_[id.value];
+// Gives the range to one of `owners` that is below its share, from a holder that is none of them and above its own.
+void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& owners, double share) {
+  for (const NodeId id : owners) {
+    Node& to = draft.node(id);
+    if (range.on(id) || !to.takes() || !draft.may_move(to) || static_cast<double>(to.weight + 1) > share) continue;
+    for (const NodeId holder : range.replicas) {
+      Node& from = draft.node(holder);
+      if (std::ranges::find(owners, holder) != owners.end() || !from.takes() || !draft.may_move(from)) continue;
+      if (static_cast<double>(from.weight) <= share) continue;
+      if (draft.zone_mates(range, to, &from) > draft.zone_mates(range, from, &from)) continue;
+      return draft.move(range, &from, &to, node_text(id) + " is next on the ring");
     }
   }
-
-  PlanDraft& draft_;
-  const HashRing ring_;
-  const size_t nodes_, copies_;
-  size_t most_ = 0;  // replicas on a node
-  std::unordered_map<uint64_t, size_t> counts_;
-};
+}
 
 }  // namespace
 
@@ -114,23 +87,21 @@ void plan_weights(PlanDraft& draft) {
   }
 }
 
+// The ring says which ranges a node gets, and its share says how many. plan_weights() evens out what chance has left.
 void plan_ring(PlanDraft& draft) {
   std::vector<RingNode> members;
+  uint64_t replicas = 0;
   for (const Node& node : draft.nodes) {
-    if (node.stays()) members.push_back({node.is->id, 1});
+    if (!node.takes()) continue;
+    members.push_back({node.is->id, 1});
+    replicas += node.weight;
   }
   if (members.empty()) return;
-  RingPlaces places(draft, members);
+  const HashRing ring(members);
+  const double share = static_cast<double>(replicas) / static_cast<double>(members.size());
   for (Range& range : draft.ranges) {
-    const std::vector<NodeId> wanted = places.next(range);
     if (!range.free()) continue;
-    const auto to = std::ranges::find_if(
-        wanted, [&](NodeId id) { return !range.on(id) && draft.node(id).takes() && draft.may_move(draft.node(id)); });
-    const auto from = std::ranges::find_if(range.replicas, [&](NodeId id) {
-      return std::ranges::find(wanted, id) == wanted.end() && draft.may_move(draft.node(id));
-    });
-    if (to == wanted.end() || from == range.replicas.end()) continue;
-    draft.move(range, &draft.node(*from), &draft.node(*to), node_text(*to) + " is next on the ring");
+    move_to_owner(draft, range, ring.owners(ring_place(range.is->first_slot), draft.options.copies), share);
   }
 }
 

@@ -3,7 +3,6 @@
 // rules; section numbers are those of the Raft paper (extended version) or, as "thesis", of Ongaro's dissertation.
 #pragma once
 
-#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "consensus/quorum.h"
 #include "consensus/raft/log_view.h"
 #include "consensus/raft/roles.h"
@@ -169,7 +169,7 @@ class Raft final : public ReplicatedLog {
 
   HardState hard_;  // hard_.commit is what was written, commit_ what is known
   LogView log_;
-  std::deque<std::pair<LogIndex, Configuration>> configurations_;  // front: in force at the log's start
+  LazyQueue<std::pair<LogIndex, Configuration>> configurations_;  // front: in force at the log's start
   std::unique_ptr<Configuration> survivors_;
   LogIndex commit_;
   LogIndex applied_;
@@ -183,8 +183,8 @@ class Raft final : public ReplicatedLog {
 
   WriteSeq issued_;
   WriteSeq durable_;
-  LogIndex durable_index_;                                 // entries up to here are durable
-  std::deque<std::pair<WriteSeq, LogIndex>> not_durable_;  // appends on their way to the disk, both rising
+  LogIndex durable_index_;                                // entries up to here are durable
+  LazyQueue<std::pair<WriteSeq, LogIndex>> not_durable_;  // appends on their way to the disk, both rising
 
   std::variant<Follower, Candidate, Leader> role_;
   Promise promise_;

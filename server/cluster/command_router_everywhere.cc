@@ -110,7 +110,7 @@ KeyspaceWalk::Slots CommandRouter::advertised_slots() const {
 void CommandRouter::tell_cluster_client(std::string_view host, std::string_view library) {
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != node_.identity.node && node_.peer(id).reachable)
-      shard_.send_data(id, ClusterClientFrame{host, library}.encode(), false);
+      shard_.send_data(id, ClusterClientFrame{host, library, hub_.cluster_clients.map()}.encode(), false);
   }
 }
 

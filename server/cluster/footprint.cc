@@ -15,19 +15,26 @@ uint64_t log_memory(const consensus::ReplicatedLog& log) {
 }
 }  // namespace
 
-Footprint footprint(const Node& node) {
+Footprint disk_footprint(const Node& node) {
   Footprint f;
   for (const auto& shard : node.shards()) {
-    const storage::StoreGauges gauges = shard->store().gauges();
-    f.tables += shard->store().amplification().total_bytes;
-    f.unfinished += gauges.temp_bytes;
+    f.tables += shard->store().table_bytes();
+    f.unfinished += shard->store().temp_bytes();
     f.log += shard->log().metrics().file_bytes.get();
     f.log_live += shard->log().metrics().live_bytes.get();
+  }
+  f.reserve = node.reserve_bytes();
+  return f;
+}
+
+Footprint footprint(const Node& node) {
+  Footprint f = disk_footprint(node);
+  for (const auto& shard : node.shards()) {
+    const storage::StoreGauges gauges = shard->store().gauges();
     f.memtables += shard->store().memtable_bytes();
     f.block_cache += gauges.cache_packed_bytes + gauges.cache_unpacked_bytes;
     for (const auto& [id, session] : shard->router().hub().sessions()) f.connections += session->memory_bytes();
   }
-  f.reserve = node.reserve_bytes();
   for (const auto& [id, replica] : node.replicas()) f.log_entries += log_memory(replica->core());
   return f;
 }

@@ -26,5 +26,6 @@ struct Footprint {
 
 // On the range loop.
 Footprint footprint(const Node& node);
+Footprint disk_footprint(const Node& node);  // without memory; it takes no longer with many ranges
 
 }  // namespace cairn::server

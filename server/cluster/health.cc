@@ -11,8 +11,9 @@ namespace {
 constexpr Duration kReportEvery = kSecond;
 constexpr Duration kChangeEvery = 200 * kMillisecond;
 constexpr size_t kReplicasATick = 1000;
-constexpr Duration kLagAfter = 3 * kSecond;          // without an entry for so long: a copy lags
-constexpr Duration kAwayPause = 500 * kMillisecond;  // between two tries to hand one leadership away
+constexpr Duration kIdleSurveyEach = 3 * kMillisecond;  // between two surveys of an idle node, for each replica
+constexpr Duration kLagAfter = 3 * kSecond;             // without an entry for so long: a copy lags
+constexpr Duration kAwayPause = 500 * kMillisecond;     // between two tries to hand one leadership away
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
 constexpr uint64_t kRoomForVotes = 128u << 10;
@@ -27,7 +28,9 @@ void Health::tick(Instant now) {
     shard->snapshots().may_receive = [this](NodeId node) { return node_.peer(node).reachable && has_room(node); };
   }
   look_for_room(now);
-  if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) survey_.emplace();
+  if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) {
+    nothing_happened(now) ? tell(now) : begin_survey(now);
+  }
   if (survey_) look_on(now);
   hand_away(now);
   refuse_writes();
@@ -71,6 +74,29 @@ void Health::watch_nodes(Instant now) {
 }
 
 // ---- the own report ----
+
+// Thousands of idle replicas are looked at less often.
+bool Health::nothing_happened(Instant now) const {
+  const auto whole = [](const auto& part) {
+    return std::ranges::all_of(part.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
+  };
+  return now < surveyed_at_ + node_.replicas_.size() * kIdleSurveyEach && !changed() && logged() == surveyed_log_ &&
+         marks_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, whole);
+}
+
+uint64_t Health::logged() const {
+  uint64_t sum = 0;
+  for (const auto& shard : node_.shards()) sum += shard->log().end().value;
+  return sum;
+}
+
+void Health::begin_survey(Instant now) {
+  survey_.emplace();
+  surveyed_at_ = now;
+  surveyed_log_ = logged();
+  // What changes during a survey of several ticks may be behind its place already.
+  own_leaderships_ = leaderships();
+}
 
 void Health::look_on(Instant now) {
   auto at = node_.replicas_.lower_bound(survey_->next);
@@ -125,16 +151,19 @@ void Health::send(Instant now) {
   report.has_room = !full_;
   report.log_full = !node_.logs_have_room();
   report.draining = node_.state_.draining;
-  report.wall_ms = node_.env_.clock->wall_ms();
-  report.facts = own_facts_;
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
   marks_ = std::move(survey_->marks);
   survey_.reset();
   own_ = std::move(report);
+  tell(now);
+}
+
+void Health::tell(Instant now) {
+  own_.wall_ms = node_.env_.clock->wall_ms();
+  own_.facts = own_facts_;
   own_at_ = now;
-  own_leaderships_ = leaderships();
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();

@@ -72,10 +72,14 @@ class Health {
   void watch_nodes(Instant now);
   bool changed() const;
   uint64_t leaderships() const;
+  bool nothing_happened(Instant now) const;
+  uint64_t logged() const;
+  void begin_survey(Instant now);
   void look_on(Instant now);
   void look_at(const Replica& replica, Instant now);
   CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
-  void send(Instant now);
+  void send(Instant now);  // ends the survey
+  void tell(Instant now);
   void look_for_room(Instant now);
   void hand_away(Instant now);
   void refuse_writes();
@@ -97,6 +101,8 @@ class Health {
   uint64_t own_leaderships_ = 0;
   std::optional<Survey> survey_;
   Instant next_survey_ = 0;
+  Instant surveyed_at_ = 0;
+  uint64_t surveyed_log_ = 0;
   Marks marks_;
   RangeId newest_range_;
   Instant settled_at_ = 0;

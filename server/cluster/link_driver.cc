@@ -1,5 +1,7 @@
 #include "server/cluster/link_driver.h"
 
+#include <utility>
+
 namespace cairn::server {
 
 LinkDriver::LinkDriver(Environment env, NodeId self, Incarnation incarnation, const LinkOptions& options,
@@ -10,12 +12,7 @@ LinkDriver::LinkDriver(Environment env, NodeId self, Incarnation incarnation, co
       log_healthy_(std::move(log_healthy)),
       write_delay_ps_(std::move(write_delay_ps)),
       links_(
-          self, incarnation, options, *env.transport,
-          [this](const PeerReport& report) {
-            env_.range_loop->post([this, shared = shared_, report] {
-              if (!shared->reports_off) report_(report);
-            });
-          },
+          self, incarnation, options, *env.transport, [this](const PeerReport& report) { pass_on(report); },
           env.clock->now(), first_life),
       shared_(std::make_shared<Shared>()) {
   shared_->progress = env.clock->now();
@@ -31,19 +28,35 @@ void LinkDriver::start() { tick(); }
 void LinkDriver::tick() {
   if (shared_->stopped) return;
   const Instant now = env_.clock->now();
-  // The range loop answers a probe as soon as it gets to it; the log counts as part of it.
-  if (!shared_->probing.exchange(true)) {
-    env_.range_loop->post([this, shared = shared_] {
-      shared->probing = false;
-      if (shared->reports_off) return;
-      shared->write_delay_ps = write_delay_ps_();
-      if (log_healthy_()) shared->progress = env_.clock->now();
-    });
-  }
+  shared_->news = true;  // the range loop shows that it lives
   const Instant again = links_.tick(now, now <= shared_->progress.load() + kStandstill, shared_->write_delay_ps.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
   });
+}
+
+void LinkDriver::pass_on(const PeerReport& report) {
+  {
+    const std::lock_guard lock(shared_->mutex);
+    shared_->reports.push_back(report);
+  }
+  shared_->news = true;
+  if (report.renews(std::exchange(passed_on_[report.node], report.liveness))) return;
+  env_.range_loop->post([this, shared = shared_] {
+    if (!shared->reports_off) deliver();
+  });
+}
+
+void LinkDriver::deliver() {
+  if (!shared_->news.load(std::memory_order_relaxed) || !shared_->news.exchange(false)) return;
+  std::vector<PeerReport> reports;
+  {
+    const std::lock_guard lock(shared_->mutex);
+    reports.swap(shared_->reports);
+  }
+  for (const PeerReport& report : reports) report_(report);
+  shared_->write_delay_ps = write_delay_ps_();
+  if (log_healthy_()) shared_->progress = env_.clock->now();  // the log counts as part of the loop
 }
 
 void LinkDriver::set_peers(std::vector<std::pair<NodeId, std::string>> peers) {

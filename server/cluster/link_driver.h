@@ -3,7 +3,10 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
+#include <mutex>
+#include <vector>
 
 #include "server/cluster/node_links.h"
 #include "server/cluster/node_options.h"
@@ -11,7 +14,7 @@
 namespace cairn::server {
 
 // Thread safety: constructed and destroyed on the range loop's side before and after the link loop uses it; start() and
-// the transport events run on the link loop; progress() on the range loop.
+// the transport events run on the link loop; deliver() on the range loop.
 class LinkDriver final : public TransportEvents {
  public:
   struct Environment {
@@ -31,6 +34,8 @@ class LinkDriver final : public TransportEvents {
   void set_peers(
       std::vector<std::pair<NodeId, std::string>> peers);  // any loop; addresses, empty for those that have left
   void stop(bool relinquish);                              // link loop
+  // Range loop, at the end of each turn. Heartbeats that change nothing wait for it: they do not wake an idle loop.
+  void deliver();
 
   void on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) override;
   void on_disconnected(NodeId peer, Channel channel, bool refused) override;
@@ -39,12 +44,15 @@ class LinkDriver final : public TransportEvents {
  private:
   struct Shared {  // outlives this object in tasks that are still queued
     std::atomic<Instant> progress{0};
-    std::atomic<bool> probing{false};
+    std::atomic<bool> news{false};  // deliver() has something to do
+    std::mutex mutex;
+    std::vector<PeerReport> reports;  // under the mutex, in order
     std::atomic<uint64_t> write_delay_ps{0};
     bool stopped = false;      // link loop
     bool reports_off = false;  // range loop
   };
   void tick();
+  void pass_on(const PeerReport& report);
 
   static constexpr Duration kStandstill =
       2 * kSecond;  // a range loop or log without progress for so long loses support
@@ -54,6 +62,7 @@ class LinkDriver final : public TransportEvents {
   std::function<uint64_t()> write_delay_ps_;
   NodeLinks links_;
   std::shared_ptr<Shared> shared_;
+  std::map<NodeId, consensus::PeerLiveness> passed_on_;  // link loop
 };
 
 }  // namespace cairn::server

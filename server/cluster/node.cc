@@ -86,8 +86,7 @@ void Node::check_reserve() {
   if (reserve_->held()) {
     return reserve_->suit(now(), [this] {
       uint64_t bytes = 0;
-      for (const auto& shard : shards_)
-        bytes += shard->store().amplification().total_bytes + shard->store().memtable_bytes();
+      for (const auto& shard : shards_) bytes += shard->store().table_bytes() + shard->store().memtable_bytes();
       return bytes;
     });
   }
@@ -97,6 +96,10 @@ void Node::check_reserve() {
 
 // ---- other nodes ----
 
+void Node::hear_links() {
+  if (links_) links_->deliver();
+}
+
 void Node::on_liveness(const PeerReport& report) {
   if (stopped_) return;
   const auto [at, inserted] = state_.liveness.try_emplace(report.node);
@@ -105,10 +108,7 @@ void Node::on_liveness(const PeerReport& report) {
   const auto& now = report.liveness;
   state_.follower_pressure.report(report.node, now.reachable,
                                   static_cast<double>(report.write_delay_ps) / kPicoseconds);
-  if (!inserted && before.incarnation == now.incarnation && before.granted == now.granted && before.held == now.held &&
-      before.reachable == now.reachable) {
-    return;  // a renewal: cores read held_until when they need it
-  }
+  if (!inserted && report.renews(before)) return;  // cores read held_until when they need it
   state_.leaving.alive(report.node, now.incarnation);
   const bool met = now.reachable && (!before.reachable || before.incarnation != now.incarnation);
   for (const auto& shard : shards_) shard->liveness_changed(report.node, met);
@@ -143,8 +143,10 @@ void Node::on_health(const PeerIdentity& from, std::string_view frame) { health_
 void Node::on_cluster_client(const PeerIdentity& /*from*/, std::string_view frame) {
   const auto client = ClusterClientFrame::decode(frame);
   if (!client) return;
-  for (const auto& shard : shards_)
-    (void)shard->router().hub().cluster_clients.asked(client->host, client->library, now());
+  for (const auto& shard : shards_) {
+    ClusterClients& clients = shard->router().hub().cluster_clients;
+    (void)clients.asked(client->host, client->library, now(), client->map != 0 ? client->map : clients.map());
+  }
 }
 
 void Node::on_leaving(const PeerIdentity& from, std::string_view frame) {

@@ -92,6 +92,7 @@ class Node final : private ShardHost {
   bool holds_reserve() const override { return reserve_->held(); }
   bool use_reserve() override;
   void check_reserve() override;
+  void hear_links() override;
   Topology topology() const override;
   InfoSections info_sections() const override;
   bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) override;

@@ -122,6 +122,7 @@ std::vector<SnapshotTransfer> NodeAdmin::transfers() const {
 
 storage::ScrubStatus NodeAdmin::scrub_status() const { return node_.scrubs_.status(); }
 Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
+uint64_t NodeAdmin::disk_bytes() const { return disk_footprint(node_).disk(); }
 bool NodeAdmin::has_room() const { return node_.has_room(); }
 
 bool NodeAdmin::has_memory() const {

@@ -84,8 +84,9 @@ class NodeAdmin {
   std::vector<SnapshotTransfer> transfers() const;
   storage::ScrubStatus scrub_status() const;
   Footprint footprint() const;
-  bool has_room() const;    // false: writes are refused because the disk is full
-  bool has_memory() const;  // false: writes wait because flushes lag
+  uint64_t disk_bytes() const;  // of footprint()
+  bool has_room() const;        // false: writes are refused because the disk is full
+  bool has_memory() const;      // false: writes wait because flushes lag
 
   // ---- requests ----
   void set_facts(NodeFacts facts);  // for the other nodes

@@ -37,6 +37,11 @@ struct PeerReport {
   consensus::PeerLiveness liveness;
   std::vector<NodeId> reachable;
   uint64_t write_delay_ps = 0;  // see HeartbeatFrame
+
+  bool renews(const consensus::PeerLiveness& before) const {  // only a promise has become longer
+    return before.incarnation == liveness.incarnation && before.granted == liveness.granted &&
+           before.held == liveness.held && before.reachable == liveness.reachable;
+  }
 };
 
 // Pure apart from the transport it sends through: no clock, no threads. Thread safety: on the link loop.

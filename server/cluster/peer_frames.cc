@@ -198,6 +198,7 @@ std::string ClusterClientFrame::encode() const {
   std::string out = begin(FrameKind::kClusterClient);
   put_bytes(out, host);
   put_bytes(out, library);
+  if (map != 0) put_varint(out, map);
   return out;
 }
 std::optional<ClusterClientFrame> ClusterClientFrame::decode(std::string_view frame) {
@@ -206,6 +207,10 @@ std::optional<ClusterClientFrame> ClusterClientFrame::decode(std::string_view fr
   ClusterClientFrame f;
   f.host = in.bytes();
   f.library = in.bytes();
+  if (!in.at_end()) {
+    f.map = in.varint();
+    if (f.map == 0) return std::nullopt;
+  }
   return finish(in, f);
 }
 

@@ -146,6 +146,7 @@ struct LeavingFrame {
 struct ClusterClientFrame {
   std::string_view host;
   std::string_view library;
+  uint64_t map = 0;  // the version that it got; 0: not said
   std::string encode() const;
   static std::optional<ClusterClientFrame> decode(std::string_view frame);
 };

@@ -11,6 +11,7 @@ namespace {
 constexpr Duration kMeasureEvery = kSecond;
 constexpr Duration kMeasureUnwellEvery = 100 * kMillisecond;  // the planner waits for it
 constexpr Duration kTellAllEvery = 10 * kSecond;              // frames may be lost
+constexpr Duration kTellAllEach = 6 * kMillisecond;           // less often with thousands of ranges
 constexpr uint64_t kHealthyLag = 1024;                        // entries
 constexpr uint64_t kNewsShare = 50;                           // a figure that has changed by less is not told
 
@@ -35,7 +36,7 @@ void RangeReports::tick(Instant now) {
   }
   const bool all = now >= tell_all_at_;
   if (all) {
-    tell_all_at_ = now + kTellAllEvery;
+    tell_all_at_ = now + std::max(kTellAllEvery, facts_.size() * kTellAllEach);
     std::erase_if(measured_, [&](const auto& entry) {
       const Replica* replica = node_.find_replica(entry.first);
       return replica == nullptr || replica->core().role() != consensus::Role::kLeader;

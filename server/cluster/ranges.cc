@@ -18,7 +18,9 @@ namespace {
 constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
 constexpr Duration kNewbornFor = 2 * kSecond;
 constexpr Duration kCreatingAtOnce = 20 * kMillisecond;  // each new tablet waits for the disk
+constexpr size_t kTabletsAnEdit = 500;
 constexpr size_t kIdleATick = 32;
+constexpr size_t kIdleAQuietTick = 4;
 
 std::string encoded(const sharding::RangeDescriptor& range) {
   std::string out;
@@ -74,7 +76,9 @@ void Ranges::tick() {
   if (replicas_.size() <= kIdleATick && attended_.size() == replicas_.size()) return;
   std::erase_if(attended_, [&](RangeId range) { return find(range)->idle(); });
   auto next = replicas_.upper_bound(visited_);
-  for (size_t left = std::min(kIdleATick, replicas_.size()); left > 0; --left, ++next) {
+  const size_t turns = hurried_ > 0 || replicas_.size() <= kIdleATick ? kIdleATick : kIdleAQuietTick;
+  hurried_ -= std::min(hurried_, turns);
+  for (size_t left = std::min(turns, replicas_.size()); left > 0; --left, ++next) {
     if (next == replicas_.end()) next = replicas_.begin();
     attended_.insert(visited_ = next->first);
   }
@@ -172,7 +176,7 @@ Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId
   shard_.log_->create_group(range.id, id, encoded(range));
   consensus::RecoveredState state;
   if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
-  const bool outlived_its_log = shard_.store_->find(range.id) != nullptr;
+  const bool outlived_its_log = prepared_.erase(range.id) == 0 && shard_.store_->find(range.id) != nullptr;
   CAIRN_TRY(storage::Tablet * tablet, shard_.store_->create(range.id));
   // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
   if (shard_.repairs_.log_damaged || outlived_its_log) begin_suspect(range.id, *tablet, state);
@@ -240,6 +244,19 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
       if (owner != nullptr && owner->core().leader().value == 0) owner->step(consensus::Campaign{});
     });
   }
+  return {};
+}
+
+// The first ranges of a keyspace may be thousands. One edit of the manifest makes the tablets of many.
+Result<void> Ranges::prepare_tablets() {
+  std::vector<RangeId> ranges;
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    if (!row.is_first() || shard_.host_.shard_number(id) != shard_.number() || !may_make(row)) continue;
+    if (shard_.store_->find(id) == nullptr) ranges.push_back(id);
+    if (ranges.size() == kTabletsAnEdit) break;
+  }
+  CAIRN_TRY_VOID(shard_.store_->create_all(ranges));
+  prepared_.insert(ranges.begin(), ranges.end());
   return {};
 }
 
@@ -329,10 +346,14 @@ void Ranges::reconcile() {
     }
   }
   for (const RangeId id : needless) destroy(id);
+  if (const auto prepared = prepare_tablets(); !prepared && prepared.error().code != ErrorCode::kNoSpace) {
+    return shard_.env_.fatal(with_context(prepared.error(), "creating replicas"));
+  }
   const Instant until = shard_.now() + kCreatingAtOnce;
   const size_t had = replicas_.size();
   for (const auto& [id, row] : node_.directory.ranges()) {
-    if (may_make(row) && shard_.now() > until && replicas_.size() > had) return shapes_changed();
+    const bool late = prepared_.empty() && shard_.now() > until && replicas_.size() > had;
+    if (late && may_make(row)) return shapes_changed();
     const auto created = shard_.host_.shard_number(id) == shard_.number() ? create(row) : Result<void>();
     if (created) continue;
     reconciled_ = 0;

@@ -62,7 +62,8 @@ class Ranges {
   // The replicas that periodic work looks at: the busy ones, and some idle ones in turn. Those behind `after` come
   // first.
   std::vector<Replica*> attended(RangeId after = {}) const;
-  void attend(const Replica& replica);  // it has worked
+  void attend(const Replica& replica);              // it has worked
+  void stir() { hurried_ = 2 * replicas_.size(); }  // the cluster has changed: idle ones have their turns sooner
 
   // The replica of the range on another node that a message is for; 0: not known yet.
   ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
@@ -89,6 +90,7 @@ class Ranges {
   void begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
   Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);  // one that the log does not know
   Result<void> create(const sharding::RangeDescriptor& row);
+  Result<void> prepare_tablets();
   void campaign(RangeId range, Instant until);
   bool is_replaced(const Replica& replica) const;
   bool is_needless(const Replica& replica) const;
@@ -105,8 +107,10 @@ class Ranges {
   uint64_t reconciled_ = 0;  // version of the directory's ranges; 0: something is left to do
   std::map<RangeId, ReplicaId> tombstones_;
   std::map<RangeId, LogPosition> dropping_;  // tablets that go when the log is durable up to there
+  std::set<RangeId> prepared_;               // tablets that were made ahead of their replicas
   std::set<RangeId> newborn_;
   std::set<RangeId> attended_;
+  size_t hurried_ = 0;                                     // turns of idle ones
   RangeId visited_;                                        // the last idle one that had its turn
   std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;  // replicas that the configuration here does not know yet
 };

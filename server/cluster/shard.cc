@@ -25,6 +25,7 @@ void Shard::touch(Replica& replica) {
 void Shard::end_turn() {
   if (ending_turn_ || stopped_ || !log_) return;
   ending_turn_ = true;
+  host_.hear_links();
   router_.withdraw_closed();
   FollowerReads& follower_reads = router_.follower_reads();
   for (messaging_.send_homewards(); !touched_.empty() || follower_reads.gathering(); messaging_.send_homewards()) {
@@ -125,12 +126,7 @@ void Shard::tick(Instant now) {
   snapshots_.tick(now);
   router_.tick(now);
   messaging_.tick(now);
-  for (RangeId range : log_->pinning_groups(node_.options.log_budget_bytes)) {
-    if (Replica* replica = find_replica(range)) {
-      replica->tablet().flush();
-      replica->compact_log(true);
-    }
-  }
+  purge_.tick(log_->pinning_groups(node_.options.log_budget_bytes));
   if (!log_->has_room()) {
     host_.use_reserve();
     log_->flush();  // looks for space again

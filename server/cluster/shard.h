@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/cluster/command_router.h"
+#include "server/cluster/log_purge.h"
 #include "server/cluster/messaging.h"
 #include "server/cluster/node_state.h"
 #include "server/cluster/range_orders.h"
@@ -58,7 +59,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   storage::TabletStore& store() override { return *store_; }
   const ShardMetrics& counters() const { return metrics_; }
 
-  uint64_t status_changes() const { return status_changes_; }  // of role, leader or members of its replicas
+  uint64_t status_changes() const { return status_changes_; }  // and events of its replicas
   bool has_room() const override;
   bool log_moves() const;  // false: records have waited for the disk for seconds
   void watch_log_from_now() { durable_moved_ = now(); }
@@ -170,7 +171,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   Reshapes reshapes_{*this, node_};
   RangeOrders orders_{*this, node_};
   uint64_t status_changes_ = 0;
-  uint64_t map_version_ = 0;  // of the slot map that the clients were told last
+  LogPurge purge_{*this};
 
   std::vector<RangeId> touched_;
   std::set<RangeId> gathering_;  // their effects are proposed when the running log write is done

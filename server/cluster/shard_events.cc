@@ -15,11 +15,13 @@ void Shard::need_snapshot(Replica& replica, const consensus::NeedSnapshot& need)
 
 void Shard::status_changed(Replica& replica) {
   ++status_changes_;
+  ranges_.stir();
   router_.leader_changed(replica);
 }
 
 void Shard::event(Replica& replica, const consensus::Event& event) {
   using Kind = consensus::Event::Kind;
+  ++status_changes_;
   switch (event.kind) {
     case Kind::kBecameLeader:
       note(LogLevel::kInfo, fmt::format("range {}: leader of term {}", replica.range().value, event.term.value));

@@ -88,6 +88,7 @@ void Shard::send_bulk(NodeId to, std::string frame) {
 
 void Shard::liveness_changed(NodeId peer, bool met) {
   relay_.reachable(peer, node_.peer(peer).reachable);
+  ranges_.stir();
   if (met) {
     send_data(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode(), false);
     messaging_.met(peer);

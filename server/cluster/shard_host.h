@@ -36,6 +36,7 @@ class ShardHost {
   virtual bool use_reserve() = 0;  // true: the disk was full, and there is space now
   virtual void check_reserve() = 0;
 
+  virtual void hear_links() = 0;  // takes what they have to say and did not wake the loop for
   virtual const Health& health() const = 0;
   virtual Topology topology() const = 0;
   virtual InfoSections info_sections() const = 0;

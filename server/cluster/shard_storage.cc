@@ -34,11 +34,7 @@ Result<void> Shard::open() {
   };
   log_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
   log_env.make_room = [this] { return host_.use_reserve(); };
-  log_env.on_quiet = [this](const std::vector<RangeId>& ranges) {
-    for (const RangeId range : ranges) {
-      if (Replica* replica = stopped_ ? nullptr : find_replica(range)) replica->tablet().flush();
-    }
-  };
+  log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { purge_.flush_in_turn(ranges); };
   CAIRN_TRY(log_, storage::SharedLog::open(log_env, paths_.log, node_.options.log, &recovery));
   repairs_.log_damaged = recovery.set_aside;
   if (recovery.suspect) {
@@ -90,10 +86,8 @@ void Shard::options_changed() {
 }
 
 void Shard::directory_changed() {
-  if (const uint64_t version = node_.directory.slot_map().version; version != map_version_) {
-    map_version_ = version;
-    router_.hub().cluster_clients.map_changed(now());
-  }
+  router_.hub().cluster_clients.set_map(node_.directory.slot_map().version);
+  ranges_.stir();
   shared_rows_.follow_directory();
   follow_keyspace();
   ranges_.reconcile();

@@ -17,6 +17,7 @@ namespace {
 
 constexpr Duration kDiskStandstill = 60 * kSecond;  // without progress of the own disk
 constexpr Duration kTellEvery = kSecond;            // that files are being checked
+constexpr uint64_t kSyncEvery = 1u << 20;           // bytes: the log waits behind whatever one sync hands to the disk
 
 // Writes what has come. With the last of it: makes the files durable, checks them, and only then describes them in
 // META. In slices, in the background.
@@ -52,7 +53,9 @@ class ReceiveJob {
     }
     for (const SharedBytes& frame : std::exchange(chunks_, {})) {
       const auto chunk = SnapshotChunkFrame::decode(frame.view());
-      CAIRN_TRY_VOID((*files_)[chunk->file]->write_at(chunk->offset, chunk->data));
+      storage::File& file = *(*files_)[chunk->file];
+      CAIRN_TRY_VOID(file.write_at(chunk->offset, chunk->data));
+      if (chunk->offset / kSyncEvery != (chunk->offset + chunk->data.size()) / kSyncEvery) CAIRN_TRY_VOID(file.sync());
     }
     if (!last_) return false;
     if (synced_ < files_->size()) {

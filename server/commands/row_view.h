@@ -3,12 +3,12 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "base/lazy_queue.h"
 #include "server/commands/level.h"
 #include "server/commands/messages/notice.h"
 #include "server/commands/work_budget.h"
@@ -152,7 +152,7 @@ class RowView {
   Notices notices;                     // of this evaluation; they leave when its reply may
 
  private:
-  std::deque<std::string> kept_;
+  LazyQueue<std::string, 16> kept_;
 };
 
 }  // namespace cairn::server

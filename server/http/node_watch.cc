@@ -36,7 +36,7 @@ void NodeWatch::look(const HostFacts& host) {
   own_.version = kVersion;
   own_.uptime_s = (now - s_.started) / kSecond;
   own_.memory_bytes = host.process.rss_bytes;
-  own_.disk_bytes = node.footprint().disk();
+  own_.disk_bytes = node.disk_bytes();
   own_.disk_free_bytes = host.disk_free_bytes;
   own_.disk_size_bytes = host.disk_size_bytes;
   node.set_facts(own_);

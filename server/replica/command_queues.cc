@@ -101,8 +101,8 @@ std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) 
 
 void CommandQueues::forget_removed() {
   const auto removed = [&](uint64_t id) { return !commands_.contains(id); };
-  std::erase_if(for_memory_, removed);
-  std::erase_if(for_log_, removed);
+  erase_if(for_memory_, removed);
+  erase_if(for_log_, removed);
 }
 
 }  // namespace cairn::server

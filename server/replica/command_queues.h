@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "server/replica/command_call.h"
 #include "server/replica/evaluation_state.h"
 #include "server/replica/key_queues.h"
@@ -86,7 +86,7 @@ class CommandQueues {
   void forget_removed();  // held() counts them until then
 
  private:
-  std::deque<uint64_t>& line(WaitsFor reason) { return reason == WaitsFor::kMemory ? for_memory_ : for_log_; }
+  LazyQueue<uint64_t>& line(WaitsFor reason) { return reason == WaitsFor::kMemory ? for_memory_ : for_log_; }
   void recount(uint64_t before, uint64_t after);
 
   const uint64_t bytes_max_;
@@ -95,7 +95,7 @@ class CommandQueues {
   uint64_t next_id_ = 1;
   Commands commands_;
   KeyQueues keys_;
-  std::deque<uint64_t> ready_, for_memory_, for_log_;
+  LazyQueue<uint64_t> ready_, for_memory_, for_log_;
 };
 
 }  // namespace cairn::server

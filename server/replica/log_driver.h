@@ -3,11 +3,11 @@
 #pragma once
 
 #include <array>
-#include <deque>
 #include <memory>
 #include <optional>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 
@@ -74,8 +74,8 @@ class LogDriver {
     LogPosition position;
     WriteSeq seq;
   };
-  std::deque<HandedOut> handed_out_;
-  std::deque<consensus::GatedMessage> gated_;
+  LazyQueue<HandedOut> handed_out_;
+  LazyQueue<consensus::GatedMessage> gated_;
   WriteSeq durable_seq_;
 };
 

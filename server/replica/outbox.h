@@ -2,9 +2,9 @@
 #pragma once
 
 #include <algorithm>
-#include <deque>
 #include <utility>
 
+#include "base/lazy_queue.h"
 #include "server/commands/messages/notice.h"
 
 namespace cairn::server {
@@ -37,7 +37,7 @@ class Outbox {
   void clear() { parcels_.clear(); }
 
  private:
-  std::deque<Parcel> parcels_;
+  LazyQueue<Parcel> parcels_;
 };
 
 }  // namespace cairn::server

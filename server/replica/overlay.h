@@ -3,7 +3,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <optional>
 #include <set>
@@ -82,7 +81,7 @@ class Overlay {
   void grow();
   void release_indexes();
 
-  std::deque<Write> writes_;     // the oldest first
+  LazyQueue<Write, 16> writes_;  // the oldest first
   std::vector<Write*> buckets_;  // a power of two, or empty
   size_t rows_ = 0;
   std::optional<SortedRows> sorted_;

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "base/lazy_queue.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
@@ -325,9 +325,9 @@ class Replica final : private LogDriverOwner {
   bool touched_ = false;
   Instant served_at_ = 0;
   bool installing_ = false;
-  std::deque<consensus::Entry> unapplied_;  // committed; a large one is applied in parts, and others wait behind it
-  size_t parts_applied_ = 0;                // operations of the first one
-  size_t part_place_ = 0;                   // bytes of its payload that they take
+  LazyQueue<consensus::Entry> unapplied_;  // committed; a large one is applied in parts, and others wait behind it
+  size_t parts_applied_ = 0;               // operations of the first one
+  size_t part_place_ = 0;                  // bytes of its payload that they take
   bool applying_later_ = false;
   bool blank_ = false;
   bool reshaping_ = false;
@@ -354,9 +354,9 @@ class Replica final : private LogDriverOwner {
   RangeClock clock_;
   bool keeps_log_ = false;
   bool copies_full_ = false;
-  std::deque<PendingBatch> pending_;
+  LazyQueue<PendingBatch> pending_;
   size_t pending_bytes_ = 0;
-  std::deque<UnappliedBatch> unapplied_batches_;
+  LazyQueue<UnappliedBatch> unapplied_batches_;
   std::vector<ParkedReply> batch_replies_;     // wait for the open batch
   BatchCommands batch_commands_;               // of these
   size_t last_replies_ = 0;                    // of the batch before: about as many will come
@@ -369,15 +369,15 @@ class Replica final : private LogDriverOwner {
   uint64_t done_round_ = 0;                              // newest confirmed one
   std::map<uint64_t, std::vector<ParkedReply>> rounds_;  // replies that wait for a read round only
 
-  std::deque<uint64_t> chunking_;      // ids of waiting commands whose strings are being proposed, one after another
+  LazyQueue<uint64_t> chunking_;       // ids of waiting commands whose strings are being proposed, one after another
   std::vector<uint64_t> chunks_done_;  // those whose strings are committed
   uint64_t chunks_pending_ = 0;        // bytes proposed and not committed
   OpenChunks open_chunks_;
 
   std::vector<std::string> due_keys_;  // meta rows, for expire_due()
   CommandQueues queues_;
-  std::deque<uint64_t> detached_ready_;  // ids of commands whose effects are to be proposed
-  std::deque<uint64_t> bulk_ready_;      // and of those with a piece of bulk rows
+  LazyQueue<uint64_t> detached_ready_;  // ids of commands whose effects are to be proposed
+  LazyQueue<uint64_t> bulk_ready_;      // and of those with a piece of bulk rows
   OpenPrefixes open_prefixes_;
   bool loading_prefixes_ = false;
   size_t free_reads_ = 0;
@@ -388,10 +388,10 @@ class Replica final : private LogDriverOwner {
   LongScripts long_scripts_;
   Outbox outbox_;
   bool running_ready_ = false;
-  size_t page_fetches_ = 0;                                                 // under way
-  std::deque<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;  // for their end, by waiting command
-  bool later_ = false;                                                      // they go on in a later turn
-  std::shared_ptr<bool> alive_;                                             // callbacks of a dead replica find false
+  size_t page_fetches_ = 0;                                                // under way
+  LazyQueue<std::pair<uint64_t, storage::FetchRequest>> fetches_waiting_;  // for their end, by waiting command
+  bool later_ = false;                                                     // they go on in a later turn
+  std::shared_ptr<bool> alive_;                                            // callbacks of a dead replica find false
 };
 
 }  // namespace cairn::server

@@ -1,13 +1,13 @@
 // The blocked clients of all nodes on the leader of a range, and whose turn it is. Pure.
 #pragma once
 
-#include <deque>
 #include <map>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/replica/command_call.h"
 
@@ -65,7 +65,7 @@ class Waiters {
 
   std::map<ClientId, Waiter> waiters_;
   std::map<std::string, Lines, std::less<>> lines_;  // by meta key
-  std::deque<std::pair<ClientId, std::string>> woken_;
+  LazyQueue<std::pair<ClientId, std::string>> woken_;
   std::vector<std::pair<ReplyTarget, std::string>> dismissed_;
   std::map<ClientId, uint64_t> attempts_, earlier_attempts_;  // the latest ones of this minute, and of the one before
   Instant next_minute_ = 0, next_expiry_ = 0;

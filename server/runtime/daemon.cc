@@ -143,7 +143,7 @@ class Daemon {
     std::thread link_thread([this] {
       pthread_setname_np(pthread_self(), "cairn-link");
       if (!prefer_this_thread()) log_line(LogLevel::kInfo, "heartbeats have no priority here: LimitNICE=-5 allows it");
-      link_loop_.run([] {});
+      link_loop_.run_singly();
     });
     std::thread admin_thread([this] {
       pthread_setname_np(pthread_self(), "cairn-admin");

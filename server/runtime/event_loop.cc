@@ -102,15 +102,33 @@ size_t EventLoop::wait() {
     spin_hits_ += ran > 0 ? (kSpinScale - spin_hits_) / 16 : -(spin_hits_ / 16);
     if (ran > 0) return ran;
   }
-  // One call waits and runs the first handler. The processor's time tells them apart.
-  const uint64_t used = read_clock(CLOCK_THREAD_CPUTIME_ID);
+  uint64_t used = read_clock(CLOCK_THREAD_CPUTIME_ID);
+  run_one(used);
+  return 1 + poll();
+}
+
+// One call waits and runs the first handler. The processor's time tells them apart.
+void EventLoop::run_one(uint64_t& used) {
   context_.run_one();
+  const uint64_t before = std::exchange(used, read_clock(CLOCK_THREAD_CPUTIME_ID));
   const Instant now = clock_.now();
   const Duration passed = now > lap_ ? now - lap_ : 0;
-  const Duration busy = std::min<Duration>(read_clock(CLOCK_THREAD_CPUTIME_ID) - used, passed);
+  const Duration busy = std::min<Duration>(used - before, passed);
   profile_.add(LoopProfile::Phase::kIdle, passed - busy);
   lap_ = now - busy;
-  return 1 + poll();
+}
+
+void EventLoop::run_singly() {
+  const auto guard = boost::asio::make_work_guard(context_);
+  lap_ = clock_.now();
+  uint64_t used = read_clock(CLOCK_THREAD_CPUTIME_ID);
+  while (!stopped_.load(std::memory_order_relaxed)) {
+    run_one(used);
+    lap(LoopProfile::Phase::kEvents);
+    turns_.add_owned();
+    profile_.turn(std::exchange(busy_, 0));
+  }
+  poll();  // what was posted before stop()
 }
 
 void EventLoop::run(const std::function<void()>& end_turn) {

@@ -35,6 +35,7 @@ class EventLoop final : public Executor {
   // than kHandlersPerTurn handlers, and none begins after some milliseconds: what is always ready delays nothing else
   // for long.
   void run(const std::function<void()>& end_turn);
+  void run_singly();  // each event is a turn: fewer system calls where events come one by one
   void stop();
   static constexpr size_t kHandlersPerTurn = 1024;
 
@@ -53,7 +54,8 @@ class EventLoop final : public Executor {
   void fire();
   size_t poll();  // handlers run
   bool spin_pays();
-  size_t wait();  // for work, spinning first; handlers run
+  size_t wait();                 // for work, spinning first; handlers run
+  void run_one(uint64_t& used);  // `used`: the processor time of the thread before, and then after
 
   const Clock& clock_;
   boost::asio::io_context context_;

@@ -6,11 +6,11 @@
 
 namespace cairn::server {
 
-bool ClusterClients::asked(std::string_view host, std::string_view library, Instant now) {
+bool ClusterClients::asked(std::string_view host, std::string_view library, Instant now, uint64_t map) {
   if (library.empty()) return false;
   const auto [found, is_new] = clients_.try_emplace({std::string(host), std::string(library)});
   found->second.asked = now;
-  const bool tell = is_new || now >= found->second.told + kTellPause;
+  const bool tell = std::exchange(found->second.map, map) != map || is_new || now >= found->second.told + kTellPause;
   if (tell) found->second.told = now;
   if (clients_.size() > kMax) {
     clients_.erase(std::ranges::min_element(clients_, {}, [](const auto& client) { return client.second.asked; }));
@@ -29,16 +29,17 @@ bool ClusterClients::knows(std::string_view host, std::string_view library, Inst
   return client != nullptr && now < client->asked + kRemembered;
 }
 
-bool ClusterClients::outdated(std::string_view host, std::string_view library) const {
+uint64_t ClusterClients::map_of(std::string_view host, std::string_view library) const {
   const Client* client = find(host, library);
-  return client != nullptr && client->asked <= map_changed_;
+  return client != nullptr ? client->map : map_;
 }
 
 // ---- what a session makes of it ----
 
 void note_map_asked(ClientState& client, SessionHub& hub, Instant now) {
   client.cluster_client = client.asked_for_map = true;
-  if (hub.cluster_clients.asked(client.host(), client.library_name, now) && hub.cluster_client_met) {
+  ClusterClients& clients = hub.cluster_clients;
+  if (clients.asked(client.host(), client.library_name, now, clients.map()) && hub.cluster_client_met) {
     hub.cluster_client_met(client.host(), client.library_name);
   }
 }
@@ -48,11 +49,12 @@ bool Session::of_cluster_client() const {
          (!client_.plain_client && hub_.cluster_clients.knows(client_.host(), client_.library_name, sink_.now()));
 }
 
-// Whoever has asked since the map changed sends nothing to the wrong node: this connection does not go by the map.
+// Whoever has the map of this node sends nothing to the wrong node: this connection does not go by the map.
 bool Session::follows_old_map() {
   if (!of_cluster_client()) return false;
-  client_.plain_client = client_.plain_client || !hub_.cluster_clients.outdated(client_.host(), client_.library_name);
-  return !client_.plain_client;
+  const uint64_t map = hub_.cluster_clients.map_of(client_.host(), client_.library_name);
+  client_.plain_client = client_.plain_client || map == hub_.cluster_clients.map();
+  return !client_.plain_client && map < hub_.cluster_clients.map();
 }
 
 }  // namespace cairn::server

@@ -19,26 +19,27 @@ class ClusterClients {
   static constexpr Duration kTellPause = kSecond;
   static constexpr size_t kMax = 10'000;  // the one that asked longest ago goes first
 
-  // It has asked a node for the map. True: the other nodes have not been told for a while. A library without a name is
-  // not remembered.
-  bool asked(std::string_view host, std::string_view library, Instant now);
-  // The advertised map is another one from now on.
-  void map_changed(Instant now) { map_changed_ = now; }
+  // It has asked a node for the map, and got that version. True: the other nodes are to be told. A library without a
+  // name is not remembered.
+  bool asked(std::string_view host, std::string_view library, Instant now, uint64_t map);
+  // The version that this node advertises. Nodes learn of a new one at different times.
+  void set_map(uint64_t version) { map_ = version; }
+  uint64_t map() const { return map_; }
   bool empty() const { return clients_.empty(); }
   bool knows(std::string_view host, std::string_view library, Instant now) const;
-  // It has not asked since the map changed, so it may go by the one before.
-  bool outdated(std::string_view host, std::string_view library) const;
+  uint64_t map_of(std::string_view host, std::string_view library) const;  // that it got last; map() if it is unknown
 
  private:
   struct Client {
     Instant asked = 0;
     Instant told = 0;
+    uint64_t map = 0;
   };
   using Key = std::pair<std::string, std::string>;
   const Client* find(std::string_view host, std::string_view library) const;
 
   std::map<Key, Client> clients_;
-  Instant map_changed_ = 0;
+  uint64_t map_ = 0;
 };
 
 }  // namespace cairn::server

@@ -370,6 +370,7 @@ void TabletImpl::set_version(std::shared_ptr<const Version> version, std::vector
   }
   std::ranges::sort(kept);
   auto before = std::exchange(version_, std::move(version));
+  store_.tables_changed();
   hot_life_ = store_.hot_rows().new_life();
   for (const Run& run : before->runs) {
     for (const auto& table : run.tables) {

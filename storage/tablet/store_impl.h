@@ -74,6 +74,7 @@ class StoreImpl final : public TabletStore {
   std::vector<RangeId> tablets() const override;
   Tablet* find(RangeId range) override;
   Result<Tablet*> create(RangeId range) override;
+  Result<void> create_all(std::span<const RangeId> ranges) override;
   Result<void> drop(RangeId range) override;
   void install(RangeId range, const std::string& dir, const std::string& manifest, const AppliedPosition& position,
                std::move_only_function<void(Result<void>)> done) override;
@@ -96,6 +97,8 @@ class StoreImpl final : public TabletStore {
   void set_compression(Compression compression) override;
   Compression compression() const override { return options_.compression; }
   Amplification amplification() const override;
+  uint64_t table_bytes() const override;
+  uint64_t temp_bytes() const override { return shared_->temp_bytes->load(std::memory_order_relaxed); }
   StoreGauges gauges() override;
   const TabletStoreMetrics& metrics() const override { return metrics_; }
   bool scrub(const std::vector<RangeId>& ranges) override { return scrubber_.start(ranges); }
@@ -133,6 +136,7 @@ class StoreImpl final : public TabletStore {
   void memtable_flushed(uint64_t bytes);                      // before memtable_changed() tells that they are free
   void out_of_space(int change) { out_of_space_ += change; }  // tablets whose flush has found no space
   void need_space() { shared_->deleter->hurry(); }
+  void tables_changed() { table_bytes_.reset(); }
   void fatal(const Error& error);
   // What goes with its last owner goes in the background: unlinking a large file or freeing a memtable takes the loop
   // milliseconds. Call after everything else has let go of it.
@@ -179,6 +183,7 @@ class StoreImpl final : public TabletStore {
   std::set<RangeId> reshaping_;                        // parents and children of the splits and merges under way
   std::shared_ptr<StoreImpl*> self_ = std::make_shared<StoreImpl*>(this);
   Amplification dropped_;  // counts of tablets that are gone
+  mutable std::optional<uint64_t> table_bytes_;
   uint64_t memtable_bytes_ = 0;
   uint64_t sealed_bytes_ = 0;
   Instant flush_begun_ = 0;  // or when the one before ended

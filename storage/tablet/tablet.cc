@@ -36,6 +36,7 @@ TabletImpl::TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shar
   mutable_ = new_memtable();
   new_census(rows);
   account();
+  store_.tables_changed();
 }
 
 TabletImpl::~TabletImpl() = default;

@@ -140,17 +140,30 @@ Tablet* StoreImpl::find(RangeId range) {
 }
 
 Result<Tablet*> StoreImpl::create(RangeId range) {
-  if (Tablet* there = find(range)) return there;
-  const Error taken{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being made already"};
-  if (reshaping_.contains(range)) return taken;
-  TabletEdit edit;
-  edit.life = shared_->manifest->new_life();
-  edit.created = range;
-  CAIRN_TRY(const bool fits, shared_->manifest->commit({edit}));
-  if (!fits) return taken;  // by an installation that was not reported yet
-  auto tablet = std::make_shared<TabletImpl>(*this, range, edit.life, std::make_shared<Version>(), AppliedPosition{});
-  tablets_[range] = tablet;
-  return tablet.get();
+  CAIRN_TRY_VOID(create_all({&range, 1}));
+  return find(range);
+}
+
+Result<void> StoreImpl::create_all(std::span<const RangeId> ranges) {
+  const auto taken = [](RangeId range) {
+    return Error{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being made already"};
+  };
+  std::vector<TabletEdit> edits;
+  for (const RangeId range : std::set(ranges.begin(), ranges.end())) {
+    if (tablets_.contains(range)) continue;
+    if (reshaping_.contains(range)) return taken(range);
+    TabletEdit& edit = edits.emplace_back();
+    edit.life = shared_->manifest->new_life();
+    edit.created = range;
+  }
+  if (edits.empty()) return {};
+  CAIRN_TRY(const bool fits, shared_->manifest->commit(edits));
+  if (!fits) return taken(*edits.front().created);  // by an installation that was not reported yet
+  for (const TabletEdit& edit : edits) {
+    tablets_[*edit.created] =
+        std::make_shared<TabletImpl>(*this, *edit.created, edit.life, std::make_shared<Version>(), AppliedPosition{});
+  }
+  return {};
 }
 
 Result<void> StoreImpl::drop(RangeId range) {
@@ -353,6 +366,11 @@ Amplification StoreImpl::amplification() const {
   return all;
 }
 
+uint64_t StoreImpl::table_bytes() const {
+  if (!table_bytes_) table_bytes_ = amplification().total_bytes;
+  return *table_bytes_;
+}
+
 void StoreImpl::submit_paced(PacedJob::Slice slice) {
   PacedJob::Environment env{env_.background, env_.loop, env_.clock, io_tokens_, self_, [this](Duration wait) {
                               metrics_.io_waits.add_owned();
@@ -374,7 +392,7 @@ StoreGauges StoreImpl::gauges() {
   sample_rates();
   StoreGauges gauges;
   for (const auto& [range, tablet] : tablets_) gauges.tree.add(tablet->shape());
-  gauges.temp_bytes = shared_->temp_bytes->load(std::memory_order_relaxed);
+  gauges.temp_bytes = temp_bytes();
   const IoTokens::State io = io_tokens_->state(env_.clock->now());
   gauges.io_rate = io.rate;
   gauges.io_limited = io.limits;

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -76,6 +77,7 @@ class TabletStore {
   // One durable manifest edit; returns the tablet if it exists. kUnavailable: a snapshot that is being installed, a
   // split or a merge makes it just now.
   virtual Result<Tablet*> create(RangeId range) = 0;
+  virtual Result<void> create_all(std::span<const RangeId> ranges) = 0;  // the same for many, in one edit
   // One durable manifest edit; files go when unreferenced. Installations under way for the range end with kUnavailable,
   // however far they are. kUnavailable: a split or merge that concerns the range is under way.
   virtual Result<void> drop(RangeId range) = 0;
@@ -140,6 +142,8 @@ class TabletStore {
   virtual Compression compression() const = 0;
   virtual Amplification amplification() const = 0;  // of all tablets together; counts never go down
   // For a look now and then: looks at every table that has changed since the last time.
+  virtual uint64_t table_bytes() const = 0;  // its total_bytes; cheap while no SSTable comes or goes
+  virtual uint64_t temp_bytes() const = 0;   // of gauges(); cheap
   virtual StoreGauges gauges() = 0;
   virtual const TabletStoreMetrics& metrics() const = 0;
 

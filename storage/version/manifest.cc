@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <functional>
+#include <set>
 
 #include "base/checksum.h"
 #include "storage/sstable/format.h"
@@ -210,13 +211,14 @@ Result<bool> Manifest::commit(const std::vector<TabletEdit>& edits) {
 
 // Is there a range that would have two tablets?
 bool Manifest::taken(const std::vector<TabletEdit>& edits) const {
-  const auto dropped = [&](uint64_t life) {
-    return std::ranges::any_of(edits, [&](const TabletEdit& edit) { return edit.dropped && edit.life == life; });
-  };
-  return std::ranges::any_of(edits, [&](const TabletEdit& edit) {
-    return edit.created && std::ranges::any_of(state_.tablets, [&](const auto& tablet) {
-             return tablet.second.range == *edit.created && !dropped(tablet.first);
-           });
+  std::set<RangeId> created;
+  std::set<uint64_t> dropped;
+  for (const TabletEdit& edit : edits) {
+    if (edit.created) created.insert(*edit.created);
+    if (edit.dropped) dropped.insert(edit.life);
+  }
+  return !created.empty() && std::ranges::any_of(state_.tablets, [&](const auto& tablet) {
+    return created.contains(tablet.second.range) && !dropped.contains(tablet.first);
   });
 }
 

@@ -2,7 +2,8 @@
 """Every node is drained, restarted and resumed while redis-py, ioredis and node-redis write, in cluster mode and behind a
 TCP proxy. A client repeats a command once if its connection ends without a reply. No command fails.
 
-The cluster client of redis-py 4.3.4 is left out: it can raise TypeError in itself when it reads the slot map anew."""
+The cluster client of redis-py 4 is left out: it can raise TypeError in itself when it reads the slot map anew.
+PYTHONPATH may name a newer one."""
 import contextlib
 import json
 import os
@@ -19,6 +20,10 @@ from run_client_libraries import CLIENTS, line_of, node_modules
 LIBRARIES = {"redis-py": ["/usr/bin/python3", os.path.join(CLIENTS, "redis_py_client.py")],
              "ioredis": ["node", os.path.join(CLIENTS, "node_client.js"), "ioredis"],
              "node-redis": ["node", os.path.join(CLIENTS, "node_client.js"), "redis"]}
+
+
+def redis_py_major():
+    return int(subprocess.check_output(["/usr/bin/python3", "-c", "import redis; print(redis.VERSION[0])"]))
 
 
 def start_proxy(ports):
@@ -70,7 +75,7 @@ def rolling_restart(workspace, mode, rounds):
     environment = {**os.environ, "CAIRN_NODE_MODULES": node_modules()}
     clients = {name: subprocess.Popen([*command, mode, *map(str, ports)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                       text=True, env=environment)
-               for name, command in LIBRARIES.items() if (name, mode) != ("redis-py", "cluster")}
+               for name, command in LIBRARIES.items() if (name, mode) != ("redis-py", "cluster") or redis_py_major() > 4}
     try:
         for client in clients.values():
             line_of(client, "ready")

@@ -18,11 +18,11 @@ TEST_CASE("a library on a host is known for an hour after it asked for the slot 
   ClusterClients clients;
   constexpr Instant kStart = 10 * kSecond;
   CHECK(clients.empty());
-  CHECK_FALSE(clients.asked("10.0.0.9", "", kStart));  // without a name nobody can be told apart
+  CHECK_FALSE(clients.asked("10.0.0.9", "", kStart, 0));  // without a name nobody can be told apart
   CHECK(clients.empty());
-  CHECK(clients.asked("10.0.0.9", "ioredis", kStart));
-  CHECK_FALSE(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClients::kTellPause - 1));
-  CHECK(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClients::kTellPause));
+  CHECK(clients.asked("10.0.0.9", "ioredis", kStart, 0));
+  CHECK_FALSE(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClients::kTellPause - 1, 0));
+  CHECK(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClients::kTellPause, 0));
   const Instant end = kStart + ClusterClients::kTellPause + ClusterClients::kRemembered;
   CHECK(clients.knows("10.0.0.9", "ioredis", end - 1));
   CHECK_FALSE(clients.knows("10.0.0.9", "ioredis", end));
@@ -30,16 +30,14 @@ TEST_CASE("a library on a host is known for an hour after it asked for the slot 
   CHECK_FALSE(clients.knows("10.0.0.9", "redis-py", kStart));
   CHECK_FALSE(clients.knows("10.0.0.9", "", kStart));
 
-  CHECK_FALSE(clients.outdated("10.0.0.9", "ioredis"));
-  clients.map_changed(end);
-  CHECK(clients.outdated("10.0.0.9", "ioredis"));
-  clients.asked("10.0.0.9", "ioredis", end + 1);
-  CHECK_FALSE(clients.outdated("10.0.0.9", "ioredis"));
+  CHECK(clients.asked("10.0.0.9", "ioredis", end, 0));
+  CHECK(clients.asked("10.0.0.9", "ioredis", end, 1));  // another map is told at once
+  CHECK(clients.map_of("10.0.0.9", "ioredis") == 1);
 }
 
 TEST_CASE("of too many hosts the one that asked longest ago is forgotten") {
   ClusterClients clients;
-  for (size_t i = 0; i <= ClusterClients::kMax; ++i) clients.asked(std::to_string(i), "lib", i + 1);
+  for (size_t i = 0; i <= ClusterClients::kMax; ++i) clients.asked(std::to_string(i), "lib", i + 1, 0);
   CHECK_FALSE(clients.knows("0", "lib", 1));
   CHECK(clients.knows("1", "lib", 1));
   CHECK(clients.knows(std::to_string(ClusterClients::kMax), "lib", 1));
@@ -163,10 +161,15 @@ TEST_CASE("a connection goes by the slot map if its library asked on another one
   h.sink.clock = kSecond;
   const auto early = connect(1), plain = connect(2);
   CHECK(get(*early) == "$-1\r\n");
-  clients.asked("10.0.0.9", "ioredis", 2 * kSecond);
+  clients.asked("10.0.0.9", "ioredis", 2 * kSecond, 0);
   // It knows the map of now and sends the key here all the same: a plain client of the same library, for good.
   CHECK(get(*plain) == "$-1\r\n");
-  clients.map_changed(3 * kSecond);
+  // It has a newer map than this node, and may be right.
+  clients.asked("10.0.0.9", "ioredis", 3 * kSecond, 1);
+  CHECK(get(*early) == "$-1\r\n");
+  // It has asked a node that lags behind this one.
+  clients.set_map(2);
+  clients.asked("10.0.0.9", "ioredis", 4 * kSecond, 1);
   CHECK(get(*plain) == "$-1\r\n");
   CHECK(get(*early) == "-MOVED 12182 10.0.0.2:6380\r\n");
 }

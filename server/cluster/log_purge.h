@@ -1,0 +1,32 @@
+// Has tablets flushed so that old segments of the shared log can go. Thousands of ranges may have entries in one
+// segment: a few are flushed at a time, so that neither the loop nor the flushes of busy ranges wait for all of them.
+#pragma once
+
+#include <set>
+#include <vector>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+class Shard;
+
+// Thread safety: on the range loop.
+class LogPurge {
+ public:
+  static constexpr size_t kFlushesAtOnce = 32;
+
+  explicit LogPurge(Shard& shard) : shard_(shard) {}
+
+  // Once each. Their logs keep what followers lack.
+  void flush_in_turn(const std::vector<RangeId>& ranges) { waiting_.insert(ranges.begin(), ranges.end()); }
+  // `pinning`: those that hold the log above its budget. Their logs keep nothing for followers.
+  void tick(const std::vector<RangeId>& pinning);
+
+ private:
+  Shard& shard_;
+  std::set<RangeId> waiting_;
+  std::vector<std::pair<RangeId, LogIndex>> flushing_;  // and up to where
+};
+
+}  // namespace cairn::server
