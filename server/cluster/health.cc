@@ -11,9 +11,9 @@ namespace {
 constexpr Duration kReportEvery = kSecond;
 constexpr Duration kChangeEvery = 200 * kMillisecond;
 constexpr size_t kReplicasATick = 1000;
-constexpr Duration kIdleSurveyEach = 3 * kMillisecond;  // between two surveys of an idle node, for each replica
-constexpr Duration kLagAfter = 3 * kSecond;             // without an entry for so long: a copy lags
-constexpr Duration kAwayPause = 500 * kMillisecond;     // between two tries to hand one leadership away
+constexpr Duration kIdleSurveyEach = 20 * kMillisecond;  // between two surveys of an idle node, for each replica
+constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for so long: a copy lags
+constexpr Duration kAwayPause = 500 * kMillisecond;      // between two tries to hand one leadership away
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
 constexpr uint64_t kRoomForVotes = 128u << 10;

@@ -5,12 +5,10 @@
 namespace cairn::server {
 
 LinkDriver::LinkDriver(Environment env, NodeId self, Incarnation incarnation, const LinkOptions& options,
-                       bool first_life, std::function<void(const PeerReport&)> report,
-                       std::function<bool()> log_healthy, std::function<uint64_t()> write_delay_ps)
+                       bool first_life, std::function<void(const PeerReport&)> report, std::function<Pulse()> pulse)
     : env_(env),
       report_(std::move(report)),
-      log_healthy_(std::move(log_healthy)),
-      write_delay_ps_(std::move(write_delay_ps)),
+      pulse_(std::move(pulse)),
       links_(
           self, incarnation, options, *env.transport, [this](const PeerReport& report) { pass_on(report); },
           env.clock->now(), first_life),
@@ -29,7 +27,8 @@ void LinkDriver::tick() {
   if (shared_->stopped) return;
   const Instant now = env_.clock->now();
   shared_->news = true;  // the range loop shows that it lives
-  const Instant again = links_.tick(now, now <= shared_->progress.load() + kStandstill, shared_->write_delay_ps.load());
+  const bool healthy = now <= shared_->progress.load() + kStandstill;
+  const Instant again = links_.tick(now, healthy, shared_->write_delay_ps.load(), shared_->calm.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
   });
@@ -55,8 +54,10 @@ void LinkDriver::deliver() {
     reports.swap(shared_->reports);
   }
   for (const PeerReport& report : reports) report_(report);
-  shared_->write_delay_ps = write_delay_ps_();
-  if (log_healthy_()) shared_->progress = env_.clock->now();  // the log counts as part of the loop
+  const Pulse pulse = pulse_();
+  shared_->write_delay_ps = pulse.write_delay_ps;
+  shared_->calm = pulse.calm;
+  if (pulse.log_moves) shared_->progress = env_.clock->now();  // the log counts as part of the loop
 }
 
 void LinkDriver::set_peers(std::vector<std::pair<NodeId, std::string>> peers) {

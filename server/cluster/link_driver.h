@@ -23,11 +23,14 @@ class LinkDriver final : public TransportEvents {
     Executor* range_loop;
     Transport* transport;
   };
-  // `report` runs on the range loop. Asked on the range loop: has the log made progress, and what to tell about the own
-  // flushes (HeartbeatFrame::write_delay_ps)?
+  struct Pulse {
+    bool log_moves = false;
+    bool calm = false;            // see LinkOptions
+    uint64_t write_delay_ps = 0;  // see HeartbeatFrame
+  };
+  // `report` and `pulse` run on the range loop.
   LinkDriver(Environment env, NodeId self, Incarnation incarnation, const LinkOptions& options, bool first_life,
-             std::function<void(const PeerReport&)> report, std::function<bool()> log_healthy,
-             std::function<uint64_t()> write_delay_ps);
+             std::function<void(const PeerReport&)> report, std::function<Pulse()> pulse);
   ~LinkDriver() override;
 
   void start();  // link loop
@@ -48,6 +51,7 @@ class LinkDriver final : public TransportEvents {
     std::mutex mutex;
     std::vector<PeerReport> reports;  // under the mutex, in order
     std::atomic<uint64_t> write_delay_ps{0};
+    std::atomic<bool> calm{false};
     bool stopped = false;      // link loop
     bool reports_off = false;  // range loop
   };
@@ -58,8 +62,7 @@ class LinkDriver final : public TransportEvents {
       2 * kSecond;  // a range loop or log without progress for so long loses support
   Environment env_;
   std::function<void(const PeerReport&)> report_;
-  std::function<bool()> log_healthy_;
-  std::function<uint64_t()> write_delay_ps_;
+  std::function<Pulse()> pulse_;
   NodeLinks links_;
   std::shared_ptr<Shared> shared_;
   std::map<NodeId, consensus::PeerLiveness> passed_on_;  // link loop

@@ -157,23 +157,24 @@ Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer) {
   return peer.reachable ? lost_at : peer.granted.value != 0 ? free_at : kNever;
 }
 
-Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps) {
+Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
+  const Duration heartbeat = calm && options_.short_promise != 0 ? options_.calm_heartbeat : options_.heartbeat;
   // If this loop stood still, peers' heartbeats wait unread in our sockets: that time does not count against them.
   const Duration late = now > tick_at_ + options_.pause_tolerance ? now - tick_at_ : 0;
   if (late < options_.suspicion) own_pauses_.note(now, late);
-  tick_at_ = now >= heartbeat_at_ ? now + options_.heartbeat : heartbeat_at_;
+  tick_at_ = now >= heartbeat_at_ ? now + heartbeat : heartbeat_at_;
   for (auto& [id, peer] : peers_) {
     if (peer.reachable) peer.last_heard = std::min(now, peer.last_heard + late);
     tick_at_ = std::min(tick_at_, judge(now, id, peer));
   }
   if (now >= heartbeat_at_) {
-    heartbeat_at_ = now + options_.heartbeat;
-    if (!relinquished_) send_heartbeats(now, healthy, write_delay_ps);
+    heartbeat_at_ = now + heartbeat;
+    if (!relinquished_) send_heartbeats(now, healthy, write_delay_ps, calm);
   }
   return tick_at_;
 }
 
-void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps) {
+void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
   HeartbeatFrame heartbeat;
   heartbeat.sent_at = now;
   heartbeat.healthy = healthy;
@@ -186,7 +187,8 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
     heartbeat.sequence = ++sequence_;
     heartbeat.to_incarnation = peer.incarnation;
     if (options_.short_promise != 0) {
-      heartbeat.promise = std::max(options_.short_promise, kRoundTripsPromised * peer.round_trip);
+      heartbeat.promise =
+          std::max(calm ? options_.calm_promise : options_.short_promise, kRoundTripsPromised * peer.round_trip);
       transport_.send(id, Channel::kLink, heartbeat.encode());
     }
     heartbeat.promise = 0;

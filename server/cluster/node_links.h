@@ -27,6 +27,9 @@ struct LinkOptions {
   // The least of both, between nodes that name lengths. 0: this node names none, like the first version.
   Duration short_promise = 100 * kMillisecond;
   Duration short_suspicion = 250 * kMillisecond;
+  // For a node that has written nothing for some seconds: fewer heartbeats, and longer promises to span them.
+  Duration calm_heartbeat = 75 * kMillisecond;
+  Duration calm_promise = 200 * kMillisecond;
   Duration pause_tolerance = 20 * kMillisecond;  // a tick later than this was a pause of our own: judge nobody by it
   uint32_t drift_ppm = 10'000;                   // bound on the relative drift of two monotonic clocks
 };
@@ -57,7 +60,8 @@ class NodeLinks {
   void on_disconnected(Instant now, NodeId peer, bool refused);
   // Sends heartbeats, withdraws support, notices silence. Returns when it shall be called again. `healthy`: the range
   // loop and the log of this node have made progress within the last two seconds. `write_delay_ps`: see HeartbeatFrame.
-  Instant tick(Instant now, bool healthy, uint64_t write_delay_ps = 0);
+  // `calm`: see LinkOptions.
+  Instant tick(Instant now, bool healthy, uint64_t write_delay_ps = 0, bool calm = false);
   // The last act of an orderly stop: peers may elect at once.
   void relinquish();
 
@@ -92,7 +96,7 @@ class NodeLinks {
   void on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
   Duration patience(const Peer& peer) const;
   Instant judge(Instant now, NodeId id, Peer& peer);
-  void send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps);
+  void send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm);
   void notice_incarnation(Peer& peer, Incarnation incarnation);
   void withdraw(Peer& peer);
   void report(NodeId node, const Peer& peer);

@@ -63,11 +63,12 @@ Result<void> Node::adopt_identity() {
   links_ = std::make_unique<LinkDriver>(
       link_env_, state_.identity.node, state_.identity.incarnation, state_.options.link, state_.first_life,
       [this](const PeerReport& report) { on_liveness(report); },
-      [this] { return std::ranges::all_of(shards_, &Shard::log_moves); },
       [this] {
         double longest = 0;
         for (const auto& shard : shards_) longest = std::max(longest, shard->write_delay());
-        return static_cast<uint64_t>(longest * kPicoseconds);
+        return LinkDriver::Pulse{std::ranges::all_of(shards_, &Shard::log_moves),
+                                 std::ranges::all_of(shards_, &Shard::log_rests),
+                                 static_cast<uint64_t>(longest * kPicoseconds)};
       });
   for (const auto& shard : shards_) shard->watch_log_from_now();
   if (on_identity) on_identity(state_.identity);

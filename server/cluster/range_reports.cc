@@ -11,7 +11,7 @@ namespace {
 constexpr Duration kMeasureEvery = kSecond;
 constexpr Duration kMeasureUnwellEvery = 100 * kMillisecond;  // the planner waits for it
 constexpr Duration kTellAllEvery = 10 * kSecond;              // frames may be lost
-constexpr Duration kTellAllEach = 6 * kMillisecond;           // less often with thousands of ranges
+constexpr Duration kTellAllEach = 20 * kMillisecond;          // less often with thousands of ranges
 constexpr uint64_t kHealthyLag = 1024;                        // entries
 constexpr uint64_t kNewsShare = 50;                           // a figure that has changed by less is not told
 

@@ -20,7 +20,7 @@ constexpr Duration kNewbornFor = 2 * kSecond;
 constexpr Duration kCreatingAtOnce = 20 * kMillisecond;  // each new tablet waits for the disk
 constexpr size_t kTabletsAnEdit = 500;
 constexpr size_t kIdleATick = 32;
-constexpr size_t kIdleAQuietTick = 4;
+constexpr size_t kIdleAQuietTick = 2;
 
 std::string encoded(const sharding::RangeDescriptor& range) {
   std::string out;

@@ -62,8 +62,8 @@ class Ranges {
   // The replicas that periodic work looks at: the busy ones, and some idle ones in turn. Those behind `after` come
   // first.
   std::vector<Replica*> attended(RangeId after = {}) const;
-  void attend(const Replica& replica);              // it has worked
-  void stir() { hurried_ = 2 * replicas_.size(); }  // the cluster has changed: idle ones have their turns sooner
+  void attend(const Replica& replica);          // it has worked
+  void stir() { hurried_ = replicas_.size(); }  // the cluster has changed: idle ones have their turns sooner
 
   // The replica of the range on another node that a message is for; 0: not known yet.
   ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;

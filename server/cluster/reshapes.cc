@@ -27,7 +27,6 @@ void Reshapes::split(Replica& parent, const sharding::RangeDescriptor& order, co
     what.children.push_back(child_of(right));
     shard_.ranges_.record(right);
   }
-  parent.tablet().flush();  // while the log is written
   auto done = [this, alive = shard_.alive_, &parent, right = std::move(right), both,
                began = shard_.now()](const Result<void>& result) {
     if (!*alive || shard_.stopped_) return;

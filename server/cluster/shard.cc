@@ -120,6 +120,8 @@ void Shard::when_log_durable(Task task) {
 
 bool Shard::log_moves() const { return log_->durable() >= log_->end() || now() < durable_moved_ + 2 * kSecond; }
 
+bool Shard::log_rests() const { return now() > durable_moved_ + 3 * kSecond; }
+
 void Shard::tick(Instant now) {
   ranges_.tick();
   orders_.tick();

@@ -62,6 +62,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   uint64_t status_changes() const { return status_changes_; }  // and events of its replicas
   bool has_room() const override;
   bool log_moves() const;  // false: records have waited for the disk for seconds
+  bool log_rests() const;  // nothing was written for some seconds
   void watch_log_from_now() { durable_moved_ = now(); }
   double write_delay() const;  // nanoseconds a byte, so that the flushes keep up
   bool owes_peers() const;     // answers to their commands

@@ -13,11 +13,11 @@ import base64
 import contextlib
 import http.client
 import json
+import multiprocessing
 import os
 import signal
 import subprocess
 import sys
-import threading
 import time
 from statistics import median
 from typing import Any, Callable, Iterator
@@ -177,33 +177,41 @@ def cut(options: argparse.Namespace) -> None:
 
 
 def longest_wait(port: int, key: str, action: Callable[[], None]) -> float:
-    over, waits = threading.Event(), []
+    """The writer is a process: as a thread it would also wait for the interpreter, which the action keeps busy."""
+    writing, over = multiprocessing.Event(), multiprocessing.Event()
+    ours, theirs = multiprocessing.Pipe()
 
     def write() -> None:
+        longest = 0.0
         with Client(port) as client:
+            client("SET", key, "x")
+            writing.set()
             while not over.is_set():
                 began = time.monotonic()
                 good = client("SET", key, "x") == b"OK"
-                waits.append(time.monotonic() - began if good else float("inf"))
-    writer = threading.Thread(target=write)
+                longest = max(longest, time.monotonic() - began if good else float("inf"))
+        theirs.send(longest)
+    writer = multiprocessing.Process(target=write)
     writer.start()
     try:
+        expect(writing.wait(10), "a first write")
         action()
         time.sleep(0.05)  # for the election that may follow
     finally:
         over.set()
         writer.join()
-    return max(waits)
+    expect(writer.exitcode == 0, "the writer has failed")
+    return float(ours.recv())
 
 
 def reshape(options: argparse.Namespace) -> None:
     rounds, settings = options.rounds or 50, {"cluster.balance": False}
     with cairn(settings) as cluster:
         highest = results(write_load(cluster.nodes, 3))["rps"]
-        loads = write_load(cluster.nodes, 5 + 1.2 * rounds, highest / 2)
+        loads = write_load(cluster.nodes, 5 + 1.3 * rounds, highest / 2)
         spare = {id_of(join(cluster, settings)), 1, 2, 3}
         key = key_in(1000, 1023, "probe")  # in the right half of the first range
-        gaps: dict[str, list[float]] = {"transfer": [], "split": [], "merge": [], "move": []}
+        gaps: dict[str, list[float]] = {"nothing": [], "transfer": [], "split": [], "merge": [], "move": []}
 
         def measure(kind: str, query: str = "", led_by: int = 0) -> None:
             def act() -> None:
@@ -214,6 +222,7 @@ def reshape(options: argparse.Namespace) -> None:
             now = cluster.range_of(key)
             holders, leader = {replica["node"] for replica in now["replicas"]}, now["leader"]["node"]
             follower = min(holders - {leader})
+            gaps["nothing"].append(longest_wait(cluster.nodes[0].client, key, lambda: None))
             measure("transfer", "?to=%d" % follower, follower)
             measure("split")
             measure("merge")
@@ -265,12 +274,13 @@ def idle_percent(node: Node) -> float:
 
 def idle(_options: argparse.Namespace) -> None:
     with cairn() as small:
+        time.sleep(5)  # until heartbeats slow down
         base = status_mib(small.nodes[1].pid, "VmRSS")
         print("idle with 16 ranges: %.1f %% of a core" % idle_percent(small.nodes[1]))
     with cairn({"cluster.ranges": 10_000}, 180) as cluster:
         wait_whole(cluster, 120)
         node = cluster.nodes[1]
-        time.sleep(15)  # leaderships go to their owners, and memory back to the system
+        time.sleep(30)  # leaderships go to their owners, and memory back to the system
         print("idle with 10,000: %.1f %% of a core, %.1f KiB a replica" %
               (idle_percent(node), (status_mib(node.pid, "VmRSS") - base) * 1024 / 10_000), flush=True)
         node.kill()

@@ -35,7 +35,7 @@ struct LinkPair {
     for (const Instant end = now + time; now < end; now += kMillisecond) {
       for (auto [end_point, other] : {std::pair(&one, &two), std::pair(&two, &one)}) {
         if (!end_point->runs) continue;
-        if (now >= end_point->tick_at) end_point->tick_at = end_point->links.tick(now, true);
+        if (now >= end_point->tick_at) end_point->tick_at = end_point->links.tick(now, true, 0, calm);
         for (const std::string& frame : std::exchange(other->sent, {}))
           end_point->links.on_frame(now, {other->id, {1}}, frame);
       }
@@ -52,6 +52,7 @@ struct LinkPair {
   }
 
   Instant now = kSecond;
+  bool calm = false;
   LinkEnd one{1, {}}, two;
 };
 
@@ -61,6 +62,18 @@ TEST_CASE("a dead peer is given up at the end of a short promise, a silent one a
   CHECK(LinkPair().until_withdrawn(true) <= 103);
   const uint64_t silent = LinkPair().until_withdrawn(false);
   CHECK((silent >= 225 && silent <= 253));
+}
+
+TEST_CASE("calm nodes hold their leases with fewer heartbeats, and are given up a little later") {
+  LinkPair pair;
+  pair.calm = true;
+  for (int i = 0; i < 1000; ++i) {
+    pair.run(kMillisecond);
+    // An idle range loop hears of a renewal with its next tick.
+    REQUIRE(pair.one.peer.held_until > pair.now + 50 * kMillisecond);
+  }
+  const uint64_t dead = pair.until_withdrawn(true);
+  CHECK((dead >= 125 && dead <= 203));
 }
 
 TEST_CASE("a peer that names no lengths gets the long promise that it counts on") {
