@@ -1,6 +1,8 @@
 #include <catch2/catch.hpp>
 #include <set>
 
+#include "sharding/hash_ring.h"
+#include "sharding/placement.h"
 #include "test/support/model_cluster.h"
 
 using namespace cairn;
@@ -8,9 +10,10 @@ using namespace cairn::sharding;
 using cairn::test::ModelCluster;
 
 TEST_CASE("a node that joins gets its share, and nothing else moves") {
-  const Rebalancing policy = GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic);
+  const Rebalancing policy = GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic, Rebalancing::kProportional);
   const uint32_t nodes = GENERATE(3u, 7u);
   ModelCluster c(policy, nodes, 400);
+  if (policy == Rebalancing::kProportional) c.options.reshapes_max = 0;
   REQUIRE(c.settle());
   c.moves = c.moved_bytes = 0;
   c.add_node();
@@ -20,6 +23,23 @@ TEST_CASE("a node that joins gets its share, and nothing else moves") {
   std::vector<size_t> led(nodes + 1);
   for (const RangeCondition& range : c.facts.ranges) ++led[range.preferred.value - 1];
   CHECK(std::ranges::max(led) - std::ranges::min(led) <= 2);
+}
+
+TEST_CASE("the ring names the ranges that a joining node gets") {
+  ModelCluster c(Rebalancing::kProportional, 7, 400);
+  c.options.reshapes_max = 0;
+  REQUIRE(c.settle());
+  c.add_node();
+  std::vector<RingNode> members;
+  for (const NodeCondition& node : c.facts.nodes) members.push_back({node.id});
+  size_t moves = 0;
+  for (const Order& order : plan(c.facts, c.options)) {
+    if (order.kind != Order::Kind::kMove) continue;
+    const auto owners = HashRing(members).owners(ring_place(c.facts.ranges[order.range.value - 1].first_slot), 3);
+    CHECK(std::ranges::count(owners, NodeId{8}) == 1);
+    ++moves;
+  }
+  CHECK(moves == c.options.moves_per_node);
 }
 
 TEST_CASE("a plan gives a node only a few moves at once, those under way included") {

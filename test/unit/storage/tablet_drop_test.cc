@@ -300,3 +300,27 @@ TEST_CASE("a flush that comes to the manifest between a snapshot's edit and its 
   CHECK(f.tablet()->flushed().index.value == 1001);
   f.store.reset();
 }
+
+TEST_CASE("many tablets are created at once, beside one that is there, and outlive the store") {
+  Going f;
+  f.put_rows();
+  const std::vector<RangeId> ranges{{1}, {2}, {3}, {3}};
+  REQUIRE(f.store->create_all(ranges));
+  CHECK(f.store->find({1})->applied().index.value == f.index);
+  REQUIRE(f.open());
+  CHECK(f.store->tablets() == std::vector<RangeId>{{1}, {2}, {3}});
+}
+
+TEST_CASE("the bytes of all tables follow flushes, compactions and drops") {
+  Going f;
+  CHECK(f.store->table_bytes() == 0);
+  for (int round = 0; round < 4; ++round) {
+    f.put_rows();
+    f.tablet()->flush();
+    f.machine.settle();
+    REQUIRE(f.store->table_bytes() > 0);
+    CHECK(f.store->table_bytes() == f.store->amplification().total_bytes);
+  }
+  REQUIRE(f.store->drop({1}));
+  CHECK(f.store->table_bytes() == 0);
+}
