@@ -68,11 +68,15 @@ void plan_weights(PlanDraft& draft) {
   if (count < 2) return;
   const uint64_t mean = sum / count;
   const uint64_t tolerance = draft.options.policy == Rebalancing::kDynamic ? mean / kToleranceShare : 0;
+  // One that is busy with other moves has the first claim.
+  const bool lacks = std::ranges::any_of(
+      draft.nodes, [&](const Node& node) { return node.takes() && node.weight < mean && !draft.may_move(node); });
   while (open.size() >= 2 && open.rbegin()->first > mean) {
     Node& from = *open.extract(std::prev(open.end())).value().second;
     size_t tried = 0;
     for (auto at = open.begin(); at != open.end() && at->first <= mean && tried < kDestinationsTried; ++at, ++tried) {
       Node& to = *at->second;
+      if (lacks && to.weight == mean) break;
       // A node that has begun to fill goes on to the mean.
       if (from.weight <= mean + tolerance && to.weight + (to.moves > 0 ? 0 : tolerance) >= mean) break;
       Range* range = range_to_move(draft, from, to, (from.weight - to.weight) / 2);
