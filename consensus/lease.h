@@ -14,8 +14,9 @@ namespace cairn::consensus {
 // the promise of another voter, 0 for none. The leader itself sets no limit: it elects nobody while it leads.
 // Learners do not count.
 template <class Bound>
-Instant lease_end(const Configuration& configuration, NodeId self, Bound&& bound) {
-  return quorum_value(configuration, [&](NodeId node) -> uint64_t { return node == self ? kNever : bound(node); });
+Instant lease_end(const Configuration& configuration, NodeId self, Bound&& bound, QuorumRule rule = {}) {
+  return quorum_value(
+      configuration, [&](NodeId node) -> uint64_t { return node == self ? kNever : bound(node); }, rule);
 }
 
 }  // namespace cairn::consensus

@@ -18,6 +18,7 @@ enum class EntryType : uint8_t {
   kData = 1,           // effects for the state machine, opaque here
   kConfiguration = 2,  // an encoded Configuration
   kShape = 3,          // what the range is or does next, opaque here
+  kAdopted = 4,        // in a slot of Multi-Paxos: the value of an earlier ballot (multipaxos/slot_value.h)
 };
 
 struct Entry {
@@ -107,8 +108,63 @@ struct Readmitted {
   friend bool operator==(const Readmitted&, const Readmitted&) = default;
 };
 
-using Message = std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply, TimeoutNow, SuspectReply, LostEntries,
-                             Readmission, Readmitted>;
+// Multi-Paxos. A ballot is a term. Phase 2a is an AppendRequest and 2b its reply; a VoteReply refuses a Prepare.
+
+// Phase 1a, for all slots from `from` on.
+struct Prepare {
+  VoteRequest claim;
+  LogIndex from;
+  friend bool operator==(const Prepare&, const Prepare&) = default;
+};
+// Phase 1b, in pages. Each slot has the ballot that it was accepted in as its term.
+struct PromiseReply {
+  Term term;
+  LogIndex from;
+  LogIndex chosen;  // all slots up to here are
+  LogIndex more;    // where the next page begins; 0: this is the last one
+  std::vector<Entry> slots;
+  friend bool operator==(const PromiseReply&, const PromiseReply&) = default;
+};
+// Phase 2b for slots behind a gap.
+struct AcceptedAhead {
+  Term term;
+  Incarnation incarnation;
+  LogIndex first, last;
+  friend bool operator==(const AcceptedAhead&, const AcceptedAhead&) = default;
+};
+
+// ZAB. An epoch is a term. A proposal is an AppendRequest and its ACK the reply; a VoteReply refuses a NewEpoch.
+
+struct NewEpoch {
+  VoteRequest claim;
+  friend bool operator==(const NewEpoch&, const NewEpoch&) = default;
+};
+// How far the history of a follower goes. `last_term` is its current epoch.
+struct AckEpoch {
+  Term term;
+  LogIndex last_index;
+  Term last_term;
+  std::string configuration;  // encoded; in force at its end
+  friend bool operator==(const AckEpoch&, const AckEpoch&) = default;
+};
+struct HistoryRequest {
+  Term term;
+  LogIndex after;
+  friend bool operator==(const HistoryRequest&, const HistoryRequest&) = default;
+};
+struct History {
+  AppendRequest part;
+  friend bool operator==(const History&, const History&) = default;
+};
+struct Commit {
+  Term term;
+  LogIndex index;
+  friend bool operator==(const Commit&, const Commit&) = default;
+};
+
+using Message =
+    std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply, TimeoutNow, SuspectReply, LostEntries, Readmission,
+                 Readmitted, Prepare, PromiseReply, AcceptedAhead, NewEpoch, AckEpoch, HistoryRequest, History, Commit>;
 
 // Wire form, see docs/formats/peer-messages.md. decode: nullopt on malformed bytes; `backing` owns the bytes that entry
 // payloads then share.

@@ -16,6 +16,14 @@ enum Kind : uint8_t {
   kLostEntries,
   kReadmission,
   kReadmitted,
+  kPrepare = 16,
+  kPromiseReply,
+  kAcceptedAhead,
+  kNewEpoch,
+  kAckEpoch,
+  kHistoryRequest,
+  kHistory,
+  kCommit,
 };
 constexpr uint8_t kFlagPre = 1;
 constexpr uint8_t kFlagTransfer = 2;
@@ -27,8 +35,8 @@ void put(std::string& out, Number<Tag> number) {
   put_varint(out, number.value);
 }
 
-void encode(std::string& out, const VoteRequest& m) {
-  put_u8(out, kVoteRequest);
+void encode(std::string& out, const VoteRequest& m, Kind kind = kVoteRequest) {
+  put_u8(out, kind);
   put_u8(out, static_cast<uint8_t>((m.pre ? kFlagPre : 0) | (m.transfer ? kFlagTransfer : 0)));
   put(out, m.term);
   put(out, m.last_index);
@@ -42,21 +50,25 @@ void encode(std::string& out, const VoteReply& m) {
   put(out, m.term);
 }
 
-void encode(std::string& out, const AppendRequest& m) {
-  put_u8(out, kAppendRequest);
-  put(out, m.term);
-  put(out, m.prev_index);
-  put(out, m.prev_term);
-  put(out, m.commit);
-  put_varint(out, m.read_seq);
-  put_varint(out, m.entries.size());
-  for (const Entry& entry : m.entries) {
+void put(std::string& out, const std::vector<Entry>& entries) {
+  put_varint(out, entries.size());
+  for (const Entry& entry : entries) {
     put(out, entry.index);
     put(out, entry.term);
     put_u8(out, static_cast<uint8_t>(entry.type));
     put_varint(out, entry.time_ms);
     put_bytes(out, entry.payload.view());
   }
+}
+
+void encode(std::string& out, const AppendRequest& m, Kind kind = kAppendRequest) {
+  put_u8(out, kind);
+  put(out, m.term);
+  put(out, m.prev_index);
+  put(out, m.prev_term);
+  put(out, m.commit);
+  put_varint(out, m.read_seq);
+  put(out, m.entries);
 }
 
 void encode(std::string& out, const AppendReply& m, Kind kind = kAppendReply) {
@@ -99,13 +111,59 @@ void encode(std::string& out, const Readmitted& m) {
   put(out, m.incarnation);
 }
 
+void encode(std::string& out, const Prepare& m) {
+  encode(out, m.claim, kPrepare);
+  put(out, m.from);
+}
+
+void encode(std::string& out, const PromiseReply& m) {
+  put_u8(out, kPromiseReply);
+  put(out, m.term);
+  put(out, m.from);
+  put(out, m.chosen);
+  put(out, m.more);
+  put(out, m.slots);
+}
+
+void encode(std::string& out, const AcceptedAhead& m) {
+  put_u8(out, kAcceptedAhead);
+  put(out, m.term);
+  put(out, m.incarnation);
+  put(out, m.first);
+  put(out, m.last);
+}
+
+void encode(std::string& out, const NewEpoch& m) { encode(out, m.claim, kNewEpoch); }
+
+void encode(std::string& out, const AckEpoch& m) {
+  put_u8(out, kAckEpoch);
+  put(out, m.term);
+  put(out, m.last_index);
+  put(out, m.last_term);
+  put_bytes(out, m.configuration);
+}
+
+void encode(std::string& out, const HistoryRequest& m) {
+  put_u8(out, kHistoryRequest);
+  put(out, m.term);
+  put(out, m.after);
+}
+
+void encode(std::string& out, const History& m) { encode(out, m.part, kHistory); }
+
+void encode(std::string& out, const Commit& m) {
+  put_u8(out, kCommit);
+  put(out, m.term);
+  put(out, m.index);
+}
+
 uint8_t flags(Decoder& in, uint8_t known) {
   const uint8_t value = in.u8();
   if ((value & ~known) != 0) in.fail();
   return value;
 }
 
-Message decode_vote_request(Decoder& in) {
+VoteRequest decode_vote_request(Decoder& in) {
   VoteRequest m;
   const uint8_t f = flags(in, kFlagPre | kFlagTransfer);
   m.pre = (f & kFlagPre) != 0;
@@ -126,25 +184,20 @@ Message decode_vote_reply(Decoder& in) {
   return m;
 }
 
-Message decode_append_request(Decoder& in, const SharedBytes& backing) {
-  AppendRequest m;
-  m.term = in.number<TermTag>();
-  m.prev_index = in.number<LogIndexTag>();
-  m.prev_term = in.number<TermTag>();
-  m.commit = in.number<LogIndexTag>();
-  m.read_seq = in.varint();
+std::vector<Entry> decode_entries(Decoder& in, const SharedBytes& backing) {
+  std::vector<Entry> entries;
   const uint64_t count = in.varint();
   if (count > in.remaining() / kEntryBytesMin) {  // before anything is allocated for it
     in.fail();
-    return m;
+    return entries;
   }
-  m.entries.reserve(count);
+  entries.reserve(count);
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
     Entry entry;
     entry.index = in.number<LogIndexTag>();
     entry.term = in.number<TermTag>();
     const uint8_t type = in.u8();
-    if (type > static_cast<uint8_t>(EntryType::kShape)) in.fail();
+    if (type > static_cast<uint8_t>(EntryType::kAdopted)) in.fail();
     entry.type = static_cast<EntryType>(type);
     entry.time_ms = in.varint();
     const std::string_view payload = in.bytes();
@@ -152,9 +205,37 @@ Message decode_append_request(Decoder& in, const SharedBytes& backing) {
     if (!payload.empty()) {
       entry.payload = backing.slice(static_cast<size_t>(payload.data() - backing.view().data()), payload.size());
     }
-    m.entries.push_back(std::move(entry));
+    entries.push_back(std::move(entry));
   }
+  return entries;
+}
+
+AppendRequest decode_append_request(Decoder& in, const SharedBytes& backing) {
+  AppendRequest m;
+  m.term = in.number<TermTag>();
+  m.prev_index = in.number<LogIndexTag>();
+  m.prev_term = in.number<TermTag>();
+  m.commit = in.number<LogIndexTag>();
+  m.read_seq = in.varint();
+  m.entries = decode_entries(in, backing);
   return m;
+}
+
+// Of Multi-Paxos and ZAB. The fields of a braced list are read in their order.
+std::optional<Message> decode_of_others(uint8_t kind, Decoder& in, const SharedBytes& backing) {
+  const auto term = [&] { return in.number<TermTag>(); };
+  const auto index = [&] { return in.number<LogIndexTag>(); };
+  switch (kind) {
+    case kPrepare: return Prepare{decode_vote_request(in), index()};
+    case kPromiseReply: return PromiseReply{term(), index(), index(), index(), decode_entries(in, backing)};
+    case kAcceptedAhead: return AcceptedAhead{term(), in.number<IncarnationTag>(), index(), index()};
+    case kNewEpoch: return NewEpoch{decode_vote_request(in)};
+    case kAckEpoch: return AckEpoch{term(), index(), term(), std::string(in.bytes())};
+    case kHistoryRequest: return HistoryRequest{term(), index()};
+    case kHistory: return History{decode_append_request(in, backing)};
+    case kCommit: return Commit{term(), index()};
+    default: return std::nullopt;
+  }
 }
 
 AppendReply decode_append_reply(Decoder& in) {
@@ -205,7 +286,7 @@ std::optional<Message> decode_message(const SharedBytes& backing) {
   Decoder in(backing.view());
   if (in.u8() != kVersion) return std::nullopt;
   std::optional<Message> message;
-  switch (in.u8()) {
+  switch (const uint8_t kind = in.u8()) {
     case kVoteRequest: message = decode_vote_request(in); break;
     case kVoteReply: message = decode_vote_reply(in); break;
     case kAppendRequest: message = decode_append_request(in, backing); break;
@@ -215,7 +296,7 @@ std::optional<Message> decode_message(const SharedBytes& backing) {
     case kLostEntries: message = decode_lost_entries(in); break;
     case kReadmission: message = decode_readmission(in); break;
     case kReadmitted: message = decode_readmitted(in); break;
-    default: return std::nullopt;
+    default: message = decode_of_others(kind, in, backing);
   }
   if (!in.ok() || !in.at_end()) return std::nullopt;
   return message;

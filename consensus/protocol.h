@@ -6,11 +6,13 @@
 
 namespace cairn::consensus {
 
-enum class Protocol : uint8_t { kRaft };
+enum class Protocol : uint8_t { kRaft, kMultiPaxos, kZab };
 
 constexpr std::string_view to_string(Protocol protocol) {
   switch (protocol) {
     case Protocol::kRaft: return "raft";
+    case Protocol::kMultiPaxos: return "multipaxos";
+    case Protocol::kZab: return "zab";
   }
   return {};
 }

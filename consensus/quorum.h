@@ -16,10 +16,22 @@ namespace cairn::consensus {
 
 inline constexpr size_t majority(size_t voters) { return voters / 2 + 1; }
 
+// How many voters make a quorum. Flexible Paxos (Howard, Malkhi, Spiegelman 2016): it is enough that every quorum that
+// elects meets every quorum that accepts. Neither is a single voter, so groups of three have majorities.
+struct QuorumRule {
+  uint32_t accept = 0;  // voters that accept an entry; 0: a majority
+  bool electing = false;
+  constexpr size_t of(size_t voters) const {
+    if (accept == 0 || voters < 4) return majority(voters);
+    const size_t accepting = std::clamp<size_t>(accept, 2, voters - 1);
+    return electing ? voters - accepting + 1 : accepting;
+  }
+};
+
 // The largest number that a majority of `voters` reaches: the majority-th largest of value(node). No voters:
 // no limit.
 template <class Value>
-uint64_t majority_value(const std::vector<Member>& voters, Value&& value) {
+uint64_t majority_value(const std::vector<Member>& voters, Value&& value, QuorumRule rule = {}) {
   const size_t n = voters.size();
   if (n == 0) return std::numeric_limits<uint64_t>::max();
   std::array<uint64_t, 9> few;
@@ -35,15 +47,15 @@ uint64_t majority_value(const std::vector<Member>& voters, Value&& value) {
     for (; k > 0 && values[k - 1] < v; --k) values[k] = values[k - 1];
     values[k] = v;
   }
-  return values[majority(n) - 1];
+  return values[rule.of(n) - 1];
 }
 
 // The same for the configuration in force: while it is joint, both majorities must reach the number.
 template <class Value>
-uint64_t quorum_value(const Configuration& configuration, Value&& value) {
-  const uint64_t incoming = majority_value(configuration.voters, value);
+uint64_t quorum_value(const Configuration& configuration, Value&& value, QuorumRule rule = {}) {
+  const uint64_t incoming = majority_value(configuration.voters, value, rule);
   if (!configuration.joint() || CAIRN_PLANTED("joint-one-majority")) return incoming;
-  return std::min(incoming, majority_value(configuration.outgoing, value));
+  return std::min(incoming, majority_value(configuration.outgoing, value, rule));
 }
 
 enum class Ballot : uint8_t { kNone, kYes, kNo };
@@ -51,17 +63,18 @@ enum class VoteResult : uint8_t { kPending, kWon, kLost };
 
 // vote(node) -> Ballot. Lost: the missing ballots could not make a quorum any more.
 template <class Vote>
-VoteResult tally(const Configuration& configuration, Vote&& vote) {
+VoteResult tally(const Configuration& configuration, Vote&& vote, QuorumRule rule = {}) {
   if (configuration.voters.empty()) return VoteResult::kLost;
   // 2 = yes, 1 = not heard, 0 = no: a quorum at 2 has won, a quorum below 1 cannot win.
-  const uint64_t level = quorum_value(configuration, [&](NodeId node) -> uint64_t {
+  const auto worth = [&](NodeId node) -> uint64_t {
     switch (vote(node)) {
       case Ballot::kYes: return 2;
       case Ballot::kNone: return 1;
       case Ballot::kNo: return 0;
     }
     return 0;
-  });
+  };
+  const uint64_t level = quorum_value(configuration, worth, rule);
   return level == 2 ? VoteResult::kWon : level == 1 ? VoteResult::kPending : VoteResult::kLost;
 }
 

@@ -15,6 +15,7 @@
 #include "base/types.h"
 #include "consensus/configuration.h"
 #include "consensus/message.h"
+#include "consensus/protocol.h"
 
 namespace cairn::consensus {
 
@@ -127,7 +128,11 @@ struct CompactOp {
 // The log has lost what was acknowledged, the term and vote among it. Must outlive restarts, until the next
 // HardStateOp.
 struct SuspectOp {};
-using LogOp = std::variant<AppendOp, HardStateOp, CompactOp, SuspectOp>;
+// Multi-Paxos: replaces what the log has at that index, and nothing else. A CompactOp leaves the slots behind it.
+struct PutSlotOp {
+  Entry entry;
+};
+using LogOp = std::variant<AppendOp, HardStateOp, CompactOp, SuspectOp, PutSlotOp>;
 
 struct Envelope {
   NodeId to;
@@ -149,7 +154,7 @@ struct ReadReady {
 struct NeedSnapshot {
   NodeId peer;
   ReplicaId replica;
-};  // our log does not reach back to what the peer needs
+};  // our log does not reach back to what the peer needs. In Multi-Paxos also of a replica that does not lead
 struct ProposalResult {
   bool accepted = false;
   LogIndex index;
@@ -176,6 +181,7 @@ struct Event {
     kMended,
     kFollowerSuspect,  // a follower's log has lost entries that it may have acknowledged
     kFollowerReadmitted,
+    kPhase,  // of Multi-Paxos or ZAB; `detail` says which
   };
   Kind kind;
   Term term;
@@ -241,6 +247,7 @@ struct RaftOptions {
   uint64_t uncommitted_bytes_max = 64u << 20;  // leader refuses proposals above this; a single one may exceed it
   uint32_t transfer_lag_max = 128;             // entries a transfer target may be behind
   uint64_t damaged_bytes_max = 16u << 20;      // payloads that a damaged replica takes before it is mended
+  uint32_t accept_quorum = 0;                  // Multi-Paxos: see QuorumRule. The same on all replicas, for ever
 };
 
 // What recovery read from the log.
@@ -254,6 +261,7 @@ struct RecoveredState {
   bool suspect = false;  // as SuspectOp says: the hard state means nothing, start_configuration may be out of date
   bool damaged = false;  // as Damaged says
   uint64_t time_ms = 0;  // of the newest entry in the state machine: entries are never stamped earlier
+  std::vector<Entry> slots = {};  // of PutSlotOps behind start_index, by index
 };
 
 // One replica of one group. Not thread safe: one driver, one loop.
@@ -292,6 +300,10 @@ class ReplicatedLog {
 
 // `liveness` and `random` outlive the core. `self` is the node the replica lives on.
 std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,
+                                         const RaftOptions& options, const LivenessView& liveness, Random& random,
+                                         Instant now, RecoveredState recovered);
+// The same for any protocol. All replicas of a group have the same one, for ever.
+std::unique_ptr<ReplicatedLog> make_core(Protocol protocol, NodeId self, ReplicaId replica, Incarnation incarnation,
                                          const RaftOptions& options, const LivenessView& liveness, Random& random,
                                          Instant now, RecoveredState recovered);
 

@@ -20,6 +20,8 @@ inline bool only_reads_rows(const CommandCall& call) {
 
 inline Execution execution_of(consensus::Protocol protocol, const CommandCall& call) {
   switch (protocol) {
+    case consensus::Protocol::kMultiPaxos:
+    case consensus::Protocol::kZab:
     case consensus::Protocol::kRaft: return only_reads_rows(call) ? Execution::kOnAnyReplica : Execution::kOnLeader;
   }
   return Execution::kOnLeader;

@@ -133,12 +133,9 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::Rang
   const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
   raft.boot_silence = free_at - std::min(free_at, shard_.now());
   raft.first_candidate = range.id.value;
-  switch (node_.directory.protocol(range.keyspace_id)) {
-    case consensus::Protocol::kRaft:
-      return consensus::make_raft(node_.identity.node, id, node_.identity.incarnation, raft, node_, *shard_.env_.random,
-                                  shard_.now(), std::move(state));
-  }
-  return nullptr;
+  return consensus::make_core(node_.directory.protocol(range.keyspace_id), node_.identity.node, id,
+                              node_.identity.incarnation, raft, node_, *shard_.env_.random, shard_.now(),
+                              std::move(state));
 }
 
 Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,

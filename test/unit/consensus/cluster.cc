@@ -11,6 +11,8 @@ void LogImage::apply(const LogOp& op) {
     CAIRN_ASSERT(append->entry.index > start_index && append->entry.index <= last_index().next());
     entries.resize(append->entry.index.value - start_index.value - 1);
     entries.push_back(append->entry);
+  } else if (const auto* put = std::get_if<PutSlotOp>(&op)) {
+    slots[put->entry.index] = put->entry;
   } else if (const auto* state = std::get_if<HardStateOp>(&op)) {
     hard = state->state;
     suspect = false;
@@ -25,6 +27,7 @@ void LogImage::apply(const LogOp& op) {
       entries.clear();
     }
     start_index = compact->index;
+    slots.erase(slots.begin(), slots.upper_bound(start_index));
     start_term = compact->term;
     start_configuration = compact->configuration;
   }
@@ -52,6 +55,7 @@ void Cluster::boot(Node& node, LogIndex applied) {
   state.start_configuration = *Configuration::decode(node.durable.start_configuration);
   state.entries = node.durable.entries;
   state.applied = applied;
+  for (const auto& [index, slot] : node.durable.slots) state.slots.push_back(slot);
   state.suspect = node.durable.suspect;
   if (!node.machine.empty()) state.time_ms = node.machine.back().time_ms;
   node.random = std::make_unique<SeededRandom>(seed_ * 1000003 + node.id.value * 101 + node.incarnation.value);
@@ -59,7 +63,8 @@ void Cluster::boot(Node& node, LogIndex applied) {
   node.pending.clear();
   node.gated.clear();
   node.durable_seq = {};
-  node.core = make_raft(node.id, {node.id.value * 10}, node.incarnation, options, node.links, *node.random, now, state);
+  node.core = make_core(protocol_, node.id, {node.id.value * 10}, node.incarnation, options, node.links, *node.random,
+                        now, state);
 }
 
 void Cluster::add(NodeId id, const Configuration& start) {
@@ -101,6 +106,7 @@ void Cluster::step(NodeId id, const Input& input) {
     n.machine.push_back(entry);
     n.handed = entry.index;
   }
+  if (n.pending.empty()) n.logged = n.handed;
 }
 
 void Cluster::sync(NodeId id, size_t writes) {
@@ -143,9 +149,10 @@ void Cluster::start(NodeId id) {
   n.running = true;
   n.incarnation = n.incarnation.next();
   // The state machine is flushed only behind the local log: what is applied beyond it was in memory.
-  n.applied = std::min(n.applied, n.durable.last_index());
+  n.applied = std::min(
+      n.applied, protocol_ == Protocol::kRaft ? n.durable.last_index() : std::max(n.logged, n.durable.start_index));
   while (!n.machine.empty() && n.machine.back().index > n.applied) n.machine.pop_back();
-  n.handed = n.applied;
+  n.handed = n.logged = n.applied;
   boot(n, n.applied);
 }
 
@@ -164,18 +171,13 @@ bool Cluster::snapshot(NodeId from, NodeId to) {
   const LogIndex index = source.applied;
   SnapshotInstalled installed;
   installed.index = index;
-  Configuration configuration = *Configuration::decode(source.written.start_configuration);
+  installed.configuration = source.core->configuration_at(index).encode();
   installed.term = source.written.start_term;
-  for (const Entry& entry : source.written.entries) {
+  for (const Entry& entry : source.machine) {
     if (entry.index > index) break;
     installed.term = entry.term;
-    if (entry.type == EntryType::kConfiguration) configuration = *Configuration::decode(entry.payload.view());
+    installed.time_ms = entry.time_ms;
   }
-  installed.configuration = configuration.encode();
-  if (!source.machine.empty())
-    for (const Entry& entry : source.machine) {
-      if (entry.index <= index) installed.time_ms = entry.time_ms;
-    }
   const LogIndex commit = target.core->commit_index();
   const bool newer = index > commit || (target.core->damaged() && index == commit);
   if (newer) {
@@ -277,7 +279,8 @@ std::string describe(const Event& event) {
                                                     {Kind::kDamaged, "damaged"},
                                                     {Kind::kMended, "mended"},
                                                     {Kind::kFollowerSuspect, "a follower is suspect"},
-                                                    {Kind::kFollowerReadmitted, "a follower is readmitted"}};
+                                                    {Kind::kFollowerReadmitted, "a follower is readmitted"},
+                                                    {Kind::kPhase, "phase"}};
   std::string text = names.at(event.kind) + ", term " + std::to_string(event.term.value);
   if (event.node.value > 0) text += ", node " + std::to_string(event.node.value);
   if (event.index.value > 0) text += ", index " + std::to_string(event.index.value);

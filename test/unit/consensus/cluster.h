@@ -32,6 +32,7 @@ struct LogImage {
   Term start_term;
   std::string start_configuration;
   std::vector<Entry> entries;
+  std::map<LogIndex, Entry> slots;
   bool suspect = false;  // what it lost may have been acknowledged
 
   void apply(const LogOp& op);
@@ -60,6 +61,7 @@ struct Node {
   std::vector<GatedMessage> gated;
   std::vector<Entry> machine;  // committed entries handed over, in order
   LogIndex handed;             // index of the last of them, or of the snapshot
+  LogIndex logged;             // `handed` when all writes were last durable
   LogIndex applied;            // told to the core; durable in the state machine
 
   // The log turns out to be damaged when the node starts: it begins anew behind the state machine. Requires: not
@@ -69,10 +71,11 @@ struct Node {
 
 class Cluster {
  public:
-  explicit Cluster(uint64_t seed) : seed_(seed) {}
+  explicit Cluster(uint64_t seed, Protocol protocol = Protocol::kRaft) : seed_(seed), protocol_(protocol) {}
   virtual ~Cluster() = default;
 
   void add(NodeId id, const Configuration& start);
+  Protocol protocol() const { return protocol_; }
   Node& node(NodeId id) { return *nodes.at(id); }
   // Runs one input and carries its output to disk queue and network.
   void step(NodeId id, const Input& input);
@@ -100,6 +103,7 @@ class Cluster {
   void post(Node& from, const Envelope& envelope);
 
   uint64_t seed_;
+  Protocol protocol_;
   Output output_;
 };
 

@@ -10,7 +10,24 @@ namespace {
 
 uint64_t any(SeededRandom& random) { return random.next() >> random.below(64); }
 
+Message of_other_protocols(SeededRandom& random) {
+  const Term term{any(random)};
+  const LogIndex a{any(random)}, b{any(random)};
+  const VoteRequest claim{term, a, {any(random)}, {any(random)}, false, random.below(2) == 0};
+  const std::vector<Entry> slots(random.below(3), {a, term, EntryType::kAdopted, any(random), SharedBytes("p")});
+  const std::array<Message, 8> all{Prepare{claim, b},
+                                   PromiseReply{term, a, b, {any(random)}, slots},
+                                   AcceptedAhead{term, {any(random)}, a, b},
+                                   NewEpoch{claim},
+                                   AckEpoch{term, a, {any(random)}, "c"},
+                                   HistoryRequest{term, a},
+                                   History{{term, a, {any(random)}, b, 0, slots}},
+                                   Commit{term, a}};
+  return all.at(random.below(all.size()));
+}
+
 Message random_message(SeededRandom& random) {
+  if (random.below(2) == 0) return of_other_protocols(random);
   switch (random.below(9)) {
     case 0:
       return VoteRequest{{any(random)}, {any(random)},        {any(random)},

@@ -2,10 +2,10 @@
 #include <catch2/catch.hpp>
 
 #include "base/random.h"
+#include "consensus/leader/log_view.h"
 #include "consensus/lease.h"
 #include "consensus/progress.h"
 #include "consensus/quorum.h"
-#include "consensus/raft/log_view.h"
 #include "consensus/read_queue.h"
 
 using namespace cairn;
@@ -140,7 +140,7 @@ TEST_CASE("reads are released by the round that began after them, in order of ar
 TEST_CASE("the log view finds the last position whose term is small enough") {
   SeededRandom random(4);
   for (int round = 0; round < 500; ++round) {
-    raft::LogView log({random.below(5)}, {1});
+    LogView log({random.below(5)}, {1});
     Term term{1};
     const uint64_t count = random.below(12);
     for (uint64_t i = 0; i < count; ++i) {
@@ -157,7 +157,7 @@ TEST_CASE("the log view finds the last position whose term is small enough") {
     REQUIRE(log.last_at_most(index, limit) == expected);
     if (count > 3) {
       // Of the two oldest entries one may go; places and terms stay.
-      raft::LogView released = log;
+      LogView released = log;
       released.release({log.start_index().value + 1}, 0);
       CHECK((released.held_from() == LogIndex{log.start_index().value + 2} && released.bytes() == 2 * (count - 1)));
       released.release(log.last_index(), 4);

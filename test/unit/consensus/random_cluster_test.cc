@@ -27,11 +27,13 @@ struct Support {
 
 class World final : public Cluster {
  public:
-  World(uint64_t seed, bool reconfigure) : Cluster(seed), random_(seed), reconfigure_(reconfigure) {
+  World(Protocol protocol, uint64_t seed, bool reconfigure)
+      : Cluster(seed, protocol), random_(seed), reconfigure_(reconfigure) {
     options.boot_silence = kPromise;
     options.inflight_messages_max = 1 + static_cast<uint32_t>(random_.below(8));
     options.message_bytes_max = 64 + random_.below(400);
     if (random_.below(2) == 0) options.held_bytes_max = random_.below(200);
+    options.accept_quorum = std::array{0u, 2u, 4u}.at(seed % 3);
     rots_ = random_.below(2) == 0;
     loss_ = random_.below(3) == 0 ? 0.0 : 0.02 + 0.01 * static_cast<double>(random_.below(15));
     Configuration start;
@@ -144,6 +146,8 @@ class World final : public Cluster {
         const auto before = committed_.find(entry.index.prev());
         REQUIRE(before != committed_.end());
         REQUIRE(before->second.time_ms <= entry.time_ms);
+        // Primary order: effects are computed on top of the entry before.
+        if (entry.type == EntryType::kData) REQUIRE(before->second.term == entry.term);
       }
     }
     for (const ReadReady& read : out.reads) {
@@ -242,7 +246,9 @@ class World final : public Cluster {
     // What a life has sent does not arrive once its successor is heard: connections end with it. Only for votes does it
     // matter, which do not say from which life they are.
     std::erase_if(network, [&](const Packet& packet) {
-      return packet.from == id && std::holds_alternative<VoteReply>(packet.message);
+      return packet.from == id &&
+             (std::holds_alternative<VoteReply>(packet.message) ||
+              std::holds_alternative<PromiseReply>(packet.message) || std::holds_alternative<AckEpoch>(packet.message));
     });
   }
 
@@ -357,11 +363,10 @@ class World final : public Cluster {
   // Leader completeness: whoever comes to lead has every entry that was ever committed.
   void check_new_leader() {
     if (new_leader_.value == 0) return;
-    const LogImage& log = node(new_leader_).written;
-    new_leader_ = {};
+    const ReplicatedLog& log = *node(std::exchange(new_leader_, {})).core;
     for (const auto& [index, entry] : committed_) {
-      if (index <= log.start_index) continue;
-      const Entry* own = log.find(index);
+      if (index < log.held_from()) continue;
+      const Entry* own = log.held_entry(index);
       REQUIRE(own != nullptr);
       REQUIRE(*own == entry);
     }
@@ -417,9 +422,9 @@ class World final : public Cluster {
   std::vector<std::pair<NodeId, NodeId>> wanted_;
 };
 
-void live(uint64_t seed, bool reconfigure, uint64_t* totals) {
-  INFO("seed " << seed << (reconfigure ? " with" : " without") << " membership changes");
-  World world(seed, reconfigure);
+void live(Protocol protocol, uint64_t seed, bool reconfigure, uint64_t* totals) {
+  INFO(to_string(protocol) << ", seed " << seed << (reconfigure ? " with" : " without") << " membership changes");
+  World world(protocol, seed, reconfigure);
   world.run(6000, false);
   world.heal();
   const size_t before = world.committed();
@@ -441,13 +446,14 @@ void live(uint64_t seed, bool reconfigure, uint64_t* totals) {
 
 }  // namespace
 
-TEST_CASE("random lives of a group keep the safety properties of Raft, and go on after healing") {
+TEST_CASE("random lives of a group keep the safety properties of a log, and go on after healing") {
+  const Protocol protocol = GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab);
   const char* from = std::getenv("CAIRN_SEED");
   const char* count = std::getenv("CAIRN_SEEDS");
   const uint64_t first = from != nullptr ? std::strtoull(from, nullptr, 10) : 1;
   const uint64_t seeds = count != nullptr ? std::strtoull(count, nullptr, 10) : 600;
   uint64_t totals[7] = {};
-  for (uint64_t seed = first; seed < first + seeds; ++seed) live(seed, seed % 2 == 0, totals);
+  for (uint64_t seed = first; seed < first + seeds; ++seed) live(protocol, seed, seed % 2 == 0, totals);
   INFO("entries " << totals[0] << " leaders " << totals[1] << " served " << totals[2] << " reads " << totals[3]
                   << " snapshots " << totals[4] << " changes " << totals[5] << " readmitted " << totals[6]);
   if (std::getenv("CAIRN_VERBOSE") != nullptr) {

@@ -3,14 +3,14 @@
 #include <algorithm>
 
 #include "base/plant.h"
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
 // ---- leader ----
 
 // Sorts out what an answer is worth. False: nothing.
-bool Raft::heed(Progress& peer, const AppendReply& reply, bool suspect) {
+bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
   if (reply.incarnation < peer.life) return false;
   const bool new_life = reply.incarnation > peer.life;
   if (suspect) {
@@ -33,7 +33,7 @@ bool Raft::heed(Progress& peer, const AppendReply& reply, bool suspect) {
   return true;
 }
 
-void Raft::distrust(Progress& peer, Incarnation life, bool own_word) {
+void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
   if (!peer.suspect) {
     event(Event::Kind::kFollowerSuspect, peer.member.node, peer.match,
           own_word ? "its log is damaged" : "entries are gone that it had acknowledged");
@@ -46,7 +46,7 @@ void Raft::distrust(Progress& peer, Incarnation life, bool own_word) {
   if (peer.state != Progress::State::kSnapshot) peer.to_probe(peer.next);
 }
 
-void Raft::trust(Progress& peer) {
+void LeaderLog::trust(Progress& peer) {
   peer.trust(++as_leader()->round);
   event(Event::Kind::kFollowerReadmitted, peer.member.node, peer.match);
   out_->status_changed = true;
@@ -54,11 +54,11 @@ void Raft::trust(Progress& peer) {
 }
 
 // Along with whatever is sent to it, until it says itself that it is suspect.
-void Raft::tell_lost(const Progress& peer) {
+void LeaderLog::tell_lost(const Progress& peer) {
   if (peer.suspect && !peer.says_so) send(peer.member.node, LostEntries{hard_.term, peer.life, peer.wanted});
 }
 
-void Raft::readmit_followers() {
+void LeaderLog::readmit_followers() {
   Leader& lead = *as_leader();
   const auto waits = [](const Progress& peer) { return peer.suspect && peer.says_so; };
   if (std::none_of(lead.peers.begin(), lead.peers.end(), waits)) return;
@@ -82,7 +82,7 @@ void Raft::readmit_followers() {
 }
 
 // Its former lives are over. What they had a part in is committed by now, or has another voter in a later term.
-void Raft::begin_readmission(Progress& peer) {
+void LeaderLog::begin_readmission(Progress& peer) {
   Leader& lead = *as_leader();
   peer.wanted = CAIRN_PLANTED("readmitted-at-once") ? LogIndex{} : commit_;
   peer.settled_round = ++lead.round;
@@ -95,20 +95,20 @@ void Raft::begin_readmission(Progress& peer) {
 
 // Every other voter was still in this term after the follower's former lives had ended, and no majority consists of
 // voters that have forgotten something.
-bool Raft::forgotten_is_harmless(const Progress& peer) {
+bool LeaderLog::forgotten_is_harmless(const Progress& peer) {
   if (CAIRN_PLANTED("readmitted-at-once")) return true;
   const Leader& lead = *as_leader();
   for (const Progress& other : lead.peers) {
     if (&other == &peer || !deciders().is_voter(other.member.node)) continue;
     if (other.round_acked < peer.settled_round) return false;
   }
-  return 0 == quorum_value(deciders(), [&](NodeId node) -> uint64_t {
+  return 0 == accepted_value([&](NodeId node) -> uint64_t {
            const Progress* voter = progress_of(node);
            return voter != nullptr && voter->suspect ? 1 : 0;
          });
 }
 
-void Raft::on_readmitted(NodeId from, const Readmitted& message) {
+void LeaderLog::on_readmitted(NodeId from, const Readmitted& message) {
   if (message.term > hard_.term) return become_follower(message.term, {});
   Progress* peer = progress_of(from);
   if (peer == nullptr || message.term < hard_.term || !peer->suspect || message.incarnation != peer->life) return;
@@ -118,13 +118,13 @@ void Raft::on_readmitted(NodeId from, const Readmitted& message) {
 
 // ---- follower ----
 
-void Raft::on_lost_entries(NodeId from, const LostEntries& message) {
+void LeaderLog::on_lost_entries(NodeId from, const LostEntries& message) {
   if (message.term != hard_.term || leader() != from || message.incarnation != incarnation_) return;
   if (message.term == readmitted_in_) return;  // late: said before
   on_suspect("entries up to " + std::to_string(message.index.value) + " are gone that it had acknowledged");
 }
 
-void Raft::on_readmission(NodeId from, const Readmission& message) {
+void LeaderLog::on_readmission(NodeId from, const Readmission& message) {
   if (message.term != hard_.term || leader() != from || message.incarnation != incarnation_) return;
   if (suspect_) {
     auto configuration = Configuration::decode(message.configuration);
@@ -149,4 +149,4 @@ void Raft::on_readmission(NodeId from, const Readmission& message) {
   send_gated(from, Readmitted{hard_.term, incarnation_});
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

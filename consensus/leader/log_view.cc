@@ -1,10 +1,10 @@
-#include "consensus/raft/log_view.h"
+#include "consensus/leader/log_view.h"
 
 #include <algorithm>
 
 #include "base/assert.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
 std::optional<Term> LogView::term_at(LogIndex index) const {
   if (index == start_index_) return start_term_;
@@ -63,4 +63,4 @@ LogIndex LogView::last_at_most(LogIndex index, Term term) const {
   return {start_index_.value + static_cast<uint64_t>(after - begin)};
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

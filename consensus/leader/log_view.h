@@ -8,7 +8,7 @@
 #include "base/types.h"
 #include "consensus/message.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
 class LogView {
  public:
@@ -53,4 +53,4 @@ class LogView {
   uint64_t bytes_ = 0;
 };
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

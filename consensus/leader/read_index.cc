@@ -1,11 +1,11 @@
 // Linearizable reads without a lease: thesis 6.4.
 #include <algorithm>
 
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
-void Raft::on_read(uint64_t id) {
+void LeaderLog::on_read(uint64_t id) {
   Leader* lead = as_leader();
   if (lead == nullptr || suspect_) {
     out_->reads.push_back({id, {}, false});
@@ -22,7 +22,7 @@ void Raft::on_read(uint64_t id) {
   if (!round_under_way) begin_round();
 }
 
-void Raft::begin_round() {
+void LeaderLog::begin_round() {
   Leader& lead = *as_leader();
   ++lead.round;
   lead.reads.begin(lead.round);
@@ -31,10 +31,10 @@ void Raft::begin_round() {
   }
 }
 
-void Raft::release_reads() {
+void LeaderLog::release_reads() {
   Leader& lead = *as_leader();
   if (lead.reads.empty() || commit_ < lead.noop) return;
-  const uint64_t confirmed = quorum_value(deciders(), [&](NodeId node) -> uint64_t {
+  const uint64_t confirmed = accepted_value([&](NodeId node) -> uint64_t {
     if (node == self_) return lead.round;
     const Progress* peer = progress_of(node);
     return peer == nullptr || peer->suspect ? 0 : peer->round_acked;
@@ -47,4 +47,4 @@ void Raft::release_reads() {
   }
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

@@ -9,7 +9,7 @@
 #include "consensus/quorum.h"
 #include "consensus/read_queue.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
 struct Follower {
   NodeId leader;            // 0 = unknown
@@ -55,4 +55,4 @@ struct Handover {
   Instant at = kNever;
 };
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

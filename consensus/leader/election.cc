@@ -3,22 +3,22 @@
 #include <algorithm>
 
 #include "base/assert.h"
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
-Duration Raft::election_wait() { return options_.election_timeout + random_.below(options_.election_timeout + 1); }
+Duration LeaderLog::election_wait() { return options_.election_timeout + random_.below(options_.election_timeout + 1); }
 
 // A voter that an uncommitted change removes still campaigns, without counting itself: it may be the only one
 // whose log can win and so complete the change (thesis 4.2.2).
-bool Raft::may_campaign() const {
+bool LeaderLog::may_campaign() const {
   if (suspect_ || damaged_) return false;
   if (self_is_voter()) return true;
   return configurations_.size() > 1 && configuration_index() > commit_ &&
          configurations_[configurations_.size() - 2].second.is_voter(self_);
 }
 
-bool Raft::promise_holds() const {
+bool LeaderLog::promise_holds() const {
   if (promise_.node.value == 0) return false;
   const PeerLiveness& peer = liveness_.peer(promise_.node);
   return peer.granted == promise_.epoch && peer.incarnation == promise_.incarnation;
@@ -26,7 +26,7 @@ bool Raft::promise_holds() const {
 
 // True if electing `asking` could go against a leader that this replica still supports. The supported node
 // itself may ask: it does not lead any more.
-bool Raft::follows_live_leader(NodeId asking) const {
+bool LeaderLog::follows_live_leader(NodeId asking) const {
   if (as_leader()) return true;
   if (CAIRN_PLANTED("vote-while-supporting")) return false;
   if (promise_.node != asking && promise_holds()) return true;
@@ -35,7 +35,7 @@ bool Raft::follows_live_leader(NodeId asking) const {
          may_campaign();
 }
 
-void Raft::become_follower(Term term, NodeId leader, std::string reason) {
+void LeaderLog::become_follower(Term term, NodeId leader, std::string reason) {
   CAIRN_ASSERT_MSG(term >= hard_.term, "term went back");
   const Term before_term = hard_.term;
   const NodeId before_leader = this->leader();
@@ -51,17 +51,18 @@ void Raft::become_follower(Term term, NodeId leader, std::string reason) {
     event(Event::Kind::kSteppedDown, leader, {}, std::move(reason));
   }
   role_ = Follower{leader, leader.value == 0 ? Incarnation{} : liveness_.peer(leader).incarnation, false};
+  if (before_role != Role::kFollower) role_left();
   if (term > before_term || leader.value != 0) handover_ = {};
   election_deadline_ = may_campaign() ? std::max(silent_until_, now_ + election_wait()) : kNever;
   if (before_role != Role::kFollower || leader != before_leader) event(Event::Kind::kBecameFollower, leader);
   if (before_role != Role::kFollower || term != before_term || leader != before_leader) out_->status_changed = true;
 }
 
-void Raft::step_down(std::string reason) { become_follower(hard_.term, {}, std::move(reason)); }
+void LeaderLog::step_down(std::string reason) { become_follower(hard_.term, {}, std::move(reason)); }
 
 // The links have withdrawn support from the leader's node: one after the other in the order of the voters, so
 // that votes do not split. Each group begins with another one, so that the leaders of a dead node are spread.
-void Raft::leader_lost() {
+void LeaderLog::leader_lost() {
   auto& follower = std::get<Follower>(role_);
   follower.lost = true;
   if (!may_campaign()) return;
@@ -77,13 +78,13 @@ void Raft::leader_lost() {
 }
 
 // A follower that has missed the change would sleep, and refuse its vote, as long as that node lives.
-void Raft::on_removed(NodeId node) {
+void LeaderLog::on_removed(NodeId node) {
   if (promise_.node == node) promise_ = {};
   const auto* follower = std::get_if<Follower>(&role_);
   if (follower != nullptr && follower->leader == node) become_follower(hard_.term, {});
 }
 
-void Raft::on_campaign() {
+void LeaderLog::on_campaign() {
   if (as_leader() || !may_campaign()) return;
   if (promise_.node != self_ && promise_holds()) {
     event(Event::Kind::kVoteRefused, self_, {}, "supports another leader");
@@ -92,7 +93,8 @@ void Raft::on_campaign() {
   campaign(false);
 }
 
-void Raft::campaign(bool transfer) {
+void LeaderLog::campaign(bool transfer) {
+  if (role() == Role::kCandidate) role_left();
   if (!may_campaign()) {
     election_deadline_ = kNever;
     return;
@@ -104,7 +106,7 @@ void Raft::campaign(bool transfer) {
   start_ballot(!transfer, transfer);
 }
 
-void Raft::start_ballot(bool pre, bool transfer) {
+void LeaderLog::start_ballot(bool pre, bool transfer) {
   election_deadline_ = now_ + election_wait();
   // A vote for oneself would break a promise like any other vote. A pre-vote asks only.
   if (!pre && !transfer && promise_.node != self_ && promise_holds()) return;
@@ -121,7 +123,7 @@ void Raft::start_ballot(bool pre, bool transfer) {
     request.term = hard_.term.next();
     event(Event::Kind::kBecamePreCandidate);
   } else {
-    hard_.term = hard_.term.next();
+    hard_.term = next_term();
     hard_.voted_for = self_;
     hard_.voted_incarnation = incarnation_;
     save_hard_state(true);
@@ -129,42 +131,55 @@ void Raft::start_ballot(bool pre, bool transfer) {
     request.term = hard_.term;
     event(Event::Kind::kBecameCandidate);
   }
-  for (const Member& member : configuration().members()) {
-    if (member.node != self_ && configuration().is_voter(member.node)) send(member.node, request);
+  if (pre) {
+    send_to_voters(request);
+    ask_promised();
+  } else {
+    ask_for_term(request);
   }
-  if (pre) ask_promised();
   check_ballots();
+}
+
+void LeaderLog::send_to_voters(const Message& message) {
+  for (const Member& member : configuration().members()) {
+    if (member.node != self_ && configuration().is_voter(member.node)) send(member.node, message);
+  }
 }
 
 // Does the node this replica is bound to still lead? A pre-vote for a term it has is always refused with the
 // term it is in: a newer one ends the promise. A leader sends an append along.
-void Raft::ask_promised() {
+void LeaderLog::ask_promised() {
   if (promise_.node.value == 0 || !promise_holds()) return;
   send(promise_.node, VoteRequest{promise_.term, log_.last_index(), log_.last_term(), incarnation_, true, false});
 }
 
-void Raft::check_ballots() {
-  auto* candidate = std::get_if<Candidate>(&role_);
-  if (candidate == nullptr) return;
-  const VoteResult result = tally(deciders(), [&](NodeId node) {
+VoteResult LeaderLog::ballots_say() const {
+  const auto ballot_of = [this](NodeId node) {
     if (node == self_) return Ballot::kYes;
-    for (const auto& [voter, ballot] : candidate->ballots) {
+    for (const auto& [voter, ballot] : std::get<Candidate>(role_).ballots) {
       if (voter == node) return ballot;
     }
     return Ballot::kNone;
-  });
+  };
+  return tally(deciders(), ballot_of, electing_);
+}
+
+void LeaderLog::check_ballots() {
+  auto* candidate = std::get_if<Candidate>(&role_);
+  if (candidate == nullptr) return;
+  const VoteResult result = ballots_say();
   if (result == VoteResult::kLost) {
     become_follower(hard_.term, {});
   } else if (result == VoteResult::kWon) {
     if (candidate->pre) {
       start_ballot(false, false);
     } else if (durable_ >= candidate->own_vote) {
-      become_leader();
+      elected();
     }
   }
 }
 
-void Raft::become_leader() {
+void LeaderLog::become_leader() {
   event(Event::Kind::kBecameLeader);
   out_->status_changed = true;
   election_deadline_ = kNever;
@@ -185,57 +200,72 @@ void Raft::become_leader() {
   maybe_commit();
 }
 
-void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
-  auto refuse = [&](std::string why) {
-    event(Event::Kind::kVoteRefused, from, request.last_index, std::move(why));
-    send(from, VoteReply{hard_.term, request.pre, false});
-  };
-  if (request.term < hard_.term) return refuse("old term");
-  if (suspect_) return refuse("own storage is damaged");
-  if (in_boot_silence()) return refuse("silent after start");
-  if (!request.transfer && follows_live_leader(from)) {
-    refuse("supports another leader");
+// 5.4.1: the last term decides, then the length.
+bool LeaderLog::may_win(const VoteRequest& claim) const {
+  return std::pair(claim.last_term, claim.last_index) >= std::pair(log_.last_term(), log_.last_index()) ||
+         CAIRN_PLANTED("stale-log-elected");
+}
+
+void LeaderLog::refuse_vote(NodeId to, const VoteRequest& claim, std::string why) {
+  event(Event::Kind::kVoteRefused, to, claim.last_index, std::move(why));
+  send(to, VoteReply{hard_.term, claim.pre, false});
+}
+
+// False: it is refused, whatever its log is.
+bool LeaderLog::hears_candidate(NodeId from, const VoteRequest& claim) {
+  if (claim.term < hard_.term) {
+    refuse_vote(from, claim, "old term");
+  } else if (suspect_) {
+    refuse_vote(from, claim, "own storage is damaged");
+  } else if (in_boot_silence()) {
+    refuse_vote(from, claim, "silent after start");
+  } else if (!claim.transfer && follows_live_leader(from)) {
+    refuse_vote(from, claim, "supports another leader");
     // It has missed who leads; an append tells it, and if its term is newer its answer tells us.
-    if (Leader* lead = as_leader(); lead != nullptr) {
+    if (as_leader() != nullptr) {
       if (Progress* peer = progress_of(from)) send_round(*peer);
     } else if (promise_.node != from) {
       ask_promised();
     }
-    return;
+  } else {
+    return true;
   }
-  if (request.pre) {
-    if (request.term <= hard_.term) return refuse("old term");
-    const bool newer_log =
-        std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());
-    if (!newer_log && !CAIRN_PLANTED("stale-log-elected")) return refuse("stale log");
-    send(from, VoteReply{request.term, true, true});
-    return;
-  }
-  if (request.term > hard_.term) become_follower(request.term, {});
-  const bool same = hard_.voted_for == from && hard_.voted_incarnation == request.incarnation;
+  return false;
+}
+
+void LeaderLog::on_pre_vote(NodeId from, const VoteRequest& claim) {
+  if (!hears_candidate(from, claim)) return;
+  if (claim.term <= hard_.term) return refuse_vote(from, claim, "old term");
+  if (may_win(claim)) return send(from, VoteReply{claim.term, true, true});
+  refuse_vote(from, claim, "stale log");
+  lags(from);
+}
+
+// To one candidate only. True: it has it, and may be told so once that is durable. False: it is refused. `fit`: as
+// far as its log goes.
+bool LeaderLog::give_term(NodeId from, const VoteRequest& claim, bool fit) {
+  if (!hears_candidate(from, claim)) return false;
+  if (claim.term > hard_.term) become_follower(claim.term, {});
+  const bool same = hard_.voted_for == from && hard_.voted_incarnation == claim.incarnation;
   const bool free = hard_.voted_for.value == 0 && leader().value == 0;
-  if (!same && !free && !CAIRN_PLANTED("vote-twice")) return refuse("voted for another");
-  // 5.4.1: the last term decides, then the length.
-  const bool up_to_date =
-      std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());
-  if (!up_to_date && !CAIRN_PLANTED("stale-log-elected")) return refuse("stale log");
+  const bool taken = !same && !free && !CAIRN_PLANTED("vote-twice");
+  if (taken || !fit) {
+    refuse_vote(from, claim, taken ? "voted for another" : "stale log");
+    return false;
+  }
   if (!same) {
     hard_.voted_for = from;
-    hard_.voted_incarnation = request.incarnation;
+    hard_.voted_incarnation = claim.incarnation;
     save_hard_state(true);
   }
   if (std::holds_alternative<Follower>(role_)) {
     election_deadline_ = may_campaign() ? std::max(silent_until_, now_ + election_wait()) : kNever;
   }
-  event(Event::Kind::kVoteGranted, from, request.last_index);
-  if (CAIRN_PLANTED("vote-before-sync")) {
-    send(from, VoteReply{hard_.term, false, true});
-  } else {
-    send_gated(from, VoteReply{hard_.term, false, true});
-  }
+  event(Event::Kind::kVoteGranted, from, claim.last_index);
+  return true;
 }
 
-void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
+void LeaderLog::on_vote_reply(NodeId from, const VoteReply& reply) {
   auto* candidate = std::get_if<Candidate>(&role_);
   const bool pre_grant = reply.pre && reply.granted;
   if (!pre_grant && reply.term > hard_.term) {
@@ -245,8 +275,11 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   if (candidate == nullptr || reply.pre != candidate->pre) return;
   if (reply.granted && reply.term != (reply.pre ? hard_.term.next() : hard_.term)) return;
   if (!reply.granted && reply.term != hard_.term && !reply.pre) return;
-  if (!configuration().is_voter(from)) return;
-  const Ballot ballot = reply.granted ? Ballot::kYes : Ballot::kNo;
+  if (configuration().is_voter(from)) count_ballot(from, reply.granted ? Ballot::kYes : Ballot::kNo);
+}
+
+void LeaderLog::count_ballot(NodeId from, Ballot ballot) {
+  auto* candidate = &std::get<Candidate>(role_);
   for (auto& [voter, known] : candidate->ballots) {
     if (voter != from) continue;
     if (known == Ballot::kYes) return;  // a vote is not taken back
@@ -258,7 +291,7 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   check_ballots();
 }
 
-void Raft::on_timeout_now(NodeId from, const TimeoutNow& message) {
+void LeaderLog::on_timeout_now(NodeId from, const TimeoutNow& message) {
   if (message.term < hard_.term) {
     send(from, VoteReply{hard_.term, false, false});  // an old leader that hands over learns that it is done
     return;
@@ -271,7 +304,7 @@ void Raft::on_timeout_now(NodeId from, const TimeoutNow& message) {
 }
 
 // Leaving without a successor: the followers sleep as long as this node lives, so one of them must be woken.
-void Raft::hand_over() {
+void LeaderLog::hand_over() {
   std::vector<std::pair<LogIndex, NodeId>> order;
   for (const Member& member : configuration().voters) {
     const Progress* peer = as_leader() ? progress_of(member.node) : nullptr;
@@ -284,7 +317,7 @@ void Raft::hand_over() {
   send_handover();
 }
 
-void Raft::send_handover() {
+void LeaderLog::send_handover() {
   if (handover_.targets.empty()) {
     handover_.at = kNever;
     return;
@@ -294,4 +327,4 @@ void Raft::send_handover() {
   handover_.at = now_ + options_.retry_interval;
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

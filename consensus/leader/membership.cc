@@ -2,9 +2,9 @@
 // effect when its entry is appended.
 #include <algorithm>
 
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 namespace {
 
 bool acceptable(const std::vector<Member>& members) {
@@ -21,7 +21,7 @@ bool contains(const std::vector<Member>& members, NodeId node) {
 
 }  // namespace
 
-void Raft::on_change_config(const ChangeConfig& wanted) {
+void LeaderLog::on_change_config(const ChangeConfig& wanted) {
   ProposalResult& result = out_->proposed.emplace();
   Leader* lead = as_leader();
   // One change at a time, and only by a leader that has committed in its own term: then no majority of an
@@ -48,13 +48,15 @@ void Raft::on_change_config(const ChangeConfig& wanted) {
     const Progress* peer = progress_of(node);
     return peer != nullptr && peer->suspect ? 0 : 1;
   };
-  if (majority_value(next.voters, counts) == 0 || majority_value(configuration().voters, counts) == 0) return;
+  if (majority_value(next.voters, counts, accepting_) == 0 ||
+      majority_value(configuration().voters, counts, accepting_) == 0)
+    return;
   if (next.voters != configuration().voters) next.outgoing = configuration().voters;
   append_configuration(std::move(next));
   result = {true, log_.last_index(), hard_.term};
 }
 
-void Raft::append_configuration(Configuration next) {
+void LeaderLog::append_configuration(Configuration next) {
   SharedBytes payload(next.encode());
   const LogIndex index = log_.last_index().next();
   configurations_.emplace_back(index, std::move(next));
@@ -65,13 +67,13 @@ void Raft::append_configuration(Configuration next) {
   if (!lead.reads.empty()) begin_round();
 }
 
-void Raft::find_survivors() {
+void LeaderLog::find_survivors() {
   survivors_.reset();
   const auto lost = [this](const Member& member) { return liveness_.given_up(member.node); };
   for (const auto half : {&Configuration::voters, &Configuration::outgoing}) {
     const std::vector<Member>& voters = configuration().*half;
-    if (voters.empty() ||
-        voters.size() - static_cast<size_t>(std::ranges::count_if(voters, lost)) >= majority(voters.size()))
+    if (voters.empty() || voters.size() - static_cast<size_t>(std::ranges::count_if(voters, lost)) >=
+                              std::max(accepting_.of(voters.size()), electing_.of(voters.size())))
       continue;
     if (!survivors_) survivors_ = std::make_unique<Configuration>(configuration());
     std::erase_if((*survivors_).*half, lost);
@@ -79,7 +81,7 @@ void Raft::find_survivors() {
   if (survivors_ && survivors_->voters.empty()) survivors_->voters = std::exchange(survivors_->outgoing, {});
 }
 
-void Raft::configuration_changed() {
+void LeaderLog::configuration_changed() {
   find_survivors();
   out_->status_changed = true;
   const Configuration& now = configuration();
@@ -105,7 +107,7 @@ void Raft::configuration_changed() {
 }
 
 // Whoever leads when the joint configuration is committed ends it; nobody has to ask.
-void Raft::leave_joint_if_due() {
+void LeaderLog::leave_joint_if_due() {
   const Leader& lead = *as_leader();
   if (!configuration().joint() || configuration_index() > commit_ || commit_ < lead.noop) return;
   Configuration next = configuration();
@@ -113,7 +115,7 @@ void Raft::leave_joint_if_due() {
   append_configuration(std::move(next));
 }
 
-Configuration Raft::configuration_at(LogIndex index) const {
+Configuration LeaderLog::configuration_at(LogIndex index) const {
   Configuration found = configurations_.front().second;
   for (const auto& [at, configuration] : configurations_) {
     if (at <= index) found = configuration;
@@ -121,4 +123,4 @@ Configuration Raft::configuration_at(LogIndex index) const {
   return found;
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

@@ -3,15 +3,15 @@
 #include <algorithm>
 
 #include "base/assert.h"
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 namespace {
 constexpr uint64_t kEntryOverhead = 32;           // bytes counted per entry beside its payload
 constexpr uint64_t kUnreachableRetryFactor = 10;  // a dead peer is asked this much less often
 }  // namespace
 
-Progress* Raft::progress_of(NodeId node) {
+Progress* LeaderLog::progress_of(NodeId node) {
   Leader* lead = as_leader();
   if (lead == nullptr) return nullptr;
   for (Progress& peer : lead->peers) {
@@ -22,20 +22,20 @@ Progress* Raft::progress_of(NodeId node) {
 
 // ---- proposals ----
 
-bool Raft::has_room(uint64_t payload_bytes) const {
+bool LeaderLog::has_room(uint64_t payload_bytes) const {
   const Leader* lead = as_leader();
   return lead == nullptr || lead->uncommitted_bytes == 0 ||
          lead->uncommitted_bytes + payload_bytes <= options_.uncommitted_bytes_max;
 }
 
-void Raft::on_propose(const Proposal& proposal) {
+void LeaderLog::on_propose(const Proposal& proposal) {
   ProposalResult& result = out_->proposed.emplace();
   if (!may_propose() || proposal.type == EntryType::kConfiguration || !has_room(proposal.payload.size())) return;
   const LogIndex index = append_own(proposal.type, std::max(proposal.time_ms, last_time_ms_), proposal.payload);
   result = {true, index, hard_.term};
 }
 
-LogIndex Raft::append_own(EntryType type, uint64_t time_ms, SharedBytes payload) {
+LogIndex LeaderLog::append_own(EntryType type, uint64_t time_ms, SharedBytes payload) {
   Entry entry;
   entry.index = log_.last_index().next();
   entry.term = hard_.term;
@@ -51,12 +51,12 @@ LogIndex Raft::append_own(EntryType type, uint64_t time_ms, SharedBytes payload)
 
 // ---- sending ----
 
-void Raft::broadcast() {
+void LeaderLog::broadcast() {
   for (Progress& peer : as_leader()->peers) replicate(peer);
 }
 
 // Sends what the peer's state allows. Leaves before our own sync: the leader counts itself only when durable.
-void Raft::replicate(Progress& peer) {
+void LeaderLog::replicate(Progress& peer) {
   switch (peer.state) {
     case Progress::State::kSnapshot: return;
     case Progress::State::kProbe:
@@ -73,7 +73,7 @@ void Raft::replicate(Progress& peer) {
   }
 }
 
-void Raft::send_entries(Progress& peer) {
+void LeaderLog::send_entries(Progress& peer) {
   if (peer.next < log_.held_from()) return ask_snapshot(peer);
   const bool pipelined = peer.state == Progress::State::kReplicate;
   AppendRequest request;
@@ -88,11 +88,12 @@ void Raft::send_entries(Progress& peer) {
   uint64_t bytes = 0;
   LogIndex index = peer.next;
   for (; index <= log_.last_index(); index = index.next()) {
-    const uint64_t size = log_.at(index).payload.size() + kEntryOverhead;
+    Entry entry = outgoing(index);
+    const uint64_t size = entry.payload.size() + kEntryOverhead;
     const bool alone = index == peer.next && (!pipelined || peer.inflight.empty());  // an oversized entry goes alone
     if (bytes + size > limit && !alone) break;
     bytes += size;
-    request.entries.push_back(log_.at(index));
+    request.entries.push_back(std::move(entry));
   }
   if (pipelined) {
     if (request.entries.empty()) return;
@@ -106,7 +107,7 @@ void Raft::send_entries(Progress& peer) {
   arm_retry(peer);
 }
 
-void Raft::send_empty(Progress& peer) {
+void LeaderLog::send_empty(Progress& peer) {
   AppendRequest request;
   request.term = hard_.term;
   request.prev_index = std::max(peer.next.prev(), log_.start_index());
@@ -119,20 +120,20 @@ void Raft::send_empty(Progress& peer) {
 }
 
 // An empty append whose answer is waited for.
-void Raft::send_round(Progress& peer) {
+void LeaderLog::send_round(Progress& peer) {
   ++as_leader()->round;
   send_new_round(peer);
 }
 
 // The first message of the present round. Only such a one counts as telling the commit index: any other may be lost
 // while an older one is answered in its place.
-void Raft::send_new_round(Progress& peer) {
+void LeaderLog::send_new_round(Progress& peer) {
   peer.round_wanted = as_leader()->round;
   peer.told_commit = std::min(commit_, peer.next.prev());
   send_empty(peer);
 }
 
-void Raft::ask_snapshot(Progress& peer) {
+void LeaderLog::ask_snapshot(Progress& peer) {
   peer.state = Progress::State::kSnapshot;
   peer.inflight.clear();
   peer.probing = false;
@@ -142,7 +143,7 @@ void Raft::ask_snapshot(Progress& peer) {
   event(Event::Kind::kSnapshotNeeded, peer.member.node, log_.held_from());
 }
 
-void Raft::arm_retry(Progress& peer) {
+void LeaderLog::arm_retry(Progress& peer) {
   if (!peer.unanswered()) {
     peer.retry_at = kNever;
   } else if (peer.retry_at == kNever) {
@@ -154,7 +155,7 @@ void Raft::arm_retry(Progress& peer) {
 // Something sent to the peer got no answer. A probe is repeated. A pipeline is not resent: an empty append
 // after its end is refused at once if anything before it was lost, and confirms everything if only the
 // answers were lost.
-void Raft::retry(Progress& peer) {
+void LeaderLog::retry(Progress& peer) {
   peer.retry_at = kNever;
   if (peer.state == Progress::State::kProbe) {
     peer.probing = false;
@@ -167,7 +168,7 @@ void Raft::retry(Progress& peer) {
 
 // ---- answers ----
 
-void Raft::on_append_reply(NodeId from, const AppendReply& reply, bool suspect) {
+void LeaderLog::on_append_reply(NodeId from, const AppendReply& reply, bool suspect) {
   if (reply.term > hard_.term) {
     become_follower(reply.term, {});
     return;
@@ -213,7 +214,7 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply, bool suspect) 
   arm_retry(*peer);
 }
 
-void Raft::refused(Progress& peer, const AppendReply& reply) {
+void LeaderLog::refused(Progress& peer, const AppendReply& reply) {
   if (peer.state == Progress::State::kSnapshot || reply.read_seq < peer.probe_round) return;
   // A genuine refusal hints below what it refuses and never below what is durable there; all else is late or wrong.
   LogIndex next = log_.last_at_most(reply.hint_index, reply.hint_term).next();
@@ -228,7 +229,7 @@ void Raft::refused(Progress& peer, const AppendReply& reply) {
   }
 }
 
-void Raft::on_snapshot_sent(const SnapshotSent& input) {
+void LeaderLog::on_snapshot_sent(const SnapshotSent& input) {
   Progress* peer = progress_of(input.peer);
   if (peer == nullptr || peer->state != Progress::State::kSnapshot) return;
   // After a failure the peer is asked again for the oldest entry here. It may have refused the snapshot because it is
@@ -245,24 +246,29 @@ void Raft::on_snapshot_sent(const SnapshotSent& input) {
   }
 }
 
-void Raft::maybe_commit() {
-  Leader& lead = *as_leader();
-  const uint64_t reached = quorum_value(deciders(), [&](NodeId node) -> uint64_t {
+LogIndex LeaderLog::replicated_index() {
+  const uint64_t reached = accepted_value([&](NodeId node) -> uint64_t {
     if (node == self_) return durable_index_.value;
     const Progress* peer = progress_of(node);
     return peer == nullptr || peer->suspect ? 0 : peer->match.value;
   });
-  const LogIndex index = std::min(LogIndex{reached}, log_.last_index());
+  return std::min(LogIndex{reached}, log_.last_index());
+}
+
+void LeaderLog::maybe_commit() {
+  Leader& lead = *as_leader();
+  const LogIndex index = replicated_index(), before = commit_;
   if (index <= commit_) return;
   // 5.4.2: counting replicas commits only entries of the own term; older ones come along.
   if (index < lead.noop && !CAIRN_PLANTED("commit-old-term")) return;
   advance_commit(index);
+  leader_committed(before);
   maybe_send_timeout_now();
 }
 
 // ---- commit notices: the last thing an active group says before it falls silent ----
 
-void Raft::schedule_notice() {
+void LeaderLog::schedule_notice() {
   Leader& lead = *as_leader();
   if (commit_ != log_.last_index()) return;  // the entries still to come will carry it
   if (lead.notice_at != kNever) return;
@@ -275,7 +281,7 @@ void Raft::schedule_notice() {
 }
 
 // While entries keep committing, the next append says it.
-void Raft::send_notices_if_quiet() {
+void LeaderLog::send_notices_if_quiet() {
   Leader& lead = *as_leader();
   const Instant quiet_at = lead.committed_at + options_.commit_notice_delay;
   if (now_ < quiet_at) {
@@ -285,7 +291,7 @@ void Raft::send_notices_if_quiet() {
   }
 }
 
-void Raft::send_notices() {
+void LeaderLog::send_notices() {
   Leader& lead = *as_leader();
   lead.notice_at = kNever;
   for (Progress& peer : lead.peers) {
@@ -297,9 +303,9 @@ void Raft::send_notices() {
 
 // ---- CheckQuorum ----
 
-void Raft::check_quorum_reachable() {
+void LeaderLog::check_quorum_reachable() {
   Leader& lead = *as_leader();
-  const bool reachable = 1 == quorum_value(deciders(), [&](NodeId node) -> uint64_t {
+  const bool reachable = 1 == accepted_value([&](NodeId node) -> uint64_t {
                            return node == self_ || liveness_.peer(node).reachable ? 1 : 0;
                          });
   if (reachable) {
@@ -311,7 +317,7 @@ void Raft::check_quorum_reachable() {
 
 // ---- leadership transfer ----
 
-void Raft::on_transfer(NodeId to) {
+void LeaderLog::on_transfer(NodeId to) {
   Leader* lead = as_leader();
   if (lead == nullptr || to == self_ || lead->transfer_to == to) return;
   const Progress* peer = progress_of(to);
@@ -334,7 +340,7 @@ void Raft::on_transfer(NodeId to) {
   maybe_send_timeout_now();
 }
 
-void Raft::maybe_send_timeout_now() {
+void LeaderLog::maybe_send_timeout_now() {
   Leader& lead = *as_leader();
   if (lead.transfer_to.value == 0 || lead.timeout_now_sent) return;
   const Progress* peer = progress_of(lead.transfer_to);
@@ -346,4 +352,4 @@ void Raft::maybe_send_timeout_now() {
   send(lead.transfer_to, TimeoutNow{hard_.term});
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

@@ -2,11 +2,11 @@
 #include <algorithm>
 
 #include "base/assert.h"
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
-bool Raft::well_formed(const AppendRequest& request) const {
+bool LeaderLog::well_formed(const AppendRequest& request) const {
   LogIndex index = request.prev_index;
   Term term = request.prev_term;
   if (term > request.term) return false;
@@ -19,7 +19,7 @@ bool Raft::well_formed(const AppendRequest& request) const {
   return request.prev_index.value <= (~uint64_t{0} >> 1);
 }
 
-void Raft::on_append_request(NodeId from, const AppendRequest& request) {
+void LeaderLog::on_append_request(NodeId from, const AppendRequest& request) {
   if (request.term < hard_.term) {  // a deposed leader learns the term
     AppendReply reply;
     reply.term = hard_.term;
@@ -37,7 +37,7 @@ void Raft::on_append_request(NodeId from, const AppendRequest& request) {
   append_entries(from, request);
 }
 
-void Raft::accept_leader(NodeId from, Term term) {
+void LeaderLog::accept_leader(NodeId from, Term term) {
   const auto* follower = std::get_if<Follower>(&role_);
   const PeerLiveness& peer = liveness_.peer(from);
   if (follower == nullptr || term > hard_.term || follower->leader != from) {
@@ -57,7 +57,7 @@ void Raft::accept_leader(NodeId from, Term term) {
   }
 }
 
-void Raft::append_entries(NodeId from, const AppendRequest& request) {
+void LeaderLog::append_entries(NodeId from, const AppendRequest& request) {
   // What is committed here equals the leader's log (leader completeness), so only what lies above is
   // compared.
   if (request.prev_index > commit_) {
@@ -68,25 +68,35 @@ void Raft::append_entries(NodeId from, const AppendRequest& request) {
   }
   for (const Entry& entry : request.entries) {
     const auto term = log_.term_at(entry.index);
-    if (entry.index <= commit_) {
-      if (term && *term != entry.term) return refuse_append(from, request);
-      continue;
-    }
-    if (term && *term == entry.term) continue;
-    if (term) truncate_log(entry.index);
-    append_to_log(entry);
-    if (entry.type == EntryType::kConfiguration) {
-      configurations_.emplace_back(entry.index, *Configuration::decode(entry.payload.view()));
-      configuration_changed();
-    }
+    if (entry.index <= commit_ && term && *term != entry.term) return refuse_append(from, request);
+    merge(entry);
   }
   const LogIndex last_new{request.prev_index.value + request.entries.size()};
-  const LogIndex told = std::min(request.commit, last_new);
+  follow_commit(std::min(request.commit, last_new));
+  answer_append(from, request, std::max(last_new, commit_));
+}
+
+// Of a log that agrees with this one up to the entry before.
+void LeaderLog::merge(const Entry& entry) {
+  const auto term = log_.term_at(entry.index);
+  if (entry.index <= commit_ || term == entry.term) return;
+  if (term) truncate_log(entry.index);
+  append_to_log(entry);
+  if (entry.type == EntryType::kConfiguration) {
+    configurations_.emplace_back(entry.index, *Configuration::decode(entry.payload.view()));
+    configuration_changed();
+  }
+}
+
+void LeaderLog::follow_commit(LogIndex told) {
   if (damaged_) {
     told_commit_ = std::max(told_commit_, told);  // a leader that falls silent will not say it again
   } else {
     advance_commit(std::max(commit_, told));
   }
+}
+
+void LeaderLog::answer_append(NodeId to, const AppendRequest& request, LogIndex match) {
   if (request.entries.empty() && request.read_seq > 0 && durable_ < issued_) {
     // A round asks who leads, not what is durable: it is answered at once, and reads do not wait for this
     // disk.
@@ -95,28 +105,33 @@ void Raft::append_entries(NodeId from, const AppendRequest& request) {
     heard.ok = true;
     heard.read_seq = request.read_seq;
     heard.incarnation = incarnation_;
-    if (promise_.node == from && promise_holds()) heard.support_epoch = promise_.epoch;
-    send(from, answer(heard));
+    if (promise_.node == to && promise_holds()) heard.support_epoch = promise_.epoch;
+    send(to, answer(heard));
   }
-  acknowledge(from, std::max(last_new, commit_), request.read_seq);
+  acknowledge(to, match, request.read_seq);
 }
 
-void Raft::refuse_append(NodeId to, const AppendRequest& request) {
+void LeaderLog::refuse_append(NodeId to, const AppendRequest& request) {
+  const LogIndex hint = std::max(commit_, log_.last_at_most(request.prev_index, request.prev_term));
+  refuse_append(to, request, hint, log_.term_at(hint).value_or(Term{}));
+}
+
+void LeaderLog::refuse_append(NodeId to, const AppendRequest& request, LogIndex hint_index, Term hint_term) {
   AppendReply reply;
   reply.term = hard_.term;
-  reply.hint_index = std::max(commit_, log_.last_at_most(request.prev_index, request.prev_term));
-  reply.hint_term = log_.term_at(reply.hint_index).value_or(Term{});
+  reply.hint_index = hint_index;
+  reply.hint_term = hint_term;
   reply.read_seq = request.read_seq;  // says only that this term's leader was heard
   reply.incarnation = incarnation_;
   send(to, answer(reply));
 }
 
-Message Raft::answer(const AppendReply& reply) const {
+Message LeaderLog::answer(const AppendReply& reply) const {
   if (suspect_) return SuspectReply{reply};
   return reply;
 }
 
-void Raft::acknowledge(NodeId to, LogIndex match, uint64_t read_seq) {
+void LeaderLog::acknowledge(NodeId to, LogIndex match, uint64_t read_seq) {
   AppendReply reply;
   reply.term = hard_.term;
   reply.ok = true;
@@ -131,4 +146,4 @@ void Raft::acknowledge(NodeId to, LogIndex match, uint64_t read_seq) {
   }
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

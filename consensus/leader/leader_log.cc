@@ -1,4 +1,4 @@
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
 #include <algorithm>
 
@@ -6,13 +6,6 @@
 
 namespace cairn::consensus {
 
-std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,
-                                         const RaftOptions& options, const LivenessView& liveness, Random& random,
-                                         Instant now, RecoveredState recovered) {
-  return std::make_unique<raft::Raft>(self, replica, incarnation, options, liveness, random, now, std::move(recovered));
-}
-
-namespace raft {
 namespace {
 // The commit index is written along with other writes once it has moved this far: it only saves work after a
 // restart.
@@ -20,28 +13,36 @@ constexpr uint64_t kCommitWriteEvery = 64;
 
 // The term its sender was in; 0 where the message does not say.
 Term own_term(const Message& message) {
-  if (const auto* m = std::get_if<AppendRequest>(&message)) return m->term;
-  if (const auto* m = std::get_if<AppendReply>(&message)) return m->term;
-  if (const auto* m = std::get_if<TimeoutNow>(&message)) return m->term;
-  if (const auto* m = std::get_if<VoteReply>(&message)) return m->pre && m->granted ? Term{} : m->term;
-  if (const auto* m = std::get_if<SuspectReply>(&message)) return m->reply.term;
-  if (const auto* m = std::get_if<LostEntries>(&message)) return m->term;
-  if (const auto* m = std::get_if<Readmission>(&message)) return m->term;
-  if (const auto* m = std::get_if<Readmitted>(&message)) return m->term;
-  const auto* request = std::get_if<VoteRequest>(&message);
-  if (request == nullptr) return {};
-  return request->pre && request->term.value > 0 ? request->term.prev() : request->term;
+  return std::visit(
+      [](const auto& m) -> Term {
+        using T = std::decay_t<decltype(m)>;
+        if constexpr (std::is_same_v<T, VoteRequest>) {
+          return m.pre && m.term.value > 0 ? m.term.prev() : m.term;
+        } else if constexpr (std::is_same_v<T, VoteReply>) {
+          return m.pre && m.granted ? Term{} : m.term;
+        } else if constexpr (std::is_same_v<T, SuspectReply>) {
+          return m.reply.term;
+        } else if constexpr (std::is_same_v<T, History>) {
+          return m.part.term;
+        } else if constexpr (std::is_same_v<T, Prepare> || std::is_same_v<T, NewEpoch>) {
+          return m.claim.term;
+        } else {
+          return m.term;
+        }
+      },
+      message);
 }
 }  // namespace
 
-Raft::Raft(NodeId self, ReplicaId replica, Incarnation incarnation, const RaftOptions& options,
-           const LivenessView& liveness, Random& random, Instant now, RecoveredState recovered)
-    : self_(self),
-      replica_(replica),
-      incarnation_(incarnation),
-      options_(options),
-      liveness_(liveness),
-      random_(random),
+LeaderLog::LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept_quorum)
+    : self_(seat.self),
+      replica_(seat.replica),
+      incarnation_(seat.incarnation),
+      options_(seat.options),
+      liveness_(*seat.liveness),
+      random_(*seat.random),
+      accepting_{accept_quorum, false},
+      electing_{accept_quorum, true},
       hard_(recovered.hard_state),
       log_(recovered.start_index, recovered.start_term),
       last_time_ms_(recovered.time_ms),
@@ -73,17 +74,17 @@ Raft::Raft(NodeId self, ReplicaId replica, Incarnation incarnation, const RaftOp
   commit_ = std::max(applied_, std::min(hard_.commit, log_.last_index()));
   delivered_ = applied_;
   durable_index_ = log_.last_index();
-  now_ = now;
+  now_ = seat.now;
   find_survivors();
   // A suspect's configuration may be an old one.
   const bool alone = !suspect_ && configuration().voters.size() == 1 && !configuration().joint() && self_is_voter();
-  if (!alone) silent_until_ = now + options_.boot_silence;
+  if (!alone) silent_until_ = now_ + options_.boot_silence;
   if (may_campaign()) {
-    election_deadline_ = alone ? now : std::max(silent_until_, now + election_wait());
+    election_deadline_ = alone ? now_ : std::max(silent_until_, now_ + election_wait());
   }
 }
 
-void Raft::step(Instant now, const Input& input, Output& out) {
+void LeaderLog::step(Instant now, const Input& input, Output& out) {
   now_ = std::max(now_, now);
   out_ = &out;
   writes_begin_ = out.writes.size();
@@ -116,13 +117,7 @@ void Raft::step(Instant now, const Input& input, Output& out) {
 
 // ---- writes ----
 
-template <class Op>
-void Raft::write(Op op) {
-  out_->writes.emplace_back(std::in_place_type<Op>, std::move(op));
-  issued_ = issued_.next();
-}
-
-void Raft::save_hard_state(bool urgent) {
+void LeaderLog::save_hard_state(bool urgent) {
   hard_.commit = commit_;
   if (suspect_) return;  // it attests to nothing, and the next one written says that the log is sound again
   // Term and vote often change one after the other in one step; nothing was gated in between, so one record
@@ -137,7 +132,7 @@ void Raft::save_hard_state(bool urgent) {
   write(HardStateOp{hard_, urgent});
 }
 
-void Raft::append_to_log(Entry entry) {
+void LeaderLog::append_to_log(Entry entry) {
   const LogIndex index = entry.index;
   last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
   write(AppendOp{entry});
@@ -145,7 +140,7 @@ void Raft::append_to_log(Entry entry) {
   log_.append(std::move(entry));
 }
 
-void Raft::truncate_log(LogIndex from) {
+void LeaderLog::truncate_log(LogIndex from) {
   CAIRN_ASSERT_MSG(from > commit_, "a committed entry would be dropped");
   event(Event::Kind::kLogTruncated, {}, from);
   log_.truncate_from(from);
@@ -159,7 +154,7 @@ void Raft::truncate_log(LogIndex from) {
   if (reverted) configuration_changed();
 }
 
-void Raft::on_storage_done(WriteSeq up_to) {
+void LeaderLog::on_storage_done(WriteSeq up_to) {
   durable_ = std::max(durable_, std::min(up_to, issued_));
   while (!not_durable_.empty() && not_durable_.front().first <= durable_) {
     durable_index_ = std::max(durable_index_, not_durable_.front().second);
@@ -169,7 +164,7 @@ void Raft::on_storage_done(WriteSeq up_to) {
   if (as_leader()) maybe_commit();
 }
 
-void Raft::on_compact(LogIndex up_to) {
+void LeaderLog::on_compact(LogIndex up_to) {
   // Only what the state machine has, and what this disk has: a log may never end before its state machine.
   up_to = std::min({up_to, applied_, delivered_, durable_index_});
   if (up_to <= log_.start_index()) return;
@@ -178,7 +173,7 @@ void Raft::on_compact(LogIndex up_to) {
   write(CompactOp{up_to, log_.start_term(), configurations_.front().second.encode()});
 }
 
-void Raft::on_snapshot_installed(const SnapshotInstalled& input) {
+void LeaderLog::on_snapshot_installed(const SnapshotInstalled& input) {
   auto decoded = Configuration::decode(input.configuration);
   if (!decoded) return;
   const bool mends = damaged_ && input.index == commit_ && log_.term_at(commit_) == input.term;
@@ -214,7 +209,7 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& input) {
   if (const NodeId to = leader(); to.value != 0 && to != self_) acknowledge(to, input.index, 0);
 }
 
-void Raft::mended() {
+void LeaderLog::mended() {
   if (!std::exchange(damaged_, false)) return;
   event(Event::Kind::kMended);
   out_->status_changed = true;
@@ -222,7 +217,7 @@ void Raft::mended() {
   may_campaign_again();
 }
 
-void Raft::may_campaign_again() {
+void LeaderLog::may_campaign_again() {
   if (!as_leader() && !promise_holds() && may_campaign()) {
     election_deadline_ = std::max(silent_until_, now_ + election_wait());
   }
@@ -230,7 +225,7 @@ void Raft::may_campaign_again() {
 
 // ---- time, links, messages ----
 
-void Raft::on_time() {
+void LeaderLog::on_time() {
   if (Leader* lead = as_leader()) {
     if (now_ >= lead->quorum_deadline) {
       step_down("no quorum is reachable");
@@ -253,7 +248,7 @@ void Raft::on_time() {
   if (now_ >= election_deadline_) campaign(false);
 }
 
-void Raft::on_liveness(NodeId node) {
+void LeaderLog::on_liveness(NodeId node) {
   const PeerLiveness& peer = liveness_.peer(node);
   if (liveness_.given_up(node)) find_survivors();
   if (Leader* lead = as_leader()) {
@@ -282,21 +277,24 @@ void Raft::on_liveness(NodeId node) {
   }
 }
 
-void Raft::on_received(NodeId from, const Message& message) {
+void LeaderLog::on_received(NodeId from, const Message& message) {
   if (from == self_ || from.value == 0) return;
   if (promise_.node == from && own_term(message) > promise_.term) promise_ = {};  // it does not lead that term any more
   if (const auto* m = std::get_if<AppendRequest>(&message)) return on_append_request(from, *m);
   if (const auto* m = std::get_if<AppendReply>(&message)) return on_append_reply(from, *m, false);
-  if (const auto* m = std::get_if<VoteRequest>(&message)) return on_vote_request(from, *m);
-  if (const auto* m = std::get_if<VoteReply>(&message)) return on_vote_reply(from, *m);
+  if (const auto* m = std::get_if<VoteRequest>(&message); m != nullptr && m->pre) return on_pre_vote(from, *m);
+  if (const auto* m = std::get_if<VoteReply>(&message); m != nullptr && (m->pre || !m->granted)) {
+    return on_vote_reply(from, *m);
+  }
   if (const auto* m = std::get_if<TimeoutNow>(&message)) return on_timeout_now(from, *m);
   if (const auto* m = std::get_if<SuspectReply>(&message)) return on_append_reply(from, m->reply, true);
   if (const auto* m = std::get_if<LostEntries>(&message)) return on_lost_entries(from, *m);
   if (const auto* m = std::get_if<Readmission>(&message)) return on_readmission(from, *m);
   if (const auto* m = std::get_if<Readmitted>(&message)) return on_readmitted(from, *m);
+  on_own_message(from, message);
 }
 
-void Raft::on_suspect(std::string reason) {
+void LeaderLog::on_suspect(std::string reason) {
   if (suspect_) return;
   suspect_ = suspect_written_ = true;
   write(SuspectOp{});
@@ -306,7 +304,7 @@ void Raft::on_suspect(std::string reason) {
 
 // What it says about its log stays true: it may vote, and what it has acknowledged counts. What it would apply could
 // not be read, so it applies nothing more: the snapshot that mends it is at its commit index or above.
-void Raft::on_damaged() {
+void LeaderLog::on_damaged() {
   if (damaged_) return;
   damaged_ = true;
   event(Event::Kind::kDamaged);
@@ -314,7 +312,7 @@ void Raft::on_damaged() {
   if (!suspect_) lead_no_more("own state machine is damaged");
 }
 
-void Raft::lead_no_more(const char* reason) {
+void LeaderLog::lead_no_more(const char* reason) {
   out_->status_changed = true;
   // It may have led this term and stepped down before: then followers sleep that still believe in it, and it will not
   // campaign itself.
@@ -330,7 +328,7 @@ void Raft::lead_no_more(const char* reason) {
 
 // ---- outputs ----
 
-void Raft::advance_commit(LogIndex to) {
+void LeaderLog::advance_commit(LogIndex to) {
   CAIRN_ASSERT_MSG(to <= log_.last_index(), "commit beyond the log");
   if (to <= commit_) return;
   if (Leader* lead = as_leader()) {
@@ -343,7 +341,7 @@ void Raft::advance_commit(LogIndex to) {
   commit_ = to;
 }
 
-void Raft::finish_step() {
+void LeaderLog::finish_step() {
   if (Leader* lead = as_leader()) {
     leave_joint_if_due();
     release_reads();
@@ -368,7 +366,7 @@ void Raft::finish_step() {
 
 // The state machine has what is applied. Payloads are kept for peers only: all that one of them lacks, and some more
 // for those of a later leader. Who needs older ones gets a snapshot.
-void Raft::release_log() {
+void LeaderLog::release_log() {
   if (log_.bytes() <= options_.held_bytes_max) return;
   LogIndex up_to = std::min({applied_, delivered_, durable_index_});
   if (const Leader* lead = as_leader()) {
@@ -377,17 +375,19 @@ void Raft::release_log() {
   log_.release(up_to, options_.held_bytes_max);
 }
 
-void Raft::send(NodeId to, Message message) { out_->send_now.push_back({to, std::move(message)}); }
+void LeaderLog::send(NodeId to, Message message) { out_->send_now.push_back({to, std::move(message)}); }
 
-void Raft::send_gated(NodeId to, Message message) { out_->send_after.push_back({issued_, {to, std::move(message)}}); }
+void LeaderLog::send_gated(NodeId to, Message message) {
+  out_->send_after.push_back({issued_, {to, std::move(message)}});
+}
 
-void Raft::event(Event::Kind kind, NodeId node, LogIndex index, std::string detail) {
+void LeaderLog::event(Event::Kind kind, NodeId node, LogIndex index, std::string detail) {
   out_->events.push_back({kind, hard_.term, node, index, std::move(detail)});
 }
 
 // ---- status ----
 
-Instant Raft::next_deadline() const {
+Instant LeaderLog::next_deadline() const {
   if (delivered_ < commit_) return now_;  // recovered entries wait to be handed out
   const Leader* lead = as_leader();
   if (lead == nullptr) return std::min(election_deadline_, handover_.at);
@@ -396,13 +396,13 @@ Instant Raft::next_deadline() const {
   return at;
 }
 
-bool Raft::may_propose() const {
+bool LeaderLog::may_propose() const {
   const Leader* lead = as_leader();
   return lead != nullptr && lead->transfer_to.value == 0 && !suspect_ &&
          (applied_ >= lead->noop || CAIRN_PLANTED("serve-before-noop-applied"));
 }
 
-Role Raft::role() const {
+Role LeaderLog::role() const {
   if (as_leader()) return Role::kLeader;
   if (const auto* candidate = std::get_if<Candidate>(&role_)) {
     return candidate->pre ? Role::kPreCandidate : Role::kCandidate;
@@ -410,13 +410,13 @@ Role Raft::role() const {
   return Role::kFollower;
 }
 
-NodeId Raft::leader() const {
+NodeId LeaderLog::leader() const {
   if (as_leader()) return self_;
   if (const auto* follower = std::get_if<Follower>(&role_)) return follower->leader;
   return {};
 }
 
-Status Raft::status() const {
+Status LeaderLog::status() const {
   Status status;
   status.role = role();
   status.term = hard_.term;
@@ -439,5 +439,4 @@ Status Raft::status() const {
   return status;
 }
 
-}  // namespace raft
 }  // namespace cairn::consensus

@@ -1,14 +1,14 @@
 // The leader's lease (thesis 6.4.1), built on the support that node links grant (docs/consensus.md, "Reads").
 #include "consensus/lease.h"
 
-#include "consensus/raft/raft.h"
+#include "consensus/leader/leader_log.h"
 
-namespace cairn::consensus::raft {
+namespace cairn::consensus {
 
 // A follower counts only if it acknowledged an append of this leader's term, in the life and under the
 // support epoch that the link confirms now: any other acknowledgement promised nothing that still binds it.
-Instant Raft::lease_end_now(const Leader& lead) const {
-  return lease_end(deciders(), self_, [&](NodeId node) -> Instant {
+Instant LeaderLog::lease_end_now(const Leader& lead) const {
+  const auto bound = [&](NodeId node) -> Instant {
     for (const Progress& peer : lead.peers) {
       if (peer.member.node != node) continue;
       if (peer.suspect) return 0;
@@ -19,10 +19,11 @@ Instant Raft::lease_end_now(const Leader& lead) const {
       return counts ? link.held_until : 0;
     }
     return 0;
-  });
+  };
+  return lease_end(deciders(), self_, bound, accepting_);
 }
 
-bool Raft::may_serve(Instant now) const {
+bool LeaderLog::may_serve(Instant now) const {
   const Leader* lead = as_leader();
   if (lead == nullptr || suspect_ || lead->transfer_to.value != 0) return false;
   if (applied_ < lead->noop && !CAIRN_PLANTED("serve-before-noop-applied")) return false;
@@ -30,7 +31,7 @@ bool Raft::may_serve(Instant now) const {
   return !lead->lease_given_up && now < lease_end_now(*lead);
 }
 
-void Raft::record_support(Progress& peer, const AppendReply& reply) {
+void LeaderLog::record_support(Progress& peer, const AppendReply& reply) {
   // Answers may overtake each other: only a newer life, or a newer epoch in the same life, replaces what is
   // known.
   if (peer.acknowledged && (reply.incarnation < peer.incarnation ||
@@ -42,4 +43,4 @@ void Raft::record_support(Progress& peer, const AppendReply& reply) {
   peer.epoch = reply.support_epoch;
 }
 
-}  // namespace cairn::consensus::raft
+}  // namespace cairn::consensus

@@ -1,0 +1,26 @@
+// Makes the core of each protocol.
+#include "consensus/multipaxos/multipaxos.h"
+#include "consensus/raft/raft.h"
+#include "consensus/zab/zab.h"
+
+namespace cairn::consensus {
+
+std::unique_ptr<ReplicatedLog> make_core(Protocol protocol, NodeId self, ReplicaId replica, Incarnation incarnation,
+                                         const RaftOptions& options, const LivenessView& liveness, Random& random,
+                                         Instant now, RecoveredState recovered) {
+  const Seat seat{self, replica, incarnation, options, &liveness, &random, now};
+  switch (protocol) {
+    case Protocol::kRaft: return std::make_unique<Raft>(seat, std::move(recovered));
+    case Protocol::kMultiPaxos: return MultiPaxos::recover(seat, std::move(recovered));
+    case Protocol::kZab: return std::make_unique<Zab>(seat, std::move(recovered));
+  }
+  return nullptr;
+}
+
+std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,
+                                         const RaftOptions& options, const LivenessView& liveness, Random& random,
+                                         Instant now, RecoveredState recovered) {
+  return make_core(Protocol::kRaft, self, replica, incarnation, options, liveness, random, now, std::move(recovered));
+}
+
+}  // namespace cairn::consensus

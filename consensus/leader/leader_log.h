@@ -1,0 +1,245 @@
+// What Raft, Multi-Paxos and ZAB have in common: one leader a term, pre-votes, flow control, leases, read rounds, joint
+// changes, transfers, snapshots and damage. A protocol adds how a term is won, and may change how entries are accepted.
+// One file per concern: leader_log.cc (inputs, storage, outputs), election.cc, replication.cc, readmission.cc,
+// follower.cc, membership.cc, read_index.cc, lease.cc. docs/consensus.md explains the rules; section numbers are those
+// of the Raft paper (extended version) or, as "thesis", of Ongaro's dissertation.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "base/lazy_queue.h"
+#include "consensus/leader/log_view.h"
+#include "consensus/leader/roles.h"
+#include "consensus/quorum.h"
+#include "consensus/replicated_log.h"
+
+namespace cairn::consensus {
+
+// What every core is made with. `liveness` and `random` outlive it.
+struct Seat {
+  NodeId self;
+  ReplicaId replica;
+  Incarnation incarnation;
+  RaftOptions options;
+  const LivenessView* liveness = nullptr;
+  Random* random = nullptr;
+  Instant now = 0;
+};
+
+class LeaderLog : public ReplicatedLog {
+ public:
+  LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept_quorum = 0);
+
+  void step(Instant now, const Input& input, Output& out) override;
+  Instant next_deadline() const override;
+  bool may_serve(Instant now) const override;
+  bool may_propose() const override;
+  bool has_room(uint64_t payload_bytes) const override;
+  Status status() const override;
+  Role role() const override;
+  Term term() const override { return hard_.term; }
+  NodeId leader() const override;
+  LogIndex commit_index() const override { return commit_; }
+  bool suspect() const override { return suspect_; }
+  bool damaged() const override { return damaged_; }
+  LogIndex last_index() const override { return log_.last_index(); }
+  LogIndex first_index() const override { return log_.first_index(); }
+  LogIndex held_from() const override { return log_.held_from(); }
+  const Entry* held_entry(LogIndex index) const override {
+    return index >= log_.held_from() && index <= log_.last_index() ? &log_.at(index) : nullptr;
+  }
+  uint64_t log_bytes() const override { return log_.bytes(); }
+  const Configuration& configuration() const override { return configurations_.back().second; }
+  Configuration configuration_at(LogIndex index) const override;
+
+ protected:
+  // ---- what a protocol decides ----
+  virtual Term next_term() const { return hard_.term.next(); }  // that this replica campaigns for
+  // Of a candidate that has taken its term: asks the other voters. Those that agree are given to count_ballot().
+  virtual void ask_for_term(const VoteRequest& claim) = 0;
+  virtual void on_own_message(NodeId from, const Message& message) = 0;
+  virtual bool may_win(const VoteRequest& claim) const;  // by its log
+  virtual void elected() { become_leader(); }            // by a quorum, and the own term is durable
+  virtual void role_left() {}
+  virtual void lags(NodeId /*candidate*/) {}  // too far to win
+  virtual void append_to_log(Entry entry);
+  virtual Entry outgoing(LogIndex index) const { return log_.at(index); }
+  virtual void append_entries(NodeId from, const AppendRequest& request);
+  virtual LogIndex replicated_index();  // of a leader: a quorum has all up to here
+  virtual void leader_committed(LogIndex /*before*/) {}
+  virtual void on_snapshot_installed(const SnapshotInstalled& input);
+
+  // leader_log.cc
+  template <class Op>
+  void write(Op op) {
+    out_->writes.emplace_back(std::in_place_type<Op>, std::move(op));
+    issued_ = issued_.next();
+  }
+  void save_hard_state(bool urgent);
+  void release_log();
+  void truncate_log(LogIndex from);
+  void on_storage_done(WriteSeq up_to);
+  void on_time();
+  void on_liveness(NodeId node);
+  void on_received(NodeId from, const Message& message);
+  void on_compact(LogIndex up_to);
+  void on_suspect(std::string reason);
+  void on_damaged();
+  void mended();
+  void lead_no_more(const char* reason);
+  void may_campaign_again();
+  void advance_commit(LogIndex to);
+  void finish_step();
+  void send(NodeId to, Message message);
+  void send_gated(NodeId to, Message message);
+  void event(Event::Kind kind, NodeId node = {}, LogIndex index = {}, std::string detail = {});
+  bool in_boot_silence() const { return now_ < silent_until_; }
+
+  // election.cc
+  Duration election_wait();
+  bool may_campaign() const;
+  bool follows_live_leader(NodeId asking) const;
+  bool promise_holds() const;
+  void become_follower(Term term, NodeId leader, std::string reason = {});
+  void step_down(std::string reason);
+  void campaign(bool transfer);
+  void start_ballot(bool pre, bool transfer);
+  void ask_promised();
+  void check_ballots();
+  void become_leader();
+  void leader_lost();
+  void hand_over();
+  void send_handover();
+  VoteResult ballots_say() const;
+  void count_ballot(NodeId from, Ballot ballot);
+  bool campaigns_in(Term term) const { return role() == Role::kCandidate && term == hard_.term; }
+  void send_to_voters(const Message& message);
+  void refuse_vote(NodeId to, const VoteRequest& claim, std::string why);
+  bool hears_candidate(NodeId from, const VoteRequest& claim);
+  void on_pre_vote(NodeId from, const VoteRequest& claim);
+  bool give_term(NodeId from, const VoteRequest& claim, bool fit);
+  void on_vote_reply(NodeId from, const VoteReply& reply);
+  void on_timeout_now(NodeId from, const TimeoutNow& message);
+  void on_campaign();
+  void on_removed(NodeId node);
+
+  // replication.cc (leader)
+  void on_propose(const Proposal& proposal);
+  LogIndex append_own(EntryType type, uint64_t time_ms, SharedBytes payload);
+  Progress* progress_of(NodeId node);
+  void replicate(Progress& peer);
+  void broadcast();
+  void send_entries(Progress& peer);
+  void send_empty(Progress& peer);
+  void send_round(Progress& peer);
+  void send_new_round(Progress& peer);
+  void ask_snapshot(Progress& peer);
+  void arm_retry(Progress& peer);
+  void retry(Progress& peer);
+  void on_append_reply(NodeId from, const AppendReply& reply, bool suspect);
+  void refused(Progress& peer, const AppendReply& reply);
+  void on_snapshot_sent(const SnapshotSent& input);
+  void maybe_commit();
+  void schedule_notice();
+  void send_notices_if_quiet();
+  void send_notices();
+  void check_quorum_reachable();
+  void on_transfer(NodeId to);
+  void maybe_send_timeout_now();
+
+  // readmission.cc
+  bool heed(Progress& peer, const AppendReply& reply, bool suspect);
+  void distrust(Progress& peer, Incarnation life, bool own_word);
+  void trust(Progress& peer);
+  void tell_lost(const Progress& peer);
+  void readmit_followers();
+  void begin_readmission(Progress& peer);
+  bool forgotten_is_harmless(const Progress& peer);
+  void on_readmitted(NodeId from, const Readmitted& message);
+  void on_lost_entries(NodeId from, const LostEntries& message);
+  void on_readmission(NodeId from, const Readmission& message);
+
+  // follower.cc
+  void on_append_request(NodeId from, const AppendRequest& request);
+  void accept_leader(NodeId from, Term term);
+  void merge(const Entry& entry);
+  void follow_commit(LogIndex told);
+  void answer_append(NodeId to, const AppendRequest& request, LogIndex match);
+  void refuse_append(NodeId to, const AppendRequest& request, LogIndex hint_index, Term hint_term);
+  bool well_formed(const AppendRequest& request) const;
+  void refuse_append(NodeId to, const AppendRequest& request);
+  void acknowledge(NodeId to, LogIndex match, uint64_t read_seq);
+  Message answer(const AppendReply& reply) const;
+
+  // membership.cc
+  LogIndex configuration_index() const { return configurations_.back().first; }
+  void on_change_config(const ChangeConfig& wanted);
+  void append_configuration(Configuration next);
+  void configuration_changed();
+  // Whose majorities count: the configuration, unless too many of its voters were given up.
+  const Configuration& deciders() const { return survivors_ ? *survivors_ : configuration(); }
+  template <class Value>
+  uint64_t accepted_value(const Value& value) const {  // that a quorum of those which commit reaches
+    return quorum_value(deciders(), value, accepting_);
+  }
+  void find_survivors();
+  void leave_joint_if_due();
+  bool self_is_voter() const { return configuration().is_voter(self_); }
+
+  // read_index.cc
+  void on_read(uint64_t id);
+  void begin_round();
+  void release_reads();
+
+  // lease.cc
+  Instant lease_end_now(const Leader& leader) const;
+  void record_support(Progress& peer, const AppendReply& reply);
+
+  Leader* as_leader() { return std::get_if<Leader>(&role_); }
+  const Leader* as_leader() const { return std::get_if<Leader>(&role_); }
+
+  const NodeId self_;
+  const ReplicaId replica_;
+  const Incarnation incarnation_;
+  const RaftOptions options_;
+  const LivenessView& liveness_;
+  Random& random_;
+  const QuorumRule accepting_, electing_;
+
+  HardState hard_;  // hard_.commit is what was written, commit_ what is known
+  LogView log_;
+  LazyQueue<std::pair<LogIndex, Configuration>> configurations_;  // front: in force at the log's start
+  std::unique_ptr<Configuration> survivors_;
+  LogIndex commit_;
+  LogIndex applied_;
+  LogIndex delivered_;  // handed out in Output::committed
+  uint64_t last_time_ms_ = 0;
+  bool suspect_ = false;
+  bool suspect_written_ = false;
+  Term readmitted_in_;  // in this life
+  bool damaged_ = false;
+  LogIndex told_commit_;  // by leaders while damaged: what is applied once it is mended
+
+  WriteSeq issued_;
+  WriteSeq durable_;
+  LogIndex durable_index_;                                // entries up to here are durable
+  LazyQueue<std::pair<WriteSeq, LogIndex>> not_durable_;  // appends on their way to the disk, both rising
+
+  std::variant<Follower, Candidate, Leader> role_;
+  Promise promise_;
+  Handover handover_;
+  Instant silent_until_ = 0;
+  Instant election_deadline_ = kNever;
+
+  // Valid inside step() only.
+  Instant now_ = 0;
+  Output* out_ = nullptr;
+  size_t writes_begin_ = 0;
+};
+
+}  // namespace cairn::consensus

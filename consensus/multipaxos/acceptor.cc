@@ -1,0 +1,147 @@
+// Phases 1b and 2b, and what is learnt.
+#include <algorithm>
+#include <utility>
+
+#include "consensus/multipaxos/multipaxos.h"
+#include "consensus/multipaxos/slot_value.h"
+
+namespace cairn::consensus {
+
+// A slot is written before any record that calls it chosen, and never again.
+std::unique_ptr<MultiPaxos> MultiPaxos::recover(const Seat& seat, RecoveredState recovered) {
+  const LogIndex chosen = std::max(recovered.applied, recovered.hard_state.commit);
+  Entry last{recovered.start_index, recovered.start_term, EntryType::kNoOp, 0, {}};
+  Slots open;
+  for (Entry& slot : std::exchange(recovered.slots, {})) {
+    if (slot.index <= chosen && slot.index == last.index.next()) {
+      const uint64_t time_ms = last.index == recovered.applied ? recovered.time_ms : last.time_ms;
+      last = recovered.entries.emplace_back(in_order(value_of(slot), last.term, time_ms));
+    } else if (slot.index > last.index) {
+      open[slot.index] = slot;
+    }
+  }
+  return std::make_unique<MultiPaxos>(seat, std::move(recovered), std::move(open));
+}
+
+MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
+    : LeaderLog(seat, std::move(chosen), seat.options.accept_quorum),
+      chosen_(log_.last_index()),
+      chosen_time_ms_(last_time_ms_),
+      accepted_(std::move(open)) {}
+
+void MultiPaxos::on_own_message(NodeId from, const Message& message) {
+  if (const auto* m = std::get_if<Prepare>(&message)) return on_prepare(from, *m);
+  if (const auto* m = std::get_if<PromiseReply>(&message)) return on_promise(from, *m);
+  if (const auto* m = std::get_if<AcceptedAhead>(&message)) return on_accepted_ahead(from, *m);
+}
+
+// ---- phase 1 ----
+
+// It can be told all that it lacks.
+bool MultiPaxos::may_win(const VoteRequest& claim) const { return claim.last_index >= log_.held_from().prev(); }
+
+// Only replicas that vote no more may know that their successors were chosen.
+void MultiPaxos::lags(NodeId candidate) {
+  if (self_is_voter() || damaged_ || !configuration().is_voter(candidate)) return;
+  out_->need_snapshot.push_back({candidate, configuration().find(candidate)->replica});
+}
+
+void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
+  if (!give_term(from, prepare.claim, prepare.from >= log_.held_from())) return;
+  PromiseReply promise{hard_.term, prepare.from, chosen_, {}, {}};
+  uint64_t bytes = 0;
+  const auto add = [&](Entry slot) {
+    if (bytes >= options_.message_bytes_max) {
+      promise.more = slot.index;
+    } else {
+      bytes += sizeof(Entry) + promise.slots.emplace_back(std::move(slot)).payload.size();
+    }
+  };
+  for (LogIndex i = prepare.from; i <= chosen_ && promise.more.value == 0; i = i.next())
+    add(as_slot(log_.at(i), hard_.term));
+  for (auto at = accepted_.lower_bound(prepare.from); at != accepted_.end() && promise.more.value == 0; ++at)
+    add(at->second);
+  send_gated(from, std::move(promise));
+}
+
+// ---- phase 2 ----
+
+void MultiPaxos::accept(Entry slot) {
+  write(PutSlotOp{slot});
+  const LogIndex index = slot.index;
+  accepted_[index] = std::move(slot);
+}
+
+LogIndex MultiPaxos::accepted_through() {
+  through_ = std::exchange(through_term_, hard_.term) == hard_.term ? std::max(through_, chosen_) : chosen_;
+  for (auto at = accepted_.upper_bound(through_);
+       at != accepted_.end() && at->first == through_.next() && at->second.term == hard_.term; ++at) {
+    through_ = at->first;
+  }
+  return through_;
+}
+
+void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
+  LogIndex last = request.prev_index;  // that was taken
+  for (const Entry& slot : request.entries) {
+    if (slot.term != request.term || slot.index.value > accepted_through().value + kWindow) break;
+    last = slot.index;
+    const auto known = accepted_.find(slot.index);
+    if (slot.index > chosen_ && (known == accepted_.end() || known->second.term != slot.term)) accept(slot);
+  }
+  // A slot of another ballot may hold another value than the one that was chosen.
+  const LogIndex through = accepted_through();
+  learn(std::min(request.commit, through));
+  if (request.prev_index <= through) return answer_append(from, request, through);
+  refuse_append(from, request, through, request.term);
+  if (last > request.prev_index && !suspect_) {
+    send_gated(from, AcceptedAhead{hard_.term, incarnation_, request.prev_index.next(), last});
+  }
+}
+
+// ---- learning ----
+
+void MultiPaxos::extend_log(const Entry& value) {
+  const LogIndex last = log_.last_index();
+  const Entry entry = in_order(value, log_.last_term(), last > chosen_ ? log_.at(last).time_ms : chosen_time_ms_);
+  last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
+  log_.append(entry);
+  if (entry.type != EntryType::kConfiguration) return;
+  configurations_.emplace_back(entry.index, *Configuration::decode(entry.payload.view()));
+  configuration_changed();
+}
+
+// Requires: the log ends with what is chosen, and accepted_ has the chosen values up to there.
+void MultiPaxos::learn(LogIndex up_to) {
+  if (up_to <= chosen_) return;
+  for (LogIndex i = chosen_.next(); i <= up_to; i = i.next()) extend_log(value_of(accepted_.at(i)));
+  if (durable_ < issued_) {
+    not_durable_.emplace_back(issued_, up_to);
+  } else {
+    durable_index_ = up_to;
+  }
+  follow_commit(up_to);
+  note_chosen(up_to);
+}
+
+void MultiPaxos::note_chosen(LogIndex up_to) {
+  // After a restart phase 1 begins with the voters that are known to be chosen: they must still be there.
+  const bool reconfigured = std::ranges::any_of(
+      configurations_, [&](const auto& known) { return known.first > chosen_ && known.first <= up_to; });
+  if (reconfigured) save_hard_state(false);
+  chosen_ = up_to;
+  chosen_time_ms_ = log_.at(up_to).time_ms;
+  accepted_.erase(accepted_.begin(), accepted_.upper_bound(up_to));
+}
+
+// The slots behind it stay: they were promised.
+void MultiPaxos::on_snapshot_installed(const SnapshotInstalled& input) {
+  if (input.index > commit_ && role() != Role::kFollower) step_down("a snapshot shows that others have gone on");
+  LeaderLog::on_snapshot_installed(input);
+  if (role() != Role::kFollower || log_.last_index() != log_.start_index() || log_.start_index() != input.index) return;
+  chosen_ = input.index;
+  chosen_time_ms_ = input.time_ms;
+  accepted_.erase(accepted_.begin(), accepted_.upper_bound(chosen_));
+}
+
+}  // namespace cairn::consensus

@@ -1,0 +1,147 @@
+// Phases 1a and 2a, and what is chosen.
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "consensus/multipaxos/multipaxos.h"
+#include "consensus/multipaxos/slot_value.h"
+
+namespace cairn::consensus {
+
+// ---- phase 1 ----
+
+Term MultiPaxos::next_term() const { return ballot_after(hard_.term, self_); }
+
+void MultiPaxos::ask_for_term(const VoteRequest& claim) {
+  claim_ = claim;
+  event(Event::Kind::kPhase, {}, chosen_.next(), "phase 1: prepare");
+  prepare_voters();
+}
+
+// Those that have not been asked yet: promises may tell of others.
+void MultiPaxos::prepare_voters() {
+  for (const Member& member : configuration().members()) {
+    if (member.node == self_ || !configuration().is_voter(member.node)) continue;
+    if (next_page_.emplace(member.node, chosen_.next()).second) send(member.node, Prepare{claim_, chosen_.next()});
+  }
+}
+
+void MultiPaxos::pick(const Entry& slot) {
+  if (slot.index <= chosen_) return;
+  const auto [at, first] = picks_.try_emplace(slot.index, slot);
+  if (!first && slot.term > at->second.term) at->second = slot;
+}
+
+void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
+  const auto page = next_page_.find(from);
+  if (!campaigns_in(promise.term) || page == next_page_.end() || page->second != promise.from) return;
+  if (std::ranges::any_of(promise.slots, [&](const Entry& slot) { return slot.term > hard_.term; })) return;
+  LogIndex learnt = chosen_;
+  for (const Entry& slot : promise.slots) {
+    if (slot.index > promise.chosen) {
+      pick(slot);
+    } else if (slot.index == learnt.next()) {
+      accept(slot);
+      learnt = slot.index;
+    }
+  }
+  if (learnt > chosen_) drop_proposals();
+  learn(learnt);
+  page->second = promise.more;
+  prepare_voters();
+  if (promise.more.value == 0) return count_ballot(from, Ballot::kYes);
+  election_deadline_ = now_ + election_wait();
+  send(from, Prepare{claim_, promise.more});
+}
+
+// The slots behind a change of voters were chosen by the new ones. So it goes on only with the promises of these.
+void MultiPaxos::elected() {
+  drop_proposals();
+  for (const auto& [index, slot] : accepted_) pick(slot);
+  const LogIndex last = picks_.empty() ? chosen_ : picks_.rbegin()->first;
+  std::vector<Entry> values;
+  for (LogIndex i = chosen_; ballots_say() == VoteResult::kWon;) {
+    if (i >= last) return propose_again(values);
+    i = i.next();
+    const auto picked = picks_.find(i);
+    extend_log(values.emplace_back(picked != picks_.end() ? value_of(picked->second) : filler(i)));
+  }
+  election_deadline_ = now_ + election_wait();
+  prepare_voters();
+}
+
+// ---- phase 2 ----
+
+void MultiPaxos::propose_again(const std::vector<Entry>& values) {
+  const auto gaps = static_cast<size_t>(std::ranges::count(values, Term{}, &Entry::term));
+  event(
+      Event::Kind::kPhase, {}, chosen_.next(),
+      "phase 2: " + std::to_string(values.size() - gaps) + " values adopted, " + std::to_string(gaps) + " gaps filled");
+  for (const Entry& value : values) {
+    accept(as_slot(value, hard_.term));
+    not_durable_.emplace_back(issued_, value.index);
+  }
+  picks_.clear();
+  become_leader();
+}
+
+void MultiPaxos::append_to_log(Entry entry) {
+  last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
+  accept(entry);
+  not_durable_.emplace_back(issued_, entry.index);
+  log_.append(std::move(entry));
+}
+
+// Behind chosen slots, an entry is as good as the value that it was made of.
+Entry MultiPaxos::outgoing(LogIndex index) const {
+  return index > chosen_ ? accepted_.at(index) : as_slot(log_.at(index), hard_.term);
+}
+
+void MultiPaxos::on_accepted_ahead(NodeId from, const AcceptedAhead& message) {
+  const Progress* peer = progress_of(from);
+  if (peer == nullptr || message.term != hard_.term || message.last > log_.last_index()) return;
+  Ahead& ahead = ahead_[from];
+  if (message.incarnation < ahead.life) return;
+  if (message.incarnation > ahead.life) ahead = {message.incarnation, {}};
+  for (LogIndex i = std::max(message.first, commit_.next()); i <= message.last; i = i.next()) ahead.slots.insert(i);
+  maybe_commit();
+}
+
+bool MultiPaxos::has_accepted(NodeId node, LogIndex index) {
+  if (node == self_) return durable_index_ >= index;
+  const Progress* peer = progress_of(node);
+  if (peer == nullptr || peer->suspect) return false;
+  if (peer->match >= index) return true;
+  // What a later life has lost of it, nobody would notice.
+  const auto ahead = ahead_.find(node);
+  return ahead != ahead_.end() && ahead->second.life >= std::max(peer->life, liveness_.peer(node).incarnation) &&
+         ahead->second.slots.contains(index);
+}
+
+// Each slot may have a quorum of its own.
+LogIndex MultiPaxos::replicated_index() {
+  LogIndex index = std::max(commit_, LeaderLog::replicated_index());
+  const auto has_next = [&](NodeId node) -> uint64_t { return has_accepted(node, index.next()) ? 1 : 0; };
+  while (!ahead_.empty() && index < log_.last_index() && accepted_value(has_next) == 1) index = index.next();
+  return index;
+}
+
+void MultiPaxos::leader_committed(LogIndex /*before*/) {
+  note_chosen(commit_);
+  for (auto& [node, ahead] : ahead_) ahead.slots.erase(ahead.slots.begin(), ahead.slots.upper_bound(commit_));
+  std::erase_if(ahead_, [](const auto& entry) { return entry.second.slots.empty(); });
+}
+
+// They stay accepted.
+void MultiPaxos::drop_proposals() {
+  if (log_.last_index() > chosen_) truncate_log(chosen_.next());
+}
+
+void MultiPaxos::role_left() {
+  drop_proposals();
+  next_page_.clear();
+  picks_.clear();
+  ahead_.clear();
+}
+
+}  // namespace cairn::consensus

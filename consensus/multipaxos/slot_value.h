@@ -1,0 +1,26 @@
+// What a slot of Multi-Paxos holds, and how the chosen values become a log.
+//
+// A *slot* has the ballot that it was accepted in as its term. A *value* has the ballot that first proposed it.
+// An entry holds effects that were computed on top of the entry before it, and Paxos may choose a value without its
+// predecessor. So a value counts only if it directly follows what its proposer had put before it. Every other one
+// becomes a no-op, on all replicas alike.
+#pragma once
+
+#include <cstdint>
+
+#include "base/types.h"
+#include "consensus/message.h"
+
+namespace cairn::consensus {
+
+// Ballots are even, and no two nodes with ids below 65,536 have the same one.
+Term ballot_after(Term term, NodeId proposer);
+
+Entry as_slot(const Entry& value, Term ballot);
+Entry value_of(const Entry& slot);                                                    // of a malformed slot: a filler
+inline Entry filler(LogIndex index) { return {index, {}, EntryType::kNoOp, 0, {}}; }  // for a gap; it never counts
+
+// The entry that a value makes behind one of that term and time. The term of one that does not count is odd.
+Entry in_order(Entry value, Term term_before, uint64_t time_before_ms);
+
+}  // namespace cairn::consensus

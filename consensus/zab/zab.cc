@@ -1,0 +1,101 @@
+#include "consensus/zab/zab.h"
+
+#include <algorithm>
+#include <string>
+
+namespace cairn::consensus {
+
+void Zab::on_own_message(NodeId from, const Message& message) {
+  if (const auto* m = std::get_if<NewEpoch>(&message)) return on_new_epoch(from, *m);
+  if (const auto* m = std::get_if<AckEpoch>(&message)) return on_ack_epoch(from, *m);
+  if (const auto* m = std::get_if<HistoryRequest>(&message)) return on_history_request(from, *m);
+  if (const auto* m = std::get_if<History>(&message)) return on_history(from, m->part);
+  if (const auto* m = std::get_if<Commit>(&message)) return on_commit(from, *m);
+}
+
+// ---- discovery ----
+
+void Zab::ask_for_term(const VoteRequest& claim) {
+  left_out_ = discovery_.holder;
+  discovery_ = {self_, {claim.term, claim.last_index, claim.last_term, configuration().encode()}, std::nullopt};
+  event(Event::Kind::kPhase, {}, claim.last_index, "discovery");
+  send_to_voters(NewEpoch{claim});
+}
+
+// The epoch is accepted whatever the histories are. From here on this one does not change but by the new leader.
+void Zab::on_new_epoch(NodeId from, const NewEpoch& message) {
+  if (!give_term(from, message.claim, true)) return;
+  send_gated(from, AckEpoch{hard_.term, log_.last_index(), log_.last_term(), configuration().encode()});
+}
+
+void Zab::on_ack_epoch(NodeId from, const AckEpoch& ack) {
+  if (!campaigns_in(ack.term) || discovery_.fetched || from == left_out_ || !configuration().is_voter(from)) return;
+  const AckEpoch& best = discovery_.best;
+  if (std::pair(ack.last_term, ack.last_index) > std::pair(best.last_term, best.last_index)) {
+    discovery_ = {from, ack, std::nullopt};
+  }
+  count_ballot(from, Ballot::kYes);
+}
+
+void Zab::elected() {
+  if (discovery_.fetched) return;
+  if (discovery_.holder == self_) return synchronize();
+  // The quorum that was asked says nothing of a history with other voters. Whoever has that history wins the next time.
+  if (discovery_.best.configuration != configuration().encode()) return step_down({});
+  discovery_.fetched = commit_;
+  event(Event::Kind::kPhase, discovery_.holder, discovery_.best.last_index, "discovery: takes over a better history");
+  send(discovery_.holder, HistoryRequest{hard_.term, commit_});
+}
+
+void Zab::on_history_request(NodeId from, const HistoryRequest& request) {
+  if (request.term != hard_.term || hard_.voted_for != from || suspect_) return;
+  if (request.after >= log_.last_index() || request.after.next() < log_.held_from()) return;
+  AppendRequest part{hard_.term, request.after, *log_.term_at(request.after), {}, 0, {}};
+  uint64_t bytes = 0;
+  for (LogIndex i = request.after.next(); i <= log_.last_index() && bytes < options_.message_bytes_max; i = i.next()) {
+    bytes += sizeof(Entry) + part.entries.emplace_back(log_.at(i)).payload.size();
+  }
+  send(from, History{std::move(part)});
+}
+
+// What it replaces here cannot be committed: the best history of a quorum has all that is.
+void Zab::on_history(NodeId from, const AppendRequest& part) {
+  if (!campaigns_in(part.term) || from != discovery_.holder || discovery_.fetched != part.prev_index) return;
+  if (part.entries.empty() || !well_formed(part) || log_.term_at(part.prev_index) != part.prev_term) return;
+  for (const Entry& entry : part.entries) merge(entry);
+  const LogIndex fetched = part.entries.back().index;
+  discovery_.fetched = fetched;
+  if (fetched >= discovery_.best.last_index) return synchronize();
+  election_deadline_ = now_ + election_wait();
+  send(from, HistoryRequest{hard_.term, fetched});
+}
+
+// ---- synchronization and broadcast ----
+
+// The no-op is NEWLEADER. The probes that go with it bring each follower a DIFF, TRUNC or SNAP.
+void Zab::synchronize() {
+  event(Event::Kind::kPhase, {}, log_.last_index(), "synchronization");
+  discovery_ = {};
+  become_leader();
+}
+
+void Zab::leader_committed(LogIndex before) {
+  const Leader& lead = *as_leader();
+  if (before < lead.noop) {
+    event(Event::Kind::kPhase, {}, commit_,
+          "broadcast, from zxid " + std::to_string(hard_.term.value) + ":" +
+              std::to_string(commit_.value - lead.noop.value));
+  }
+  for (const Progress& peer : lead.peers) {
+    if (peer.state == Progress::State::kReplicate) send(peer.member.node, Commit{hard_.term, commit_});
+  }
+}
+
+// It may have overtaken the proposal. An entry of the leader's epoch proves that the history up to it is the leader's.
+void Zab::on_commit(NodeId from, const Commit& commit) {
+  if (commit.term != hard_.term || leader() != from) return;
+  const LogIndex index = std::min(commit.index, log_.last_index());
+  if (log_.term_at(index) == commit.term) follow_commit(index);
+}
+
+}  // namespace cairn::consensus

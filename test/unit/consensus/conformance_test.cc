@@ -1,0 +1,128 @@
+// What ReplicatedLog promises, asked of every protocol. random_cluster_test.cc asks the same at random.
+#include "group.h"
+
+using namespace cairn;
+using namespace cairn::consensus;
+using namespace cairn::consensus::test;
+
+namespace {
+struct Conformance {
+  Conformance() { g.elect(1); }
+  Group g{GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab)};
+};
+}  // namespace
+
+TEST_CASE_METHOD(Conformance, "all replicas get what the leader proposes, in order; others propose nothing") {
+  g.propose(2, "no");
+  CHECK_FALSE(g.proposed.accepted);
+  g.propose(1, "a");
+  g.propose(1, "b");
+  g.settle();
+  for (const uint64_t id : {1, 2, 3}) {
+    CHECK(g.data(id) == Group::Texts{"a", "b"});
+    CHECK(g.core(id).leader() == NodeId{1});
+  }
+}
+
+TEST_CASE_METHOD(Conformance, "nothing is committed before a majority has it on disk") {
+  g.slow_disks = GENERATE(std::set<uint64_t>{2, 3}, std::set<uint64_t>{1, 3});
+  g.propose(1, "a");
+  g.settle();
+  CHECK(g.data(1).empty());
+  g.slow_disks.erase(3);
+  g.settle();
+  CHECK(g.data(1) == Group::Texts{"a"});
+}
+
+TEST_CASE_METHOD(Conformance, "what is committed outlives the leader and a restart of the others") {
+  g.cut = {3};
+  g.propose(1, "a");
+  g.settle([](const Packet& packet) { return packet.to == NodeId{2} && is<Commit>(packet); });
+  REQUIRE(g.data(1) == Group::Texts{"a"});
+  g.stop({1});
+  g.cut.clear();
+  g.restart(2);
+  g.restart(3);
+  g.elect(2);
+  CHECK(g.data(3) == Group::Texts{"a"});
+}
+
+TEST_CASE_METHOD(Conformance, "a leader that is cut off commits and confirms nothing, and then follows") {
+  g.cut = {1};
+  g.propose(1, "lost");
+  g.step({1}, Read{7});
+  g.elect(2);
+  g.propose(2, "kept");
+  g.settle();
+  CHECK(g.reads.empty());
+  g.cut.clear();
+  g.retry();
+  g.retry();
+  REQUIRE(g.reads.size() == 1);
+  CHECK_FALSE(g.reads[0].ok);
+  CHECK(g.data(1) == Group::Texts{"kept"});
+}
+
+TEST_CASE_METHOD(Conformance, "a read is confirmed by a round, at the commit index") {
+  g.propose(1, "a");
+  g.settle();
+  g.step({1}, Read{7});
+  CHECK(g.reads.empty());
+  g.settle();
+  REQUIRE(g.reads.size() == 1);
+  CHECK((g.reads[0].ok && g.reads[0].index == g.core(1).commit_index()));
+}
+
+TEST_CASE_METHOD(Conformance, "a transfer loses nothing") {
+  g.propose(1, "a");
+  g.step({1}, Transfer{{3}});
+  CHECK_FALSE(g.core(1).may_propose());
+  g.settle();
+  CHECK(g.core(3).may_propose());
+  CHECK(g.data(3) == Group::Texts{"a"});
+}
+
+TEST_CASE_METHOD(Conformance, "the voters change, and the new ones go on alone") {
+  g.propose(1, "a");
+  g.step({1}, ChangeConfig{group_of({3, 4, 5}).voters, {}});
+  REQUIRE(g.proposed.accepted);
+  g.settle();
+  CHECK(g.core(1).role() == Role::kFollower);
+  g.stop({1});
+  g.stop({2});
+  for (const uint64_t id : {3, 4, 5}) g.restart(id);
+  g.elect(4);
+  g.propose(4, "b");
+  g.settle();
+  CHECK(g.data(5) == Group::Texts{"a", "b"});
+  CHECK(g.core(5).configuration() == group_of({3, 4, 5}));
+}
+
+TEST_CASE_METHOD(Conformance, "a follower behind the log gets a snapshot, and then entries") {
+  g.cut = {3};
+  g.propose(1, "a");
+  g.settle();
+  g.step({1}, Compact{g.core(1).commit_index()});
+  g.cut.clear();
+  g.retry();
+  REQUIRE(g.snapshots_needed == 1);
+  REQUIRE(g.snapshot({1}, {3}));
+  g.propose(1, "b");
+  g.settle();
+  g.restart(3);
+  CHECK(g.data(3) == Group::Texts{"a", "b"});
+}
+
+TEST_CASE_METHOD(Conformance, "a replica that has lost its log counts only once it is filled again") {
+  g.stop({3});
+  g.node({3}).damage_log();
+  g.restart(3);
+  g.cut = {2};
+  g.propose(1, "a");
+  g.settle();
+  CHECK(g.data(1).empty());
+  g.cut.clear();
+  for (int i = 0; i < 3; ++i) g.retry();
+  CHECK_FALSE(g.core(3).suspect());
+  CHECK(g.data(3) == Group::Texts{"a"});
+}

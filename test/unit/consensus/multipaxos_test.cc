@@ -1,0 +1,133 @@
+// The rules of "Paxos Made Simple" and of Flexible Paxos.
+#include "consensus/multipaxos/multipaxos.h"
+
+#include "consensus/multipaxos/slot_value.h"
+#include "group.h"
+
+using namespace cairn;
+using namespace cairn::consensus;
+using namespace cairn::consensus::test;
+
+namespace {
+// Loses the accepts that carry `text` on their way to `to`.
+auto accept_of(const std::string& text, uint64_t to) {
+  return [text, to](const Packet& packet) {
+    const auto* accept = std::get_if<AppendRequest>(&packet.message);
+    return accept != nullptr && packet.to.value == to &&
+           std::ranges::any_of(accept->entries, [&](const Entry& slot) { return slot.payload.view() == text; });
+  };
+}
+}  // namespace
+
+TEST_CASE("Paxos: phase 1 runs once for all slots, and the ballots of two proposers differ") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  for (const char* text : {"a", "b", "c"}) g.propose(1, text);
+  g.settle();
+  CHECK(g.phases == Group::Texts{"phase 1: prepare", "phase 2: 0 values adopted, 0 gaps filled"});
+  CHECK(ballot_after({}, {1}) != ballot_after({}, {2}));
+  CHECK(ballot_after(ballot_after({}, {2}), {1}) > ballot_after({}, {2}));
+}
+
+TEST_CASE("Paxos: a promise waits for the disk") {
+  Group g(Protocol::kMultiPaxos);
+  g.slow_disks = {2, 3};
+  g.campaign(1);
+  g.settle();
+  CHECK(g.core(1).role() == Role::kCandidate);
+  g.slow_disks.clear();
+  g.settle();
+  CHECK(g.core(1).may_propose());
+}
+
+TEST_CASE("Paxos: a proposer that knows less than the others learns it in phase 1, page by page") {
+  Group g(Protocol::kMultiPaxos, group_of({1, 2, 3}), {.message_bytes_max = 1});
+  g.elect(1);
+  g.cut = {3};
+  for (const char* text : {"a", "b", "c"}) g.propose(1, text);
+  g.settle();
+  g.cut = {1};
+  g.elect(3);
+  CHECK(g.data(3) == Group::Texts{"a", "b", "c"});
+}
+
+TEST_CASE("Paxos: of the values for a slot, the one with the highest ballot is proposed again") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  g.cut = {1};
+  g.propose(1, "old");
+  g.propose(1, "older");
+  g.elect(2);
+  g.propose(2, "new");
+  g.settle(
+      [](const Packet& packet) { return packet.to == NodeId{2}; });  // 3 has it, and nobody knows that it is chosen
+  g.cut = {2};
+  g.restart(1);
+  g.elect(1);
+  CHECK(g.data(1) == Group::Texts{"new"});
+}
+
+TEST_CASE("Paxos: each slot may be chosen by other acceptors") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  g.propose(1, "a");
+  g.propose(1, "b");
+  g.settle([](const Packet& packet) {
+    return accept_of("a", 3)(packet) || accept_of("b", 2)(packet) ||
+           (is<AppendReply>(packet) && !std::get<AppendReply>(packet.message).ok);
+  });
+  CHECK(g.data(1) == Group::Texts{"a", "b"});
+}
+
+TEST_CASE("Paxos: a gap is filled with a no-op, and what was computed on top of it does not count") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  g.cut = {3};
+  g.propose(1, "a");
+  g.propose(1, "b");
+  g.settle(accept_of("a", 2));
+  REQUIRE(g.node({2}).durable.slots.rbegin()->second.payload.view() == "b");
+  g.cut = {1};
+  g.elect(2);
+  CHECK(g.phases.back() == "phase 2: 1 values adopted, 1 gaps filled");
+  g.propose(2, "c");
+  g.settle();
+  g.cut.clear();
+  g.retry();
+  g.retry();
+  for (const uint64_t id : {1, 2, 3}) CHECK(g.data(id) == Group::Texts{"c"});
+}
+
+TEST_CASE("Paxos: behind a gap an acceptor takes a window of slots") {
+  Group g(Protocol::kMultiPaxos, group_of({1, 2, 3}), {.inflight_messages_max = 1000});
+  g.elect(1);
+  const size_t before = g.node({2}).durable.slots.size();
+  for (uint64_t i = 0; i < 2 * MultiPaxos::kWindow; ++i) g.propose(1, std::to_string(i));
+  g.settle([](const Packet& packet) { return accept_of("0", 2)(packet) || packet.to != NodeId{2}; });
+  CHECK(g.node({2}).durable.slots.size() - before == MultiPaxos::kWindow - 1);
+}
+
+TEST_CASE("Paxos: of two proposers that duel, one leads") {
+  Group g(Protocol::kMultiPaxos);
+  g.step({1}, Campaign{});
+  g.step({2}, Campaign{});
+  g.settle();
+  CHECK(g.core(2).may_propose());
+  CHECK(g.core(1).leader() == NodeId{2});
+}
+
+TEST_CASE("Paxos: where two of five accept, four must promise") {
+  Group g(Protocol::kMultiPaxos, group_of({1, 2, 3, 4, 5}), {.accept_quorum = 2});
+  g.elect(1);
+  g.cut = {3, 4, 5};
+  g.propose(1, "a");
+  g.settle();
+  REQUIRE(g.data(1) == Group::Texts{"a"});
+  g.cut = {1, 2};
+  g.campaign(3);
+  g.settle();
+  CHECK(g.core(3).role() != Role::kLeader);
+  g.cut = {1};
+  g.elect(3);
+  CHECK(g.data(3) == Group::Texts{"a"});
+}
