@@ -123,6 +123,8 @@ void Node::system_applied(std::string_view operations) {
     changed = true;
   }
   if (!changed) return;
+  // At once: the next command is routed by this map, and its client would seem to ignore a map that it has.
+  for (const auto& shard : shards_) shard->router().hub().cluster_clients.set_map(state_.directory.slot_map().version);
   // Posted: replicas are not created in the middle of a core's step.
   system_shard().run_later([this] { directory_changed(); });
 }
