@@ -1,0 +1,33 @@
+#include "consensus/convergent/replica_set.h"
+
+#include <bit>
+
+#include "base/plant.h"
+
+namespace cairn::consensus {
+
+Quorum::Quorum(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near) {
+  const auto share_of = [&](const std::vector<NodeId>& nodes) {
+    Nodes all = 0, close = 0;
+    for (const NodeId node : nodes) {
+      all |= bit_of(replicas, node);
+      if (near && near(node)) close |= bit_of(replicas, node);
+    }
+    const Nodes of = close != 0 ? close : all;
+    const auto size = static_cast<uint32_t>(std::popcount(of));
+    const uint32_t majority = CAIRN_PLANTED("quorum-too-small") ? std::max(size / 2, 1U) : size / 2 + 1;
+    return Share{of, static_cast<int>(std::min(count == kMajority ? majority : count, size))};
+  };
+  shares_ = {share_of(replicas.present), share_of(replicas.next)};
+}
+
+bool Quorum::met_by(Nodes nodes) const {
+  return std::ranges::all_of(shares_, [&](const Share& s) { return std::popcount(nodes & s.of) >= s.needed; });
+}
+
+bool Quorum::is_helped_by(Nodes nodes, Nodes one) const {
+  return std::ranges::any_of(
+      shares_, [&](const Share& s) { return (one & s.of & ~nodes) != 0 && std::popcount(nodes & s.of) < s.needed; });
+}
+
+}  // namespace cairn::consensus

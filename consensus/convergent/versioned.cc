@@ -1,0 +1,159 @@
+// The stored form: docs/formats/convergent.md.
+#include "consensus/convergent/versioned.h"
+
+#include <utility>
+
+#include "base/codec.h"
+#include "base/plant.h"
+
+namespace cairn::consensus {
+namespace {
+constexpr uint8_t kAnyState = 0, kReplacedText = 1;
+
+void put_stamp(std::string& out, Stamp stamp) {
+  put_u64(out, stamp.time);
+  put_u64(out, stamp.actor);
+}
+Stamp get_stamp(Decoder& in) { return {in.u64(), in.u64()}; }
+
+void note_seen(std::vector<Stamp>& seen, Stamp stamp) {
+  const auto at = std::ranges::lower_bound(seen, stamp.actor, {}, &Stamp::actor);
+  if (at == seen.end() || at->actor != stamp.actor) {
+    seen.insert(at, stamp);
+  } else {
+    at->time = std::max(at->time, stamp.time);
+  }
+}
+
+bool is_deleted(const Versioned& state, const Part& part) {
+  return (part.kind == Part::Kind::kText || part.kind == Part::Kind::kExpiry) && part.dot <= state.deleted;
+}
+
+Part get_part(Decoder& in, const Versioned& state) {
+  Part part{.dot = {}, .kind = static_cast<Part::Kind>(in.u8())};
+  const uint64_t actor = in.varint();
+  part.dot = actor < state.seen.size() ? Stamp{in.u64(), state.seen[actor].actor} : state.replaced;
+  part.name = in.bytes();
+  part.value = in.bytes();
+  if (part.is_count() || part.kind == Part::Kind::kExpiry) part.number = in.u64();
+  if (part.is_count()) part.increments = in.varint();
+  const bool in_order = state.parts.empty() ? part.dot >= state.replaced : part.dot > state.parts.back().dot;
+  if (part.kind > Part::Kind::kExpiry || !in_order || !state.has_seen(part) || is_deleted(state, part)) in.fail();
+  return part;
+}
+}  // namespace
+
+bool Versioned::has_seen(const Part& part) const {
+  if (part.dot <= replaced || is_deleted(*this, part)) return true;
+  const auto at = std::ranges::lower_bound(seen, part.dot.actor, {}, &Stamp::actor);
+  return at != seen.end() && at->actor == part.dot.actor && part.dot.time <= at->time;
+}
+
+uint64_t Versioned::newest() const {
+  uint64_t time = std::max(replaced.time, deleted.time);
+  for (const Stamp& stamp : seen) time = std::max(time, stamp.time);
+  return time;
+}
+
+void Versioned::add(Part part) {
+  note_seen(seen, part.dot);
+  parts.push_back(std::move(part));
+}
+
+void Versioned::replace(Stamp stamp, std::string text) {
+  *this = {stamp, {}, {}, {}};
+  parts.push_back({.dot = stamp, .value = std::move(text)});
+}
+
+// An actor goes on with its own count. Whoever removes that count removes the later increments too, so a removed sum
+// never comes back with them.
+void Versioned::count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment) {
+  const auto own = std::ranges::find_if(parts, [&](const Part& part) {
+    const bool same_actor = part.dot.actor == stamp.actor || CAIRN_PLANTED("count-shared");
+    return same_actor && part.kind == kind && part.name == name;
+  });
+  if (own == parts.end()) return add({stamp, kind, std::string(name), {}, increment, 1});
+  own->number += increment;
+  ++own->increments;
+}
+
+Versioned merge(const Versioned& a, const Versioned& b) {
+  Versioned out{std::max(a.replaced, b.replaced), std::max(a.deleted, b.deleted), a.seen, {}};
+  for (const Stamp& stamp : b.seen) note_seen(out.seen, stamp);
+  std::erase_if(out.seen, [&](Stamp stamp) { return stamp <= out.replaced; });
+  if (out.deleted <= out.replaced) out.deleted = {};
+  const auto keep_unseen = [&](const Part& part, const Versioned& other) {
+    const bool kept = CAIRN_PLANTED("removal-forgotten") && part.kind == Part::Kind::kMember && part.dot > out.replaced;
+    if (!other.has_seen(part) || kept) out.parts.push_back(part);
+  };
+  auto left = a.parts.begin(), right = b.parts.begin();
+  while (left != a.parts.end() || right != b.parts.end()) {
+    if (right == b.parts.end() || (left != a.parts.end() && left->dot < right->dot)) {
+      keep_unseen(*left++, b);
+    } else if (left == a.parts.end() || right->dot < left->dot) {
+      keep_unseen(*right++, a);
+    } else {
+      out.parts.push_back(left->increments >= right->increments ? *left : *right);
+      ++left;
+      ++right;
+    }
+  }
+  return out;
+}
+
+void Versioned::encode_replaced(std::string& out, Stamp stamp, std::string_view text) {
+  put_u8(out, kReplacedText);
+  put_stamp(out, stamp);
+  out += text;
+}
+
+bool Versioned::decode_replaced(std::string_view bytes, Stamp& stamp, std::string_view& text) {
+  Decoder in(bytes);
+  if (in.u8() != kReplacedText) return false;
+  stamp = get_stamp(in);
+  text = in.rest();
+  return in.ok();
+}
+
+void Versioned::encode(std::string& out) const {
+  if (seen.empty() && deleted == Stamp() && parts.size() == 1 && parts.front().kind == Part::Kind::kText)
+    return encode_replaced(out, replaced, parts.front().value);
+  put_u8(out, kAnyState);
+  put_stamp(out, replaced);
+  put_stamp(out, deleted);
+  put_varint(out, seen.size());
+  for (const Stamp& stamp : seen) put_stamp(out, stamp);
+  for (const Part& part : parts) {
+    put_u8(out, static_cast<uint8_t>(part.kind));
+    const auto actor = std::ranges::lower_bound(seen, part.dot.actor, {}, &Stamp::actor);
+    put_varint(out, part.dot == replaced ? seen.size() : static_cast<size_t>(actor - seen.begin()));
+    if (part.dot != replaced) put_u64(out, part.dot.time);
+    put_bytes(out, part.name);
+    put_bytes(out, part.value);
+    if (part.is_count() || part.kind == Part::Kind::kExpiry) put_u64(out, part.number);
+    if (part.is_count()) put_varint(out, part.increments);
+  }
+}
+
+std::optional<Versioned> Versioned::decode(std::string_view bytes) {
+  Versioned state;
+  Stamp stamp;
+  if (std::string_view text; decode_replaced(bytes, stamp, text)) {
+    state.replace(stamp, std::string(text));
+    return state;
+  }
+  Decoder in(bytes);
+  if (in.u8() != kAnyState) return std::nullopt;
+  state.replaced = get_stamp(in);
+  state.deleted = get_stamp(in);
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    stamp = get_stamp(in);
+    if (stamp <= state.replaced || (!state.seen.empty() && stamp.actor <= state.seen.back().actor)) in.fail();
+    state.seen.push_back(stamp);
+  }
+  while (!in.at_end()) state.parts.push_back(get_part(in, state));
+  if (!in.ok()) return std::nullopt;
+  return state;
+}
+
+}  // namespace cairn::consensus

@@ -1,0 +1,71 @@
+// All that the replicas of a convergent range know of one key: a state-based CRDT (docs/convergent.md). merge() is
+// commutative, associative and idempotent. Pure.
+//
+// A key is a set of parts, each named by the stamp of the write that made it, and a record of the stamps that were
+// seen. A part that one state has seen and does not hold was removed there.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace cairn::consensus {
+
+// An actor is one replica for as long as it forgets none of its own writes. Its times rise.
+struct Stamp {
+  uint64_t time = 0;
+  uint64_t actor = 0;
+  friend auto operator<=>(const Stamp&, const Stamp&) = default;
+};
+
+// A hybrid logical clock: milliseconds since 1970 << 16, and above every time that it was shown.
+class StampClock {
+ public:
+  uint64_t next(uint64_t wall_ms) { return last_ = std::max(last_ + 1, wall_ms << 16); }
+  void observe(uint64_t time) { last_ = std::max(last_, time); }
+  uint64_t last() const { return last_; }
+
+ private:
+  uint64_t last_ = 0;
+};
+
+struct Part {
+  enum class Kind : uint8_t { kText, kCount, kField, kFieldCount, kMember, kExpiry };
+  Stamp dot;
+  Kind kind = Kind::kText;
+  std::string name = {};   // of a field or member
+  std::string value = {};  // kText, kField
+  // kExpiry: milliseconds since 1970, or 0. A count: the sum of its actor's increments, modulo 2^64.
+  uint64_t number = 0;
+  uint64_t increments = 0;  // of a count: the copy with more of them is the newer one
+  bool is_count() const { return kind == Kind::kCount || kind == Kind::kFieldCount; }
+  friend bool operator==(const Part&, const Part&) = default;
+};
+
+struct Versioned {
+  Stamp replaced;           // the last writer wins: all parts before it are void
+  Stamp deleted;            // texts and expiries before it are void
+  std::vector<Stamp> seen;  // the newest dot of each actor, if it lies behind `replaced`; sorted by actor
+  std::vector<Part> parts;  // sorted by dot
+
+  bool has_seen(const Part& part) const;
+  uint64_t newest() const;  // time
+  // These require a stamp behind newest().
+  void add(Part part);
+  void replace(Stamp stamp, std::string text);
+  void count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment);
+
+  void encode(std::string& out) const;  // equal states have equal bytes
+  static std::optional<Versioned> decode(std::string_view bytes);
+  // A text that has replaced all else, without a Versioned: most keys are such.
+  static void encode_replaced(std::string& out, Stamp stamp, std::string_view text);
+  static bool decode_replaced(std::string_view bytes, Stamp& stamp, std::string_view& text);
+  friend bool operator==(const Versioned&, const Versioned&) = default;
+};
+
+Versioned merge(const Versioned& a, const Versioned& b);
+
+}  // namespace cairn::consensus
