@@ -10,6 +10,8 @@ std::unique_ptr<ReplicatedLog> make_core(Protocol protocol, NodeId self, Replica
                                          Instant now, RecoveredState recovered) {
   const Seat seat{self, replica, incarnation, options, &liveness, &random, now};
   switch (protocol) {
+    case Protocol::kQuorum:
+    case Protocol::kSites:  // the replica is the only voter of its own log
     case Protocol::kRaft: return std::make_unique<Raft>(seat, std::move(recovered));
     case Protocol::kMultiPaxos: return MultiPaxos::recover(seat, std::move(recovered));
     case Protocol::kZab: return std::make_unique<Zab>(seat, std::move(recovered));

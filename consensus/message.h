@@ -162,9 +162,16 @@ struct Commit {
   friend bool operator==(const Commit&, const Commit&) = default;
 };
 
-using Message =
-    std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply, TimeoutNow, SuspectReply, LostEntries, Readmission,
-                 Readmitted, Prepare, PromiseReply, AcceptedAhead, NewEpoch, AckEpoch, HistoryRequest, History, Commit>;
+// For semi-synchronous replies: the follower has the log up to `index` in memory. No core sends or needs it.
+struct InMemory {
+  Term term;
+  LogIndex index;
+  friend bool operator==(const InMemory&, const InMemory&) = default;
+};
+
+using Message = std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply, TimeoutNow, SuspectReply, LostEntries,
+                             Readmission, Readmitted, Prepare, PromiseReply, AcceptedAhead, NewEpoch, AckEpoch,
+                             HistoryRequest, History, Commit, InMemory>;
 
 // Wire form, see docs/formats/peer-messages.md. decode: nullopt on malformed bytes; `backing` owns the bytes that entry
 // payloads then share.

@@ -24,6 +24,7 @@ enum Kind : uint8_t {
   kHistoryRequest,
   kHistory,
   kCommit,
+  kInMemory,
 };
 constexpr uint8_t kFlagPre = 1;
 constexpr uint8_t kFlagTransfer = 2;
@@ -157,6 +158,12 @@ void encode(std::string& out, const Commit& m) {
   put(out, m.index);
 }
 
+void encode(std::string& out, const InMemory& m) {
+  put_u8(out, kInMemory);
+  put(out, m.term);
+  put(out, m.index);
+}
+
 uint8_t flags(Decoder& in, uint8_t known) {
   const uint8_t value = in.u8();
   if ((value & ~known) != 0) in.fail();
@@ -234,6 +241,7 @@ std::optional<Message> decode_of_others(uint8_t kind, Decoder& in, const SharedB
     case kHistoryRequest: return HistoryRequest{term(), index()};
     case kHistory: return History{decode_append_request(in, backing)};
     case kCommit: return Commit{term(), index()};
+    case kInMemory: return InMemory{term(), index()};
     default: return std::nullopt;
   }
 }

@@ -1,20 +1,27 @@
-// The ways to replicate a keyspace.
+// The ways to replicate a keyspace (docs/protocols.md).
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <string_view>
 
+#include "base/key_place.h"
+
 namespace cairn::consensus {
 
-enum class Protocol : uint8_t { kRaft, kMultiPaxos, kZab };
+enum class Protocol : uint8_t { kRaft, kMultiPaxos, kZab, kQuorum, kSites };
+inline constexpr std::array<std::string_view, 5> kProtocolNames{"raft", "multipaxos", "zab", "quorum", "sites"};
 
-constexpr std::string_view to_string(Protocol protocol) {
-  switch (protocol) {
-    case Protocol::kRaft: return "raft";
-    case Protocol::kMultiPaxos: return "multipaxos";
-    case Protocol::kZab: return "zab";
-  }
-  return {};
+constexpr std::string_view to_string(Protocol protocol) { return kProtocolNames.at(static_cast<size_t>(protocol)); }
+
+// It is part of the id, because replicas start before their node has read any row of group 0.
+constexpr Protocol protocol_of(KeyspaceId keyspace) {
+  if ((keyspace.value & kDatabaseOfDefault) != 0) return Protocol::kRaft;
+  return static_cast<Protocol>(keyspace.value % kWholeKeyspace / kProtocolUnit);
 }
+
+// The replicas of a range share no log. Each takes writes, and they merge what they have.
+constexpr bool is_convergent(Protocol protocol) { return protocol >= Protocol::kQuorum; }
+constexpr bool is_convergent(KeyspaceId keyspace) { return is_convergent(protocol_of(keyspace)); }
 
 }  // namespace cairn::consensus

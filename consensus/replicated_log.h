@@ -295,6 +295,8 @@ class ReplicatedLog {
   virtual Configuration configuration_at(LogIndex index) const = 0;
   // Null: the core does not hold it. Valid until the next step.
   virtual const Entry* held_entry(LogIndex /*index*/) const { return nullptr; }
+  // Of a leader: how far the disk of a member, or its own, has the log.
+  virtual LogIndex durable_on(NodeId /*node*/) const { return {}; }
   virtual uint64_t log_bytes() const = 0;  // payload bytes of the entries kept in memory
 };
 

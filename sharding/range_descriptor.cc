@@ -48,12 +48,13 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.decision.time_ms);
   put_u8(out, d.decision.by_operator ? 1 : 0);
   put_bytes(out, d.decision.text);
-  if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty()) return;
+  if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty() && d.accept_quorum == 0) return;
   put_bytes(out, d.order.key);
   put_u8(out, d.order.fences ? 1 : 0);
   put_varint(out, d.number);
   put_varint(out, d.fenced.size());
   for (const std::string& prefix : d.fenced) put_bytes(out, prefix);
+  if (d.accept_quorum != 0) put_varint(out, d.accept_quorum);
 }
 
 void get_later_fields(Decoder& in, RangeDescriptor& d) {
@@ -83,6 +84,7 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
     d.number = static_cast<uint32_t>(in.varint());
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) d.fenced.emplace_back(in.bytes());
   }
+  if (!in.at_end()) d.accept_quorum = static_cast<uint32_t>(in.varint());
   if (d.order.kind == RangeOrder::Kind::kSplit && (slot >= kSlots || !splits_at(d, d.order.slot, d.order.key)))
     in.fail();
 }

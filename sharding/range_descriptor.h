@@ -64,6 +64,7 @@ struct RangeDescriptor {
   uint32_t number = 0;  // of its keyspace, as SELECT takes it
   // It runs no command on keys with these prefixes: rules give them to other keyspaces. Sorted.
   std::vector<std::string> fenced = {};
+  uint32_t accept_quorum = 0;  // of Multi-Paxos; 0: a majority
 
   // Its members may begin it with empty logs. In any other range a new replica needs a snapshot.
   bool is_first() const { return generation <= 1 && serial == 0; }

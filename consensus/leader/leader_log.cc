@@ -416,6 +416,13 @@ NodeId LeaderLog::leader() const {
   return {};
 }
 
+LogIndex LeaderLog::durable_on(NodeId node) const {
+  const Leader* lead = as_leader();
+  if (lead == nullptr || node == self_) return durable_index_;
+  const auto peer = std::ranges::find(lead->peers, node, [](const Progress& p) { return p.member.node; });
+  return peer == lead->peers.end() || peer->suspect ? LogIndex{} : peer->match;
+}
+
 Status LeaderLog::status() const {
   Status status;
   status.role = role();

@@ -53,6 +53,7 @@ class LeaderLog : public ReplicatedLog {
   const Entry* held_entry(LogIndex index) const override {
     return index >= log_.held_from() && index <= log_.last_index() ? &log_.at(index) : nullptr;
   }
+  LogIndex durable_on(NodeId node) const override;
   uint64_t log_bytes() const override { return log_.bytes(); }
   const Configuration& configuration() const override { return configurations_.back().second; }
   Configuration configuration_at(LogIndex index) const override;

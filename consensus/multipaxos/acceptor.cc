@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/plant.h"
 #include "consensus/multipaxos/multipaxos.h"
 #include "consensus/multipaxos/slot_value.h"
 
@@ -16,7 +17,7 @@ std::unique_ptr<MultiPaxos> MultiPaxos::recover(const Seat& seat, RecoveredState
     if (slot.index <= chosen && slot.index == last.index.next()) {
       const uint64_t time_ms = last.index == recovered.applied ? recovered.time_ms : last.time_ms;
       last = recovered.entries.emplace_back(in_order(value_of(slot), last.term, time_ms));
-    } else if (slot.index > last.index) {
+    } else if (slot.index > last.index && !CAIRN_PLANTED("paxos-forgets-slots")) {
       open[slot.index] = slot;
     }
   }
@@ -61,6 +62,7 @@ void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
     add(as_slot(log_.at(i), hard_.term));
   for (auto at = accepted_.lower_bound(prepare.from); at != accepted_.end() && promise.more.value == 0; ++at)
     add(at->second);
+  if (CAIRN_PLANTED("paxos-promise-before-sync")) return send(from, std::move(promise));
   send_gated(from, std::move(promise));
 }
 
@@ -75,7 +77,9 @@ void MultiPaxos::accept(Entry slot) {
 LogIndex MultiPaxos::accepted_through() {
   through_ = std::exchange(through_term_, hard_.term) == hard_.term ? std::max(through_, chosen_) : chosen_;
   for (auto at = accepted_.upper_bound(through_);
-       at != accepted_.end() && at->first == through_.next() && at->second.term == hard_.term; ++at) {
+       at != accepted_.end() && at->first == through_.next() &&
+       (at->second.term == hard_.term || CAIRN_PLANTED("paxos-learns-any-ballot"));
+       ++at) {
     through_ = at->first;
   }
   return through_;

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "base/plant.h"
 #include "consensus/multipaxos/multipaxos.h"
 #include "consensus/multipaxos/slot_value.h"
 
@@ -29,7 +30,8 @@ void MultiPaxos::prepare_voters() {
 void MultiPaxos::pick(const Entry& slot) {
   if (slot.index <= chosen_) return;
   const auto [at, first] = picks_.try_emplace(slot.index, slot);
-  if (!first && slot.term > at->second.term) at->second = slot;
+  const bool higher = slot.term > at->second.term;
+  if (!first && higher != CAIRN_PLANTED("paxos-picks-lowest")) at->second = slot;
 }
 
 void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
@@ -39,7 +41,7 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
   LogIndex learnt = chosen_;
   for (const Entry& slot : promise.slots) {
     if (slot.index > promise.chosen) {
-      pick(slot);
+      if (!CAIRN_PLANTED("paxos-ignores-promises")) pick(slot);
     } else if (slot.index == learnt.next()) {
       accept(slot);
       learnt = slot.index;
@@ -57,6 +59,7 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
 // The slots behind a change of voters were chosen by the new ones. So it goes on only with the promises of these.
 void MultiPaxos::elected() {
   drop_proposals();
+  if (CAIRN_PLANTED("paxos-ignores-own-slots")) accepted_.clear();
   for (const auto& [index, slot] : accepted_) pick(slot);
   const LogIndex last = picks_.empty() ? chosen_ : picks_.rbegin()->first;
   std::vector<Entry> values;

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
+
+#include "base/plant.h"
 
 namespace cairn::consensus {
 
@@ -15,6 +18,11 @@ void Zab::on_own_message(NodeId from, const Message& message) {
 
 // ---- discovery ----
 
+// Discovery would mend any history. That only the best ones stand saves time, and hides mistakes of discovery.
+bool Zab::may_win(const VoteRequest& claim) const {
+  return LeaderLog::may_win(claim) || CAIRN_PLANTED("zab-keeps-own-history") || CAIRN_PLANTED("zab-history-in-part");
+}
+
 void Zab::ask_for_term(const VoteRequest& claim) {
   left_out_ = discovery_.holder;
   discovery_ = {self_, {claim.term, claim.last_index, claim.last_term, configuration().encode()}, std::nullopt};
@@ -24,8 +32,11 @@ void Zab::ask_for_term(const VoteRequest& claim) {
 
 // The epoch is accepted whatever the histories are. From here on this one does not change but by the new leader.
 void Zab::on_new_epoch(NodeId from, const NewEpoch& message) {
+  const AckEpoch ack{message.claim.term, log_.last_index(), log_.last_term(), configuration().encode()};
+  if (CAIRN_PLANTED("zab-epoch-not-accepted") && ack.term > hard_.term) return send(from, ack);
+  if (CAIRN_PLANTED("zab-epoch-given-twice") && ack.term == hard_.term) return send_gated(from, ack);
   if (!give_term(from, message.claim, true)) return;
-  send_gated(from, AckEpoch{hard_.term, log_.last_index(), log_.last_term(), configuration().encode()});
+  CAIRN_PLANTED("zab-epoch-before-sync") ? send(from, ack) : send_gated(from, ack);
 }
 
 void Zab::on_ack_epoch(NodeId from, const AckEpoch& ack) {
@@ -39,7 +50,7 @@ void Zab::on_ack_epoch(NodeId from, const AckEpoch& ack) {
 
 void Zab::elected() {
   if (discovery_.fetched) return;
-  if (discovery_.holder == self_) return synchronize();
+  if (discovery_.holder == self_ || CAIRN_PLANTED("zab-keeps-own-history")) return synchronize();
   // The quorum that was asked says nothing of a history with other voters. Whoever has that history wins the next time.
   if (discovery_.best.configuration != configuration().encode()) return step_down({});
   discovery_.fetched = commit_;
@@ -62,6 +73,10 @@ void Zab::on_history_request(NodeId from, const HistoryRequest& request) {
 void Zab::on_history(NodeId from, const AppendRequest& part) {
   if (!campaigns_in(part.term) || from != discovery_.holder || discovery_.fetched != part.prev_index) return;
   if (part.entries.empty() || !well_formed(part) || log_.term_at(part.prev_index) != part.prev_term) return;
+  if (CAIRN_PLANTED("zab-history-in-part")) {
+    merge(part.entries.front());
+    return synchronize();
+  }
   for (const Entry& entry : part.entries) merge(entry);
   const LogIndex fetched = part.entries.back().index;
   discovery_.fetched = fetched;
@@ -86,6 +101,9 @@ void Zab::leader_committed(LogIndex before) {
           "broadcast, from zxid " + std::to_string(hard_.term.value) + ":" +
               std::to_string(commit_.value - lead.noop.value));
   }
+  // In a busy group the next proposal carries it.
+  const Instant previous = std::exchange(committed_at_, now_);
+  if (before >= lead.noop && now_ > previous && now_ < previous + options_.commit_notice_delay) return;
   for (const Progress& peer : lead.peers) {
     if (peer.state == Progress::State::kReplicate) send(peer.member.node, Commit{hard_.term, commit_});
   }

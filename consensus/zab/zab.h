@@ -17,6 +17,7 @@ class Zab final : public LeaderLog {
   using LeaderLog::LeaderLog;
 
  private:
+  bool may_win(const VoteRequest& claim) const override;
   void ask_for_term(const VoteRequest& claim) override;
   void on_own_message(NodeId from, const Message& message) override;
   void elected() override;
@@ -37,6 +38,8 @@ class Zab final : public LeaderLog {
   };
   Discovery discovery_;
   NodeId left_out_;  // of this discovery: its history could not be had in the one before
+
+  Instant committed_at_ = 0;  // of a leader
 };
 
 }  // namespace cairn::consensus

@@ -6,8 +6,24 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "consensus/quorum.h"
+
 namespace cairn::server {
 namespace {
+// How many copies of a range it takes, at the level that clients get unasked.
+struct Needed {
+  size_t to_answer, to_write, to_elect;
+};
+Needed needed_of(const Replication& chosen, size_t copies) {
+  const auto quorum = [&](size_t size) { return size == 0 ? consensus::majority(copies) : std::min(size, copies); };
+  if (chosen.protocol == consensus::Protocol::kSites) return {1, 1, 0};
+  if (chosen.protocol == consensus::Protocol::kQuorum) {
+    return {quorum(chosen.read_quorum), std::max(quorum(chosen.read_quorum), quorum(chosen.write_quorum)), 0};
+  }
+  const size_t accepting = consensus::QuorumRule{chosen.write_quorum, false}.of(copies);
+  const bool all = chosen.gate && chosen.gate->mode == Durability::kAll;
+  return {accepting, all ? copies : accepting, consensus::QuorumRule{chosen.write_quorum, true}.of(copies)};
+}
 
 using ViewedNode = HealthView::Node;
 using Copy = HealthReport::Copy;
@@ -119,7 +135,7 @@ class Summary {
       weak += fit == Fitness::kWeak ? 1 : 0;
       heard += fit != Fitness::kAway ? 1 : 0;
     }
-    const size_t majority = copies.size() / 2 + 1;
+    const Needed needed = needed_of(range.replication, copies.size());
     const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
     if (whole.size() < std::max(copies.size(), wanted)) {
       ++out_.short_of_copies;
@@ -127,11 +143,11 @@ class Summary {
     }
     never_made_ += copies.size() < wanted && view_.now >= view_.settled_at ? 1 : 0;
     if (copies.size() < wanted) most_wanted_ = std::max(most_wanted_, wanted);
-    if (heard < majority || !is_led(range, claim)) {
+    if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
-    } else if (whole.size() + weak < majority) {
+    } else if (whole.size() + weak < needed.to_write) {
       ++out_.refusing;
-    } else if (whole.size() <= majority) {
+    } else if (whole.size() <= std::max(needed.to_write, needed.to_elect)) {
       ++out_.at_risk;
       for (const NodeId node : whole) ++out_.decisive[node];
     }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "server/cluster/health_report.h"
+#include "server/cluster/keyspace_record.h"
 
 namespace cairn::server {
 
@@ -31,6 +32,7 @@ struct HealthView {
     NodeId leader;                // as the replica here knows it; 0: it knows none, or there is none here
     NodeId hint;                  // without a replica here: who led when it was last asked; 0: not known
     uint32_t copies = 0;          // that its keyspace wants; 0: HealthView::copies
+    Replication replication = {};
   };
   Instant now = 0;
   NodeId self;

@@ -11,6 +11,7 @@
 #include "server/cluster/address.h"
 #include "server/cluster/shard.h"
 #include "server/commands/expire_due.h"
+#include "server/commands/keys.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "sharding/key_encoding.h"
@@ -21,6 +22,22 @@ namespace {
 constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
 constexpr std::string_view kShuttingDown = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
+
+// A command may have come before this node knew the prefix rules. Where they part its keys, the fence refuses it.
+CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
+  if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
+  std::optional<KeyspaceId> taker;
+  bool together = true;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    const KeyspaceId own = choices.keyspace_of({0, call.place.keyspace, call.place.database}, key);
+    const bool joins = taker == own && !is_ordered(own) && sharding::key_slot(key) == call.place.slot;
+    together = together && (!taker || joins);
+    taker = own;
+  });
+  if (taker && together && consistency_refusal(consensus::protocol_of(*taker), call.target.consistency).empty())
+    call.place.keyspace = *taker;
+  return call;
+}
 }  // namespace
 
 CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
@@ -127,6 +144,7 @@ void CommandRouter::remove_session(uint64_t id) {
   unblock(id, Unblock::kClosed);
   forwarding_.session_closed(id);
   follower_reads_.session_closed(id);
+  shard_.convergent_.session_closed(id);
   large_commands_.release(id);
   withdraw({}, id, true);
 }
@@ -167,6 +185,7 @@ void CommandRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
     case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply);
     case ReplyTarget::Kind::kPeer: return reply_to_peer(target, reply);
+    case ReplyTarget::Kind::kStep: return shard_.convergent_.step_done(target.id, reply);
     case ReplyTarget::Kind::kCallback: {
       const auto found = callbacks_.find(target.id);
       if (found == callbacks_.end()) return;
@@ -193,7 +212,10 @@ void CommandRouter::redispatch(const CommandCall& call, RangeId range) {
     case ReplyTarget::Kind::kCallback:
       forwarding_.add(kSystemSessions | call.target.id, range, call, redispatch_by_);
       return;
-    case ReplyTarget::Kind::kPeer: return refuse(call.target, range, leader_of(range));
+    case ReplyTarget::Kind::kPeer:
+      return refuse(call.target, range,
+                    is_convergent(range) ? shard_.convergent_.origin_after_this(range) : leader_of(range));
+    case ReplyTarget::Kind::kStep: return deliver(call.target, kCallbackLost);
   }
 }
 
@@ -201,10 +223,20 @@ void CommandRouter::redispatch(const CommandCall& call, RangeId range) {
 
 bool CommandRouter::leads(RangeId range) {
   Replica* replica = find_replica(range);
+  if (replica != nullptr && replica->convergent()) return shard_.convergent_.origin(range) == node_.identity.node;
   return replica != nullptr && replica->leads();
 }
 
+bool CommandRouter::is_convergent(RangeId range) const {
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  return row != nullptr && consensus::is_convergent(row->keyspace_id);
+}
+
 bool CommandRouter::takes(const Replica& replica, const CommandCall& call) {
+  if (replica.convergent()) {
+    const bool forwarded = call.target.kind == ReplyTarget::Kind::kPeer;
+    return forwarded ? shard_.convergent_.coordinates(replica.range()) : leads(replica.range());
+  }
   if (CAIRN_PLANTED("no-bounds-check")) return replica.leads();
   return replica.leads() && (replica.shape().holds(call.place.slot, ordering_key(call)) || !goes_by_slot(*call.spec));
 }
@@ -215,6 +247,7 @@ bool CommandRouter::execute_here(RangeId range, const CommandCall& call, std::st
 }
 
 bool CommandRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
+  if (replica.convergent() && shard_.convergent_.execute(call, replica.range())) return false;
   if (replica.execute(call, reply)) {
     hub_.served_at = replica.served_at();
     return true;
@@ -227,10 +260,15 @@ bool CommandRouter::run_here(Replica& replica, const CommandCall& call, RespWrit
 
 void CommandRouter::forward(const CommandCall& call, RangeId range, Instant since) {
   if (hub_.find(call.target.id) == nullptr) return;
+  follower_reads_.passed_by(call.target.id, range);
   forwarding_.add(call.target.id, range, call, since + node_.options.wait_for_leader);
 }
 
 NodeId CommandRouter::leader_of(RangeId range) {
+  if (is_convergent(range)) {
+    const NodeId origin = shard_.convergent_.origin(range);
+    return origin == node_.identity.node ? NodeId{} : origin;
+  }
   const auto takes_commands = [this](NodeId node) {
     return node.value != 0 && node != node_.identity.node && !node_.leaving.closing(node) &&
            shard_.relay_.hop_to(node).value != 0;
@@ -260,6 +298,7 @@ NodeId CommandRouter::leader_of(RangeId range) {
 NodeId CommandRouter::hop_to(NodeId to) { return shard_.relay_.hop_to(to); }
 
 void CommandRouter::learn_leader(RangeId range, NodeId leader) {
+  if (is_convergent(range)) return shard_.convergent_.refused(range, leader);
   if (leader.value != 0 && leader != node_.identity.node) {
     leader_hints_[range] = leader;
   } else {
@@ -289,7 +328,7 @@ bool CommandRouter::dispatch(uint64_t session, RangeId range, const CommandCall&
 
 bool CommandRouter::leads_here(KeyPlace place) const {
   const Replica* replica = shard_.ranges_.at(place);
-  return replica != nullptr && replica->leads();
+  return replica != nullptr && replica->leads() && !replica->convergent();
 }
 
 RangeId CommandRouter::range_at(KeyPlace place, std::string_view key) const {
@@ -346,27 +385,45 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
                          argv,
                          place,
                          static_cast<uint8_t>(proto),
-                         {ReplyTarget::Kind::kSession, {}, where.session, where.sequence},
+                         {ReplyTarget::Kind::kSession, {}, where.session, where.sequence, 0, where.consistency},
                          &hub_.long_command};
   shard_.metrics_.commands.add_owned();
+  if (where.consistency != Consistency::kDefault) {
+    const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);
+    if (!refusal.empty()) {
+      reply.error(refusal);
+      return true;
+    }
+  }
+  if (consensus::is_convergent(place.keyspace)) return execute_convergent(call, reply);
+  const Execution execution = execution_of(call);
+  const auto passes_by = [&](RangeId range) {
+    if (follower_reads_.has_sessions()) follower_reads_.passed_by(where.session, range);
+  };
   if (forwarding_.unrouted(where.session)) {
+    passes_by({});
     forwarding_.add_unrouted(where.session, call);
     return false;
   }
-  if ((spec.flags & kBlocking) != 0 && range_at(call).value != 0 && block(call, range_at(call))) return false;
-  const Execution execution = execution_of(node_.directory.protocol(place.keyspace), call);
+  if ((spec.flags & kBlocking) != 0 && range_at(call).value != 0 && block(call, range_at(call))) {
+    passes_by({});
+    return false;
+  }
   Replica* replica =
       is_ordered(place.keyspace) ? shard_.ranges_.at(place, ordering_key(call)) : shard_.ranges_.at(place);
   const bool reading = replica != nullptr && follower_reads_.busy(where.session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(where.session, replica->range())) {
     shard_.metrics_.commands_local.add_owned();
+    passes_by(replica->range());
     return run_here(*replica, call, reply);
   }
   if (replica != nullptr) {
     const auto taken = follower_reads_.offer(call, execution, replica->range(), reply);
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
-  if (const RangeId range = range_at(call); range.value != 0) {
+  const RangeId range = range_at(call);
+  passes_by(range);
+  if (range.value != 0) {
     forwarding_.add(where.session, range, call);
   } else if (deleted(place.keyspace)) {
     reply.raw(kKeyspaceDeleted);
@@ -377,7 +434,26 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   return false;
 }
 
-bool CommandRouter::route(const CommandCall& call, Instant deadline) {
+bool CommandRouter::execute_convergent(CommandCall call, RespWriter& reply) {
+  Convergent& convergent = shard_.convergent_;
+  const uint64_t session = call.target.id;
+  const RangeId range = range_at(call);
+  if (const std::string refusal = convergent.admit(call, range); !refusal.empty()) {
+    reply.error(refusal);
+    return true;
+  }
+  if (range.value == 0 || forwarding_.unrouted(session)) {
+    forwarding_.add_unrouted(session, call);
+    return false;
+  }
+  if (!forwarding_.busy(session, range) && !leads(range) && convergent.is_behind(call) &&
+      convergent.execute(call, range))
+    return false;
+  return dispatch(session, range, call, reply);
+}
+
+bool CommandRouter::route(const CommandCall& waited, Instant deadline) {
+  const CommandCall call = by_present_rules(waited, hub_.keyspaces);
   if (deleted(call.place.keyspace)) {
     deliver(call.target, kKeyspaceDeleted);
     return true;
@@ -389,20 +465,24 @@ bool CommandRouter::route(const CommandCall& call, Instant deadline) {
   }
   const RangeId range = range_at(call);
   if (range.value == 0) return false;
-  if (block(call, range)) return true;
+  if (!consensus::is_convergent(call.place.keyspace) && block(call, range)) return true;
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   if (dispatch(call.target.id, range, call, reply, deadline)) deliver(call.target, bytes);
   return true;
 }
 
-bool CommandRouter::read_only(uint64_t session) const {
+uint64_t CommandRouter::wall_ms() const { return shard_.wall_ms(); }
+
+bool CommandRouter::may_read_here(uint64_t session, Execution execution) const {
   const Session* found = hub_.find(session);
   // A follower could answer with a value whose invalidation has left already.
-  return found != nullptr && found->read_only() && !hub_.listeners.tracking.tracks(session);
+  return found != nullptr && (found->read_only() || execution != Execution::kOnAnyReplica) &&
+         !hub_.listeners.tracking.tracks(session);
 }
 
 void CommandRouter::leader_changed(const Replica& replica) {
+  if (replica.convergent()) return pump_later(0);
   if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
   if (replica.core().leader().value != 0) leader_hints_[replica.range()] = replica.core().leader();
   pump_later(0);

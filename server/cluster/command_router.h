@@ -105,7 +105,7 @@ class CommandRouter final : public CommandSink,
   bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;
   void client_closed(uint64_t session) override;
   bool unblock(uint64_t session, Unblock reason) override;
-  int64_t certain_followers() const override;
+  int64_t certain_followers(const WrittenSlots& written) const override;
   bool await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) override;
   bool whole() const override;
   uint32_t level() const override;
@@ -143,7 +143,8 @@ class CommandRouter final : public CommandSink,
   // FollowerReadsHost
   uint64_t random() override;
   Replica* find_replica(RangeId range) override;
-  bool read_only(uint64_t session) const override;
+  uint64_t wall_ms() const override;
+  bool may_read_here(uint64_t session, Execution execution) const override;
   void ask_read_index(RangeId range, std::function<void(std::string_view)> done) override;
   bool forwarding_busy(uint64_t session, RangeId range) const override { return forwarding_.busy(session, range); }
   void forward(const CommandCall& call, RangeId range, Instant since) override;
@@ -167,7 +168,10 @@ class CommandRouter final : public CommandSink,
   // Takes effect at the end of the turn, for all replicas and all clients at once.
   void withdraw(NodeId node, uint64_t session, bool gone);
   void end_stalls();
-  static bool takes(const Replica& replica, const CommandCall& call);  // it leads, and has the keys
+  // It leads, or is the origin, and has the keys.
+  bool takes(const Replica& replica, const CommandCall& call);
+  bool execute_convergent(CommandCall call, RespWriter& reply);
+  bool is_convergent(RangeId range) const;
   // Runs a command of connection `session` for one range: here, or by forwarding.
   bool dispatch(uint64_t session, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
   bool ranges_known(KeyspaceId keyspace = {}) const;
@@ -186,6 +190,7 @@ class CommandRouter final : public CommandSink,
   void room_granted(uint64_t session, size_t bytes);
 
   // command_router_blocking.cc
+  bool answers_early(const WrittenSlots& written) const;
   bool block(const CommandCall& call, RangeId range);  // false: it is no command that waits
 
   // command_router_peers.cc

@@ -30,12 +30,20 @@ std::pair<LogIndex, Term> CommandRouter::last_applied(RangeId range) {
 void CommandRouter::peer_lost(NodeId peer) {
   for (const auto& [range, replica] : shard_.ranges_.all()) replica->dismiss_waiters(peer);
   forwarding_.peer_lost(peer);
+  shard_.convergent_.peer_lost(peer);
 }
 
-int64_t CommandRouter::certain_followers() const {
+bool CommandRouter::answers_early(const WrittenSlots& written) const {
+  const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(id).mode); };
+  return written.early() || weak({}) || std::ranges::any_of(written.others(), weak);
+}
+
+int64_t CommandRouter::certain_followers(const WrittenSlots& written) const {
+  if (answers_early(written)) return 0;
   size_t fewest = node_.directory.nodes().size();
   for (const auto& [range, bounds] : node_.directory.ranges()) {
     if (range.value != 0) fewest = std::min(fewest, bounds.members.size());
+    if (bounds.accept_quorum != 0) fewest = std::min<size_t>(fewest, 2 * bounds.accept_quorum - 1);
   }
   return static_cast<int64_t>(fewest / 2);
 }
@@ -52,8 +60,10 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
   for (const KeyspaceId keyspace : written.others()) {
     for (const sharding::RangeMap::Span& span : shard_.ranges_.map().spans(keyspace)) add(keyspace, span);
   }
+  CopyRequest wanted = request;
+  wanted.early = answers_early(written);
   if (!ranges.empty())
-    copy_waits_.add({ReplyTarget::Kind::kSession, {}, where.session, where.sequence}, request, ranges);
+    copy_waits_.add({ReplyTarget::Kind::kSession, {}, where.session, where.sequence}, wanted, ranges);
   return !ranges.empty();
 }
 

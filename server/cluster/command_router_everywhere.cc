@@ -53,7 +53,11 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
                          argv,
                          place,
                          static_cast<uint8_t>(proto),
-                         {ReplyTarget::Kind::kSession, {}, where.session, where.sequence}};
+                         {ReplyTarget::Kind::kSession, {}, where.session, where.sequence, 0, where.consistency}};
+  const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);
+  if (!refusal.empty())
+    return run_later([this, target = call.target, refusal] { deliver(target, "-" + std::string(refusal) + "\r\n"); });
+  follower_reads_.passed_by(where.session, {});
   if (!ranges_known(place.keyspace) || forwarding_.unrouted(where.session)) {
     forwarding_.add_unrouted(where.session, call);
   } else {
@@ -73,7 +77,7 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
                          place,
                          static_cast<uint8_t>(reply.proto()),
                          {ReplyTarget::Kind::kSession, {}, session, 0}};
-  if (replica == nullptr || !replica->leads() || asks_for_share(call)) return false;
+  if (replica == nullptr || !replica->leads() || replica->convergent() || asks_for_share(call)) return false;
   return replica->read_at_once(call, reply);
 }
 
@@ -185,6 +189,9 @@ void CommandRouter::ask_all_ranges(const std::shared_ptr<Everywhere>& all) {
                      range_answered(all, reply);
                    }),
                    0};
+    // The other keyspaces of a FLUSHALL may not know the level.
+    if (keyspace == all->command.place().keyspace && call.target.consistency != Consistency::kSession)
+      part.target.consistency = call.target.consistency;
     std::string bytes;
     RespWriter reply(bytes, call.proto);
     if (dispatch(call.target.id, span.range, part, reply, all->deadline)) deliver(part.target, bytes);

@@ -40,7 +40,9 @@ void CommandRouter::on_frame(const PeerIdentity& from, const SharedBytes& frame)
 
 void CommandRouter::on_unsent(NodeId peer, Channel channel) {
   forget_told(peer, channel);
-  if (!shard_.stopped_) forwarding_.peer_unsent(peer, channel == Channel::kLarge);
+  if (shard_.stopped_) return;
+  forwarding_.peer_unsent(peer, channel == Channel::kLarge);
+  shard_.convergent_.peer_lost(peer);
 }
 
 void CommandRouter::on_disconnected(NodeId peer, Channel channel) {
@@ -117,14 +119,18 @@ void CommandRouter::run_forward(const PeerIdentity& from, const SharedBytes& byt
       known != understands_.end() && known->second.first != from.incarnation) {
     understands_.erase(known);
   }
-  const ReplyTarget target{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch};
+  const ReplyTarget target{ReplyTarget::Kind::kPeer, from.node,    frame->request,
+                           frame->session,           frame->epoch, frame->consistency};
   const CommandSpec* spec = find_any_command(frame->argv.front());
   Replica* replica = find_replica(frame->range);
   const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
   const CommandCall call{spec, frame->argv, place, frame->proto, target};
   if (spec == nullptr || replica == nullptr || !takes(*replica, call) || refused_.refused(target, frame->range)) {
+    if (is_convergent(frame->range))
+      return refuse(target, frame->range, shard_.convergent_.origin_after_this(frame->range));
     return refuse(target, frame->range, replica != nullptr ? replica->core().leader() : NodeId{});
   }
+  if (replica->convergent() && shard_.convergent_.execute(call, frame->range)) return;
   std::string bytes_out;
   RespWriter reply(bytes_out, frame->proto);
   if (replica->execute(call, reply)) deliver(call.target, bytes_out);

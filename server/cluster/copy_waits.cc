@@ -14,11 +14,13 @@ int64_t CopyWaits::Waiting::followers() const {
   return std::ranges::min_element(ranges, {}, &Range::followers)->followers;
 }
 
+bool CopyWaits::Waiting::committed() const { return std::ranges::all_of(ranges, &Range::committed); }
+
 void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const Places& ranges) {
   const auto waiting = waiting_[target.id] =
       std::make_shared<Waiting>(Waiting{target, request, host_.deadline_in(request.timeout_ms), {}});
   for (const auto& [place, key] : ranges)
-    waiting->ranges.push_back({place, key, host_.range_at(place, key), {}, request.certain});
+    waiting->ranges.push_back({place, key, host_.range_at(place, key), {}, request.certain, !request.early});
   after(0, waiting);
 }
 
@@ -58,17 +60,22 @@ void CopyWaits::heard(Waiting& waiting, size_t number, std::string_view reply) {
     known.wanted = {};
   }
   if (const auto status = bulk ? RangeStatus::decode(head.text) : std::nullopt) {
-    if (known.wanted.value == 0) known.wanted = status->consensus.commit;
+    if (known.wanted.value == 0)
+      known.wanted = waiting.request.early ? status->consensus.last_index : status->consensus.commit;
+    known.committed = status->consensus.commit >= known.wanted;
     known.followers =
         std::ranges::count_if(status->consensus.peers, [&](const auto& peer) { return peer.match >= known.wanted; });
   }
-  if (--waiting.asked == 0 && waiting.followers() >= waiting.request.followers) finish(waiting, Unblock::kTimeout);
+  const bool local = waiting.committed() || !waiting.request.needs_local;
+  if (--waiting.asked == 0 && local && waiting.followers() >= waiting.request.followers)
+    finish(waiting, Unblock::kTimeout);
 }
 
 void CopyWaits::finish(const Waiting& waiting, Unblock reason) {
   std::string text;
   RespWriter reply(text, 2);
-  reason == Unblock::kError ? reply.error(kUnblocked) : waiting.request.answer(waiting.followers(), reply);
+  reason == Unblock::kError ? reply.error(kUnblocked)
+                            : waiting.request.answer(waiting.followers(), reply, waiting.committed());
   waiting_.erase(waiting.target.id);
   host_.deliver(waiting.target, text);
 }

@@ -10,8 +10,8 @@
 
 namespace cairn::server {
 
-// The writes are committed before a wait begins. It asks the leaders until their followers have what was committed
-// then. Thread safety: on the range loop.
+// It asks the leaders until their followers have what was committed when the wait began, or all that was in the log
+// then if the writes were answered early. Thread safety: on the range loop.
 class CopyWaits {
  public:
   using Places = std::vector<std::pair<KeyPlace, std::string>>;
@@ -29,6 +29,7 @@ class CopyWaits {
     RangeId id;
     LogIndex wanted;  // 0: its leader has not answered yet
     int64_t followers = 0;
+    bool committed = true;
   };
   struct Waiting {
     ReplyTarget target;
@@ -39,6 +40,7 @@ class CopyWaits {
     Duration pause = kMillisecond;
 
     int64_t followers() const;
+    bool committed() const;
   };
   void poll(const std::shared_ptr<Waiting>& waiting);
   void heard(Waiting& waiting, size_t number, std::string_view reply);

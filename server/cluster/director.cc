@@ -39,6 +39,18 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
   return nodes;
 }
 
+// A site that is silent as a whole may be cut off and take writes: its replicas stay.
+std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCondition> nodes,
+                                                   const PlannerFacts& facts) {
+  for (sharding::NodeCondition& node : nodes) {
+    const auto speaks_for_it = [&](const auto& other) { return other.zone == node.zone && facts.reaches(other.id); };
+    if (node.role == NodeRole::kDead && !facts.directory->nodes().at(node.id).leaves() &&
+        std::ranges::none_of(nodes, speaks_for_it))
+      node.role = NodeRole::kUp;
+  }
+  return nodes;
+}
+
 // The planner knows slots. A range of an ordered keyspace stands for two, or for one if it cannot split.
 void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits) {
   range.first_slot = static_cast<uint32_t>(2 * place);
@@ -85,7 +97,9 @@ std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(con
   std::map<KeyspaceId, std::vector<sharding::RangeCondition>> plans;
   std::map<uint32_t, KeyspaceId> first_whole;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
-    const bool whole = is_default(id) ? facts.directory->whole() : record.sharding == Sharding::kWhole;
+    const bool whole = is_default(id) ? facts.directory->whole()
+                                      : record.sharding == Sharding::kWhole &&
+                                            record.replication.protocol != consensus::Protocol::kSites;
     add_conditions(
         facts, id,
         plans[whole ? first_whole.try_emplace(facts.directory->replication_factor(id), id).first->second : id]);
@@ -156,13 +170,23 @@ void Director::carried_out(const Request& report) {
   if (progress.serial == report.serial) progress.done[report.node] = report.position;
 }
 
+// Each replica has its own log, and tells when it has fetched what the old ones have.
+bool Director::has_moved(const PlannerFacts& facts, const RangeDescriptor& row) {
+  const auto& done = progress_of(row.id, row.serial).done;
+  if (!consensus::is_convergent(row.keyspace_id)) return !done.empty();
+  const auto excused = [&](const auto& member) {
+    return done.contains(member.first) || (!facts.reaches(member.first) && std::ranges::count(row.members, member) > 0);
+  };
+  return 2 * done.size() > row.order.members.size() && std::ranges::all_of(row.order.members, excused);
+}
+
 void Director::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeEdits& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.kind == OrderKind::kFreeze) {
     if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
     return;
   }
-  if (progress_of(row.id, row.serial).done.empty()) return;
+  if (!has_moved(facts, row)) return;
   if (row.order.kind == OrderKind::kSplit) {
     auto [left, right] = sharding::after_split(row);
     edits.put(std::move(left));
@@ -229,6 +253,8 @@ DirectoryChange Director::next(const PlannerFacts& facts) {
   if (!edits.change.empty()) return std::move(edits.change);
   for (auto& [keyspace, ranges] : range_conditions(facts)) {
     cluster.ranges = std::move(ranges);
+    const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
+    cluster.nodes = sites ? sparing_sites(planned_nodes_, facts) : planned_nodes_;
     for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
       give(order, facts, edits);
   }

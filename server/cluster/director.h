@@ -25,6 +25,7 @@ class Director {
     Instant since = kNever;
     std::map<NodeId, storage::AppliedPosition> done;  // by who has said so
   };
+  bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
   void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeEdits& edits);
   void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
                       const sharding::RangeDescriptor& right, RangeEdits& edits);

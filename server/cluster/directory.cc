@@ -230,7 +230,8 @@ std::optional<KeyspaceId> Directory::keyspace_named(std::string_view name) const
 }
 
 sharding::Rebalancing Directory::rebalancing(KeyspaceId id) const {
-  if (!cluster_ || (is_default(id) ? whole() : keyspace(id).sharding == Sharding::kWhole))
+  if (!cluster_ || (is_default(id) ? whole() : keyspace(id).sharding == Sharding::kWhole) ||
+      consensus::protocol_of(id) != consensus::Protocol::kRaft)
     return sharding::Rebalancing::kFixed;
   return keyspace(id).rebalancing.value_or(is_default(id) ? cluster_->rebalancing : sharding::Rebalancing::kDynamic);
 }

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "base/types.h"
-#include "consensus/protocol.h"
 #include "server/cluster/keyspace_record.h"
 #include "server/cluster/peer_frames.h"
 #include "sharding/range_descriptor.h"
@@ -100,8 +99,6 @@ class Directory {
   const sharding::SlotMap& slot_map(KeyspaceId id = {}) const;
   bool whole() const { return cluster_ && cluster_->whole; }
   uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
-  // No row records a protocol: every keyspace has Raft.
-  consensus::Protocol protocol(KeyspaceId /*keyspace*/) const { return consensus::Protocol::kRaft; }
   const std::map<KeyspaceId, KeyspaceRecord>& keyspaces() const { return keyspaces_; }  // `default` among them
   const KeyspaceRecord& keyspace(KeyspaceId id = {}) const;                             // empty if there is none
   std::optional<KeyspaceId> keyspace_named(std::string_view name) const;

@@ -1,7 +1,6 @@
-// Where a command may run. The protocol of its keyspace decides that, before the router looks at any replica.
+// Where a command may run in a keyspace with one leader. The router decides that before it looks at any replica.
 #pragma once
 
-#include "consensus/protocol.h"
 #include "server/commands/transaction.h"
 #include "server/replica/command_call.h"
 
@@ -10,6 +9,8 @@ namespace cairn::server {
 enum class Execution : uint8_t {
   kOnLeader,
   kOnAnyReplica,  // on a follower too, if the connection has sent READONLY
+  kInSession,     // on a follower that has all that the connection has seen
+  kAsItIs,        // on a follower, however old its rows are
 };
 
 // Internal commands need what only the leader has, but for transactions that read and watch nothing.
@@ -18,13 +19,14 @@ inline bool only_reads_rows(const CommandCall& call) {
   return (call.spec->flags & kReadOnly) != 0 && call.spec->evaluate != nullptr && call.spec->name.front() != '\x01';
 }
 
-inline Execution execution_of(consensus::Protocol protocol, const CommandCall& call) {
-  switch (protocol) {
-    case consensus::Protocol::kMultiPaxos:
-    case consensus::Protocol::kZab:
-    case consensus::Protocol::kRaft: return only_reads_rows(call) ? Execution::kOnAnyReplica : Execution::kOnLeader;
+inline Execution execution_of(const CommandCall& call) {
+  if (!only_reads_rows(call)) return Execution::kOnLeader;
+  switch (call.target.consistency) {
+    case Consistency::kDefault: return Execution::kOnAnyReplica;
+    case Consistency::kSession: return Execution::kInSession;
+    case Consistency::kOne: return Execution::kAsItIs;
+    default: return Execution::kOnLeader;
   }
-  return Execution::kOnLeader;
 }
 
 }  // namespace cairn::server

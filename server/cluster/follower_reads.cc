@@ -34,15 +34,15 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   const auto stream = streams_.find(key);
   const bool wait = stream != streams_.end() && !stream->second.behind.empty();
   Replica* replica = host_.find_replica(range);
-  const bool possible = replica != nullptr && replica->may_follow() && execution == Execution::kOnAnyReplica &&
-                        host_.read_only(call.target.id) && !host_.forwarding_busy(call.target.id, range);
+  const bool possible = replica != nullptr && replica->may_follow() && execution != Execution::kOnLeader &&
+                        host_.may_read_here(call.target.id, execution) && !host_.forwarding_busy(call.target.id, range);
   if (wait || (stream != streams_.end() && !possible)) {
     stream->second.behind.emplace_back(call, host_.now());
     return Taken::kLater;
   }
   if (!possible) return Taken::kNo;
   auto read = std::make_shared<Read>();
-  if (fresh(range, *replica, read->index)) {
+  if (fresh(key, execution, *replica, read->index)) {
     storage::FetchRequest missing;
     const auto status = evaluate(*replica, call, read->index, nullptr, reply, missing);
     if (status == EvalStatus::kDone) return Taken::kReplied;
@@ -70,13 +70,19 @@ std::vector<uint64_t> FollowerReads::sessions_of(RangeId range) const {
 }
 
 // What the leader has said not long ago holds, and the replica has got that far.
-bool FollowerReads::fresh(RangeId range, const Replica& replica, ReadIndex& index) const {
+bool FollowerReads::fresh(const Key& key, Execution execution, const Replica& replica, ReadIndex& index) const {
   if (CAIRN_PLANTED("follower-read-without-index")) {
     index = {LogIndex{1}, 0};
     return true;
   }
+  if (execution != Execution::kOnAnyReplica) {
+    const auto seen = seen_.find(key);
+    if (execution == Execution::kInSession && (seen == seen_.end() || replica.applied() < seen->second)) return false;
+    index = {replica.applied(), host_.wall_ms()};
+    return true;
+  }
   if (staleness_ == 0) return false;
-  const auto known = known_.find(range);
+  const auto known = known_.find(key.second);
   if (known == known_.end() || host_.now() >= known->second.asked + staleness_ ||
       replica.applied() < known->second.index.index) {
     return false;
@@ -183,6 +189,9 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, view, reply, lookups);
   if (status == EvalStatus::kDone && !view.leader_wanted()) {
     metrics_.served.add_owned();
+    if (call.target.consistency == Consistency::kSession &&
+        (fetched == nullptr || busy(call.target.id, replica.range())))
+      seen_[{call.target.id, replica.range()}] = replica.applied();
     metrics_.lookups.add(lookups);
     return status;
   }
@@ -240,7 +249,14 @@ void FollowerReads::finish(const Key& key) {
   }
 }
 
+void FollowerReads::passed_by(uint64_t session, RangeId range) {
+  if (CAIRN_PLANTED("session-forgets-writes")) return;
+  if (range.value != 0) return void(seen_.erase({session, range}));
+  seen_.erase(seen_.lower_bound({session, RangeId{0}}), seen_.lower_bound({session + 1, RangeId{0}}));
+}
+
 void FollowerReads::session_closed(uint64_t session) {
+  passed_by(session, {});
   const auto first = streams_.lower_bound({session, RangeId{0}}), end = streams_.lower_bound({session + 1, RangeId{0}});
   if (first == end) return;
   streams_.erase(first, end);

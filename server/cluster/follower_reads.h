@@ -1,7 +1,7 @@
 // Reads that this node's replicas answer while they follow, for connections that sent READONLY
 // (docs/decisions/follower-reads.md). Linearizable: the leader is asked how far its log is committed, once for all
 // reads of a turn, and a read runs here when that much is applied. Bounded: an answer of the leader is good for some
-// time.
+// time. The consistency SESSION asks the leader only after the connection has used it, and ONE never does.
 #pragma once
 
 #include <deque>
@@ -42,7 +42,8 @@ class FollowerReadsHost {
   virtual Instant now() const = 0;
   virtual uint64_t random() = 0;
   virtual Replica* find_replica(RangeId range) = 0;
-  virtual bool read_only(uint64_t session) const = 0;
+  virtual uint64_t wall_ms() const = 0;
+  virtual bool may_read_here(uint64_t session, Execution execution) const = 0;
   // Asks whoever leads the range. `done` is called once: with the bulk of kReadIndexCommand, or an error.
   virtual void ask_read_index(RangeId range, std::function<void(std::string_view reply)> done) = 0;
   virtual bool forwarding_busy(uint64_t session, RangeId range) const = 0;
@@ -72,6 +73,10 @@ class FollowerReads {
   // A command of a connection of this node, whose range is led elsewhere, or for which the connection is busy().
   Taken offer(const CommandCall& call, Execution execution, RangeId range, RespWriter& reply);
 
+  // A command of the connection runs elsewhere, so it may see more than the replica here has. Range 0: in any.
+  void passed_by(uint64_t session, RangeId range);
+  bool has_sessions() const { return !seen_.empty(); }
+
   // Reads were taken that no leader has been asked for yet.
   bool gathering() const { return !gathered_.empty(); }
   void ask();
@@ -95,7 +100,7 @@ class FollowerReads {
     Instant asked = 0;
   };
 
-  bool fresh(RangeId range, const Replica& replica, ReadIndex& index) const;
+  bool fresh(const Key& key, Execution execution, const Replica& replica, ReadIndex& index) const;
   void answered(RangeId range, Instant asked, const Reads& reads, std::string_view reply);
   void run(const std::shared_ptr<Read>& read);
   // nullopt: rows are missing, or only the leader can answer.
@@ -113,6 +118,7 @@ class FollowerReads {
   std::map<uint64_t, std::shared_ptr<Read>> fetching_;
   uint64_t next_fetch_ = 1;
   std::map<RangeId, Known> known_;  // newest answer by range; empty if linearizable
+  std::map<Key, LogIndex> seen_;    // by the reads of sessions
   FollowerReadMetrics metrics_;
   std::shared_ptr<bool> alive_;
 };

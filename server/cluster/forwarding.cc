@@ -216,6 +216,7 @@ std::string Forwarding::encode(const Key& key, const Stream& stream, std::vector
   frame.proto = call.proto;
   frame.slot = call.place.slot;
   frame.database = call.place.database;
+  frame.consistency = call.target.consistency;
   frame.argv.assign(call.argv.begin(), call.argv.end());
   return frame.encode();
 }

@@ -84,8 +84,15 @@ class Grant {
     return *row;
   }
 
+  Result<sharding::RangeDescriptor> range_to_reshape(RangeId id) const {
+    const sharding::RangeDescriptor* row = directory_.find_range(id);
+    const consensus::Protocol protocol = consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{});
+    if (protocol == consensus::Protocol::kRaft) return free_range(id, true);
+    return refusal("the ranges of a keyspace with the consensus {} keep their bounds", to_string(protocol));
+  }
+
   Result<void> split() {
-    CAIRN_TRY(const auto row, free_range(request_.range, true));
+    CAIRN_TRY(const auto row, range_to_reshape(request_.range));
     if (row.whole) return refusal("a keyspace with the sharding whole has one range");
     if (directory_.range_map().spans(row.keyspace_id).size() >= sharding::kSlots)
       return refusal("a keyspace has at most {} ranges", sharding::kSlots);
@@ -112,7 +119,7 @@ class Grant {
   }
 
   Result<void> merge() {
-    CAIRN_TRY(const auto left, free_range(request_.range, true));
+    CAIRN_TRY(const auto left, range_to_reshape(request_.range));
     const auto* next = directory_.range_map().span_behind(left);
     if (next == nullptr) return refusal("range {} has no right neighbour", left.id.value);
     CAIRN_TRY(const auto right, free_range(next->range, true));

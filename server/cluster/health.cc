@@ -114,6 +114,7 @@ void Health::look_at(const Replica& replica, Instant now) {
     survey_->unwell[CopyState::kReadOnly].push_back(range);
   }
   if (core.role() != consensus::Role::kLeader) return;
+  if (replica.convergent()) return survey_->led[node_.shard_of(range).convergent().copies(range)].push_back(range);
   const consensus::Status status = core.status();
   std::vector<HealthReport::Copy> copies;
   for (const consensus::Member& voter : status.configuration.voters) {
@@ -337,7 +338,7 @@ HealthView Health::view() const {
     HealthView::Range& range = view.ranges.emplace_back();
     range.id = id;
     const auto replica = node_.replicas_.find(id);
-    if (replica != node_.replicas_.end()) {
+    if (replica != node_.replicas_.end() && !replica->second->convergent()) {
       range.leader = replica->second->core().leader();
       for (const auto& member : replica->second->core().configuration().voters) range.members.push_back(member.node);
     }
@@ -348,6 +349,7 @@ HealthView Health::view() const {
   for (const auto& [id, descriptor] : directory.ranges()) {
     HealthView::Range& range = add(id);
     range.copies = directory.replication_factor(descriptor.keyspace_id);
+    range.replication = directory.keyspace(descriptor.keyspace_id).replication;
     if (!range.members.empty()) continue;
     for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
     const auto hint = leaders.find(id);

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "server/cluster/range_edits.h"
+#include "server/cluster/replication_rules.h"
 #include "server/commands/databases.h"
 #include "sharding/placement.h"
 
@@ -92,7 +93,15 @@ class KeyspaceGrant {
     if (wanted_.ranges > (hash ? kNewRangesMax : 1))
       return objection("it can begin with at most {} ranges", hash ? kNewRangesMax : 1);
     if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
-    const KeyspaceId id{++cluster.last_keyspace | (ordered ? kOrderedKeyspace : hash ? 0 : kWholeKeyspace)};
+    const consensus::Protocol protocol = wanted_.replication.protocol;
+    if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
+      wanted_.replication_factor = std::max(cluster.replication_factor, static_cast<uint32_t>(count_sites(directory_)));
+    }
+    if (cluster.last_keyspace + 1 == kProtocolUnit) return objection("the cluster has used all ids of keyspaces");
+    const KeyspaceId id{++cluster.last_keyspace | static_cast<uint32_t>(protocol) * kProtocolUnit |
+                        (ordered ? kOrderedKeyspace
+                         : hash  ? 0
+                                 : kWholeKeyspace)};
     KeyspaceRecord record = wanted_;
     record.rules.clear();
     CAIRN_TRY_VOID(choose(id, record));
@@ -166,6 +175,12 @@ class KeyspaceGrant {
     record.compression = wanted_.compression;
     record.rebalancing = wanted_.rebalancing;
     record.replication_factor = wanted_.replication_factor;
+    record.replication.gate = wanted_.replication.gate;
+    record.replication.read_quorum = wanted_.replication.read_quorum;
+    if (!consensus::is_convergent(id) && record.replication.write_quorum != wanted_.replication.write_quorum)
+      return objection("the write_quorum of a keyspace with one leader stays as it was created");
+    record.replication.write_quorum = wanted_.replication.write_quorum;
+    if (const std::string why = replication_objection(record, directory_); !why.empty()) return objection("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
@@ -197,6 +212,8 @@ class KeyspaceGrant {
       }
     }
     if (count >= kPrefixRulesMax) return objection("a cluster has at most {} prefix rules", kPrefixRulesMax);
+    if (consensus::is_convergent(giver))
+      return objection("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
     return giver;
   }
 
@@ -213,6 +230,7 @@ class KeyspaceGrant {
                          : sharding::make_slot_range(edits_.new_id(), record.name, id, first, last, {});
       range.whole = record.sharding == Sharding::kWhole;
       range.number = record.number;
+      if (!consensus::is_convergent(id)) range.accept_quorum = record.replication.write_quorum;
       places.place(range, wanted);
       edits_.put(std::move(range));
     }

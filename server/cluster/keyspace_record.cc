@@ -3,6 +3,8 @@
 #include <array>
 
 #include "base/codec.h"
+#include "storage/compaction/options.h"
+#include "storage/rows/compression.h"
 
 namespace cairn::server {
 namespace {
@@ -20,6 +22,30 @@ void get_identity(Decoder& in, KeyspaceRecord& r) {
   }
   if (r.sharding > Sharding::kRange) in.fail();
 }
+
+void put_replication(std::string& out, const Replication& r) {
+  put_u8(out, static_cast<uint8_t>(r.protocol));
+  put_varint(out, r.read_quorum);
+  put_varint(out, r.write_quorum);
+  put_u8(out, r.sloppy ? 1 : 0);
+  put_u8(out, r.siblings ? 1 : 0);
+  put_u8(out, r.gate ? 1 : 0);
+  if (!r.gate) return;
+  put_u8(out, static_cast<uint8_t>(r.gate->mode));
+  put_varint(out, r.gate->followers);
+  put_varint(out, r.gate->limit_ms);
+}
+
+void get_replication(Decoder& in, Replication& r) {
+  const auto number = [&] { return static_cast<uint32_t>(in.varint()); };
+  r.protocol = static_cast<consensus::Protocol>(in.u8());
+  r.read_quorum = number();
+  r.write_quorum = number();
+  r.sloppy = in.u8() != 0;
+  r.siblings = in.u8() != 0;
+  if (in.u8() != 0) r.gate = {static_cast<Durability>(in.u8()), number(), number()};
+  if (r.protocol > consensus::Protocol::kSites || (r.gate && r.gate->mode > Durability::kMemory)) in.fail();
+}
 }  // namespace
 
 std::string_view to_string(Sharding sharding) {
@@ -32,10 +58,11 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kKeyspaceRowVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  if (!rebalancing && replication_factor == 0 && name.empty()) return out;
+  const bool plain = replication == Replication();
+  if (!rebalancing && replication_factor == 0 && name.empty() && plain) return out;
   put_bytes(out, rebalancing ? sharding::to_string(*rebalancing) : std::string_view());
   put_varint(out, replication_factor);
-  if (name.empty()) return out;
+  if (name.empty() && plain) return out;
   put_bytes(out, name);
   put_varint(out, number);
   put_u8(out, static_cast<uint8_t>(sharding));
@@ -46,6 +73,7 @@ std::string KeyspaceRecord::encode() const {
     put_varint(out, rule.from.value);
     put_u8(out, static_cast<uint8_t>(rule.state));
   }
+  if (!plain) put_replication(out, replication);
   return out;
 }
 
@@ -69,6 +97,7 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
     r.replication_factor = static_cast<uint32_t>(in.varint());
   }
   if (!in.at_end()) get_identity(in, r);
+  if (!in.at_end()) get_replication(in, r.replication);
   if (!in.ok()) return std::nullopt;
   return r;
 }

@@ -8,9 +8,14 @@
 #include <vector>
 
 #include "base/types.h"
+#include "consensus/protocol.h"
+#include "server/replica/ack_gate.h"
 #include "sharding/rebalancing.h"
-#include "storage/compaction/options.h"
-#include "storage/rows/compression.h"
+
+namespace cairn::storage {
+enum class StrategyKind : uint8_t;
+enum class Compression : uint8_t;
+}  // namespace cairn::storage
 
 namespace cairn::server {
 
@@ -32,6 +37,20 @@ struct PrefixRule {
   friend bool operator==(const PrefixRule&, const PrefixRule&) = default;
 };
 
+// How a keyspace is replicated (docs/protocols.md).
+struct Replication {
+  consensus::Protocol protocol = consensus::Protocol::kRaft;
+  std::optional<AckGate> gate = std::nullopt;
+  uint32_t read_quorum = 0, write_quorum = 0;  // 0: a majority
+  bool sloppy = false;
+  bool siblings = false;
+  friend bool operator==(const Replication&, const Replication&) = default;
+};
+// Where none is chosen it is `quorum`, under the name that the first version has answered.
+inline std::string_view durability_name(const Replication& chosen) {
+  return chosen.gate ? to_string(chosen.gate->mode) : "always";
+}
+
 // What the owner of a keyspace has chosen; what it has not, each node's configuration says.
 struct KeyspaceRecord {
   std::optional<storage::StrategyKind> strategy;
@@ -45,6 +64,8 @@ struct KeyspaceRecord {
   Sharding sharding = Sharding::kHash;
   uint32_t ranges = 0;  // at its creation
   std::vector<PrefixRule> rules = {};
+
+  Replication replication = {};
 
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);

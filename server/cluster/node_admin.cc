@@ -44,7 +44,7 @@ std::vector<std::string> NodeAdmin::hindrances(NodeId leaving) const {
 }
 
 KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
-  return {.consensus = consensus::to_string(directory().protocol(id)),
+  return {.consensus = to_string(consensus::protocol_of(id)),
           .sharding = is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding,
           .replication_factor = directory().cluster() ? directory().replication_factor(id) : 0,
           .ranges = directory().range_map().spans(id).size(),
@@ -56,7 +56,7 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
 
 KeyspaceFacts NodeAdmin::system_keyspace() const {
   const Replica* system = node_.system_replica();
-  return {.consensus = consensus::to_string(directory().protocol({})),
+  return {.consensus = to_string(consensus::Protocol::kRaft),
           .sharding = Sharding::kWhole,
           .replication_factor = system != nullptr ? system->core().configuration().voters.size() : 0,
           .ranges = 1,
@@ -90,6 +90,14 @@ TabletFacts NodeAdmin::tablet(RangeId range) const {
   return facts;
 }
 
+std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) const {
+  return node_.shard_of(range).convergent().copies(range);
+}
+
+std::optional<uint64_t> NodeAdmin::digest(RangeId range) const {
+  return node_.shard_of(range).convergent().digest(range);
+}
+
 std::vector<ShardFacts> NodeAdmin::shards() const {
   std::vector<ShardFacts> all;
   for (const auto& shard : node_.shards()) {
@@ -100,6 +108,8 @@ std::vector<ShardFacts> NodeAdmin::shards() const {
                    .own = shard->counters(),
                    .forwarding = router.forwarding().metrics(),
                    .follower_reads = router.follower_reads().metrics(),
+                   .convergent = shard->convergent().metrics(),
+                   .hint_bytes = shard->convergent().hint_bytes(),
                    .snapshots = shard->snapshots().metrics(),
                    .closed_clients = router.hub().limits,
                    .paused_clients = router.hub().postponed(),

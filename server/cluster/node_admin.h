@@ -11,9 +11,12 @@
 #include "base/result.h"
 #include "server/cluster/directory.h"
 #include "server/cluster/footprint.h"
+#include "server/cluster/health_report.h"
 #include "server/cluster/identity.h"
 #include "server/cluster/node_facts.h"
 #include "server/cluster/prefix_search.h"
+#include "storage/compaction/options.h"
+#include "storage/rows/compression.h"
 #include "storage/tablet/scrub_status.h"
 
 namespace cairn::server {
@@ -78,8 +81,10 @@ class NodeAdmin {
 
   // ---- its data ----
   std::vector<RangeId> local_ranges() const;
-  std::optional<RangeStatus> replica(RangeId range) const;  // none: it is not on this node
-  TabletFacts tablet(RangeId range) const;                  // requires a replica on this node
+  std::optional<RangeStatus> replica(RangeId range) const;                 // none: it is not on this node
+  TabletFacts tablet(RangeId range) const;                                 // requires a replica on this node
+  std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;  // as they look from here
+  std::optional<uint64_t> digest(RangeId range) const;                     // of the rows of a convergent replica here
   std::vector<ShardFacts> shards() const;
   std::vector<SnapshotTransfer> transfers() const;
   storage::ScrubStatus scrub_status() const;

@@ -200,12 +200,19 @@ InfoSections Node::info_sections() const {
                             fmt::format("keys={},expires={},avg_ttl=0", sum.rows, sum.expiring));
   }
   sections.push_back(fields("keyspace", std::move(keyspace)));
-  sections.push_back(fields("consensus", {{"node_id", std::to_string(state_.identity.node.value)},
-                                          {"incarnation", std::to_string(state_.identity.incarnation.value)},
-                                          {"ranges", std::to_string(replicas_.size())},
-                                          {"ranges_led", std::to_string(leading)},
-                                          {"durability", "always"},
-                                          {"keys_count_is", "exact"}}));
+  Fields consensus{{"node_id", std::to_string(state_.identity.node.value)},
+                   {"incarnation", std::to_string(state_.identity.incarnation.value)},
+                   {"ranges", std::to_string(replicas_.size())},
+                   {"ranges_led", std::to_string(leading)},
+                   {"durability", std::string(durability_name(state_.directory.keyspace().replication))},
+                   {"keys_count_is", "exact"}};
+  for (const auto& [id, record] : state_.directory.keyspaces()) {
+    if (id == kCursorKeyspace) continue;
+    consensus.emplace_back(fmt::format("keyspace_{}", record.number),
+                           fmt::format("name={},consensus={},durability={}", is_default(id) ? "default" : record.name,
+                                       to_string(record.replication.protocol), durability_name(record.replication)));
+  }
+  sections.push_back(fields("consensus", std::move(consensus)));
   return sections;
 }
 

@@ -31,6 +31,7 @@ struct NodeState final : consensus::LivenessView {
     return found == liveness.end() ? kUnknown : found->second.liveness;
   }
   bool given_up(NodeId node) const override { return identity.given_up.contains(node); }
+  AckGate gate(KeyspaceId id) const { return directory.keyspace(id).replication.gate.value_or(AckGate()); }
   // Of a keyspace: its own choice, or else that of the configuration.
   storage::StrategyKind compaction_strategy(KeyspaceId id = {}) const {
     return directory.keyspace(id).strategy.value_or(options.store.strategy);

@@ -87,7 +87,8 @@ std::string ForwardFrame::encode() const {
   put_u16(out, slot);
   put_varint(out, argv.size());
   for (std::string_view arg : argv) put_bytes(out, arg);
-  if (database != 0) put_u8(out, database);
+  if (database != 0 || consistency != Consistency::kDefault) put_u8(out, database);
+  if (consistency != Consistency::kDefault) put_u8(out, static_cast<uint8_t>(consistency));
   return out;
 }
 std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
@@ -105,7 +106,10 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
   for (uint64_t i = 0; i < n; ++i) f.argv.push_back(in.bytes());
   if (in.ok() && !in.at_end()) {
     f.database = in.u8();
-    if (f.database == 0 || f.database >= 16) return std::nullopt;
+    const bool has_level = !in.at_end();
+    if (has_level) f.consistency = static_cast<Consistency>(in.u8());
+    const bool needless = has_level ? f.consistency == Consistency::kDefault : f.database == 0;
+    if (needless || f.database >= 16 || f.consistency > Consistency::kSession) return std::nullopt;
   }
   if (f.argv.empty() || (f.proto != 2 && f.proto != 3) || f.slot >= 16384) return std::nullopt;
   return finish(in, std::move(f));

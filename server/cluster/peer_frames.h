@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/types.h"
+#include "server/commands/consistency.h"
 #include "server/commands/level.h"
 
 namespace cairn::server {
@@ -33,6 +34,7 @@ enum class FrameKind : uint8_t {
   kLeaving = 26,
   kNotices = 27,     // messaging.h
   kRangeFacts = 28,  // range_facts.h
+  kConvergent = 29,  // server/cluster/convergent/notes.h
   kSnapshotBegin = 32,
   kSnapshotChunk = 33,
   kSnapshotReply = 34,
@@ -88,8 +90,9 @@ struct ForwardFrame {
   uint64_t epoch = 0;    // after a refusal everything of the stream with this epoch or a lower one is refused too
   uint8_t proto = 2;
   uint16_t slot = 0;
-  std::vector<std::string_view> argv;  // views into the frame
-  uint8_t database = 0;                // sent only if it is not 0
+  std::vector<std::string_view> argv;               // views into the frame
+  uint8_t database = 0;                             // sent only if it is not 0, or if the next field is
+  Consistency consistency = Consistency::kDefault;  // sent only if it is another one
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame);
 };

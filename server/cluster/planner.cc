@@ -119,7 +119,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
     const auto place = static_cast<uint32_t>(ranges.size());
     ranges.push_back({by_key ? place : row->first_slot, by_key ? place : row->last_slot, row->id,
                       sharding::nodes_of(row->members), placed.contains(row->id) ? placed.at(row->id) : row->preferred,
-                      facts.leader_of(row->id)});
+                      consensus::is_convergent(row->keyspace_id) ? row->preferred : facts.leader_of(row->id)});
   }
   return all;
 }

@@ -19,9 +19,12 @@ void RangeOrders::tick() {
 void RangeOrders::pursue(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.ordered().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
+  if (replica.convergent() && !shard_.ranges_.is_named(replica, row)) return;
   replica.pursue(row);
   const std::pair order(row.id, row.serial);
-  if (!replica.has_carried_out(row) || !told_.insert(order).second) return;
+  const bool carried_out =
+      replica.convergent() ? shard_.convergent_.has_carried_out(row) : replica.has_carried_out(row);
+  if (!carried_out || !told_.insert(order).second) return;
   const Request done{.kind = Request::Kind::kCarriedOut,
                      .range = row.id,
                      .node = node_.identity.node,

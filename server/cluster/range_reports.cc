@@ -87,6 +87,10 @@ void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
 }
 
 bool RangeReports::healthy(const Replica& replica) const {
+  if (replica.convergent()) {
+    const auto copies = node_.shard_of(replica.range()).convergent().copies(replica.range());
+    return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
+  }
   const consensus::Status status = replica.core().status();
   return std::ranges::all_of(status.peers, [&](const consensus::PeerStatus& peer) {
     const NodeId node = peer.member.node;

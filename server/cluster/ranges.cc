@@ -33,7 +33,11 @@ bool is_answer(const consensus::Message& message) {
   return std::holds_alternative<consensus::AppendReply>(message) ||
          std::holds_alternative<consensus::VoteReply>(message) ||
          std::holds_alternative<consensus::SuspectReply>(message) ||
-         std::holds_alternative<consensus::Readmitted>(message);
+         std::holds_alternative<consensus::Readmitted>(message) ||
+         std::holds_alternative<consensus::PromiseReply>(message) ||
+         std::holds_alternative<consensus::AcceptedAhead>(message) ||
+         std::holds_alternative<consensus::AckEpoch>(message) || std::holds_alternative<consensus::History>(message) ||
+         std::holds_alternative<consensus::InMemory>(message);
 }
 }  // namespace
 
@@ -111,7 +115,7 @@ Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame, const conse
 // The replica may lag so far that it still follows one that has left.
 void Ranges::forget_removed(Replica& replica) {
   const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range());
-  if (row == nullptr || row->serial == 0) return;
+  if (row == nullptr || row->serial == 0 || replica.convergent()) return;
   std::map<NodeId, ReplicaId> newest;
   for (const auto& [node, id] : replica.core().configuration().members()) newest[node] = id;
   for (auto at = heard_.lower_bound({row->id, {}}); at != heard_.end() && at->first.first == row->id; ++at) {
@@ -133,7 +137,8 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::Rang
   const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
   raft.boot_silence = free_at - std::min(free_at, shard_.now());
   raft.first_candidate = range.id.value;
-  return consensus::make_core(node_.directory.protocol(range.keyspace_id), node_.identity.node, id,
+  raft.accept_quorum = range.accept_quorum;
+  return consensus::make_core(consensus::protocol_of(range.keyspace_id), node_.identity.node, id,
                               node_.identity.incarnation, raft, node_, *shard_.env_.random, shard_.now(),
                               std::move(state));
 }
@@ -141,6 +146,7 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::Rang
 Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
                      storage::Tablet& tablet) {
   state.damaged = tablet.stats().corrupt;
+  if (consensus::is_convergent(range.keyspace_id)) state.start_configuration = voters_only({{node_.identity.node, id}});
   auto core = make_core(range, id, std::move(state));
   Replica::Options options = node_.options.replica;
   // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
@@ -150,6 +156,9 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   Replica& added = *(replicas_[range.id] = std::move(replica));
   shard_.host_.replica_added(added);
   if (!is_default(range.keyspace_id)) shard_.follow_keyspace(added);
+  shard_.follow_durability(added);
+  if (added.convergent())
+    shard_.convergent_.add(added, range.is_first() && id == range.replica_on(node_.identity.node));
   added.step(consensus::TimeReached{});
   return added;
 }
@@ -160,6 +169,7 @@ void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consens
   const storage::AppliedPosition& position = tablet.flushed();
   state.suspect = true;
   state.entries.clear();
+  state.slots.clear();
   state.hard_state = {};
   shard_.log_->suspect(range);
   if (position.index <= state.start_index) return;
@@ -176,13 +186,16 @@ Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId
   const bool outlived_its_log = prepared_.erase(range.id) == 0 && shard_.store_->find(range.id) != nullptr;
   CAIRN_TRY(storage::Tablet * tablet, shard_.store_->create(range.id));
   // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
-  if (shard_.repairs_.log_damaged || outlived_its_log) begin_suspect(range.id, *tablet, state);
+  const bool convergent = consensus::is_convergent(range.keyspace_id);
+  if ((shard_.repairs_.log_damaged && !convergent) || outlived_its_log) begin_suspect(range.id, *tablet, state);
   return &add(range, id, std::move(state), *tablet);
 }
 
 bool Ranges::may_make(const sharding::RangeDescriptor& range) const {
   const auto grave = CAIRN_PLANTED("tombstone-forgotten") ? tombstones_.end() : tombstones_.find(range.id);
-  const ReplicaId last = grave == tombstones_.end() ? ReplicaId{} : grave->second;
+  // An empty replica of a convergent range counts for nothing until it is filled, so one may come again.
+  const bool free = grave == tombstones_.end() || consensus::is_convergent(range.keyspace_id);
+  const ReplicaId last = free ? ReplicaId{} : grave->second;
   return range.replica_on(node_.identity.node) > last && !replicas_.contains(range.id) && !dropping_.contains(range.id);
 }
 
@@ -231,11 +244,16 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
            other.shape().overlaps(row) && !is_replaced(other);
   };
   if (row.generation > 1 && std::ranges::any_of(replicas_, is_parent)) return {};
-  CAIRN_TRY(const Replica* replica, begin(row, row.replica_on(node_.identity.node)));
+  ReplicaId id = row.replica_on(node_.identity.node);
+  // A convergent replica that may have had a predecessor here gets another id, which only this log knows.
+  const auto grave = tombstones_.find(row.id);
+  if (consensus::is_convergent(row.keyspace_id) && (grave != tombstones_.end() || shard_.repairs_.log_damaged))
+    id = std::max(id, grave != tombstones_.end() ? grave->second : id).next();
+  CAIRN_TRY(const Replica* replica, begin(row, id));
   shard_.note(LogLevel::kInfo, fmt::format("range {}: {}replica created, {}", row.id.value,
                                            replica->blank() ? "blank " : "", sharding::bounds_text(row)));
   // The advertised owner stands first: no election among equals at the start.
-  if (row.is_first() && node_.directory.owner(row.id) == node_.identity.node) {
+  if (row.is_first() && !replica->convergent() && node_.directory.owner(row.id) == node_.identity.node) {
     shard_.run_after(20 * kMillisecond, [this, id = row.id] {
       Replica* owner = find(id);
       if (owner != nullptr && owner->core().leader().value == 0) owner->step(consensus::Campaign{});
@@ -279,6 +297,10 @@ bool Ranges::is_replaced(const Replica& replica) const {
   return now != nullptr && now->generation > shape.generation;
 }
 
+bool Ranges::is_named(const Replica& replica, const sharding::RangeDescriptor& row) const {
+  return row.replica_on(node_.identity.node) == replica.shape().replica_on(node_.identity.node);
+}
+
 // A row names every replica that may be in the configuration, until the range has committed one without it.
 bool Ranges::is_needless(const Replica& replica) const {
   if (replica.range() == kSystemRange) return false;
@@ -286,6 +308,7 @@ bool Ranges::is_needless(const Replica& replica) const {
   if (node_.directory.deleted(replica.keyspace()) || (cluster && cluster->dropped.contains(replica.range())))
     return true;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
+    if (replica.convergent()) return !is_named(replica, *row) && row->serial >= replica.shape().serial;
     if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
       return !voters_only(row->order.members).is_voter(node_.identity.node);
     }

@@ -58,6 +58,8 @@ class Ranges {
   Replica* at(KeyPlace place, std::string_view key) const;  // also in an ordered keyspace
   // It has had the time to learn its leader, and is not about to go.
   bool established(const Replica& replica) const;
+  // Of a convergent one. False: it has left, although its node may have got another one.
+  bool is_named(const Replica& replica, const sharding::RangeDescriptor& row) const;
 
   // The replicas that periodic work looks at: the busy ones, and some idle ones in turn. Those behind `after` come
   // first.

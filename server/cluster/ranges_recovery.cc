@@ -95,13 +95,18 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
   } else if (descriptor->is_first()) {
     state.start_configuration = voters_only(descriptor->members);
   }
-  for (storage::LogEntry& entry : group.entries) {
-    state.entries.push_back({entry.index, entry.ballot, static_cast<consensus::EntryType>(entry.type), entry.time_ms,
-                             std::move(entry.payload)});
+  const auto take = [](storage::LogEntry& entry) -> consensus::Entry {
+    return {entry.index, entry.ballot, static_cast<consensus::EntryType>(entry.type), entry.time_ms,
+            std::move(entry.payload)};
+  };
+  for (storage::LogEntry& entry : group.entries) state.entries.push_back(take(entry));
+  LogIndex last = state.entries.empty() ? state.start_index : state.entries.back().index;
+  for (auto& [index, slot] : group.slots) {
+    state.slots.push_back(take(slot));
+    if (index == last.next()) last = index;
   }
   state.applied = tablet->flushed().index;
   state.time_ms = tablet->flushed().time_ms;
-  const LogIndex last = state.entries.empty() ? state.start_index : state.entries.back().index;
   // Made while a damaged log was being mended, which may have known more of it.
   const bool forgotten = recovery.set_aside && group.hard_state.term.value == 0;
   state.suspect = group.suspect || forgotten;

@@ -82,6 +82,7 @@ class Rebuild {
                               : sharding::make_slot_range({}, name, keyspace, 0, sharding::kSlots - 1, {});
     gap.whole = is_default(keyspace) ? directory_.whole() : record.sharding == Sharding::kWhole;
     gap.number = record.number;
+    if (!consensus::is_convergent(keyspace)) gap.accept_quorum = record.replication.write_quorum;
     for (const sharding::RangeMap::Span& span : map.spans(keyspace)) {
       const auto newer = std::ranges::find_if(newer_, [&](const RangeDescriptor* shape) {
         return shape->id == span.range && shape->generation == span.generation;

@@ -43,7 +43,7 @@ void Shard::end_turn() {
       if (gather && replica->has_unproposed()) gathering_.insert(range);
       follower_reads.applied(range);
       ranges_.attend(*replica);
-      const Instant deadline = replica->core().next_deadline();
+      const Instant deadline = replica->next_deadline();
       Instant& known = deadline_of_.try_emplace(range, kNever).first->second;
       if (known != deadline) {
         deadlines_.erase({known, range});
@@ -51,12 +51,14 @@ void Shard::end_turn() {
         if (deadline != kNever) deadlines_.insert({deadline, range});
       }
     }
+    convergent_.end_turn();
     // Appends leave before the own write starts: peers' disks work at the same time as ours.
     env_.data->flush();
     transport_dirty_ = false;
     log_->flush();
   }
   messaging_.end_turn();
+  convergent_.end_turn();
   if (transport_dirty_) env_.data->flush();
   transport_dirty_ = false;
   ending_turn_ = false;
@@ -127,6 +129,7 @@ void Shard::tick(Instant now) {
   orders_.tick();
   snapshots_.tick(now);
   router_.tick(now);
+  convergent_.tick(now);
   messaging_.tick(now);
   purge_.tick(log_->pinning_groups(node_.options.log_budget_bytes));
   if (!log_->has_room()) {
@@ -145,10 +148,12 @@ void Shard::forget(Replica& replica) {
   ++status_changes_;
   host_.replica_removed(range);
   repairs_.forget(range);
+  convergent_.forget(range);
   router_.replica_removed(range);
 }
 
 void Shard::stop() {
+  convergent_.stop();
   for (const auto& [range, replica] : ranges_.all()) replica->abandon();
   router_.fail_all();
   if (log_) log_->flush();

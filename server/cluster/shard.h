@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/cluster/command_router.h"
+#include "server/cluster/convergent/convergent.h"
 #include "server/cluster/log_purge.h"
 #include "server/cluster/messaging.h"
 #include "server/cluster/node_state.h"
@@ -28,7 +29,7 @@
 namespace cairn::server {
 
 // It receives the events of its data transport. Thread safety: on its loop.
-class Shard final : public TransportEvents, private ReplicaHost, private SnapshotHost {
+class Shard final : public TransportEvents, private ReplicaHost, private SnapshotHost, private ConvergentHost {
  public:
   // `host` and `node` outlive the shard.
   Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node);
@@ -53,6 +54,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   const CommandRouter& router() const { return router_; }
   Ranges& ranges() { return ranges_; }
   const Ranges& ranges() const { return ranges_; }
+  Convergent& convergent() { return convergent_; }
   Repairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
   storage::SharedLog& log() override { return *log_; }
@@ -74,10 +76,10 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
     shared_rows_.spread([done](std::string_view) { done(); });
   }
   void hand_over(Replica& replica, NodeId to);  // its leadership
-  void send_data(NodeId to, std::string frame, bool large);
+  void send_data(NodeId to, std::string frame, bool large) override;
   // The task runs in a later turn, unless the shard stops first.
   void run_later(Task task) override;
-  void run_after(Duration delay, Task task);
+  void run_after(Duration delay, Task task) override;
 
  private:
   // TransportEvents (shard_frames.cc)
@@ -121,6 +123,12 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void event(Replica& replica, const consensus::Event& event) override;
   void replica_failed(Replica& replica, const Error& error) override;
   ReplicaMetrics& metrics() override { return metrics_.replica; }
+  RowSteps& row_steps() override { return convergent_.row_steps(); }
+
+  // ConvergentHost (shard_convergent.cc)
+  bool is_congested(NodeId peer) const override;
+  bool has_room_on(NodeId node) const override;
+  void renew(RangeId range) override;
 
   // SnapshotHost
   Replica* find_replica(RangeId range) override { return ranges_.find(range); }
@@ -131,13 +139,14 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   const std::string& snapshots_dir() const override { return paths_.snapshots; }
   void snapshot_installed(Replica& replica) override;
 
-  void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
+  void note(LogLevel level, std::string_view text) const override { env_.log(level, text); }
   Task unless_stopped(Task task);
   void run_on(BackgroundExecutor* threads, Task work, Task done);
   void on_log_durable(LogPosition position);
   void arm_deadline_timer();
   void follow_keyspace();
   void follow_keyspace(Replica& replica);
+  void follow_durability(Replica& replica);
   void forget(Replica& replica);  // it is about to be destroyed
   void resume_writes();
   double follower_write_delay(const Replica& replica) const;
@@ -168,10 +177,12 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   std::unique_ptr<storage::SharedLog> log_;
   std::unique_ptr<storage::TabletStore> store_;
   Snapshots snapshots_{*this, env_, node_.options};
+  Convergent convergent_{*this, node_};
   Ranges ranges_{*this, node_};
   Reshapes reshapes_{*this, node_};
   RangeOrders orders_{*this, node_};
   uint64_t status_changes_ = 0;
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // as directory_changed() has seen them last
   LogPurge purge_{*this};
 
   std::vector<RangeId> touched_;

@@ -53,6 +53,10 @@ void Shard::event(Replica& replica, const consensus::Event& event) {
     case Kind::kMended:
       note(LogLevel::kInfo, fmt::format("range {}: replica is whole again", replica.range().value));
       return;
+    case Kind::kPhase:
+      note(LogLevel::kDebug, fmt::format("range {}: term {}, index {}: {}", replica.range().value, event.term.value,
+                                         event.index.value, event.detail));
+      return;
     case Kind::kConfigurationChanged:
     case Kind::kTransferStarted:
     case Kind::kTransferFailed:

@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "server/cluster/convergent/host.h"
 #include "server/cluster/follower_reads.h"
 #include "server/cluster/forwarding.h"
 #include "server/cluster/shard_metrics.h"
@@ -23,6 +24,8 @@ struct ShardFacts {
   const ShardMetrics& own;
   const ForwardingMetrics& forwarding;
   const FollowerReadMetrics& follower_reads;
+  const ConvergentMetrics& convergent;
+  uint64_t hint_bytes;
   const SnapshotMetrics& snapshots;
   const ClientLimitMetrics& closed_clients;
   size_t paused_clients;

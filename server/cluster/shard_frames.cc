@@ -23,6 +23,7 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
   for (const auto& [handled, handler] : kHandlers) {
     if (handled == kind) return (this->*handler)(from, frame);
   }
+  if (kind == FrameKind::kConvergent) return convergent_.on_frame(from, frame.view());
   if (host_.on_frame(from, kind, frame.view())) return;
   relay_.came_directly(from.node);
   router_.on_frame(from, frame);
@@ -33,7 +34,7 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   if (!consensus) return;
   auto message = consensus::decode_message(consensus->message);
   Replica* replica = message ? ranges_.addressed(from.node, *consensus, *message) : nullptr;
-  if (replica == nullptr) return;
+  if (replica == nullptr || replica->convergent()) return;
   auto* append = std::get_if<consensus::AppendRequest>(&*message);
   // An append can outlive its process. The follower would take the node's next process for the leader, and sleep.
   if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
@@ -72,11 +73,11 @@ void Shard::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
   std::string frame;
   ConsensusFrame::encode_header(frame, range, from, to_replica);
   consensus::encode_message(frame, message);
-  env_.data->send(to, Channel::kData, std::move(frame));
-  transport_dirty_ = true;
+  send_data(to, std::move(frame), false);
 }
 
 void Shard::send_data(NodeId to, std::string frame, bool large) {
+  metrics_.frames.add_owned();
   env_.data->send(to, large ? Channel::kLarge : Channel::kData, std::move(frame));
   transport_dirty_ = true;
 }
@@ -89,6 +90,7 @@ void Shard::send_bulk(NodeId to, std::string frame) {
 void Shard::liveness_changed(NodeId peer, bool met) {
   relay_.reachable(peer, node_.peer(peer).reachable);
   ranges_.stir();
+  convergent_.liveness_changed(peer, met);
   if (met) {
     send_data(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode(), false);
     messaging_.met(peer);
@@ -104,7 +106,7 @@ void Shard::peer_lost(NodeId peer) {
 }
 
 bool Shard::owes_peers() const {
-  if (router_.owes_answers()) return true;
+  if (router_.owes_answers() || convergent_.owes_peers()) return true;
   return std::any_of(node_.liveness.begin(), node_.liveness.end(), [this](const auto& entry) {
     const auto& [node, report] = entry;
     if (!report.liveness.reachable) return false;

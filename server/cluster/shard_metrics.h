@@ -10,6 +10,7 @@ struct ShardMetrics {
   ReplicaMetrics replica;
   Counter commands;        // of the shard's connections that reached a range
   Counter commands_local;  // those of them that a replica here answered
+  Counter frames;          // sent to other nodes for replication and for commands
   Counter handovers;
   Counter messages;                 // sent to their subscribers from here
   Counter messages_dropped;         // times that messages could not reach the home of their channel

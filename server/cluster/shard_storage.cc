@@ -90,6 +90,14 @@ void Shard::directory_changed() {
   ranges_.stir();
   shared_rows_.follow_directory();
   follow_keyspace();
+  if (node_.directory_loaded) {
+    for (const auto& [id, replica] : ranges_.all()) follow_durability(*replica);
+  }
+  if (node_.directory_loaded && keyspaces_ != node_.directory.keyspaces()) {
+    const bool first = std::exchange(keyspaces_, node_.directory.keyspaces()).empty();
+    // A node that starts again has only the flushed rows until it hears a leader, and its site may be cut off.
+    if (Replica* system = find_replica(kSystemRange); system != nullptr && !first) system->tablet().flush();
+  }
   ranges_.reconcile();
   orders_.tick();
 }
@@ -107,6 +115,10 @@ void Shard::follow_keyspace() {
   for (const auto& [id, replica] : ranges_.all()) {
     if (!is_default(replica->keyspace())) follow_keyspace(*replica);
   }
+}
+
+void Shard::follow_durability(Replica& replica) {
+  if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
 }
 
 // The store itself has the choices of `default`.

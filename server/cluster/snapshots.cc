@@ -20,6 +20,15 @@ constexpr Duration kResumePause = 200 * kMillisecond;
 constexpr uint32_t kDoublingsMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
 
+// In Multi-Paxos a candidate may lack what only a replica that has left knows to be chosen.
+bool may_send(const Replica* replica) {
+  if (replica == nullptr) return false;
+  const consensus::ReplicatedLog& core = replica->core();
+  const bool left = std::ranges::count(core.configuration().voters, replica->id(), &consensus::Member::replica) == 0;
+  return core.role() == consensus::Role::kLeader ||
+         (left && replica->sound() && consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos);
+}
+
 }  // namespace
 
 using storage::join_path;
@@ -75,7 +84,7 @@ void Snapshots::start_queued() {
           Outgoing& out = found->second;
           Replica* replica = host_.find_replica(out.range);
           if (checkpoint) out.checkpoint = std::move(*checkpoint);
-          if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return drop_outgoing(id);
+          if (!may_send(replica)) return drop_outgoing(id);
           if (!checkpoint && checkpoint.error().code == ErrorCode::kUnavailable)
             return drop_outgoing(id);  // it has split
           if (!checkpoint) return end_outgoing(id, to_string(checkpoint.error()));
@@ -318,8 +327,7 @@ void Snapshots::tick(Instant now) {
   bool queued = false;
   for (auto& [id, out] : outgoing_) {
     const Replica* replica = host_.find_replica(out.range);
-    const bool wanted = replica != nullptr && replica->core().role() == consensus::Role::kLeader &&
-                        replica->core().configuration().find(out.peer) != nullptr;
+    const bool wanted = may_send(replica) && replica->core().configuration().find(out.peer) != nullptr;
     if (out.sending() && (wanted || !out.broken)) {
       if (now > out.progress + patience(out)) late.push_back(id);
       // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.

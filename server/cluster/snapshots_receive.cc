@@ -135,7 +135,8 @@ void Snapshots::reply(const Incoming& incoming, SnapshotReplyFrame::Status statu
 std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   const Replica* replica = host_.find_replica(begin.range);
   if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
-  if (begin.term < replica->core().term()) return "its sender leads no longer";
+  const bool of_anybody = consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos;
+  if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
   if (replica->changes_tablet()) return "the range is being split or replaced here";
   if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
   if (!replica->may_install(begin.position)) return "what is here is as new";

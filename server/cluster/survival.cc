@@ -76,7 +76,14 @@ void Survival::tick(Instant now) {
   }
   std::vector<SurvivingReplica> replicas;
   for (const auto& [id, replica] : node_.replicas()) {
-    if (id != kSystemRange) replicas.push_back(survivor_of(*replica, state.identity.node));
+    const sharding::RangeDescriptor* row = state.directory.find_range(id);
+    if (replica->convergent()) {
+      using State = SurvivingReplica::State;
+      const bool newer = row != nullptr && row->serial >= replica->shape().serial;
+      replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
+    } else if (id != kSystemRange) {
+      replicas.push_back(survivor_of(*replica, state.identity.node));
+    }
   }
   tell_at_ = kNever;
   const Request report{

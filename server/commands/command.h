@@ -131,6 +131,7 @@ enum class SessionCommand : uint8_t {
   kSubscription,
   kSwapdb,
   kWait,
+  kWith,
   kMulti,  // from here to kWatch: never queued
   kDiscard,
   kExec,

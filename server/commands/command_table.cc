@@ -25,13 +25,14 @@ namespace {
 
 // Sorted by name.
 constexpr auto kCommands = [] {
-  std::array<CommandSpec,
-             kStringCommands.size() + kBitmapCommands.size() + kHashCommands.size() + kGenericCommands.size() +
-                 kConnectionCommands.size() + kServerCommands.size() + kClusterCommands.size() +
-                 kTransactionsCommands.size() + kListCommands.size() + kSetCommands.size() + kSortedSetCommands.size() +
-                 kStreamCommands.size() + kGeoCommands.size() + kHyperloglogCommands.size() +
-                 kHashExpiryCommands.size() + kValueCommands.size() + kWaitCommands.size() + kMessageCommands.size() +
-                 kMonitorCommands.size() + kScriptCommands.size() + kMigrationCommands.size() + kOrderedCommands.size()>
+  std::array<CommandSpec, kStringCommands.size() + kBitmapCommands.size() + kHashCommands.size() +
+                              kGenericCommands.size() + kConnectionCommands.size() + kServerCommands.size() +
+                              kClusterCommands.size() + kTransactionsCommands.size() + kListCommands.size() +
+                              kSetCommands.size() + kSortedSetCommands.size() + kStreamCommands.size() +
+                              kGeoCommands.size() + kHyperloglogCommands.size() + kHashExpiryCommands.size() +
+                              kValueCommands.size() + kWaitCommands.size() + kMessageCommands.size() +
+                              kMonitorCommands.size() + kScriptCommands.size() + kMigrationCommands.size() +
+                              kOrderedCommands.size() + kConsistencyCommands.size() + kSiblingCommands.size()>
       all{};
   size_t count = 0;
   const auto add = [&](std::string_view group, const auto& commands, uint32_t level = kFirstLevel) {
@@ -58,6 +59,8 @@ constexpr auto kCommands = [] {
   add("server", kMigrationCommands, kCollectionsLevel);
   add("scripting", kScriptCommands, kCollectionsLevel);
   add("generic", kOrderedCommands, kOrdersLevel);
+  add("connection", kConsistencyCommands, kProtocolsLevel);
+  add("string", kSiblingCommands, kProtocolsLevel);
   add("generic", kWaitCommands);
   add("generic", kGenericCommands);
   add("connection", kConnectionCommands);

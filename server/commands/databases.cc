@@ -10,8 +10,26 @@
 #include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
+#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
+
+bool has_databases(const sharding::RangeDescriptor& range) { return range.whole && is_default(range.keyspace_id); }
+bool has_databases(const EvalContext& ctx) { return ctx.rows.range != nullptr && has_databases(*ctx.rows.range); }
+
+uint32_t number_of(const EvalContext& ctx) {
+  return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
+}
+
+EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
+                       KeyLookups& lookups) {
+  EvalContext ctx{rows, reply, place.keyspace, place.slot, &lookups, asks_for_keys(spec)};
+  if (rows.range->whole || !rows.range->fenced.empty()) {
+    if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
+  }
+  return spec.evaluate(ctx, argv);
+}
+
 namespace {
 constexpr std::string_view kFenced =
     "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";

@@ -7,7 +7,10 @@
 
 #include "base/key_place.h"
 #include "server/commands/key_access.h"
-#include "sharding/range_descriptor.h"
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}
 
 namespace cairn::server {
 
@@ -18,16 +21,10 @@ inline constexpr std::string_view kDatabasesRow =
     "databases";
 inline constexpr std::string_view kNoSuchDatabase = "ERR DB index is out of range";
 
-inline bool has_databases(const sharding::RangeDescriptor& range) {
-  return range.whole && is_default(range.keyspace_id);
-}
-inline bool has_databases(const EvalContext& ctx) {
-  return ctx.rows.range != nullptr && has_databases(*ctx.rows.range);
-}
+bool has_databases(const sharding::RangeDescriptor& range);
+bool has_databases(const EvalContext& ctx);
 // What SELECT calls the place of the evaluation.
-inline uint32_t number_of(const EvalContext& ctx) {
-  return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
-}
+uint32_t number_of(const EvalContext& ctx);
 
 // Goes on with `ctx` in that database. Requires has_databases(ctx).
 Answered enter_database(EvalContext& ctx, uint8_t database);
@@ -39,14 +36,8 @@ Answered admit_write(EvalContext& ctx, std::string_view key);  // the same for o
 
 Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
 // How every replica begins an evaluation.
-inline EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
-                              KeyLookups& lookups) {
-  EvalContext ctx{rows, reply, place.keyspace, place.slot, &lookups, asks_for_keys(spec)};
-  if (rows.range->whole || !rows.range->fenced.empty()) {
-    if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
-  }
-  return spec.evaluate(ctx, argv);
-}
+EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
+                       KeyLookups& lookups);
 
 // SELECT, SWAPDB and FLUSHDB in a transaction. Null: it is none of them. They leave `ctx` where later commands run.
 EvaluateFn database_command(const CommandSpec& spec);

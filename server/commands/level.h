@@ -8,6 +8,7 @@ namespace cairn::server {
 inline constexpr uint32_t kFirstLevel = 2;        // of builds that name no level
 inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams; scripts and messages
 inline constexpr uint32_t kOrdersLevel = 4;       // ranges move, split and merge; nodes leave
-inline constexpr uint32_t kBuildLevel = kOrdersLevel;
+inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, durability, consistency
+inline constexpr uint32_t kBuildLevel = kProtocolsLevel;
 
 }  // namespace cairn::server

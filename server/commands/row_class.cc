@@ -2,8 +2,15 @@
 
 #include "server/commands/row_format.h"
 #include "sharding/key_encoding.h"
+#include "sharding/slot.h"
 
 namespace cairn::server {
+
+std::string meta_key_of(KeyspaceId keyspace, std::string_view key) {
+  std::string row_key;
+  sharding::append_meta_key(row_key, keyspace, sharding::key_slot(key), key);
+  return row_key;
+}
 
 storage::RowClass classify_row(std::string_view row_key, std::string_view value) {
   constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta);
@@ -18,6 +25,7 @@ storage::RowClass classify_row(std::string_view row_key, std::string_view value)
   if (plain) return row;  // most rows: they do not expire, and have no chunks
   MetaRow meta;
   if (value.size() < 10 || !decode_meta_row(value, meta)) return row;
+  if (meta.versioned) return {.counted = true, .deleted = meta.expire_ms == kDeletedAtMs};
   row.expiry_ms = meta.expire_ms;
   if (meta.first_due.ms != 0 && (row.expiry_ms == 0 || meta.first_due.ms < row.expiry_ms))
     row.expiry_ms = meta.first_due.ms;

@@ -1,11 +1,15 @@
 // Which rows the storage engine counts as keys, and when they expire.
 #pragma once
 
+#include <string>
 #include <string_view>
 
+#include "base/types.h"
 #include "storage/census/row_class.h"
 
 namespace cairn::server {
+
+std::string meta_key_of(KeyspaceId keyspace, std::string_view key);  // of the row that stands for `key`
 
 // A storage::RowClassifier: meta rows stand for keys. Takes the bytes of any row, of the system range too.
 storage::RowClass classify_row(std::string_view row_key, std::string_view value);

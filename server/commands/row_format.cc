@@ -28,7 +28,7 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   const auto encoding = static_cast<uint8_t>(value[0]);
   const auto flags = static_cast<uint8_t>(value[1]);
   if (encoding < 1 || encoding > static_cast<uint8_t>(Encoding::kStream) ||
-      (flags & ~(kHasExpiry | kHasLongValues)) != 0)
+      (flags & ~(kHasExpiry | kHasLongValues | kVersioned)) != 0)
     return false;
   row.encoding = static_cast<Encoding>(encoding);
   row.long_values = (flags & kHasLongValues) != 0;
@@ -42,6 +42,8 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   }
   row.payload = value;
   row.first_due = {};
+  row.versioned = (flags & kVersioned) != 0;
+  if (row.versioned) return true;
   if (row.is_exploded() && value.size() == 28) {
     row.first_due = {get_fixed<uint64_t>(value.data() + 16), get_fixed<uint32_t>(value.data() + 24)};
     value.remove_suffix(12);

@@ -44,6 +44,10 @@ enum class Encoding : uint8_t {
 inline constexpr size_t kCollectionNumbersBytes = 16;  // version and count
 inline constexpr uint8_t kHasExpiry = 1;
 inline constexpr uint8_t kHasLongValues = 2;  // an exploded hash that had a long value: it may have chunk rows
+// In a convergent range: the payload is the state of the key, and the encoding only tells its type. Such a row never
+// goes by itself.
+inline constexpr uint8_t kVersioned = 4;
+inline constexpr uint64_t kDeletedAtMs = 1;  // its expiry, if the key is deleted
 
 // A hash is kept inline up to these; it never becomes inline again.
 inline constexpr size_t kInlineFieldsMax = 128;
@@ -82,6 +86,7 @@ struct MetaRow {
   uint32_t chunk_bytes = 0;  // chunked
   bool long_values = false;  // exploded: kHasLongValues
   FieldDue first_due = {};   // exploded
+  bool versioned = false;
 
   ValueType type() const { return type_of(encoding); }
   bool is_exploded() const { return encoding == Encoding::kExplodedHash || encoding == Encoding::kBareHash; }

@@ -24,6 +24,7 @@ struct RangeDescriptor;
 namespace cairn::server {
 
 class Audience;
+class RowSteps;
 
 enum class RowState : uint8_t {
   kFound,
@@ -146,6 +147,7 @@ class RowView {
   WorkBudget work;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
   uint32_t level = kBuildLevel;                      // of the cluster; kept where the range has databases
+  RowSteps* steps = nullptr;                         // in a convergent range
 
   const Audience* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                 // see notify()

@@ -10,6 +10,10 @@ namespace cairn::server {
 
 EvalStatus evaluate_flush(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_flushdb(EvalContext& ctx, Argv argv);
+inline EvalStatus refuse_siblings(EvalContext& ctx, Argv /*argv*/) {
+  ctx.reply.error("ERR this keyspace has one leader, so a key never has siblings");
+  return EvalStatus::kDone;
+}
 
 // clang-format off
 inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
@@ -36,6 +40,26 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .arguments = "index:int",
      .summary = "Chooses a keyspace or a database", .since = "1.0.0",
      .differs = "[Keyspaces](keyspaces.md)"},
+});
+
+inline constexpr auto kConsistencyCommands = std::to_array<CommandSpec>({
+    {.name = "CAIRN.CONSISTENCY", .arity = -1, .flags = kNoScript | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
+     .arguments = "[levels={level [write_level]}]", .summary = "Chooses the consistency of this connection, or shows it", .since = "7.0.0",
+     .differs = "Not in Redis. [Consistency](consistency.md)"},
+    {.name = "CAIRN.WITH", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
+     .arguments = "level command [arg]...", .summary = "Runs one command with another consistency", .since = "7.0.0",
+     .differs = "Not in Redis. [Consistency](consistency.md)"},
+});
+
+inline constexpr auto kSiblingCommands = std::to_array<CommandSpec>({
+    {.name = "CAIRN.SIBLINGS", .arity = 2, .flags = kReadOnly | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .categories = kAclRead | kAclString | kAclSlow,
+     .place = CommandPlace::kRange, .evaluate = &refuse_siblings, .key_flags = "RO access", .arguments = "key:key",
+     .summary = "Returns a context and the concurrent values of a string", .since = "7.0.0",
+     .differs = "Not in Redis. [Siblings](convergent.md#siblings)"},
+    {.name = "CAIRN.RESOLVE", .arity = 4, .flags = kWrite | kDenyOom | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .categories = kAclWrite | kAclString | kAclSlow,
+     .place = CommandPlace::kRange, .evaluate = &refuse_siblings, .key_flags = "RW update", .arguments = "key:key context value",
+     .summary = "Replaces the values of a context by one", .since = "7.0.0",
+     .differs = "Not in Redis. [Siblings](convergent.md#siblings)"},
 });
 
 inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({

@@ -10,5 +10,8 @@ extern const std::string_view kConsoleHtml;
 extern const std::string_view kConsoleCss;
 extern const std::string_view kConsoleJs;
 extern const std::string_view kConsoleIcon;
+extern const std::string_view kProtocolsHtml;
+extern const std::string_view kProtocolsJs;
+extern const std::string_view kProtocolsJson;
 
 }  // namespace cairn::server

@@ -92,6 +92,29 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
                follower_reads.passed_on);
 }
 
+void add_convergent(MetricsText& page, const ShardFacts& shard) {
+  const ConvergentMetrics& m = shard.convergent;
+  page.counter("cairn_peer_frames_total", "Frames sent to other nodes for replication and for commands.",
+               shard.own.frames);
+  page.counter("cairn_convergent_commands_total", "Commands on keys of convergent ranges whose origin was here.",
+               m.reads, "kind=\"read\"");
+  page.counter("cairn_convergent_commands_total", "", m.writes, "kind=\"write\"");
+  page.counter("cairn_convergent_rounds_total", "Times that such a command has waited for other replicas.", m.rounds);
+  page.counter("cairn_convergent_unavailable_total", "Such commands that found no quorum.", m.unavailable);
+  page.counter("cairn_convergent_read_repairs_total", "Commands that found replicas to differ.", m.read_repairs);
+  page.counter("cairn_convergent_speculative_reads_total", "Slow reads that asked more replicas.", m.speculative_reads);
+  page.counter("cairn_convergent_restamps_total", "Writes that met a newer stamp and were sent again.", m.restamps);
+  for (const auto& [event, count] :
+       {std::pair("noted", &m.hints_noted), std::pair("dropped", &m.hints_dropped),
+        std::pair("stored", &m.hints_stored), std::pair("delivered", &m.hints_delivered)}) {
+    page.counter("cairn_convergent_hints_total", "Hints for replicas that have missed a write.", *count,
+                 fmt::format("event=\"{}\"", event));
+  }
+  page.gauge("cairn_convergent_hint_bytes", "Hints that wait here.", number(shard.hint_bytes));
+  page.counter("cairn_convergent_rows_repaired_total", "Rows that anti-entropy has changed here.", m.rows_repaired);
+  page.counter("cairn_convergent_rows_purged_total", "Rows of deleted or expired keys removed here.", m.rows_purged);
+}
+
 void add_commands(MetricsText& page, const CommandStats& stats) {
   const auto table = command_table();
   for (size_t i = 0; i < table.size(); ++i) {
@@ -177,6 +200,7 @@ void add_shards(MetricsText& page, const NodeAdmin& node) {
   for (const ShardFacts& shard : shards) {
     if (shards.size() > 1) page.set_common_label(fmt::format("shard=\"{}\"", shard.number));
     add_sessions(page, shard);
+    add_convergent(page, shard);
     add_log(page, shard);
     add_consensus(page, shard);
     add_store_metrics(page, shard, node.keyspace().strategy);

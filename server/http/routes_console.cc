@@ -14,7 +14,7 @@ constexpr const char* kPolicy =
     "form-action 'none'; frame-ancestors 'none'";
 
 void add_file(RouteTable& table, std::string_view path, std::string_view id, std::string_view type,
-              std::string_view content) {
+              std::string_view content, std::string_view schema = "") {
   const std::string tag = fmt::format("\"{:08x}\"", crc32c(content));
   table.push_back(
       {.method = "GET",
@@ -25,7 +25,7 @@ void add_file(RouteTable& table, std::string_view path, std::string_view id, std
        .runs_on = RunsOn::kAdminThread,
        .parameters = {},
        .body = {},
-       .answers = {{200, type, "", "The file"}, {304, "", "", "The copy named by If-None-Match is the same"}},
+       .answers = {{200, type, schema, "The file"}, {304, "", "", "The copy named by If-None-Match is the same"}},
        .run = [type, content, tag](const CallPointer& call, const AdminDone& done) {
          const std::string* known = call->request.header("if-none-match");
          const bool same = known != nullptr && *known == tag;
@@ -42,6 +42,9 @@ void add_console_routes(RouteTable& table) {
   add_file(table, "/", "getConsole", "text/html; charset=utf-8", kConsoleHtml);
   add_file(table, "/console.css", "getConsoleStyle", "text/css; charset=utf-8", kConsoleCss);
   add_file(table, "/console.js", "getConsoleScript", "text/javascript; charset=utf-8", kConsoleJs);
+  add_file(table, "/protocols", "getProtocolsPage", "text/html; charset=utf-8", kProtocolsHtml);
+  add_file(table, "/protocols.js", "getProtocolsScript", "text/javascript; charset=utf-8", kProtocolsJs);
+  add_file(table, "/protocols.json", "getProtocolsFigures", "application/json", kProtocolsJson, "ProtocolFigures");
   add_file(table, "/favicon.svg", "getConsoleIcon", "image/svg+xml", kConsoleIcon);
 }
 

@@ -5,6 +5,7 @@
 
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner_facts.h"
+#include "server/cluster/replication_rules.h"
 #include "server/cluster/requests.h"
 #include "server/http/admin_api.h"
 #include "server/http/replica_calls.h"
@@ -21,6 +22,10 @@ json facts_json(std::string_view name, const KeyspaceFacts& facts) {
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
   json active = json::array(), pending = json::array();
   for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
+  const Replication& replication = facts.chosen.replication;
+  const AckGate gate = replication.gate.value_or(AckGate());
+  const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
+  const Duration limit = gate.limit(gate.mode);
   return {{"name", name},
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
           {"prefixes", active},
@@ -30,7 +35,13 @@ json facts_json(std::string_view name, const KeyspaceFacts& facts) {
           {"replication_factor", facts.replication_factor},
           {"ranges", facts.ranges},
           {"rebalancing", sharding::to_string(facts.rebalancing)},
-          {"durability", "always"},
+          {"durability", durability_name(replication)},
+          {"durability_followers", chosen(gate.mode == Durability::kSemiSync ? gate.followers : 0)},
+          {"durability_limit_ms", chosen(limit != kNever ? limit / kMillisecond : 0)},
+          {"read_quorum", chosen(replication.read_quorum)},
+          {"write_quorum", chosen(replication.write_quorum)},
+          {"sloppy_quorum", replication.sloppy},
+          {"siblings", replication.siblings},
           {"compaction", {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}}},
           {"compression",
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
@@ -47,7 +58,33 @@ AdminReply conflict(std::string detail, std::string field, std::string hint = "N
       .reply();
 }
 
+// The schema allows no other name.
+template <class Choice, class Names>
+Choice choice_named(const Names& names, const json& name) {
+  return static_cast<Choice>(std::ranges::find(names, name.get<std::string>()) - names.begin());
+}
+
+void take_replication(const json& body, Replication& chosen) {
+  const auto take = [&](const char* field, uint32_t& number) {
+    if (body.contains(field)) number = body.at(field).is_null() ? 0 : body.at(field).get<uint32_t>();
+  };
+  if (body.contains("consensus"))
+    chosen.protocol = choice_named<consensus::Protocol>(consensus::kProtocolNames, body.at("consensus"));
+  take("read_quorum", chosen.read_quorum);
+  take("write_quorum", chosen.write_quorum);
+  chosen.sloppy = body.value("sloppy_quorum", chosen.sloppy);
+  chosen.siblings = body.value("siblings", chosen.siblings);
+  if (body.value("durability", "") == "always") chosen.gate.reset();
+  AckGate gate = chosen.gate.value_or(AckGate());
+  const bool named = body.value("durability", "always") != "always";
+  if (named) gate.mode = choice_named<Durability>(kDurabilityNames, body.at("durability"));
+  take("durability_followers", gate.followers);
+  take("durability_limit_ms", gate.limit_ms);
+  if (named || chosen.gate || gate != AckGate()) chosen.gate = gate;
+}
+
 void take_choices(const json& body, KeyspaceRecord& record) {
+  take_replication(body, record.replication);
   if (body.contains("compaction")) {
     const json& strategy = body.at("compaction").at("strategy");
     record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
@@ -73,6 +110,9 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
         done_(std::move(done)) {}
 
   void start() {
+    // A leader of an older version would not read these choices.
+    if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
+      return done_(conflict(replication_objection(record_, s_.node->directory()), "consensus"));
     // What this node would refuse, the leader may grant: it knows more.
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
@@ -156,6 +196,8 @@ void change_default(const AdminSources& s, const json& body, const AdminDone& do
   if (!record.rules.empty()) return done(conflict("default has the keys that no rule takes", "prefixes"));
   if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
     return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
+  if (const std::string why = directory.cluster() ? replication_objection(record, directory) : ""; !why.empty())
+    return done(conflict(why, "durability"));
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
     done(Problem{.status = 503,
@@ -173,10 +215,11 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   const auto id = s.node->directory().keyspace_named(name);
   if (!id) return done(no_keyspace("name").reply());
   if (body.empty()) {
-    return done(Problem{.status = 400,
-                        .detail = "nothing is chosen",
-                        .hint = "Name compaction, compression, rebalancing, replication_factor or prefixes.",
-                        .field = "compaction"}
+    return done(Problem{
+        .status = 400,
+        .detail = "nothing is chosen",
+        .hint = "Name compaction, compression, rebalancing, replication_factor, prefixes, durability or a quorum.",
+        .field = "compaction"}
                     .reply());
   }
   if (is_default(*id)) return change_default(s, body, done);

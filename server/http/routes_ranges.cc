@@ -55,6 +55,17 @@ std::vector<ReplicaView> replica_views(const NodeAdmin& node, const RangeStatus&
   return views;
 }
 
+// They have no common log, so none lags by entries.
+std::vector<ReplicaView> convergent_views(const NodeAdmin& node, const sharding::RangeDescriptor& row) {
+  std::vector<ReplicaView> views;
+  for (const HealthReport::Copy& copy : node.convergent_copies(row.id)) {
+    const bool reachable = copy.state != CopyState::kUnreachable;
+    views.push_back(
+        {copy.node, row.replica_on(copy.node), "peer", 0, 0, reachable && copy.state != CopyState::kWhole, reachable});
+  }
+  return views;
+}
+
 std::string_view state_of(bool damaged, bool confirmed, const std::vector<ReplicaView>& replicas) {
   if (damaged) return "damaged";
   if (!confirmed) return "leaderless";
@@ -103,6 +114,8 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     status = *replica;
     damaged = status.consensus.suspect || status.tablet.corrupt;
     out["local"] = local_json(status);
+    const auto digest = node.digest(id);
+    out["local"]["digest"] = digest ? json(fmt::format("{:016x}", *digest)) : json(nullptr);
   }
   out["leader"] = nullptr;
   if (confirmed) {
@@ -111,7 +124,10 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     out["leader"] = {{"node", status.consensus.leader.value},
                      {"client_addr", leader == node.directory().nodes().end() ? "" : leader->second.addresses.client}};
   }
-  const auto views = replica_views(node, status, confirmed.has_value());
+  const bool convergent =
+      descriptor != node.directory().ranges().end() && consensus::is_convergent(descriptor->second.keyspace_id);
+  const auto views =
+      convergent ? convergent_views(node, descriptor->second) : replica_views(node, status, confirmed.has_value());
   out["replicas"] = json::array();
   for (const ReplicaView& view : views) {
     out["replicas"].push_back({{"node", view.node.value},

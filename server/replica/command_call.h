@@ -13,6 +13,7 @@
 #include "base/key_place.h"
 #include "base/types.h"
 #include "server/commands/command.h"
+#include "server/commands/consistency.h"
 #include "server/resp/long_command.h"
 
 namespace cairn::server {
@@ -22,12 +23,14 @@ struct ReplyTarget {
     kSession,   // a connection of this node: id = session, sequence = its slot
     kPeer,      // forwarded by `node`: id = its request
     kCallback,  // the node itself: id = its callback
+    kStep,      // a step on a row of a convergent range: id = the step
   };
   Kind kind = Kind::kSession;
   NodeId node;
   uint64_t id = 0;
   uint64_t sequence = 0;  // kPeer: the session over there
   uint64_t epoch = 0;     // kPeer: of its stream
+  Consistency consistency = Consistency::kDefault;
 
   uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
 };

@@ -77,6 +77,8 @@ class Evaluator final : private RowView {
     may_use_ = std::move(may_use);
   }
 
+  void connect(RowSteps& runner) { steps = &runner; }
+
   // Effects without a command. False: there were none.
   bool write(const std::function<void(RowView&)>& effects);
   // Effects that were evaluated elsewhere go into the log next.

@@ -11,6 +11,7 @@
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 #include "server/replica/replica.h"
+#include "server/replica/row_steps.h"
 
 namespace cairn::server {
 namespace {
@@ -40,6 +41,15 @@ EvalStatus run_flush(EvalContext& context, Argv /*argv*/) {
   context.reply.ok();
   return EvalStatus::kDone;
 }
+EvalStatus run_step(EvalContext& context, Argv argv) {
+  if (!context.rows.steps->run(get_fixed<uint64_t>(argv[2].data()), context.rows)) return EvalStatus::kNeedsRows;
+  return answer_ok(context);
+}
+constexpr CommandSpec step_command(std::string_view name, uint32_t flags) {
+  CommandSpec spec = internal_command(name, 3, flags, &run_step, true);
+  spec.last_key = 1;
+  return spec;
+}
 
 }  // namespace
 
@@ -56,6 +66,8 @@ const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite, &
 const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
 const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite, &run_flush);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
+const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
+const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
 
 bool goes_by_slot(const CommandSpec& spec) {
   if (spec.place == CommandPlace::kEverywhere || spec.evaluate == nullptr) return false;

@@ -7,9 +7,15 @@
 
 namespace cairn::server {
 namespace {
+constexpr Duration kReplyPause = 10 * kMillisecond;
+
 bool content(const consensus::Output& out) {
   return out.writes.empty() && out.send_now.empty() && out.send_after.empty() && out.committed.empty() &&
          out.reads.empty() && out.need_snapshot.empty() && out.events.empty() && !out.status_changed;
+}
+
+storage::LogEntry stored(const consensus::Entry& entry) {
+  return {entry.index, entry.term, static_cast<uint8_t>(entry.type), entry.time_ms, entry.payload};
 }
 }  // namespace
 
@@ -25,8 +31,9 @@ void LogDriver::write(const consensus::Output& out) {
   storage::SharedLog& log = host_.log();
   for (const consensus::LogOp& op : out.writes) {
     if (const auto* append = std::get_if<consensus::AppendOp>(&op)) {
-      const consensus::Entry& e = append->entry;
-      log.append(range_, {e.index, e.term, static_cast<uint8_t>(e.type), e.time_ms, e.payload});
+      log.append(range_, stored(append->entry));
+    } else if (const auto* slot = std::get_if<consensus::PutSlotOp>(&op)) {
+      log.put_slot(range_, stored(slot->entry));
     } else if (const auto* hard = std::get_if<consensus::HardStateOp>(&op)) {
       log.hard_state(range_,
                      {hard->state.term, hard->state.voted_for, hard->state.voted_incarnation, hard->state.commit});
@@ -41,8 +48,29 @@ void LogDriver::write(const consensus::Output& out) {
   if (handed_out_.size() == 1) owner_.await_log();
 }
 
+void LogDriver::send_durable(consensus::Envelope envelope) {
+  const auto* reply = paces_replies_ ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
+  if (reply == nullptr || !reply->ok) {
+    send_paused();
+    return host_.send(envelope.to, range_, id_, {}, envelope.message);
+  }
+  // The reply to an append that came twice says less than the one before it.
+  const auto* paused = paused_reply_ ? &std::get<consensus::AppendReply>(paused_reply_->message) : nullptr;
+  if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_paused();
+  paused_reply_ = std::make_unique<consensus::Envelope>(std::move(envelope));
+  if (host_.now() >= pause_until_) send_paused();
+}
+
+void LogDriver::send_paused() {
+  if (!paused_reply_) return;
+  const auto envelope = std::move(paused_reply_);
+  pause_until_ = host_.now() + kReplyPause;
+  host_.send(envelope->to, range_, id_, {}, envelope->message);
+}
+
 void LogDriver::carry_out() {
   if (std::exchange(carrying_out_, true)) return;
+  if (paused_reply_ && host_.now() >= pause_until_) send_paused();
   while (!content(*out_)) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
@@ -53,8 +81,11 @@ void LogDriver::carry_out() {
     write(out);
     for (consensus::GatedMessage& gated : out.send_after) {
       if (gated.gate <= durable_seq_) {
-        host_.send(gated.envelope.to, range_, id_, {}, gated.envelope.message);
+        send_durable(std::move(gated.envelope));
       } else {
+        const auto* reply = tells_in_memory_ ? std::get_if<consensus::AppendReply>(&gated.envelope.message) : nullptr;
+        if (reply != nullptr && reply->ok)
+          host_.send(gated.envelope.to, range_, id_, {}, consensus::InMemory{reply->term, reply->match});
         gated_.push_back(std::move(gated));
       }
     }
@@ -86,8 +117,7 @@ bool LogDriver::durable(LogPosition position) {
   if (reached == durable_seq_) return false;
   durable_seq_ = reached;
   while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
-    const consensus::Envelope& envelope = gated_.front().envelope;
-    host_.send(envelope.to, range_, id_, {}, envelope.message);
+    send_durable(std::move(gated_.front().envelope));
     gated_.pop_front();
   }
   give(consensus::StorageDone{reached});

@@ -2,6 +2,7 @@
 // what has become of that.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <memory>
 #include <optional>
@@ -56,9 +57,15 @@ class LogDriver {
   // The tablet holds entries that the core has not been told of. True: there are some, and it was told.
   bool report_applied();
   void snapshot_installed() { applied_reported_ = owner_.applied(); }  // which says it by an input of its own
+  void tell_in_memory(bool tells) { tells_in_memory_ = tells; }        // to the leader, before an entry is durable
+  // Where no client waits for them, the replies to appends leave with pauses: the newest one says what all would.
+  void pace_replies(bool paces) { paces_replies_ = paces; }
+  Instant next_deadline() const { return std::min(core_->next_deadline(), paused_reply_ ? pause_until_ : kNever); }
 
  private:
   void write(const consensus::Output& out);
+  void send_durable(consensus::Envelope envelope);
+  void send_paused();
 
   ReplicaHost& host_;
   LogDriverOwner& owner_;
@@ -68,6 +75,10 @@ class LogDriver {
   std::array<consensus::Output, 2> outputs_;
   consensus::Output* out_ = &outputs_[0];  // what the core wants; the other one is being carried out
   bool carrying_out_ = false;
+  bool tells_in_memory_ = false;
+  bool paces_replies_ = false;
+  std::unique_ptr<consensus::Envelope> paused_reply_;
+  Instant pause_until_ = 0;
   LogIndex applied_reported_;
 
   struct HandedOut {

@@ -37,12 +37,13 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_vie
       queues_(options, host.metrics().waiting_bytes),
       receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
-  blank_ = !bounds_.is_first();
+  blank_ = !bounds_.is_first() && !convergent();
   follow_state();
   clock_.followed(tablet.applied().time_ms, host_.now());
   evaluator_.connect(
       *audience_, [this](std::string_view key) { return queues_.may_use(evaluating_, key); },
       [&host] { return host.now(); });
+  if (convergent()) evaluator_.connect(host.row_steps());
 }
 
 Replica::~Replica() { *alive_ = false; }
@@ -101,6 +102,7 @@ void Replica::core_changed() {
     leads_from_ = {};  // of an earlier leadership: its entries may never have been committed
     host_.metrics().leader_changes.add_owned();
   }
+  if (gated_) choose_to_tell();
   host_.status_changed(*this);
 }
 
@@ -145,6 +147,10 @@ void Replica::lose_leadership() {
     std::move(batch.replies.begin(), batch.replies.end(), std::back_inserter(committed));
   }
   unapplied_batches_.clear();
+  const LazyQueue<PendingBatch> kept_back = std::exchange(kept_back_, {});
+  in_memory_.clear();
+  passed_batch_ = 0;
+  answered_index_ = {};
   pending_.clear();
   pending_bytes_ = 0;
   batch_replies_.clear();
@@ -164,6 +170,9 @@ void Replica::lose_leadership() {
   chunks_pending_ = 0;
 
   for (ParkedReply& parked : committed) release(parked);
+  for (const PendingBatch& batch : kept_back) {
+    for (const ParkedReply& parked : batch.replies) answer_not_reached(parked);
+  }
   for (const ReplyTarget& target : unknown) {
     host_.metrics().indeterminate.add_owned();
     host_.deliver(target, kIndeterminate);
@@ -176,6 +185,7 @@ void Replica::lose_leadership() {
 }
 
 void Replica::abandon() {
+  closing_ = true;  // who gets an answer now may send another command
   if (leading_) lose_leadership();
 }
 
@@ -225,7 +235,8 @@ void Replica::end_turn(bool gather) {
   if (!chunking_.empty() || !chunks_done_.empty()) serve_chunks();
   if (!bulk_ready_.empty()) serve_bulk();
   if (waiters_.has_work()) serve_waiters();
-  if (leading_ && !gather) propose_batch();
+  if (leading_ && (!gather || gate_.mode == Durability::kMemory)) propose_batch();
+  if (gated_) open_gate();
   if (round_ != 0 && leading_) {
     const uint64_t round = std::exchange(round_, 0);
     step(consensus::Read{round});
@@ -277,8 +288,8 @@ void Replica::end_install(bool ok, const storage::AppliedPosition& position, con
 
 bool Replica::idle() const {
   if (!leading_ || !unapplied_.empty()) return unapplied_.empty();
-  return pending_.empty() && queues_.all().empty() && waiters_.size() == 0 && !waiters_.has_work() &&
-         long_scripts_.empty() && open_prefixes_.loaded() && !open_prefixes_.has_abandoned() &&
+  return pending_.empty() && kept_back_.empty() && queues_.all().empty() && waiters_.size() == 0 &&
+         !waiters_.has_work() && long_scripts_.empty() && open_prefixes_.loaded() && !open_prefixes_.has_abandoned() &&
          tablet_.row_sum().expiring == 0;
 }
 

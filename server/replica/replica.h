@@ -17,6 +17,7 @@
 #include "base/result.h"
 #include "base/types.h"
 #include "consensus/replicated_log.h"
+#include "server/replica/ack_gate.h"
 #include "server/replica/batch_commands.h"
 #include "server/replica/bulk_rows.h"
 #include "server/replica/command_call.h"
@@ -62,8 +63,12 @@ class Replica final : private LogDriverOwner {
   bool blank() const { return blank_; }
   KeyspaceId keyspace() const { return bounds_.keyspace_id; }
   const consensus::ReplicatedLog& core() const { return log_.core(); }
+  Instant next_deadline() const { return log_.next_deadline(); }
   storage::Tablet& tablet() { return tablet_; }
   storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
+  // Its log is its own, and it leads that (server/cluster/convergent).
+  bool convergent() const { return consensus::is_convergent(keyspace()); }
+  void set_gate(const AckGate& gate);
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
   bool leads() const { return !closing_ && !frozen() && directs(); }
   // What the tablet holds is a prefix of what is committed, and whole: it may be shown to whoever knows that it is new
@@ -88,6 +93,7 @@ class Replica final : private LogDriverOwner {
   // Any input for the core; the output is carried out before this returns.
   void step(const consensus::Input& input);
   void receive(NodeId from, consensus::Message message) {
+    if (const auto* said = std::get_if<consensus::InMemory>(&message)) return note_in_memory(from, *said);
     if (!installing_) step(consensus::Received{from, std::move(message)});  // what is lost is sent again
   }
   // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
@@ -184,7 +190,8 @@ class Replica final : private LogDriverOwner {
     LogIndex index;
     Instant proposed_at = 0;
     size_t bytes = 0;
-    std::vector<ParkedReply> replies;
+    std::vector<ParkedReply> replies = {};
+    size_t modes_reached = 0;  // of the gate, at the last look
   };
   // Committed, but not applied yet.
   struct UnappliedBatch {
@@ -291,6 +298,17 @@ class Replica final : private LogDriverOwner {
   void propose_chunks(WaitingCommand& waiting);
   void discard_chunks(WaitingCommand& waiting);
 
+  // Durability (replica_gate.cc)
+  Durability durability_of(const ParkedReply& parked) const {
+    return gate_.mode_for(parked.target.consistency, parked.effects);
+  }
+  void choose_to_tell();
+  void note_in_memory(NodeId follower, const consensus::InMemory& said);
+  void keep_back(PendingBatch& batch);
+  void open_gate();
+  void watch_gate();
+  void answer_not_reached(const ParkedReply& parked);
+
   // Commit (replica.cc, replica_apply.cc)
   void propose_batch();
   // Takes `replies` if the payload is in the log; false: it certainly is not.
@@ -368,6 +386,13 @@ class Replica final : private LogDriverOwner {
   uint64_t last_round_ = 0;
   uint64_t done_round_ = 0;                              // newest confirmed one
   std::map<uint64_t, std::vector<ParkedReply>> rounds_;  // replies that wait for a read round only
+
+  AckGate gate_;
+  bool gated_ = false;                 // some reply has waited for something else than its commit
+  uint64_t passed_batch_ = 0;          // the newest one that has the durability of the keyspace
+  LogIndex answered_index_;            // the newest entry with a reply that the gate has let out
+  LazyQueue<PendingBatch> kept_back_;  // committed
+  std::map<NodeId, LogIndex> in_memory_;
 
   LazyQueue<uint64_t> chunking_;       // ids of waiting commands whose strings are being proposed, one after another
   std::vector<uint64_t> chunks_done_;  // those whose strings are committed

@@ -142,6 +142,7 @@ void Replica::batch_committed(PendingBatch& batch) {
   const Instant now = host_.now();
   host_.metrics().commit_duration.record_owned(now - batch.proposed_at);
   pending_bytes_ -= batch.bytes;
+  if (gated_) keep_back(batch);
   host_.deliver_together(now);
   for (ParkedReply& parked : batch.replies) release(parked);
   host_.deliver_together(0);

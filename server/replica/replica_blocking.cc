@@ -129,6 +129,7 @@ void Replica::dismiss_waiters(NodeId node) {
 
 void Replica::tick() {
   if (!unapplied_.empty() && !changes_tablet()) apply_later();  // a split has failed
+  if (gated_ && (!pending_.empty() || !kept_back_.empty())) watch_gate();
   if (!long_scripts_.empty()) watch_scripts();
   waiters_.expire(host_.now(), applied());
   if (waiters_.has_work()) host_.touch(*this);

@@ -9,6 +9,7 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
+#include "server/replica/row_steps.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -32,6 +33,7 @@ void Replica::begin_turn() {
     (void)tablet_.take_due(turn_ms_, 0, due_keys_);  // from now on no compaction drops an expired key unannounced
     // The leader before may have committed writes without telling the caches.
     if (range_.value != 0) host_.send_notices(range_, {}, {{.kind = Notice::Kind::kAllChanged}});
+    if (convergent()) host_.row_steps().begins(*this);
   }
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && host_.level() >= kCollectionsLevel)
@@ -66,7 +68,7 @@ std::optional<bool> Replica::execute_inner(const CommandCall& call, RespWriter& 
   }
   if (call.spec == &kReadIndexCommand) {
     const size_t start = reply.size();
-    reply.bulk(ReadIndex{core().commit_index(), turn_ms_}.encode());
+    reply.bulk(ReadIndex{std::max(core().commit_index(), answered_index_), turn_ms_}.encode());
     host_.metrics().read_indexes.add_owned();
     return settle_read(call, reply, start, next_order_++, 0);
   }
@@ -79,6 +81,7 @@ std::optional<bool> Replica::execute_inner(const CommandCall& call, RespWriter& 
 }
 
 bool Replica::execute(const CommandCall& call, RespWriter& reply) {
+  gated_ = gated_ || call.target.consistency != Consistency::kDefault;
   begin_turn();
   if (is_internal(call.spec->name) || call.spec->place == CommandPlace::kEverywhere) {
     if (const auto replied = execute_inner(call, reply)) return *replied;
@@ -203,7 +206,8 @@ bool Replica::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
     round = parcel.round > done_round_ ? parcel.round : 0;
     release_notices();
   }
-  const uint64_t wait_batch = seen_batch > done_batch_ ? seen_batch : 0;
+  const bool weak = gated_ && is_weak(gate_.mode_for(call.target.consistency, false));
+  const uint64_t wait_batch = seen_batch > std::max(done_batch_, weak ? passed_batch_ : 0) ? seen_batch : 0;
   if (round == 0 && wait_batch == 0) {
     host_.metrics().reads_by_lease.add_owned();
     return true;

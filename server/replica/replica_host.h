@@ -27,6 +27,7 @@ struct RangeDescriptor;
 namespace cairn::server {
 
 class Replica;
+class RowSteps;
 
 // Counters of all replicas of a node. Single writer: the range loop.
 struct ReplicaMetrics {
@@ -93,6 +94,7 @@ class ReplicaHost {
   virtual bool admits_writes(Replica& replica) = 0;
   virtual void wrote(Replica& replica, size_t bytes) = 0;  // a write was let through: so many bytes of operations
   virtual ReplicaMetrics& metrics() = 0;
+  virtual RowSteps& row_steps() = 0;
 };
 
 }  // namespace cairn::server

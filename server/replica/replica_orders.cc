@@ -25,7 +25,7 @@ void Replica::pursue(const sharding::RangeDescriptor& row) {
     closing_ = false;
     return propose_shape({ShapeEntry::Step::kTakeOrder, row});
   }
-  if (bounds_.order.kind == OrderKind::kMove) move_on();
+  if (bounds_.order.kind == OrderKind::kMove && !convergent()) move_on();
   if (bounds_.order.kind == OrderKind::kSplit) prepare_split();
 }
 

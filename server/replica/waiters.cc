@@ -4,18 +4,13 @@
 #include <ranges>
 
 #include "server/commands/databases.h"
+#include "server/commands/row_class.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 namespace {
-std::string meta_key_of(KeyspaceId keyspace, std::string_view key) {
-  std::string meta_key;
-  sharding::append_meta_key(meta_key, keyspace, sharding::key_slot(key), key);
-  return meta_key;
-}
-
 // Keys of one name share their lines, whichever database they are in.
 std::string line_of(const Wait& wait, KeyPlace place) {
   if (!wait.takes()) return {};

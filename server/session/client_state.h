@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/types.h"
+#include "server/commands/consistency.h"
 #include "server/session/transaction.h"
 
 namespace cairn::server {
@@ -25,6 +26,7 @@ struct ClientState {
   std::string name;
   std::string library_name, library_version;
   bool read_only = false;  // READONLY: followers may answer its reads
+  Consistency reads = Consistency::kDefault, writes = Consistency::kDefault;  // CAIRN.CONSISTENCY
   bool no_evict = false, no_touch = false;
   bool replies_off = false;  // CLIENT REPLY OFF
   bool skip_next = false;    // CLIENT REPLY SKIP was the last command

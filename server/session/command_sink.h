@@ -14,6 +14,7 @@
 #include "base/types.h"
 #include "config/settings/redirect.h"
 #include "server/commands/command.h"
+#include "server/commands/consistency.h"
 #include "server/session/copy_request.h"
 #include "server/session/keyspace_choices.h"
 
@@ -29,6 +30,7 @@ inline constexpr std::string_view kClientClosed =
 struct ReplySlot {
   uint64_t session = 0;   // Session::id()
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
+  Consistency consistency = Consistency::kDefault;
 };
 
 // Why a blocking command ends without what it waits for.
@@ -90,7 +92,7 @@ class CommandSink {
 
   // Ends the blocking command of a connection. False: it has none.
   virtual bool unblock(uint64_t /*session*/, Unblock /*reason*/) { return false; }
-  virtual int64_t certain_followers() const { return 0; }  // that have every acknowledged write
+  virtual int64_t certain_followers(const WrittenSlots& /*written*/) const { return 0; }  // that have these writes
   // The reply comes later. False: there is no range to ask, and none comes.
   virtual bool await_copies(const CopyRequest& /*request*/, const WrittenSlots& /*written*/, ReplySlot /*where*/) {
     return false;

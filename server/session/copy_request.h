@@ -21,6 +21,8 @@ class WrittenSlots {
     }
   }
   void add_all(KeyspaceId keyspace) { is_default(keyspace) ? void(stretches_ = ~uint64_t{0}) : add({keyspace, 0}); }
+  void add_early() { early_ = true; }  // a write that was answered before its commit
+  bool early() const { return early_; }
   const std::set<KeyspaceId>& others() const { return others_; }
   // A connection that has written nothing asks about all slots.
   bool concerns(uint32_t first, uint32_t last) const {
@@ -32,6 +34,7 @@ class WrittenSlots {
   static constexpr uint32_t kWidth = sharding::kSlots / 64;
   uint64_t stretches_ = 0;
   std::set<KeyspaceId> others_;
+  bool early_ = false;
 };
 
 struct CopyRequest {
@@ -39,10 +42,12 @@ struct CopyRequest {
   int64_t followers = 0;
   uint64_t timeout_ms = 0;
   int64_t certain = 0;  // followers that have every acknowledged write
+  bool early = false;   // the writes may not be committed yet
+  bool needs_local = false;
 
   // Returns the error, or nothing.
   std::string_view parse(Argv argv);
-  void answer(int64_t reached, RespWriter& reply) const;
+  void answer(int64_t reached, RespWriter& reply, bool on_own_disk = true) const;
 };
 
 }  // namespace cairn::server

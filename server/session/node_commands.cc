@@ -8,6 +8,7 @@
 #include "server/session/cluster_reply.h"
 #include "server/session/info_reply.h"
 #include "server/session/own_commands.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -85,7 +86,8 @@ void time(const OwnCall& call) {
 void copies_now(const OwnCall& call) {
   CopyRequest request;
   const std::string_view error = request.parse(call.argv);
-  error.empty() ? request.answer(call.sink.certain_followers(), call.reply) : call.reply.error(error);
+  error.empty() ? request.answer(call.sink.certain_followers(call.session.written()), call.reply)
+                : call.reply.error(error);
 }
 
 constexpr OwnCommand kNodeAnswers[] = {

@@ -53,6 +53,7 @@ std::span<const OwnCommand> node_answers();          // node_commands.cc
 std::span<const OwnCommand> subscription_answers();  // subscription_commands.cc
 std::span<const OwnCommand> tracking_answers();      // tracking_commands.cc
 std::span<const OwnCommand> script_answers();        // script_commands.cc
+std::span<const OwnCommand> consistency_answers();   // session_consistency.cc
 
 // False: an error was written.
 bool set_client_name(const OwnCall& call, std::string_view name);

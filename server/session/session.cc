@@ -159,8 +159,10 @@ bool Session::step() {
   if (step.status == ParseStatus::kCommand) {
     const CommandSpec* spec = find_command(parser_.argv()[0]);
     if (runs_alone_ && !joins_scans(spec)) return false;  // it stays in the input, and is parsed again
+    with_ = spec != nullptr && spec->session == SessionCommand::kWith ? prefixed_level(parser_.argv()) : std::nullopt;
+    if (with_) spec = find_command(words()[0]);
     auto libraries = SharedValues::Currency::kCurrent;
-    if (spec != nullptr && pauses(*spec) && acceptable(*spec, parser_.argv())) {
+    if (spec != nullptr && pauses(*spec) && acceptable(*spec, words())) {
       if (!client_ended_) {
         postponed_ = true;  // likewise
         return false;
@@ -169,7 +171,7 @@ bool Session::step() {
     } else if (spec != nullptr &&
                (spec->categories & kAclScripting || spec->session == SessionCommand::kContainer ||
                 spec->session == SessionCommand::kSelect) &&
-               (libraries = libraries_for(*spec, parser_.argv())) != SharedValues::Currency::kCurrent) {
+               (libraries = libraries_for(*spec, words())) != SharedValues::Currency::kCurrent) {
       postponed_ = libraries == SharedValues::Currency::kAsking;
       if (postponed_) return false;
       refuse_waiting(*spec,
@@ -178,7 +180,7 @@ bool Session::step() {
     } else {
       std::shared_ptr<LongCommand>& shared = hub_.long_command;
       if (parser_.long_command()) shared = parser_.long_command();
-      execute(spec, parser_.argv());
+      execute(spec, words());
       if (shared) shared.reset();
     }
     if (scattering_.spec != nullptr) {
@@ -376,7 +378,7 @@ void Session::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
-  if (!sink_.execute(spec, argv, place, {client_.id, sequence}, client_.proto, reply)) {
+  if (!sink_.execute(spec, argv, place, slot_for(spec, sequence), client_.proto, reply)) {
     // Nothing half-written may stay. (If the reply was delivered inside the call the slot is gone, and
     // `target` too.)
     if (replies_.is_open(sequence)) {
@@ -420,9 +422,11 @@ void Session::execute_everywhere(const CommandSpec& spec, Argv argv) {
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = replies_.open(bytes_of(argv));
   time_reply(spec, sequence);
-  if (scans_ && scan_at_once(spec, argv, place, sequence)) return;
+  if (scans_ && slot_for(spec, sequence).consistency == Consistency::kDefault &&
+      scan_at_once(spec, argv, place, sequence))
+    return;
   answered_later({&spec, nullptr, argv, nullptr}, sequence);
-  sink_.execute_everywhere(spec, argv, place, {client_.id, sequence}, client_.proto);
+  sink_.execute_everywhere(spec, argv, place, slot_for(spec, sequence), client_.proto);
 }
 
 bool Session::scan_at_once(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence) {

@@ -136,6 +136,7 @@ class Session : private ReplyObserver {
   // Its client adds up what the nodes say of their slots: it has asked for the slot map, here or on another connection.
   bool of_cluster_client() const;
   bool read_only() const { return client_.read_only; }  // READONLY was sent: reads may be served by followers
+  const WrittenSlots& written() const { return written_; }
   const std::string& name() const { return client_.name; }
   const std::string& peer_address() const { return client_.peer_address; }
   const std::string& local_address() const { return client_.local_address; }
@@ -196,6 +197,10 @@ class Session : private ReplyObserver {
   bool scan_at_once(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence);
   bool run_alone(const CommandSpec& spec, Argv argv);  // false: it is held until the earlier replies have come
   void execute_held();
+  // session_consistency.cc
+  std::optional<Consistency> prefixed_level(Argv argv) const;  // of a CAIRN.WITH whose command may run
+  Argv words() const { return parser_.argv().subspan(with_ ? 2 : 0); }
+  ReplySlot slot_for(const CommandSpec& spec, uint64_t sequence);
   // session_blocking.cc
   static bool blocks(const CommandSpec& spec, Argv argv);
   void execute_blocking(const CommandSpec& spec, Argv argv);
@@ -309,7 +314,8 @@ class Session : private ReplyObserver {
   bool blocked_ = false;
   bool may_block_ = true;
   WrittenSlots written_;
-  Duration worked_ = 0;  // in this turn
+  std::optional<Consistency> with_;  // of the command that runs
+  Duration worked_ = 0;              // in this turn
   Room room_ = Room::kNone;
   size_t upload_seen_ = 0;             // of a large command, when watch_upload() looked last; kNotSeen: it did not
   size_t slow_bytes_ = 0;              // of it, counted in the hub

@@ -1,4 +1,7 @@
 // Commands that block their connection. They begin when all earlier ones are answered, and later ones wait for them.
+#include <algorithm>
+
+#include "consensus/protocol.h"
 #include "server/commands/blocking/wait.h"
 #include "server/commands/key_access.h"
 #include "server/resp/number.h"
@@ -11,15 +14,16 @@ std::string_view CopyRequest::parse(Argv argv) {
   int64_t local = 0;
   if (with_local && !parse_integer(argv[1], local)) return kNotAnInteger;
   if (local < 0 || local > 1) return "ERR value is out of range, value must between 0 and 1";
+  needs_local = local == 1;
   const bool number = parse_integer(argv[argv.size() - 2], followers);
   if (with_local && (!number || followers < 0)) return "ERR value is out of range, must be positive";
   return number ? parse_timeout_ms(argv.back(), timeout_ms) : kNotAnInteger;
 }
 
-void CopyRequest::answer(int64_t reached, RespWriter& reply) const {
+void CopyRequest::answer(int64_t reached, RespWriter& reply, bool on_own_disk) const {
   if (with_local) {
     reply.array(2);
-    reply.integer(1);
+    reply.integer(on_own_disk ? 1 : 0);
   }
   reply.integer(reached);
 }
@@ -39,12 +43,16 @@ void Session::execute_blocking(const CommandSpec& spec, Argv argv) {
   std::string text;
   RespWriter reply(text, client_.proto);
   if (for_copies) {
-    CopyRequest request{.certain = sink_.certain_followers()};
+    CopyRequest request{.certain = sink_.certain_followers(written_)};
     request.parse(argv);
-    if (!sink_.await_copies(request, written_, {client_.id, sequence})) request.answer(request.certain, reply);
+    if (std::ranges::any_of(written_.others(), [](KeyspaceId id) { return consensus::is_convergent(id); })) {
+      reply.error("ERR this connection has written to a keyspace without one leader; ask for copies with CAIRN.WITH");
+    } else if (!sink_.await_copies(request, written_, {client_.id, sequence})) {
+      request.answer(request.certain, reply);
+    }
   } else {
     written_.add(*place);
-    sink_.execute(spec, argv, *place, {client_.id, sequence}, client_.proto, reply);
+    sink_.execute(spec, argv, *place, slot_for(spec, sequence), client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);
   if (client_ended_ || !may_block_) stop_blocking();

@@ -82,7 +82,7 @@ void Session::execute_scattered(const CommandSpec& spec, Argv argv) {
 void Session::hand_over_parts() {
   constexpr uint32_t kPartsAtOnce = 32;  // between two looks at the clock
   const CommandSpec& spec = *scattering_.spec;
-  const Argv argv = parser_.argv();
+  const Argv argv = words();
   // The input may have moved; the words of an inline command are not in it.
   const char* input = input_.view().data();
   const bool in_input = argv[0].data() >= scattering_.input && argv[0].data() < scattering_.input + input_.size();

@@ -102,8 +102,8 @@ bool Session::send_script_on(std::string_view reply) {
   const std::vector<std::string_view> words(script.keys.begin(), script.keys.end());
   std::string bytes;
   RespWriter at_once(bytes, client_.proto);
-  if (sink_.execute(*find_queued_command(words[0]), words, script.place, {client_.id, script.sequence}, client_.proto,
-                    at_once)) {
+  if (sink_.execute(*find_queued_command(words[0]), words, script.place,
+                    {client_.id, script.sequence, with_.value_or(client_.writes)}, client_.proto, at_once)) {
     deliver(script.sequence, bytes);
   }
   return true;

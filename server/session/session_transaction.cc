@@ -189,7 +189,7 @@ void Session::hand_over_awaited(const CommandSpec& spec, Argv argv, KeyPlace pla
   std::string bytes;
   RespWriter reply(bytes, client_.proto);
   const uint64_t sequence = awaited_.sequence;
-  const bool replied = sink_.execute(spec, argv, place, {client_.id, sequence}, client_.proto, reply);
+  const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence), client_.proto, reply);
   if (replies_.is_open(sequence)) answered_later(account, sequence);
   if (replied) deliver(sequence, bytes);
 }

@@ -13,7 +13,10 @@ struct RowClass {
   bool counted = false;     // says the key alone, so that it is true of a deletion as well
   uint64_t expiry_ms = 0;   // when its owner deletes the row, in ms since 1970; 0: never
   uint64_t more_bytes = 0;  // of other rows that go with it
-  RowTag tag() const { return !counted ? RowTag::kOther : expiry_ms == 0 ? RowTag::kCounted : RowTag::kExpiring; }
+  bool deleted = false;     // the row only says that its key is deleted, and counts like a deletion
+  RowTag tag() const {
+    return !counted || deleted ? RowTag::kOther : expiry_ms == 0 ? RowTag::kCounted : RowTag::kExpiring;
+  }
 };
 // Runs on any thread. `value` is empty for a deletion. A deleted prefix counts if rows under it may.
 using RowClassifier = RowClass (*)(std::string_view key, std::string_view value);

@@ -106,7 +106,7 @@ void TabletImpl::put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t ti
   }
   const RowClass row = store_.options().classify(op.key, op.value);
   const Memtable::Written written = mutable_->put(op.key, hash, op.value, sequence, time_ms, row.tag());
-  if (row.counted) census_->wrote(written, row, time_ms);
+  if (row.counted) row.deleted ? census_->removed(written) : census_->wrote(written, row, time_ms);
 }
 
 void TabletImpl::remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {

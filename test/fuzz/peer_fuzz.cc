@@ -5,6 +5,8 @@
 #include <string_view>
 #include <vector>
 
+#include "server/cluster/convergent/notes.h"
+#include "server/cluster/convergent/versioned_row.h"
 #include "server/cluster/peer_frames.h"
 #include "server/cluster/range_facts.h"
 #include "server/cluster/relay.h"
@@ -31,7 +33,21 @@ void round_trip(std::string_view bytes, const char* what) {
   check(again->encode() == encoded, what);
 }
 
+void merge_with_others(std::string_view row) {
+  const auto state = decode_row(row);
+  if (!state) return;
+  check(decode_row(encode_row(*state)) == state, "versioned row");
+  check(!merge_rows(replaced_row({1, 1}, "text"), row).malformed, "merged row");
+}
+
 void decode_all(std::string_view payload) {
+  merge_with_others(payload);
+  const NotesFrame notes = NotesFrame::decode(payload).value_or(NotesFrame());
+  for (const Note& note : notes.notes) {
+    merge_with_others(note.body);
+    if (const auto marks = decode_marks(note.key)) check(decode_marks(encode_marks(*marks)) == marks, "marks");
+    if (const auto rows = decode_key_rows(note.body)) check(decode_key_rows(encode_key_rows(*rows)) == rows, "rows");
+  }
   round_trip<HeartbeatFrame>(payload, "heartbeat");
   round_trip<HeartbeatReplyFrame>(payload, "heartbeat reply");
   round_trip<ForwardFrame>(payload, "forward");

@@ -478,7 +478,7 @@ def shape(value, depth=0):
     return type(value).__name__
 
 
-NOT_IN_REDIS = {b"cairn.range", b"clusterscan"}  # Valkey has the second
+NOT_IN_REDIS = {b"cairn.consistency", b"cairn.range", b"cairn.resolve", b"cairn.siblings", b"cairn.with", b"clusterscan"}  # Valkey has the last
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
                     b"waitaof".split())  # of later versions
 # Arguments are separated by commas.

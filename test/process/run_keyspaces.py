@@ -4,20 +4,15 @@ import concurrent.futures
 import glob
 import itertools
 import os
+import pathlib
 import random
 import threading
 import urllib.parse
 
 from beside_redis import redis_port
 from cluster import Cluster, Runner, expect, info, wait_for
-from operations import call, get, join, post, rest, wait_whole
+from operations import call, create_keyspace, get, join, post, rest, wait_whole
 from resp import Client
-
-
-def create(cluster, **body):
-    status, keyspace, _ = call(cluster.nodes[0], "POST", "/v1/keyspaces", body)
-    expect(status == 201, "POST %s answers %d %s" % (body, status, keyspace))
-    return keyspace
 
 
 def refused(cluster, method, path, body, status, words):
@@ -43,9 +38,9 @@ def scan_all(clients, *options):
 
 def life(workspace):
     cluster = Cluster(workspace.path).start()
-    first = create(cluster, name="first", ranges=4, compaction={"strategy": "lcs"}, compression="zstd", replication_factor=1)
+    first = create_keyspace(cluster, name="first", ranges=4, compaction={"strategy": "lcs"}, compression="zstd", replication_factor=1)
     expect((first["number"], first["ranges"], first["replication_factor"]) == (1, 4, 1), "the answer: %s" % first)
-    expect(create(cluster, name="one", sharding="whole", number=7)["number"] == 7, "a chosen number")
+    expect(create_keyspace(cluster, name="one", sharding="whole", number=7)["number"] == 7, "a chosen number")
     with cluster.nodes[1].client_connection() as a, cluster.nodes[2].client_connection() as b:
         answers(a, ("SET k zero", b"OK"), ("SELECT 2", "out of range"), ("SELECT 1", b"OK"), ("GET k", None), ("SET k one", b"OK"),
                 ("SET gone x PX 1", b"OK"), ("MSET k 1 l 2", "CROSSSLOT"), ("SELECT 7", b"OK"), ("MSET k 1 l 2", b"OK"), ("DBSIZE", 2))
@@ -64,8 +59,8 @@ def life(workspace):
         expect(call(cluster.nodes[2], "DELETE", "/v1/keyspaces/one")[0] == 200, "DELETE")
         expect("deleted" in a.read(), "the reply to a client that was blocked")
         answers(a, ("GET k", "deleted"), ("DBSIZE", "deleted"), ("SCAN 0", "deleted"), ("SELECT 7", "out of range"), ("SELECT 1", b"OK"))
-        expect(create(cluster, name="next")["number"] == 8, "a number is given out once")
-        create(cluster, name="one", number=7)
+        expect(create_keyspace(cluster, name="next")["number"] == 8, "a number is given out once")
+        create_keyspace(cluster, name="one", number=7)
         answers(a, ("SET k 1", b"OK"), ("SELECT 7", b"OK"), ("DBSIZE", 0), ("SET k 7", b"OK"))
     cluster.kill()
     cluster.start()
@@ -83,17 +78,19 @@ def life(workspace):
 
 def deleted_while_away(workspace):
     cluster = Cluster(workspace.path).start()
-    create(cluster, name="short", ranges=2)
+    create_keyspace(cluster, name="short", ranges=2, compression="none")
     with cluster.nodes[0].client_connection() as client:
-        client.pipeline([("SELECT", 1)] + [("SET", i, "v") for i in range(100)])
+        client.pipeline([("SELECT", 1)] + [("SET", i, "short-lived") for i in range(100)])
     away = cluster.nodes[2]
     call(away, "POST", "/v1/storage/flush?keyspace=short")
     tables = os.path.join(away.directory, "data", "**", "*.sst")
-    wait_for(lambda: glob.glob(tables, recursive=True), "SSTables")
-    had = set(glob.glob(tables, recursive=True))
+
+    def own_tables():  # the system range has some too
+        return {path for path in glob.glob(tables, recursive=True) if b"short-lived" in pathlib.Path(path).read_bytes()}
+    had = wait_for(own_tables, "SSTables")
     away.kill()
     wait_for(lambda: call(cluster.nodes[0], "DELETE", "/v1/keyspaces/short")[0] in (200, 404), "DELETE")
-    create(cluster, name="later", ranges=3)
+    create_keyspace(cluster, name="later", ranges=3)
     away.start().wait_ready()
     wait_whole(cluster)
     wait_for(lambda: not had & set(glob.glob(tables, recursive=True)), "the end of its files")
@@ -107,8 +104,8 @@ def prefixes(workspace):
         refused(cluster, "POST", "", {"name": "logs", "prefixes": ["log:"]}, 409, 'such as "log:1"')
         refused(cluster, "GET", "/logs", None, 404, "no keyspace")
         answers(client, ("DEL log:1", 1))
-        expect(create(cluster, name="logs", sharding="range", prefixes=["log:"])["prefixes"] == ["log:"], "an active rule")
-        expect(create(cluster, name="hot", prefixes=["log:hot:", "[*]"])["number"] == 2, "a rule inside another")
+        expect(create_keyspace(cluster, name="logs", sharding="range", prefixes=["log:"])["prefixes"] == ["log:"], "an active rule")
+        expect(create_keyspace(cluster, name="hot", prefixes=["log:hot:", "[*]"])["number"] == 2, "a rule inside another")
         answers(client, ("SET log:1 a", b"OK"), ("SET log:hot:1 b", b"OK"), ("SET [*]x c", b"OK"), ("DBSIZE", 1), ("KEYS *", [b"other"]),
                 ("MGET log:hot:1 other log:1 log:2 log:1", [b"b", b"1", b"a", None, b"a"]), ("RENAME other log:3", "CROSSSLOT"),
                 ("CAIRN.RANGE log: +", [b"log:1"]), ("SELECT 1", b"OK"), ("KEYS *", [b"log:1"]), ("SELECT 2", b"OK"), ("DBSIZE", 2),
@@ -144,7 +141,7 @@ def rule_under_writes(workspace, rounds):
 
 def ordered(workspace):
     cluster = Cluster(workspace.path, settings={"cluster.split_bytes": "1MiB", "storage.compression": "none"}).start()
-    number, chance = create(cluster, name="sorted", sharding="range")["number"], random.Random(1)
+    number, chance = create_keyspace(cluster, name="sorted", sharding="range")["number"], random.Random(1)
     clients = [node.client_connection() for node in cluster.nodes]
     for client in clients:
         client("SELECT", number)
@@ -240,7 +237,7 @@ def databases(workspace, count):
         listener("SUBSCRIBE", "__keyevent@3__:expired")
         answers(a, ("SET soon x PX 20", b"OK"))
         expect(listener.read()[2] == b"soon", "the event of a key that expires in database 3")
-    expect(create(cluster, name="more")["number"] == 16, "the first number behind the databases")
+    expect(create_keyspace(cluster, name="more")["number"] == 16, "the first number behind the databases")
     cluster.kill()
     cluster.start()
     with follower.client_connection() as a:

@@ -18,7 +18,7 @@ def ask(node, *argv):
 
 def has_level(node):
     with open(os.path.join(node.directory, "data", "IDENTITY")) as identity:
-        return "level 4\n" in identity.read()
+        return "level 5\n" in identity.read()
 
 
 def upgrade(workspace):
@@ -42,8 +42,8 @@ def upgrade(workspace):
         reply = ask(first, "LPUSH", "list", "a")
         expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
     replace(second, BINARY)
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 4 on all nodes")
-    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 4")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 5 on all nodes")
+    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 5")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
     join(cluster)
     wait_for(lambda: all(node["ranges_held"] == 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
@@ -54,7 +54,7 @@ def upgrade(workspace):
     load.stop()
 
     third.terminate()
-    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 4")
+    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 5")
     third.start(binary=BINARY).wait_ready()
     late = Node(workspace.sub("late"), free_base(), 5, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
     expect(late.process.wait(20) != 0 and "newer version" in late.tail(), "the released build joins: " + late.tail())
@@ -63,7 +63,7 @@ def upgrade(workspace):
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 4 on all nodes")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 5 on all nodes")
 
 
 def main():

@@ -59,14 +59,20 @@ bool SimClient::connect() {
   if (session_) return true;
   size_t chosen = world_.random.below(machines_.size());
   while (machines_[chosen]->retired) chosen = world_.random.below(machines_.size());
-  SimMachine& machine = *machines_[chosen];
+  SimMachine& machine = home_ != nullptr ? *home_ : *machines_[chosen];
   if (!machine.running() || machine.node()->draining()) return false;
+  const auto& numbers = machine.node()->shard(0).router().hub().keyspaces.by_number;
+  if (options_.keyspace != 0 && !numbers.contains(options_.keyspace)) return false;
   machine_ = &machine;
   server::SessionOptions options;
   options.peer_address = fmt::format("client{}:1", id_);
   session_ = std::make_unique<server::Session>(machine.node()->shard(0).router().new_session_id(),
                                                machine.node()->shard(0).router(), options);
   machine.node()->shard(0).router().add_session(*session_);
+  if (options_.keyspace != 0) {
+    session_->on_input(command_bytes({"SELECT", std::to_string(options_.keyspace)}));
+    session_->output().clear();
+  }
   if (world_.random.chance(options_.read_only)) {
     session_->on_input(command_bytes({"READONLY"}));
     session_->output().clear();
@@ -74,6 +80,11 @@ bool SimClient::connect() {
   ++connection_;
   received_.clear();
   return true;
+}
+
+void SimClient::stay_at(SimMachine* machine) {
+  drop_connection();
+  home_ = machine;
 }
 
 void SimClient::drop_connection() {

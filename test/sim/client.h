@@ -27,6 +27,7 @@ struct WorkloadOptions {
   uint32_t watched = 0;    // the same, counted up by what was read under WATCH: one counter
   uint32_t expiring = 0;   // registers whose values expire now and then
   uint32_t stable = 0;     // keys of each client that are written once and stay; SCAN has to bring them
+  uint32_t keyspace = 0;   // that every connection selects
   Duration think_mean = 40 * kMillisecond;
   Duration timeout = 4 * kSecond;
   uint32_t pipeline_max = 3;
@@ -50,6 +51,8 @@ class SimClient {
   // A command outside of the history. `done` gets the reply, or nothing if the connection breaks. False: it was not
   // sent.
   bool ask(const std::vector<std::string>& argv, std::function<void(std::string_view reply)> done);
+  uint64_t connection() const { return connection_; }  // changes when it breaks
+  void stay_at(SimMachine* machine);                   // null: anywhere
   bool connected() const { return session_ != nullptr; }
   std::function<void(std::string_view)> on_push;  // gets what is no reply
   const std::vector<std::string>& keys() const { return keys_; }
@@ -111,6 +114,7 @@ class SimClient {
   const WorkloadOptions options_;
   std::vector<Operation>& history_;
   std::vector<std::string> keys_;  // every register
+  SimMachine* home_ = nullptr;
   SimMachine* machine_ = nullptr;
   std::unique_ptr<server::Session> session_;
   uint64_t request_ = 0;     // counts sends; a timeout belongs to one

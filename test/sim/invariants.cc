@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/convergent/versioned_row.h"
 #include "server/commands/row_format.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
@@ -55,7 +56,7 @@ void Invariants::after_turn(SimMachine& machine) {
     if (replica->blank() && core.last_index().value == 0 && !core.configuration().voters.empty()) {
       fail(fmt::format("{}: the blank replica of range {} knows voters", machine.address(), id.value));
     }
-    if (core.role() != consensus::Role::kLeader) continue;
+    if (core.role() != consensus::Role::kLeader || replica->convergent()) continue;
     if (replica->blank()) fail(fmt::format("{}: a blank replica leads range {}", machine.address(), id.value));
     if (replica->shape().generation > 1 && world_.now() < seen.since + kSecond) check_slots(machine, *replica);
     const auto [at, fresh] = leaders_.try_emplace({id, core.term()}, machine.address());
@@ -94,7 +95,8 @@ void Invariants::check_slots(SimMachine& machine, const server::Replica& replica
 }
 
 void Invariants::replica_gone(SimMachine& machine, RangeId range, ReplicaId replica) {
-  if (machine.node()->directory().find_range(range) == nullptr) return;  // it has merged
+  const sharding::RangeDescriptor* row = machine.node()->directory().find_range(range);
+  if (row == nullptr || consensus::is_convergent(row->keyspace_id)) return;  // it has merged, or has no leader
   for (const auto& other : machines_) {
     if (!other->running() || other->paused()) continue;
     const auto leader = other->node()->replicas().find(range);
@@ -134,14 +136,17 @@ std::vector<std::string> Invariants::compare_replicas(
       auto content = std::make_shared<Content>();
       content->where = machine->address();
       contents[id].push_back(content);
-      if (replica->leads() && replica->tablet().applied().version_counter >= server::kMarkedVersions)
+      if (replica->leads() && !replica->convergent() &&
+          replica->tablet().applied().version_counter >= server::kMarkedVersions)
         content->audit.emplace();
       ++left;
-      content->index = replica->tablet().applied().index.value;
+      const bool own_log = replica->convergent();
+      content->index = own_log ? 0 : replica->tablet().applied().index.value;
       storage::FetchRequest request;
       // Rows that are due may be there or not: compactions drop them.
       const uint64_t now_ms = replica->tablet().applied().time_ms;
-      request.visit = [content, now_ms](std::string_view key, std::string_view value) {
+      request.visit = [content, now_ms, own_log](std::string_view key, std::string_view value) {
+        if (own_log && (key.starts_with('\xff') || server::dead_since_ms(value) != 0)) return true;
         if (content->audit) content->audit->see(key, value);
         const uint64_t expiry = server::row_expiry(key, value);
         if (expiry != 0 && expiry <= now_ms) return true;

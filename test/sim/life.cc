@@ -18,6 +18,7 @@
 #include "test/sim/keyspace_workload.h"
 #include "test/sim/nemesis.h"
 #include "test/sim/operator.h"
+#include "test/sim/protocol_workload.h"
 #include "test/sim/script_workload.h"
 #include "test/sim/sim_node.h"
 
@@ -26,6 +27,12 @@ namespace {
 
 constexpr Duration kStartLimit = 30 * kSecond;
 constexpr Duration kHealLimit = 60 * kSecond;
+
+// 0: the message is no vote.
+Term term_given(const consensus::VoteReply& vote) { return vote.granted && !vote.pre ? vote.term : Term{}; }
+Term term_given(const consensus::PromiseReply& promise) { return promise.term; }
+Term term_given(const consensus::AckEpoch& ack) { return ack.term; }
+Term term_given(const auto& /*other*/) { return {}; }
 
 class Life {
  public:
@@ -36,7 +43,7 @@ class Life {
 
   LifeReport run() {
     build();
-    if (start_cluster()) {
+    if (start_cluster() && create_keyspace()) {
       chaos();
       heal_and_read();
     }
@@ -107,6 +114,14 @@ class Life {
       o.link.short_promise = 150 * kMillisecond;
     }
     mixed_promises_ = r.chance(0.3);
+    choice_ = ProtocolChoice::draw(options_.mode, nodes, r);
+    if (choice_) {
+      workload_.keyspace = ProtocolChoice::kNumber;
+      o.ranges = 1;
+      o.whole = false;
+      // What only a silent replica has is lost with it.
+      if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;
+    }
     node_options_ = o;
     invariants_ = std::make_unique<Invariants>(world_, machines_);
     network_.on_send = [this](const std::string& from, std::string_view frame) { watch_votes(from, frame); };
@@ -137,6 +152,7 @@ class Life {
 
   SimMachine& add_machine(const std::string& address, server::NodeOptions options) {
     if (mixed_promises_ && world_.random.chance(0.5)) options.link.short_promise = 0;
+    if (choice_ && choice_->sites != 0) options.zone = fmt::format("site{}", machines_.size() % choice_->sites);
     SimMachine& machine =
         *machines_.emplace_back(std::make_unique<SimMachine>(world_, network_, address, std::move(options)));
     machine.after_turn = [this](SimMachine& m) {
@@ -174,12 +190,12 @@ class Life {
     if (server::frame_kind(frame) != static_cast<uint8_t>(server::FrameKind::kConsensus)) return;
     const auto consensus = server::ConsensusFrame::decode(SharedBytes(std::string(frame)));
     const auto message = consensus ? consensus::decode_message(consensus->message) : std::nullopt;
-    const auto* vote = message ? std::get_if<consensus::VoteReply>(&*message) : nullptr;
-    if (vote == nullptr || vote->pre || !vote->granted) return;
+    const Term term = message ? std::visit([](const auto& m) { return term_given(m); }, *message) : Term{};
+    if (term.value == 0) return;
     for (const auto& machine : machines_) {
       if (machine->address() != from || !machine->running()) continue;
-      world_.trace("vote of " + from, consensus->range.value, vote->term.value);
-      invariants_->vote_left(*machine, consensus->range, consensus->from, vote->term);
+      world_.trace("vote of " + from, consensus->range.value, term.value);
+      invariants_->vote_left(*machine, consensus->range, consensus->from, term);
       if (nemesis_) nemesis_->vote_left(*machine);
     }
   }
@@ -210,7 +226,40 @@ class Life {
     return up;
   }
 
-  void chaos() {
+  bool create_keyspace() {
+    if (!choice_) return true;
+    const auto serves = [&](const auto& machine) {
+      server::Node& node = *machine->node();
+      return node.directory().keyspace_named(choice_->keyspace.name) && node.cluster_ready(nullptr);
+    };
+    for (const Instant limit = world_.now() + kStartLimit; world_.now() < limit;) {
+      machines_.front()->run_on_loop([this] {
+        server::Node& node = *machines_.front()->node();
+        const auto zoned = [](const auto& member) { return !member.second.zone.empty(); };
+        if (choice_->sites != 0 && !std::ranges::all_of(node.directory().nodes(), zoned)) return;
+        node.admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = choice_->keyspace.encode()},
+                             false, [](const std::string&) {});
+      });
+      if (run_until(world_.now() + 200 * kMillisecond, [&] { return std::ranges::all_of(machines_, serves); }))
+        return true;
+    }
+    violation("the keyspace was not created");
+    return false;
+  }
+
+  void start_protocol_clients() {
+    ProtocolWorkload::Stage stage{
+        world_, network_, machines_, *choice_,
+        [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); }};
+    const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
+    protocol_ = convergent ? make_convergent_workload(std::move(stage)) : make_durability_workload(std::move(stage));
+    for (const auto& client : clients_) {
+      client->stop();
+      protocol_->drive(*client);
+    }
+  }
+
+  void start_clients() {
     clients_.push_back(std::make_unique<SimClient>(world_, clients_.size() + 1, machines_, workload_, history_));
     clients_.back()->stop();  // does nothing of its own accord
     for (size_t i = 0; i + 1 < clients_.size(); ++i) clients_[i]->start();
@@ -228,21 +277,28 @@ class Life {
     if (with_keyspaces()) keyspaces_.manage();
     for (int i = 0; with_keyspaces() && i < 3; ++i) keyspaces_.drive(driven_client());
     flusher_aims_ = cold_ && workload_.flush_all > 0;
+  }
+
+  void chaos() {
+    choice_ && !choice_->linearizable ? start_protocol_clients() : start_clients();
     if (cold_) {  // rows come from disk, in the background, and take their time
       for (auto& machine : machines_) {
         machine->cold_reads = true;
         machine->set_background_slowness(10);
       }
     }
-    nemesis_ = std::make_unique<Nemesis>(world_, network_, machines_, with_keyspaces() ? "mix" : options_.mode);
+    nemesis_ = choice_
+                   ? std::make_unique<Nemesis>(world_, network_, machines_, choice_->faults, choice_->spared)
+                   : std::make_unique<Nemesis>(world_, network_, machines_, with_keyspaces() ? "mix" : options_.mode);
     Nemesis& nemesis = *nemesis_;
     nemesis.start();
-    if (world_.random.chance(0.85)) operator_.start();
-    const Instant end = world_.now() + world_.random.between(30, 40) * kSecond;
+    if (world_.random.chance(0.85)) operator_.start(!choice_ || choice_->loses_disks);
+    const Instant end = world_.now() + world_.random.between(30, 40) * kSecond / (choice_ ? 2 : 1);
     run_until(end, [&] { return world_.now() >= end && history_.size() >= 1000 && nemesis.faults() >= 20; });
     nemesis.stop();
     operator_.stop();
     keyspaces_.stop();
+    if (protocol_) protocol_->stop();
     for (const auto& [kind, count] : operator_.granted()) report_.faults["(" + kind + ")"] += count;
     flusher_aims_ = false;
     for (const auto& [kind, count] : nemesis.fired()) report_.faults[kind] += count;
@@ -319,7 +375,7 @@ class Life {
     const Instant settled = world_.now() + 4 * kSecond;
     run_until(world_.now() + 10 * kSecond, [&] { return world_.now() >= settled && idle(); });
     // Twice, through different nodes.
-    for (int round = 0; round < 2; ++round) {
+    for (int round = 0; round < 2 && !protocol_; ++round) {
       const size_t before = history_.size();
       clients_[static_cast<size_t>(round)]->read_everything();
       if (with_keyspaces()) keyspaces_.read_back(*clients_[static_cast<size_t>(round)]);
@@ -334,10 +390,14 @@ class Life {
     }
     if (!invariants_->broken()) scrub_and_mend();
     run_until(world_.now() + kSecond, [] { return false; });  // leaders go home
-    collections_.prepare_reading(*clients_.back());
-    run_until(world_.now() + 10 * kSecond, [&] { return collections_.prepared(); });
-    scripts_.read_back(*clients_.back());
-    collections_.read_back(*clients_.back());
+    if (protocol_) {
+      for (std::string& problem : protocol_->judge(*clients_.back())) violation(std::move(problem));
+    } else {
+      collections_.prepare_reading(*clients_.back());
+      run_until(world_.now() + 10 * kSecond, [&] { return collections_.prepared(); });
+      scripts_.read_back(*clients_.back());
+      collections_.read_back(*clients_.back());
+    }
     run_until(world_.now() + 20 * kSecond, idle);
     run_until(world_.now() + kSecond, [] { return false; });  // XREADGROUP writes, and replicas apply that in parts
     if (!invariants_->broken()) {
@@ -410,6 +470,10 @@ class Life {
     for (const auto& [kind, count] : network_.fired) report_.faults[kind] += count;
     report_.operations = history_.size();
     for (const Operation& op : history_) report_.acknowledged += op.outcome == Outcome::kOk ? 1 : 0;
+    if (protocol_) {
+      report_.operations = protocol_->operations();
+      report_.acknowledged = protocol_->answered();
+    }
     report_.trace_hash = world_.hash();
     report_.simulated = world_.now();
     report_.events = world_.events();
@@ -438,8 +502,10 @@ class Life {
   KeyspaceWorkload keyspaces_{world_, machines_, history_};
   Operator operator_{world_, machines_,
                      [this](const std::string& address) -> SimMachine& { return add_joiner(address); }};
-  server::NodeOptions node_options_;  // of those that join later
-  bool mixed_promises_ = false;       // some nodes name no lengths, like the first version
+  std::optional<ProtocolChoice> choice_;
+  std::unique_ptr<ProtocolWorkload> protocol_;  // null: the history is linearizable
+  server::NodeOptions node_options_;            // of those that join later
+  bool mixed_promises_ = false;                 // some nodes name no lengths, like the first version
   bool cold_ = false;
   bool flusher_aims_ = false;
   std::map<const SimMachine*, uint64_t> fetches_seen_;

@@ -11,7 +11,8 @@
 namespace cairn::sim {
 
 struct LifeOptions {
-  std::string mode = "mix";  // mix, or one of: network, process, clock, disk, power; keyspaces: mix with keyspaces
+  // mix, or one of: network, process, clock, disk, power; keyspaces: mix with keyspaces; or one of protocol_choice.h
+  std::string mode = "mix";
   bool verbose = false;
 };
 

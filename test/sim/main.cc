@@ -27,7 +27,8 @@ struct Arguments {
 
 int usage(const char* name) {
   std::fprintf(stderr,
-               "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces] "
+               "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
+               "multipaxos|zab|durability|quorum|sites] "
                "[--trace-hash] "
                "[--verbose]%s\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "");

@@ -57,15 +57,17 @@ const std::vector<std::string>& fault_kinds() {
 }
 
 Nemesis::Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines,
-                 const std::string& mode)
+                 const std::string& mode, const std::vector<std::string>& spared)
     : world_(world), network_(network), machines_(machines) {
   std::vector<Kind> kinds = all_kinds();
+  std::erase_if(kinds, [&](const Kind& kind) { return std::ranges::count(spared, kind.name) > 0; });
+  const std::vector<Kind> allowed = kinds;
   std::vector<Kind> chosen;
   for (Kind& kind : kinds) {
     if (mode != "mix" && kind.group != mode) continue;
     if (mode != "mix" || world_.random.chance(0.35)) chosen.push_back(std::move(kind));
   }
-  kinds = all_kinds();
+  kinds = allowed;
   while (chosen.size() < 7) {
     Kind& kind = kinds[world_.random.below(kinds.size())];
     if (std::none_of(chosen.begin(), chosen.end(), [&](const Kind& k) { return k.name == kind.name; })) {

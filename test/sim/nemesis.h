@@ -14,7 +14,8 @@ namespace cairn::sim {
 
 class Nemesis {
  public:
-  Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines, const std::string& mode);
+  Nemesis(World& world, Network& network, std::vector<std::unique_ptr<SimMachine>>& machines, const std::string& mode,
+          const std::vector<std::string>& spared = {});  // names of faults that never fire
   void start();
   void stop() { *running_ = false; }
   void vote_left(SimMachine& machine);  // a vote has left it

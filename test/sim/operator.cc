@@ -24,10 +24,10 @@ Operator::Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machi
                    std::function<SimMachine&(const std::string&)> add)
     : world_(world), machines_(machines), add_(std::move(add)) {}
 
-void Operator::start() {
+void Operator::start(bool may_lose_a_disk) {
   mean_gap_ = world_.random.between(100, 1500) * kMillisecond;
   joins_left_ = static_cast<uint32_t>(world_.random.below(7 - machines_.size()));
-  loses_a_disk_ = world_.random.chance(0.3);
+  loses_a_disk_ = world_.random.chance(0.3) && may_lose_a_disk;
   next();
 }
 
@@ -109,8 +109,10 @@ std::string Operator::unrest_of(SimMachine& machine) const {
   const server::Directory& directory = node.directory();
   const NodeId self = node.identity().node;
   size_t spans = 0;
+  uint32_t copies = 0;
   for (const auto& [id, record] : directory.keyspaces()) {
     if (!directory.range_map().covers(id)) return "its rows leave a gap";
+    copies = std::max(copies, directory.replication_factor(id));
     spans += directory.range_map().spans(id).size();
     if (!server::fences_stand(directory, id) || !std::ranges::all_of(record.rules, &server::PrefixRule::active))
       return "a prefix rule is under way";
@@ -120,18 +122,21 @@ std::string Operator::unrest_of(SimMachine& machine) const {
       directory.nodes(), [](const auto& entry) { return entry.second.membership == server::Membership::kUp; });
   for (const auto& [id, record] : directory.nodes()) {
     // With fewer it may have nowhere to go.
-    if (record.leaves() && takers >= directory.replication_factor())
-      return fmt::format("node {} has not left", id.value);
+    if (record.leaves() && takers >= copies) return fmt::format("node {} has not left", id.value);
   }
   for (const auto& [id, row] : directory.ranges()) {
     if (directory.ordered().contains(id)) return "an order is open: " + row.decision.text;
-    if (row.members.size() != directory.replication_factor())
+    if (row.members.size() != directory.replication_factor(row.keyspace_id))
       return fmt::format("range {} has {} copies", id.value, row.members.size());
     const auto found = node.replicas().find(id);
     if ((found != node.replicas().end()) != (row.replica_on(self).value != 0))
       return fmt::format("the replica of range {} is missing, or has not gone", id.value);
     if (found == node.replicas().end()) continue;
     const server::Replica& replica = *found->second;
+    if (replica.convergent()) {
+      if (!node.admin().digest(id)) return fmt::format("the replica of range {} is not filled", id.value);
+      continue;
+    }
     const sharding::RangeDescriptor& shape = replica.shape();
     if (replica.blank() || shape.generation != row.generation || shape.serial != row.serial ||
         shape.start_key != row.start_key || shape.end_key != row.end_key ||

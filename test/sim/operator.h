@@ -19,7 +19,7 @@ class Operator {
   Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machines,
            std::function<SimMachine&(const std::string& address)> add);
 
-  void start();
+  void start(bool may_lose_a_disk = true);
   void stop();  // the planner only repairs from then on
   const std::map<std::string, uint64_t>& granted() const { return granted_; }
   // Empty: no order is open, no node is on its way out, and every range has its copies, and no others.

@@ -41,15 +41,38 @@ inline std::vector<std::string_view> plants() {
           "no-bounds-check",
           "promise-length-ignored",
           "tombstone-forgotten",
-          "merge-begins-too-low"};
+          "merge-begins-too-low",
+          "paxos-ignores-promises",
+          "paxos-ignores-own-slots",
+          "paxos-promise-before-sync",
+          "paxos-forgets-slots",
+          "paxos-learns-any-ballot",
+          "zab-epoch-not-accepted",
+          "zab-epoch-given-twice",
+          "zab-epoch-before-sync",
+          "zab-keeps-own-history",
+          "zab-history-in-part",
+          "semi-sync-alone",
+          "session-forgets-writes",
+          "quorum-too-small",
+          "read-ignores-others",
+          "refusal-counts",
+          "no-restamp",
+          "merge-ack-before-sync",
+          "filled-at-once",
+          "purge-without-all",
+          "count-shared",
+          "removal-forgotten",
+          "site-waits-for-others",
+          "no-anti-entropy"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
 // time the majorities of a joint configuration overlap by themselves. No checker looks at the order within a pipeline,
-// which reroute-without-drain breaks.
+// which reroute-without-drain breaks. The last three need orders of events that these lives hardly have.
 inline std::vector<std::string_view> rare_plants() {
-  return {"commit-old-term", "joint-one-majority", "readindex-without-round", "reroute-without-drain",
-          "torn-batch-accepted"};
+  return {"commit-old-term",     "joint-one-majority", "readindex-without-round", "reroute-without-drain",
+          "torn-batch-accepted", "paxos-picks-lowest", "purge-ignores-hints",     "actor-reused"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {

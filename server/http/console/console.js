@@ -310,7 +310,23 @@ function showNodes(nodes, led) {
   }));
 }
 
+function waitsFor(k) {
+  const disks = k.write_quorum ? count(k.write_quorum, "disk") : "a majority of the disks";
+  if (k.consensus === "sites") return disks + " of its site";
+  if (k.sloppy_quorum) return disks + ", also of stand-ins";
+  return {
+    all: "all disks", "own-disk": "the leader’s disk", memory: "the leader’s memory",
+    "semi-sync": "the leader’s disk, and the memory of " + count(k.durability_followers || 1, "follower"),
+  }[k.durability] || disks;
+}
+
 function showKeyspaces(keyspaces) {
+  $("keyspaces").tBodies[0].replaceChildren(...keyspaces.map((k) => {
+    const row = make("tr");
+    row.append(make("td", "", k.name), make("td", "num", k.number ?? "–"), make("td", "", k.consensus), make("td", "num", k.replication_factor),
+               make("td", "", waitsFor(k)), make("td", "", k.sharding), make("td", "num", k.ranges));
+    return row;
+  }));
   const choice = $("keyspace"), chosen = choice.value, names = keyspaces.map((k) => k.name);
   choice.hidden = names.length < 2;
   if (names.join() !== [...choice.options].map((o) => o.value).join()) {
@@ -539,7 +555,7 @@ function rangeRow(range) {
   for (const r of range.replicas) {
     const behind = r.snapshotting || r.lag > 10000;
     const chip = make("span", "replica" + (r.role === "leader" ? " leader" : !r.reachable ? " away" : behind ? " behind" : ""), r.node);
-    chip.title = `node ${r.node}: ${r.role}, ` + (r.reachable ? (r.snapshotting ? "receives a snapshot" : count(r.lag, "entry", "entries") + " behind") : "unreachable");
+    chip.title = `node ${r.node}: ${r.role}, ` + (r.reachable ? (r.role === "peer" ? (r.snapshotting ? "catches up" : "up to date") : r.snapshotting ? "receives a snapshot" : count(r.lag, "entry", "entries") + " behind") : "unreachable");
     list.append(chip);
   }
   replicas.append(list);

@@ -88,6 +88,28 @@ TEST_CASE("three whole nodes may lose any one, a single one none, and neither ha
   CHECK(one.decisive == std::map<NodeId, size_t>{{{1}, 7}});
 }
 
+TEST_CASE("what a loss costs follows from the way a range is replicated") {
+  using consensus::Protocol;
+  const auto with = [](uint64_t nodes, uint64_t lost, const Replication& chosen) {
+    ReportedCluster c(nodes);
+    for (auto& range : c.view.ranges) range.replication = chosen;
+    for (uint64_t id = nodes; id > nodes - lost; --id) c.lose(id, 500 * kMillisecond);
+    return c.look();
+  };
+  const Replication all{.gate = AckGate{Durability::kAll}};
+  CHECK(with(3, 0, all).at_risk == 7);
+  CHECK(with(3, 1, all).refusing == 7);
+  const Replication sites{.protocol = Protocol::kSites};
+  CHECK(with(3, 1, sites).survives_a_loss());
+  CHECK_FALSE(with(3, 2, sites).failing());
+  const Replication three_writes{.protocol = Protocol::kQuorum, .read_quorum = 1, .write_quorum = 3};
+  CHECK(with(3, 1, three_writes).refusing == 7);
+  const Replication two_of_five{.protocol = Protocol::kMultiPaxos, .write_quorum = 2};
+  CHECK(with(5, 0, two_of_five).survives_a_loss());
+  CHECK(with(5, 1, two_of_five).at_risk == 7);  // an election needs four
+  CHECK(with(5, 1, {}).survives_a_loss());
+}
+
 TEST_CASE("ranges with one copy are short of copies, however many nodes there are") {
   ReportedCluster c;
   c.set_copies({{{1}, kWhole}});

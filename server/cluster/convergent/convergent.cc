@@ -1,0 +1,269 @@
+#include "server/cluster/convergent/convergent.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "base/plant.h"
+#include "server/cluster/convergent/anti_entropy.h"
+#include "server/cluster/convergent/coordinator.h"
+#include "server/cluster/convergent/key_commands.h"
+#include "server/cluster/convergent/purge.h"
+#include "server/cluster/convergent/range_flush.h"
+#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/node_state.h"
+#include "server/commands/generic/scan.h"
+#include "server/commands/inner_commands.h"
+#include "server/replica/replica.h"
+#include "server/replica/row_steps.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kSessionEnded =
+    "TRYAGAIN the replica that has served this session is gone, so its guarantees begin anew; the command was not "
+    "applied";
+
+// They look at one replica.
+bool is_for_one_replica(const CommandSpec& spec) {
+  return spec.evaluate == nullptr || &spec == &kScanRangeCommand || &spec == &kProbeCommand ||
+         &spec == &kSlotKeysCommand;
+}
+}  // namespace
+
+class Convergent::Parts final : public RowSteps {
+ public:
+  Parts(ConvergentHost& shard, const NodeState& state) : host(shard), node(state) {}
+
+  bool run(uint64_t step, RowView& rows) override {
+    RowStep* found = steps.find(step);
+    return found == nullptr || found->run(rows);
+  }
+  void begins(Replica& replica) override {
+    if (LocalCopy* copy = ranges.copy_of(replica.range())) copy->begin();
+  }
+
+  void serve(const Note& request, const Source& source) {
+    if (request.kind >= Note::Kind::kBury) return purge.serve(request, source);
+    ConvergentRange* range = ranges.find(request.range);
+    // A replica that does not know the newest order may not know that it has left.
+    if (range == nullptr || source.epoch / 2 != range->replicas.epoch / 2)
+      return exchange.answer(source, request.id, {});
+    if (request.kind == Note::Kind::kHint) return hints.store(*range, request, source);
+    if (!range->copy || range->retired) return exchange.answer(source, request.id, {});
+    if (request.kind == Note::Kind::kMerge) return serve_merge(*range, request, source);
+    request.kind == Note::Kind::kRead ? serve_read(*range, request, source)
+                                      : anti_entropy.serve(*range, request, source);
+  }
+
+  void serve_merge(ConvergentRange& range, const Note& request, const Source& source) {
+    const auto answer = std::make_shared<Note>();
+    if (CAIRN_PLANTED("merge-ack-before-sync")) exchange.answer(source, request.id, {Note::Kind::kDone});
+    range.copy->change(
+        request.key,
+        [this, id = range.id, source, answer, other = std::string(request.body)](std::string_view own) {
+          MergedRow merged = ranges.find(id)->admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
+          if (!merged.malformed) *answer = {.kind = Note::Kind::kDone, .number = merged.newest};
+          return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
+        },
+        [this, source, answer, id = request.id](std::string_view error) {
+          exchange.answer(source, id, error.empty() ? *answer : Note());
+        });
+  }
+
+  // During a move a new replica answers before it is filled: the reader has a quorum of the old ones too.
+  void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
+    const bool joins = source.epoch == range.replicas.epoch && range.replicas.moving() &&
+                       !consensus::ReplicaSet::has(range.replicas.present, exchange.self());
+    if (!range.copy->filled() && !joins) return exchange.answer(source, request.id, {});
+    const auto found = std::make_shared<std::pair<Note, std::string>>();
+    range.copy->look(
+        request.key,
+        [this, found, hash = request.number](std::string_view row) {
+          const bool same = hash64(row) == hash;
+          found->first = {.kind = same ? Note::Kind::kSame : Note::Kind::kDone,
+                          .sequence = exchange.source(0).mark.sequence};
+          if (!same) found->first.body = found->second = row;
+        },
+        [this, source, found, id = request.id](std::string_view error) {
+          exchange.answer(source, id, error.empty() ? found->first : Note());
+        });
+  }
+
+  // Only while others are there to fill it: until then it is the best that is left.
+  void renew_if_damaged(RangeId id) {
+    const ConvergentRange* range = ranges.find(id);
+    const Replica& replica = range->copy->replica();
+    if ((!replica.core().suspect() && !replica.core().damaged()) || !node.directory_loaded) return;
+    const std::vector<NodeId>& present = range->replicas.present;
+    const auto others = static_cast<size_t>(std::ranges::count_if(
+        present, [&](NodeId other) { return other != exchange.self() && exchange.reaches(other); }));
+    if (2 * others < present.size()) return;
+    host.note(LogLevel::kWarn,
+              fmt::format("range {}: the damaged replica begins empty, and the others fill it", id.value));
+    host.renew(id);
+  }
+
+  ConvergentHost& host;
+  const NodeState& node;
+  ConvergentMetrics metrics;
+  Slots<RowStep> steps;
+  Exchange exchange{host, node};
+  RangeTable ranges{host, node, exchange};
+  Hints hints{host, exchange, ranges, metrics};
+  Coordinator coordinator{host, node, exchange, ranges, hints, metrics};
+  AntiEntropy anti_entropy{host, exchange, ranges, metrics};
+  Purge purge{host, exchange, ranges, hints, metrics};
+  // The actor that has run all commands of a connection with the consistency SESSION; 0: they use quorums.
+  std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;
+};
+
+Convergent::Convergent(ConvergentHost& host, const NodeState& node) : parts_(std::make_unique<Parts>(host, node)) {}
+Convergent::~Convergent() = default;
+
+// ---- replicas ----
+
+void Convergent::add(Replica& replica, bool born_filled) {
+  Parts& p = *parts_;
+  p.ranges.add(std::make_unique<LocalCopy>(replica, p.steps, p.host, p.exchange.clock(), born_filled));
+}
+
+void Convergent::forget(RangeId range) {
+  parts_->ranges.remove(range);
+  parts_->anti_entropy.forget(range);
+}
+
+RowSteps& Convergent::row_steps() { return *parts_; }
+
+void Convergent::step_done(uint64_t step, std::string_view reply) {
+  if (auto taken = parts_->steps.take(step)) taken->done(reply.starts_with('-') ? reply : std::string_view());
+}
+
+// ---- commands ----
+
+std::string Convergent::admit(CommandCall& call, RangeId id) {
+  std::string refusal = is_for_one_replica(*call.spec) ? "" : merge_refusal(*call.spec, call.argv);
+  if (!refusal.empty() || call.target.consistency != Consistency::kSession) return refusal;
+  ConvergentRange* range = parts_->ranges.find(id);
+  const bool sites = consensus::protocol_of(call.place.keyspace) == consensus::Protocol::kSites;
+  const uint64_t actor = !sites && range != nullptr && origin(id) == parts_->exchange.self() ? range->copy->actor() : 0;
+  const auto [known, first] = parts_->sessions.try_emplace({call.target.id, id}, actor);
+  if (known->second == 0) call.target.consistency = sites ? Consistency::kLocal : Consistency::kQuorum;
+  if (known->second == 0 || known->second == actor) return {};
+  parts_->sessions.erase(known);
+  return std::string(kSessionEnded);
+}
+
+NodeId Convergent::origin(RangeId id) {
+  ConvergentRange* range = parts_->ranges.find(id);
+  return range == nullptr ? NodeId{} : parts_->ranges.origin(*range);
+}
+
+bool Convergent::is_behind(const CommandCall& call) const {
+  return call.argv.size() > 1 && parts_->coordinator.is_behind(call);
+}
+
+bool Convergent::coordinates(RangeId id) {
+  const ConvergentRange* range = parts_->ranges.find(id);
+  return range != nullptr && range->coordinates();
+}
+
+NodeId Convergent::origin_after_this(RangeId id) {
+  const ConvergentRange* range = parts_->ranges.find(id);
+  return range == nullptr ? NodeId{} : parts_->ranges.origin_after_this(*range);
+}
+
+void Convergent::refused(RangeId id, NodeId other) {
+  if (ConvergentRange* range = parts_->ranges.find(id)) parts_->ranges.refused(*range, other);
+}
+
+bool Convergent::execute(const CommandCall& call, RangeId range) {
+  Parts& p = *parts_;
+  if (is_for_one_replica(*call.spec)) return false;
+  if (call.spec->place == CommandPlace::kEverywhere) {
+    std::make_shared<RangeFlush>(p.host, p.ranges, p.coordinator, range, call.target)
+        ->start(p.exchange, p.anti_entropy);
+  } else if (call.target.consistency == Consistency::kSession && call.target.kind == ReplyTarget::Kind::kPeer) {
+    p.host.deliver(call.target, fmt::format("-{}\r\n", kSessionEnded));
+  } else if (const std::string refusal = merge_refusal(*call.spec, call.argv); !refusal.empty()) {
+    p.host.deliver(call.target, fmt::format("-{}\r\n", refusal));
+  } else {
+    p.coordinator.start(call, range);
+  }
+  return true;
+}
+
+void Convergent::session_closed(uint64_t session) {
+  auto& sessions = parts_->sessions;
+  sessions.erase(sessions.lower_bound({session, RangeId{0}}), sessions.lower_bound({session + 1, RangeId{0}}));
+}
+
+// ---- the node ----
+
+void Convergent::on_frame(const PeerIdentity& from, std::string_view frame) {
+  parts_->exchange.on_frame(from, frame,
+                            [this](const Note& request, const Source& source) { parts_->serve(request, source); });
+}
+
+void Convergent::end_turn() { parts_->exchange.flush(); }
+
+void Convergent::tick(Instant now) {
+  Parts& p = *parts_;
+  p.ranges.tick();
+  p.exchange.tick(now);
+  p.coordinator.tick(now);
+  for (const RangeId id : std::vector(p.ranges.local().begin(), p.ranges.local().end())) {
+    p.ranges.copy_of(id)->tick();
+    p.renew_if_damaged(id);
+  }
+  p.hints.tick();
+  p.anti_entropy.tick();
+  p.purge.tick();
+}
+
+void Convergent::liveness_changed(NodeId peer, bool met) {
+  parts_->ranges.nodes_changed();
+  if (met) parts_->anti_entropy.met(peer);
+}
+
+void Convergent::peer_lost(NodeId peer) { parts_->exchange.peer_lost(peer); }
+
+void Convergent::stop() { parts_->coordinator.stop(); }
+
+bool Convergent::owes_peers() const { return parts_->coordinator.owes_peers(); }
+
+bool Convergent::has_carried_out(const sharding::RangeDescriptor& row) {
+  return coordinates(row.id) && parts_->anti_entropy.has_copied(row.id, 2 * row.serial);
+}
+
+std::vector<HealthReport::Copy> Convergent::copies(RangeId id) {
+  std::vector<HealthReport::Copy> copies;
+  const ConvergentRange* range = parts_->ranges.find(id);
+  if (range == nullptr) return copies;
+  for (const NodeId node : range->replicas.present) {
+    const bool own = node == parts_->exchange.self();
+    const bool unfilled = own ? !range->coordinates() : parts_->anti_entropy.lags(id, node);
+    CopyState state = parts_->hints.owes(id, node) ? CopyState::kLagging : CopyState::kWhole;
+    if (unfilled) state = CopyState::kSnapshot;
+    copies.push_back({node, parts_->exchange.reaches(node) ? state : CopyState::kUnreachable});
+  }
+  return copies;
+}
+
+std::optional<uint64_t> Convergent::digest(RangeId range) {
+  const LocalCopy* copy = parts_->ranges.copy_of(range);
+  return copy != nullptr && copy->filled() && copy->surveyed() ? std::optional(copy->tree().root()) : std::nullopt;
+}
+
+const ConvergentMetrics& Convergent::metrics() const { return parts_->metrics; }
+
+uint64_t Convergent::hint_bytes() const {
+  uint64_t bytes = parts_->hints.bytes();
+  for (const RangeId id : parts_->ranges.local()) {
+    const LocalCopy& copy = *parts_->ranges.copy_of(id);
+    for (const auto& [range, stored] : copy.hints()) bytes += copy.surveyed() ? stored : 0;
+  }
+  return bytes;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,198 @@
+// How calls begin and end. Those of one connection on one key run one after another.
+#include "server/cluster/convergent/coordinator.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+
+#include "base/checksum.h"
+#include "server/cluster/convergent/key_commands.h"
+#include "server/cluster/node_state.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCallPause = 10 * kMillisecond;
+constexpr std::string_view kNoQuorum =
+    "-CLUSTERDOWN too few replicas of the key have answered in time; the command was not applied\r\n";
+constexpr std::string_view kNoWriteQuorum =
+    "-INDETERMINATE the request may have been applied: too few replicas of the key have confirmed it\r\n";
+constexpr std::string_view kOtherSite =
+    "-CLUSTERDOWN no majority of the key's replicas in this site answers; the command was not applied\r\n";
+
+uint64_t line_of(const CommandCall& command) {
+  return hash64(command.argv[1], command.target.session() * 0x9E3779B97F4A7C15ULL + command.target.node.value);
+}
+
+// Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
+std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
+  const auto failed = std::ranges::find_if(replies, [](const std::string& reply) { return reply.starts_with('-'); });
+  if (failed != replies.end()) return (spec.flags & kWrite) != 0 ? std::string(kNoWriteQuorum) : *failed;
+  std::string text;
+  RespWriter reply(text, 2);
+  int64_t sum = 0;
+  if (replies.front().starts_with('*')) reply.array(replies.size());
+  for (const std::string& one : replies) {
+    if (one.starts_with('*')) reply.raw(std::string_view(one).substr(one.find('\n') + 1));
+    if (one.starts_with(':')) sum += std::strtoll(&one[1], nullptr, 10);
+  }
+  if (text.empty()) reply.integer(sum);
+  return text.size() <= kReplyBytesMax ? text : "-" + std::string(kReplyTooLong) + "\r\n";
+}
+}  // namespace
+
+void Coordinator::Call::begin(Phase next_phase) {
+  phase = next_phase;
+  ++round;
+  asked.clear();
+  answered.clear();
+  outstanding = 0;
+}
+
+bool Coordinator::is_behind(const CommandCall& command) const {
+  return !lines_.empty() && lines_.contains(line_of(command));
+}
+
+void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
+  if (command.spec->place == CommandPlace::kScatter && command.argv.size() > 2) return start_each_key(command, range);
+  if (bytes_ > node_.options.replica.waiting_bytes_max) {
+    const std::string busy = "-" + std::string(kBusy) + "\r\n";
+    return done ? done(busy) : host_.deliver(command.target, busy);
+  }
+  const auto call = std::make_shared<Call>();
+  call->command = OwnedCommand(command);
+  call->key = command.argv[1];
+  call->range = range;
+  call->done = std::move(done);
+  call->deadline = host_.now() + node_.options.wait_for_leader;
+  call->line = line_of(command);
+  bytes_ += call->command.size();
+  for_peers_ += command.target.kind == ReplyTarget::Kind::kPeer ? 1 : 0;
+  ((command.spec->flags & kWrite) != 0 ? metrics_.writes : metrics_.reads).add_owned();
+  while (!by_age_.empty() && by_age_.front().expired()) by_age_.pop_front();
+  by_age_.push_back(call);
+  if (const CallPointer before = std::exchange(lines_[call->line], call)) {
+    before->next = call;
+  } else {
+    begin(call);
+  }
+}
+
+void Coordinator::start_each_key(const CommandCall& command, RangeId range) {
+  const auto replies = std::make_shared<std::vector<std::string>>(command.argv.size() - 1);
+  const auto all = std::make_shared<Joint>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
+    host_.deliver(target, joint_reply(*spec, *replies));
+  });
+  for (size_t i = 0; i < replies->size(); ++i) {
+    const std::array argv{command.argv[0], command.argv[i + 1]};
+    all->begin();
+    start({command.spec, argv, command.place, command.proto, command.target}, range,
+          [replies, all, i](std::string_view reply) {
+            (*replies)[i] = reply;
+            all->end(true);
+          });
+  }
+  all->end(true);
+}
+
+bool Coordinator::can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const {
+  const consensus::Quorum::Nodes reached = ranges_.reached(range);
+  const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
+  const bool writes = (call.command.spec()->flags & kWrite) != 0;
+  if (!sloppy && reads && !ranges_.quorum(range, call.level(), true).met_by(reached)) return false;
+  const consensus::Quorum quorum = ranges_.quorum(range, call.level(), false);
+  if (!writes || quorum.met_by(reached)) return true;
+  consensus::Quorum::Nodes helped = reached;
+  size_t stand_ins = sloppy ? ranges_.stand_ins(range).size() : 0;
+  for (consensus::Quorum::Nodes bit = 1; stand_ins > 0 && !quorum.met_by(helped); bit <<= 1) {
+    if (!quorum.is_helped_by(helped, bit)) continue;
+    helped |= bit;
+    --stand_ins;
+  }
+  return quorum.met_by(helped);
+}
+
+bool Coordinator::is_met(const ConvergentRange& range, const Call& call) const {
+  consensus::Quorum::Nodes nodes = 0;
+  for (const NodeId node : call.answered) nodes |= bit_of(range.replicas, node);
+  const bool reading = call.phase == Call::Phase::kReading;
+  if (ranges_.quorum(range, call.level(), reading).met_by(nodes)) return true;
+  const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
+  return reading && sloppy && (ranges_.reached(range) & ~nodes) == 0;
+}
+
+void Coordinator::begin(const CallPointer& call) {
+  call->begin(Call::Phase::kWaiting);
+  call->others.clear();
+  if (stopped_) return give_up(call, kNoQuorum);
+  ConvergentRange* range = ranges_.find(call->range);
+  const ReplyTarget& target = call->command.target();
+  if (range == nullptr || !range->coordinates() || !range->chosen) {
+    if (call->done || call->wrote) return give_up(call, kNoQuorum);
+    std::vector<std::string_view> argv;
+    call->phase = Call::Phase::kOver;
+    host_.redispatch(call->command.call(argv), call->range);
+    return leave_line(call);
+  }
+  if (call->level() == Consistency::kLocal && target.node.value != 0 &&
+      !ranges_.same_site(target.node, exchange_.self()))
+    return finish(call, kOtherSite);
+  const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
+  if (!can_reach_quorums(*range, *call, reads)) return again_later(call, &Coordinator::begin);
+  call->epoch = range->replicas.epoch;
+  call->actor = range->copy->actor();
+  reads ? read(call, *range) : evaluate(call, *range);
+}
+
+void Coordinator::again_later(const CallPointer& call, void (Coordinator::*step)(const CallPointer&)) {
+  host_.run_after(kCallPause, [this, call, step, round = ++call->round] {
+    if (call->round == round) (this->*step)(call);
+  });
+}
+
+// A read whose repair fails is answered all the same.
+void Coordinator::give_up(const CallPointer& call, std::string_view refusal) {
+  if (call->evaluated && !call->wrote) return finish(call, call->reply);
+  metrics_.unavailable.add_owned();
+  finish(call, call->wrote ? kNoWriteQuorum : refusal);
+}
+
+void Coordinator::finish(const CallPointer& call, std::string_view reply) {
+  call->begin(Call::Phase::kOver);
+  call->done ? call->done(reply) : host_.deliver(call->command.target(), reply);
+  leave_line(call);
+}
+
+// Thousands may wait in one line: they begin one after another, never one inside another.
+void Coordinator::leave_line(const CallPointer& call) {
+  bytes_ -= call->command.size();
+  for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
+  // A slow replica keeps the call alive, for its hint.
+  call->command.reset();
+  call->row = {};
+  if (!call->next) return void(lines_.erase(call->line));
+  first_in_line_.push_back(std::move(call->next));
+  if (std::exchange(beginning_, true)) return;
+  for (; !first_in_line_.empty(); first_in_line_.pop_front()) {
+    const CallPointer next = first_in_line_.front();
+    host_.now() < next->deadline ? begin(next) : give_up(next, kNoQuorum);
+  }
+  beginning_ = false;
+}
+
+// The calls in front of one in its line are older, so they are over when its turn comes here.
+void Coordinator::tick(Instant now) {
+  while (!by_age_.empty()) {
+    const CallPointer call = by_age_.front().lock();
+    if (call && call->phase != Call::Phase::kOver && now < call->deadline) return;
+    by_age_.pop_front();
+    if (call && call->phase != Call::Phase::kOver) give_up(call, kNoQuorum);
+  }
+}
+
+void Coordinator::stop() {
+  stopped_ = true;
+  tick(kNever);
+}
+
+}  // namespace cairn::server

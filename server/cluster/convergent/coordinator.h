@@ -1,0 +1,119 @@
+// Runs the commands of clients on the keys of convergent ranges (docs/convergent.md). The replica here is their origin:
+// it gathers the row from a read quorum, runs the command on it, and sends the result to all replicas.
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "server/cluster/convergent/hints.h"
+#include "server/cluster/convergent/range_table.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop.
+class Coordinator {
+ public:
+  using Done = std::function<void(std::string_view reply)>;
+  Coordinator(ConvergentHost& host, const NodeState& node, Exchange& exchange, RangeTable& ranges, Hints& hints,
+              ConvergentMetrics& metrics)
+      : host_(host), node_(node), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+
+  // Requires: merge_refusal() has none. The reply goes to `done`, or without it to the target; maybe inside this call.
+  void start(const CommandCall& command, RangeId range, Done done = {});
+  // An earlier command of that connection on its first key is under way here.
+  bool is_behind(const CommandCall& command) const;
+  bool owes_peers() const { return for_peers_ > 0; }
+  void tick(Instant now);
+  void stop();
+
+ private:
+  using Nodes = boost::container::small_vector<NodeId, 4>;
+  struct Call {
+    enum class Phase : uint8_t { kWaiting, kReading, kWriting, kOver };
+    OwnedCommand command;
+    std::string key;
+    RangeId range;
+    Done done;
+    Instant deadline = 0;
+    uint64_t line = 0;           // of its connection and key
+    std::shared_ptr<Call> next;  // in that line
+
+    Phase phase = Phase::kWaiting;
+    uint64_t round = 0;  // answers of earlier ones are not counted
+    uint64_t epoch = 0, actor = 0;
+    Instant asked_at = 0;
+    Nodes asked, answered;
+    size_t outstanding = 0;
+    std::vector<std::pair<Source, std::string>> others;  // rows that differ from the one here
+    std::string row, reply;
+    bool evaluated = false;
+    bool wrote = false;
+    bool restamped = false;
+    uint64_t newer = 0;  // time of a write that a blind one has not replaced
+
+    Consistency level() const { return command.target().consistency; }
+    void begin(Phase next_phase);
+  };
+  using CallPointer = std::shared_ptr<Call>;
+  struct Speculation {
+    Instant at = 0;
+    std::weak_ptr<Call> call;
+    uint64_t round = 0;
+  };
+
+  // coordinator.cc
+  void start_each_key(const CommandCall& command, RangeId range);
+  void begin(const CallPointer& call);
+  bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
+  bool is_met(const ConvergentRange& range, const Call& call) const;
+  void again_later(const CallPointer& call, void (Coordinator::*step)(const CallPointer&));
+  void give_up(const CallPointer& call, std::string_view refusal);
+  void finish(const CallPointer& call, std::string_view reply);
+  void leave_line(const CallPointer& call);
+
+  // coordinator_reads.cc
+  void read(const CallPointer& call, ConvergentRange& range);
+  void ask_readers(const CallPointer& call, ConvergentRange& range, bool all);
+  void on_read(const CallPointer& call, const Note& answer, const Source& source);
+  void judge_read(const CallPointer& call, bool failed);
+  void speculate();
+
+  // coordinator_writes.cc
+  std::string run_command(Call& call, const ConvergentRange& range, std::string_view row);
+  void evaluate(const CallPointer& call, ConvergentRange& range);
+  std::optional<std::string> edit(const CallPointer& call, std::string_view own);
+  void spread(const CallPointer& call, ConvergentRange& range, std::string_view row);
+  void send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
+  void spread_again(const CallPointer& call);
+  void on_stored(const CallPointer& call, uint64_t round, std::string_view error);
+  void answer_unrepaired(const CallPointer& call, std::string_view error);
+  void judge_write(const CallPointer& call);
+
+  ConvergentHost& host_;
+  const NodeState& node_;
+  Exchange& exchange_;
+  RangeTable& ranges_;
+  Hints& hints_;
+  ConvergentMetrics& metrics_;
+  std::unordered_map<uint64_t, CallPointer> lines_;  // the last call of each
+  std::deque<std::weak_ptr<Call>> by_age_;
+  std::deque<CallPointer> first_in_line_;
+  bool beginning_ = false;
+  bool stopped_ = false;
+  uint64_t bytes_ = 0;
+  size_t for_peers_ = 0;
+  std::deque<Speculation> speculations_;
+  bool speculating_ = false;
+  Duration usual_read_ = kMillisecond;    // of another replica
+  std::map<NodeId, Instant> slow_until_;  // they are asked last
+  std::vector<std::string_view> argv_;    // scratch
+};
+
+}  // namespace cairn::server

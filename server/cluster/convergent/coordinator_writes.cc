@@ -1,0 +1,147 @@
+// The command itself, and the write quorum. A read repair is a write that changes nothing.
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/cluster/convergent/coordinator.h"
+#include "server/cluster/convergent/key_commands.h"
+#include "server/cluster/convergent/versioned_row.h"
+
+namespace cairn::server {
+
+std::string Coordinator::run_command(Call& call, const ConvergentRange& range, std::string_view row) {
+  const CommandCall command = call.command.call(argv_);
+  const KeyContext context{exchange_.clock(), range.copy->actor(), host_.wall_ms(),
+                           range.chosen && range.chosen->siblings, host_.random()};
+  call.reply.clear();
+  call.evaluated = true;
+  RespWriter reply(call.reply, command.proto);
+  return run_on_key(*command.spec, command.argv, row, context, reply);
+}
+
+void Coordinator::evaluate(const CallPointer& call, ConvergentRange& range) {
+  call->begin(Call::Phase::kWriting);
+  call->evaluated = false;
+  call->outstanding = 1;
+  range.copy->change(
+      call->key,
+      [this, call, round = call->round](std::string_view own) {
+        return call->round == round ? edit(call, own) : std::nullopt;
+      },
+      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); });
+}
+
+// The others get the row at once: their disks work while ours does.
+std::optional<std::string> Coordinator::edit(const CallPointer& call, std::string_view own) {
+  ConvergentRange& range = *ranges_.find(call->range);
+  if (range.replicas.epoch != call->epoch || !range.coordinates()) return std::nullopt;
+  std::optional<std::string> next;
+  for (const auto& [source, row] : call->others) {
+    if (!range.admits(source)) return std::nullopt;
+    MergedRow merged = row.empty() ? MergedRow() : merge_rows(next ? *next : own, row);
+    if (merged.changed && !CAIRN_PLANTED("read-ignores-others")) next = std::move(merged.row);
+  }
+  if (std::string changed = run_command(*call, range, next ? *next : own); !changed.empty()) {
+    next = std::move(changed);
+    call->wrote = true;
+  }
+  call->actor = range.copy->actor();
+  const bool repairs = !call->others.empty() && (next || !own.empty());
+  if (repairs) metrics_.read_repairs.add_owned();
+  if (call->wrote || repairs) spread(call, range, next ? *next : own);
+  return next;
+}
+
+void Coordinator::spread(const CallPointer& call, ConvergentRange& range, std::string_view row) {
+  const uint64_t epoch = range.replicas.epoch;
+  Note request{Note::Kind::kMerge, range.id, epoch, exchange_.source(epoch).mark.sequence, 0, call->key, row};
+  call->asked = {exchange_.self()};
+  for (const NodeId node : range.replicas.all) {
+    if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0) send_to(call, node, node, request);
+  }
+  const consensus::Quorum quorum = ranges_.quorum(range, call->level(), false);
+  if (!quorum.met_by(bit_of(range.replicas, exchange_.self()))) metrics_.rounds.add_owned();
+  if (!call->wrote || !range.chosen || !range.chosen->sloppy || call->level() != Consistency::kDefault) return;
+  consensus::Quorum::Nodes helped = ranges_.reached(range);
+  if (quorum.met_by(helped)) return;
+  std::vector<NodeId> stand_ins = ranges_.stand_ins(range);
+  request.kind = Note::Kind::kHint;
+  for (const NodeId node : range.replicas.all) {
+    if (stand_ins.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
+    helped |= bit_of(range.replicas, node);
+    send_to(call, stand_ins.back(), node, request);
+    stand_ins.pop_back();
+  }
+}
+
+void Coordinator::send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request) {
+  const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
+    if (answer.refused()) hints_.note(call->range, replica, call->key);
+    if (call->round != round) return;
+    --call->outstanding;
+    if (!answer.refused() || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
+    call->newer = std::max(call->newer, answer.number);
+    judge_write(call);
+  };
+  if (exchange_.ask(receiver, request, answered)) {
+    ++call->outstanding;
+  } else {
+    hints_.note(call->range, replica, call->key);
+  }
+}
+
+void Coordinator::on_stored(const CallPointer& call, uint64_t round, std::string_view error) {
+  if (call->round != round) return;
+  --call->outstanding;
+  if (!call->evaluated) {
+    const bool passes = error.empty() || error.starts_with("-CLUSTERDOWN") || error.starts_with("-INDETERMINATE");
+    if (passes) return again_later(call, &Coordinator::begin);
+    return (call->command.spec()->flags & kWrite) != 0 ? give_up(call, error) : answer_unrepaired(call, error);
+  }
+  if (error.empty()) call->answered.push_back(exchange_.self());
+  judge_write(call);
+}
+
+// The disk here takes no repair.
+void Coordinator::answer_unrepaired(const CallPointer& call, std::string_view error) {
+  const ConvergentRange* range = ranges_.find(call->range);
+  if (range == nullptr || !range->copy) return give_up(call, error);
+  for (const auto& [source, row] : call->others) {
+    if (MergedRow merged = merge_rows(call->row, row); merged.changed) call->row = std::move(merged.row);
+  }
+  (void)run_command(*call, *range, call->row);
+  finish(call, call->reply);
+}
+
+// A blind write that meets a newer stamp is stamped anew, once. Two write quorums meet, so it then lies behind every
+// write that was answered before it began, whatever the clocks say.
+void Coordinator::judge_write(const CallPointer& call) {
+  ConvergentRange* range = ranges_.find(call->range);
+  if (range == nullptr || !is_met(*range, *call)) {
+    if (call->outstanding > 0) return;
+    return call->wrote ? again_later(call, &Coordinator::spread_again) : finish(call, call->reply);
+  }
+  const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
+                         is_blind(*call->command.spec(), range->chosen && range->chosen->siblings);
+  if (!overtaken || std::exchange(call->restamped, true)) return finish(call, call->reply);
+  metrics_.restamps.add_owned();
+  exchange_.clock().observe(call->newer);
+  begin(call);
+}
+
+// The row as it is now holds the write, unless its actor has ended.
+void Coordinator::spread_again(const CallPointer& call) {
+  ConvergentRange* range = ranges_.find(call->range);
+  if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
+  call->begin(Call::Phase::kWriting);
+  call->outstanding = 1;
+  range->copy->look(
+      call->key,
+      [this, call, range, round = call->round](std::string_view row) {
+        if (call->round == round && range->copy->actor() == call->actor && !row.empty()) spread(call, *range, row);
+      },
+      [this, call, round = call->round](std::string_view error) {
+        on_stored(call, round, call->asked.empty() ? "-" : error);
+      });
+}
+
+}  // namespace cairn::server

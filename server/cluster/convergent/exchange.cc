@@ -1,0 +1,88 @@
+#include "server/cluster/convergent/exchange.h"
+
+#include "server/cluster/node_state.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kAnswerWithin = 5 * kSecond;
+constexpr size_t kAskedMax = 500'000;
+constexpr size_t kFullFrameBytes = 64U << 10;
+}  // namespace
+
+NodeId Exchange::self() const { return node_.identity.node; }
+
+bool Exchange::reaches(NodeId node) const { return node == self() || node_.peer(node).reachable; }
+
+std::vector<NodeId> Exchange::nodes() const {
+  std::vector<NodeId> all;
+  for (const auto& [id, record] : node_.directory.nodes()) all.push_back(id);
+  return all;
+}
+
+Source Exchange::source(uint64_t epoch) { return {self(), {node_.identity.incarnation, ++sequence_}, epoch}; }
+
+bool Exchange::ask(NodeId to, Note request, Answered answered) {
+  const consensus::PeerLiveness& peer = node_.peer(to);
+  if (!peer.reachable || asked_.size() >= kAskedMax || host_.is_congested(to)) return false;
+  request.id = asked_.add({to, request.epoch, host_.now(), std::move(answered)});
+  add(to, peer.incarnation, request);
+  return true;
+}
+
+void Exchange::answer(const Source& to, uint64_t id, Note answer) {
+  answer.id = id;
+  add(to.node, to.mark.life, answer);
+}
+
+void Exchange::add(NodeId to, Incarnation life, const Note& note) {
+  Outgoing& outgoing = outgoing_[to];
+  if (outgoing.life != life || outgoing.frame.size() + note.body.size() > kFullFrameBytes) send(to, outgoing);
+  outgoing.life = life;
+  if (outgoing.frame.empty()) NotesFrame::begin(outgoing.frame, life, clock_.last());
+  NotesFrame::add(outgoing.frame, note);
+}
+
+void Exchange::send(NodeId to, Outgoing& outgoing) {
+  if (outgoing.frame.empty()) return;
+  const bool large = outgoing.frame.size() > kLargeFrameBytes;
+  host_.send_data(to, std::exchange(outgoing.frame, {}), large);
+}
+
+void Exchange::flush() {
+  for (auto& [to, outgoing] : outgoing_) send(to, outgoing);
+}
+
+void Exchange::on_frame(const PeerIdentity& from, std::string_view frame,
+                        const std::function<void(const Note&, const Source&)>& serve) {
+  const auto decoded = NotesFrame::decode(frame);
+  if (!decoded) return;
+  clock_.observe(decoded->clock);
+  const bool for_this_life = decoded->to_life == node_.identity.incarnation;
+  for (const Note& note : decoded->notes) {
+    Source source{from.node, {from.incarnation, note.sequence}, note.epoch};
+    if (!note.is_answer()) {
+      for_this_life ? serve(note, source) : answer(source, note.id, {});
+      continue;
+    }
+    const Asked* known = for_this_life ? asked_.find(note.id) : nullptr;
+    if (known == nullptr || known->to != from.node) continue;
+    source.epoch = known->epoch;
+    if (auto asked = asked_.take(note.id)) asked->answered(note, source);
+  }
+}
+
+void Exchange::give_up(const std::function<bool(const Asked&)>& test) {
+  for (const uint64_t id : asked_.ids_where(test)) {
+    if (auto asked = asked_.take(id)) asked->answered({}, {asked->to, {}, asked->epoch});
+  }
+}
+
+void Exchange::peer_lost(NodeId peer) {
+  give_up([&](const Asked& asked) { return asked.to == peer; });
+}
+
+void Exchange::tick(Instant now) {
+  give_up([&](const Asked& asked) { return now > asked.at + kAnswerWithin; });
+}
+
+}  // namespace cairn::server

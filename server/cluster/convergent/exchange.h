@@ -1,0 +1,64 @@
+// Requests to other nodes and their answers. Nothing is sent twice.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "consensus/convergent/versioned.h"
+#include "server/cluster/convergent/host.h"
+#include "server/cluster/convergent/notes.h"
+#include "server/cluster/convergent/slots.h"
+#include "server/cluster/transport.h"
+
+namespace cairn::server {
+
+struct NodeState;
+
+// Thread safety: on the range loop.
+class Exchange {
+ public:
+  using Answered = std::move_only_function<void(const Note& answer, const Source& source)>;
+  Exchange(ConvergentHost& host, const NodeState& node) : host_(host), node_(node) {}
+
+  NodeId self() const;
+  bool reaches(NodeId node) const;    // true for this one
+  std::vector<NodeId> nodes() const;  // of the cluster
+  consensus::StampClock& clock() { return clock_; }
+  Source source(uint64_t epoch);  // of what is read now
+
+  // `answered` runs once, never inside this call; with a refusal if no answer comes. False: nothing was sent, and it
+  // never runs.
+  bool ask(NodeId to, Note request, Answered answered);
+  void answer(const Source& to, uint64_t id, Note answer);
+  void flush();
+
+  void on_frame(const PeerIdentity& from, std::string_view frame,
+                const std::function<void(const Note& request, const Source& source)>& serve);
+  void peer_lost(NodeId peer);
+  void tick(Instant now);
+
+ private:
+  struct Asked {
+    NodeId to;
+    uint64_t epoch = 0;
+    Instant at = 0;
+    Answered answered;
+  };
+  struct Outgoing {
+    Incarnation life;
+    std::string frame;
+  };
+  void add(NodeId to, Incarnation life, const Note& note);
+  void send(NodeId to, Outgoing& outgoing);
+  void give_up(const std::function<bool(const Asked&)>& test);
+
+  ConvergentHost& host_;
+  const NodeState& node_;
+  consensus::StampClock clock_;
+  uint64_t sequence_ = 0;
+  Slots<Asked> asked_;
+  std::map<NodeId, Outgoing> outgoing_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,46 @@
+// What the parts of convergent replication need of their shard.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/executor.h"
+#include "base/metrics.h"
+#include "server/cluster/log_level.h"
+#include "server/replica/command_call.h"
+
+namespace cairn::server {
+
+class Replica;
+
+struct ConvergentMetrics {
+  Counter reads, writes;  // of keys, coordinated here
+  Counter rounds;         // times that a command has waited for other replicas
+  Counter read_repairs;
+  Counter speculative_reads;
+  Counter restamps;
+  Counter unavailable;  // commands that found no quorum
+  Counter hints_noted, hints_dropped, hints_delivered;
+  Counter hints_stored;   // here, as a stand-in
+  Counter rows_repaired;  // by anti-entropy
+  Counter rows_purged;
+};
+
+// All calls on the range loop.
+class ConvergentHost {
+ public:
+  virtual ~ConvergentHost() = default;
+  virtual Instant now() const = 0;
+  virtual uint64_t wall_ms() const = 0;
+  virtual uint64_t random() = 0;
+  virtual void run_after(Duration delay, Task task) = 0;
+  virtual void note(LogLevel level, std::string_view text) const = 0;
+  virtual void send_data(NodeId to, std::string frame, bool large) = 0;
+  virtual bool is_congested(NodeId peer) const = 0;  // it takes frames more slowly than they come
+  virtual bool has_room_on(NodeId node) const = 0;   // on its disk
+  virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
+  virtual void redispatch(const CommandCall& call, RangeId range) = 0;  // it has had no effect
+  virtual void renew(RangeId range) = 0;                                // destroys the replica, and makes an empty one
+};
+
+}  // namespace cairn::server

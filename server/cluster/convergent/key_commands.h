@@ -1,0 +1,30 @@
+// The commands of clients on a key of a convergent range: what they answer, and which state they leave
+// (docs/convergent.md). Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "consensus/convergent/versioned.h"
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+// The error for a command that no merge can express. Empty: it may run.
+std::string merge_refusal(const CommandSpec& spec, Argv argv);
+// Neither its reply nor the state that it leaves depends on what the key held.
+bool is_blind(const CommandSpec& spec, bool siblings);
+
+struct KeyContext {
+  consensus::StampClock& clock;
+  uint64_t actor = 0;
+  uint64_t now_ms = 0;
+  bool siblings = false;  // the keyspace keeps them
+  uint64_t seed = 0;
+};
+
+// `argv` names one key, whose row is `row`; empty: it has none. Returns the next row; empty: it stays.
+std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
+                       RespWriter& reply);
+
+}  // namespace cairn::server

@@ -1,0 +1,288 @@
+#include "server/cluster/convergent/local_copy.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "base/plant.h"
+#include "server/cluster/convergent/versioned_row.h"
+#include "server/commands/row_class.h"
+#include "server/replica/replica.h"
+#include "server/replica/row_steps.h"
+#include "sharding/slot.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+using consensus::MerkleTree;
+
+constexpr std::string_view kControlRow = "\xff\xff\xff\xff\x04";
+constexpr std::string_view kHintRows = "\xff\xff\xff\xff\x05";
+constexpr size_t kPositionAt = 5, kPositionBytes = 6;  // in a row key
+constexpr uint64_t kPageRowsMax = 1000, kPageBytes = 128U << 10;
+constexpr uint64_t kPurgeAfterMs = 2000;  // so that one purge takes many rows
+constexpr uint64_t kNeverMs = ~uint64_t{0};
+constexpr std::string_view kNotOpen =
+    "-CLUSTERDOWN the replica here takes no commands; the command was not applied\r\n";
+
+std::string hint_prefix(RangeId range) {
+  std::string prefix(kHintRows);
+  put_big_u64(prefix, range.value);
+  return prefix;
+}
+}  // namespace
+
+// ---- the survey ----
+
+size_t LocalCopy::Survey::leaf_of(std::string_view row_key) const {
+  const uint64_t position = get_big_u64(row_key.data() + kPositionAt) >> (64 - 8 * kPositionBytes);
+  return std::min<size_t>((position - first) / leaf_width, MerkleTree::kLeaves - 1);
+}
+
+void LocalCopy::Survey::note_dead(size_t leaf, uint64_t at_ms) {
+  if (dead_at.empty()) dead_at.assign(MerkleTree::kLeaves, kNeverMs);
+  dead_at[leaf] = std::min(dead_at[leaf], at_ms);
+}
+
+void LocalCopy::Survey::replace(std::string_view row_key, std::string_view before, std::string_view after,
+                                uint64_t now_ms) {
+  if (row_key.starts_with(kHintRows)) {
+    const RangeId range{get_big_u64(row_key.data() + kHintRows.size())};
+    if ((hints[range] += after.size() - before.size()) == 0) hints.erase(range);
+    return;
+  }
+  if (row_key.starts_with("\xff")) return;
+  const size_t leaf = leaf_of(row_key);
+  const uint64_t seed = hash64(row_key);
+  tree.toggle(leaf, (before.empty() ? 0 : hash64(before, seed)) ^ (after.empty() ? 0 : hash64(after, seed)));
+  if (const uint64_t dead = dead_since_ms(after); dead != 0) note_dead(leaf, std::max(dead, now_ms) + kPurgeAfterMs);
+}
+
+LocalCopy::Survey LocalCopy::empty_survey() const {
+  const sharding::RangeDescriptor& shape = replica_.shape();
+  return {uint64_t{shape.first_slot} << 32,
+          (uint64_t{shape.last_slot - shape.first_slot + 1} << 32) / MerkleTree::kLeaves};
+}
+
+// The scan sees the rows as they are now, and the steps add what changes from now on.
+void LocalCopy::start_survey() {
+  auto found = std::make_shared<Survey>(survey_);
+  storage::FetchRequest request;
+  request.visit = [found](std::string_view key, std::string_view row) {
+    found->replace(key, {}, row, 0);
+    return true;
+  };
+  replica_.tablet().fetch(
+      std::move(request), [this, alive = alive_, actor = actor_, found](const Result<storage::FetchResult>& result) {
+        if (!*alive || actor != actor_) return;
+        if (!result) {
+          host_.note(LogLevel::kWarn, fmt::format("range {}: its Merkle tree was not made: {}", replica_.range().value,
+                                                  to_string(result.error())));
+          restart_at_ = host_.now() + kSecond;
+          return;
+        }
+        survey_.tree.toggle(found->tree);
+        for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf) survey_.note_dead(leaf, found->dead_at[leaf]);
+        for (const auto& [range, bytes] : found->hints) survey_.hints[range] += bytes;
+        std::erase_if(survey_.hints, [](const auto& hint) { return hint.second == 0; });
+        surveyed_ = true;
+      });
+}
+
+// ---- its life ----
+
+LocalCopy::LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& clock,
+                     bool born_filled)
+    : replica_(replica), steps_(steps), host_(host), clock_(clock), born_filled_(born_filled) {}
+
+LocalCopy::~LocalCopy() { *alive_ = false; }
+
+bool LocalCopy::open() const { return replica_.leads(); }
+
+// Other replicas may have writes of the last actor that this one has lost.
+void LocalCopy::begin() {
+  actor_ = CAIRN_PLANTED("actor-reused") ? replica_.id().value << 1 | 1 : host_.random() | 1;
+  control_.reset();
+  survey_ = empty_survey();
+  surveyed_ = false;
+  restart_at_ = kNever;
+  start_survey();
+}
+
+void LocalCopy::tick() {
+  if (!open()) return;
+  if (host_.now() >= restart_at_) {
+    restart_at_ = kNever;
+    control_.reset();
+    replica_.give_up_pending();
+  }
+  if ((control_ && (filled() || !born_filled_)) || std::exchange(loading_, true)) return;
+  const auto load = [this](RowView& rows) {
+    if (!load_control(rows)) return false;
+    if (born_filled_ && !filled()) {
+      control_ = {true, purged_epoch()};
+      write_control(rows);
+    }
+    return true;
+  };
+  run({}, false, {load, [this](std::string_view) { loading_ = false; }});
+}
+
+// ---- steps ----
+
+void LocalCopy::run(std::string_view key, bool writes, RowStep step) {
+  if (!open()) return step.done(kNotOpen);
+  const uint64_t id = steps_.add(std::move(step));
+  const CommandSpec& spec = writes ? kWritingStepCommand : kReadingStepCommand;
+  const auto number = std::bit_cast<std::array<char, sizeof id>>(id);
+  const std::array argv{spec.name, key, std::string_view(number.data(), number.size())};
+  std::string text;
+  RespWriter reply(text, 2);
+  const KeyPlace place{replica_.keyspace(), static_cast<uint16_t>(replica_.shape().first_slot)};
+  const ReplyTarget target{ReplyTarget::Kind::kStep, {}, id};
+  if (replica_.execute({&spec, argv, place, 2, target}, reply)) host_.deliver(target, text);
+}
+
+bool LocalCopy::load_control(RowView& rows) {
+  if (control_) return true;
+  const RowResult row = rows.get(kControlRow);
+  if (row.state == RowState::kNeedsRows) return false;
+  Decoder in(row.value);
+  control_ = {in.u8() != 0, in.varint()};
+  clock_.observe(in.varint());
+  return true;
+}
+
+// With the clock: a new write must come behind a deletion that is purged here and not yet elsewhere.
+void LocalCopy::write_control(RowView& rows) const {
+  const Control control = control_.value_or(Control());
+  std::string row;
+  put_u8(row, control.filled ? 1 : 0);
+  put_varint(row, control.purged_epoch);
+  put_varint(row, clock_.last());
+  rows.put(kControlRow, row);
+}
+
+void LocalCopy::set_filled(StepDone done) {
+  run({}, true,
+      {[this](RowView& rows) {
+         if (!load_control(rows)) return false;
+         control_ = {true, purged_epoch()};
+         write_control(rows);
+         return true;
+       },
+       std::move(done)});
+}
+
+void LocalCopy::note_purge(uint64_t epoch, StepDone done) {
+  run({}, true,
+      {[this, epoch](RowView& rows) {
+         if (!load_control(rows)) return false;
+         control_ = {control_ && control_->filled, std::max(epoch, purged_epoch())};
+         write_control(rows);
+         return true;
+       },
+       std::move(done)});
+}
+
+std::string LocalCopy::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }
+
+void LocalCopy::edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done) {
+  run(key, true,
+      {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
+         const RowResult row = rows.get(row_key);
+         if (!load_control(rows) || row.state == RowState::kNeedsRows) return false;
+         const std::optional<std::string> next = edit(row.value);
+         if (!next) return true;
+         survey_.replace(row_key, row.value, *next, rows.now_ms());
+         next->empty() ? rows.remove(row_key) : rows.put(row_key, *next);
+         return true;
+       },
+       std::move(done)});
+}
+
+void LocalCopy::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done) {
+  run(key, false,
+      {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
+         const RowResult row = rows.get(row_key);
+         if (row.state == RowState::kNeedsRows) return false;
+         see(row.value);
+         return true;
+       },
+       std::move(done)});
+}
+
+void LocalCopy::change_hint(RangeId range, std::string_view key, Edit edit, StepDone done) {
+  edit_row(key, hint_prefix(range).append(key), std::move(edit), std::move(done));
+}
+
+// ---- pages ----
+
+std::string LocalCopy::leaf_bound(size_t leaf) const {
+  std::string key;
+  sharding::append_keyspace_prefix(key, replica_.keyspace());
+  put_big_u64(key, (survey_.first + leaf * survey_.leaf_width) << (64 - 8 * kPositionBytes));
+  key.resize(kPositionAt + kPositionBytes);
+  return key;
+}
+
+void LocalCopy::read_page(storage::RowPage page, PageDone done) {
+  page.rows_max = kPageRowsMax;
+  page.bytes_max = kPageBytes;
+  auto found = std::make_shared<std::pair<KeyRows, std::string>>();
+  const auto read = [page = std::move(page), found](RowView& rows) {
+    *found = {};
+    const auto take = [&](std::string_view row_key, std::string_view row) {
+      std::string key(row_key.substr(page.prefix.size()));
+      if (page.prefix.starts_with(kHintRows) || sharding::user_key_of_meta_row(row_key, key))
+        found->first.emplace_back(std::move(key), row);
+      return true;
+    };
+    RowView::PageEnd end;
+    if (rows.page(page, take, end) == RowState::kNeedsRows) return false;
+    if (!end.complete) found->second = std::move(end.reached);
+    return true;
+  };
+  run({}, false, {read, [found, done = std::move(done)](std::string_view error) mutable {
+                    done(error.empty(), std::move(found->first), std::move(found->second));
+                  }});
+}
+
+void LocalCopy::page(size_t first, size_t end, std::string after, PageDone done) {
+  storage::RowPage page{.prefix = {}, .start_after = std::max(after, leaf_bound(first)), .bound = leaf_bound(end)};
+  sharding::append_keyspace_prefix(page.prefix, replica_.keyspace());
+  read_page(std::move(page), std::move(done));
+}
+
+void LocalCopy::page_hints(RangeId range, PageDone done) {
+  read_page({.prefix = hint_prefix(range), .start_after = {}}, std::move(done));
+}
+
+// ---- rows to purge ----
+
+std::optional<std::pair<size_t, size_t>> LocalCopy::take_dead_leaves(size_t from, size_t count_max) {
+  std::vector<uint64_t>& dead_at = survey_.dead_at;
+  const uint64_t now_ms = host_.wall_ms();
+  size_t first = from;
+  while (first < dead_at.size() && dead_at[first] > now_ms) ++first;
+  if (first >= dead_at.size()) return std::nullopt;
+  size_t end = std::min(first + count_max, dead_at.size());
+  while (dead_at[end - 1] > now_ms) --end;
+  for (size_t leaf = first; leaf < end; ++leaf) dead_at[leaf] = kNeverMs;
+  return std::pair(first, end);
+}
+
+void LocalCopy::note_dead(size_t first, size_t end) {
+  for (size_t leaf = first; leaf < end; ++leaf) survey_.note_dead(leaf, host_.wall_ms() + kPurgeAfterMs);
+}
+
+void LocalCopy::note_dead(std::string_view key, std::string_view row) {
+  if (const uint64_t dead = dead_since_ms(row); dead != 0)
+    survey_.note_dead(survey_.leaf_of(row_key(key)), std::max(dead, host_.wall_ms()) + kPurgeAfterMs);
+}
+
+}  // namespace cairn::server

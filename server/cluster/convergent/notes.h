@@ -1,0 +1,77 @@
+// What the replicas of convergent ranges ask of each other, and the answers (docs/formats/convergent.md). A frame has
+// the notes of one turn for one node. Pure.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+struct Note {
+  enum class Kind : uint8_t {
+    kDone,  // the answers
+    kSame,
+    kRefused,
+    kMerge,  // the requests
+    kRead,
+    kHint,
+    kBranches,
+    kLeaves,
+    kRows,
+    kBury,
+    kFence,
+    kPurge,
+  };
+  Kind kind = Kind::kRefused;
+  RangeId range = {};
+  uint64_t epoch = 0;     // of the replica set, as the asking node knows it
+  uint64_t sequence = 0;  // the sender's count when it read the rows of this note
+  uint64_t number = 0;
+  std::string_view key = {};
+  std::string_view body = {};
+  uint64_t id = 0;  // of the request
+
+  bool is_answer() const { return kind <= Kind::kRefused; }
+  bool refused() const { return kind == Kind::kRefused; }
+};
+
+struct NotesFrame {
+  Incarnation to_life;  // what a replica remembers of purges ends with its process
+  uint64_t clock = 0;
+  std::vector<Note> notes;  // views into the frame
+
+  static void begin(std::string& out, Incarnation to_life, uint64_t clock);
+  static void add(std::string& out, const Note& note);
+  static std::optional<NotesFrame> decode(std::string_view frame);
+};
+
+// When a node has read a row.
+struct Mark {
+  Incarnation life;
+  uint64_t sequence = 0;
+  friend auto operator<=>(const Mark&, const Mark&) = default;
+};
+using Marks = std::map<NodeId, Mark>;
+std::string encode_marks(const Marks& marks);
+std::optional<Marks> decode_marks(std::string_view bytes);
+
+// Who has read a row, when, and for which replica set.
+struct Source {
+  NodeId node;
+  Mark mark;
+  uint64_t epoch = 0;
+};
+
+// User keys with their rows.
+using KeyRows = std::vector<std::pair<std::string, std::string>>;
+std::string encode_key_rows(const KeyRows& rows);
+std::optional<KeyRows> decode_key_rows(std::string_view bytes);
+
+}  // namespace cairn::server

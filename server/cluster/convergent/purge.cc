@@ -1,0 +1,160 @@
+#include "server/cluster/convergent/purge.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/cluster/convergent/versioned_row.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kLeavesASweep = 1024;
+constexpr Duration kSweepPause = 500 * kMillisecond;  // after a walk over all ranges
+}  // namespace
+
+bool Purge::is_dead(std::string_view row) const {
+  const uint64_t since = dead_since_ms(row);
+  return since != 0 && since <= host_.wall_ms();
+}
+
+std::vector<NodeId> Purge::nodes_for(const ConvergentRange& range, Note::Kind round) const {
+  std::vector<NodeId> nodes = range.replicas.present;
+  if (CAIRN_PLANTED("purge-without-all")) std::erase_if(nodes, [&](NodeId node) { return !exchange_.reaches(node); });
+  if (round != Note::Kind::kFence) return nodes;
+  nodes.clear();
+  for (const NodeId id : exchange_.nodes()) {
+    if (range.chosen && range.chosen->sloppy && !ranges_.is_written_off(range, id)) nodes.push_back(id);
+  }
+  return nodes;
+}
+
+// ---- the first replica ----
+
+void Purge::tick() {
+  if (host_.now() < next_at_) return;
+  for (auto at = ranges_.local().lower_bound(range_); at != ranges_.local().end(); ++at) {
+    ConvergentRange& range = *ranges_.find(*at);
+    const size_t from = *at == range_ ? leaf_ : 0;
+    if (!range.coordinates() || range.replicas.moving() || range.replicas.present.front() != exchange_.self()) continue;
+    const auto reached = [&](Note::Kind round) {
+      return std::ranges::all_of(nodes_for(range, round), [&](NodeId node) { return exchange_.reaches(node); });
+    };
+    if (!reached(Note::Kind::kBury) || !reached(Note::Kind::kFence)) continue;
+    const auto leaves = range.copy->take_dead_leaves(from, kLeavesASweep);
+    if (!leaves) continue;
+    range_ = range.id;
+    leaf_ = leaves->second;
+    next_at_ = kNever;
+    return read_page(std::make_shared<Sweep>(Sweep{range.id, leaves->first, leaves->second, host_.now()}));
+  }
+  range_ = {};
+  leaf_ = 0;
+  next_at_ = host_.now() + kSweepPause;
+}
+
+void Purge::read_page(const SweepPointer& sweep) {
+  ConvergentRange* range = ranges_.find(sweep->range);
+  if (range == nullptr || !range->coordinates() || range->replicas.moving()) return end(sweep, false);
+  sweep->source = exchange_.source(range->replicas.epoch);
+  sweep->began = host_.now();
+  sweep->marks.clear();
+  range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
+    LocalCopy* copy = ranges_.copy_of(sweep->range);
+    if (!ok || copy == nullptr) return end(sweep, false);
+    sweep->next = std::move(next);
+    std::erase_if(rows, [&](const auto& row) {
+      if (is_dead(row.second)) return false;
+      copy->note_dead(row.first, row.second);
+      return true;
+    });
+    sweep->rows = encode_key_rows(rows);
+    rows.empty() ? end(sweep, true) : run_round(sweep, Note::Kind::kBury);
+  });
+}
+
+void Purge::run_round(const SweepPointer& sweep, Note::Kind round) {
+  const ConvergentRange* range = ranges_.find(sweep->range);
+  if (range == nullptr || range->replicas.epoch != sweep->source.epoch) return end(sweep, false);
+  const auto all = std::make_shared<Joint>([this, sweep, round](bool ok) {
+    if (!ok || round == Note::Kind::kPurge) return end(sweep, ok);
+    run_round(sweep, round == Note::Kind::kBury ? Note::Kind::kFence : Note::Kind::kPurge);
+  });
+  const auto answered = [sweep, all](bool ok, const Source& source) {
+    if (ok) sweep->marks[source.node] = source.mark;
+    all->end(ok);
+  };
+  const std::string marks = encode_marks(sweep->marks);
+  const std::string_view rows = round == Note::Kind::kFence ? std::string_view() : sweep->rows;
+  const Note request{round, sweep->range, sweep->source.epoch, sweep->source.mark.sequence, 0, marks, rows};
+  for (const NodeId node : nodes_for(*range, round)) {
+    all->begin();
+    if (node == exchange_.self()) {
+      carry_out(request, sweep->source, [this, answered](bool ok) { answered(ok, exchange_.source(0)); });
+    } else if (!exchange_.ask(node, request, [answered](const Note& answer, const Source& source) {
+                 answered(!answer.refused(), source);
+               })) {
+      all->end(false);
+    }
+  }
+  all->end(true);
+}
+
+// It rests as long as it has worked.
+void Purge::end(const SweepPointer& sweep, bool ok) {
+  const Duration worked = std::min(host_.now() - sweep->began, kSweepPause);
+  if (ok && !sweep->next.empty()) return host_.run_after(worked, [this, sweep] { read_page(sweep); });
+  LocalCopy* copy = ranges_.copy_of(sweep->range);
+  if (!ok && copy != nullptr) copy->note_dead(sweep->first, sweep->end);
+  next_at_ = host_.now() + worked;
+}
+
+// ---- every node ----
+
+void Purge::serve(const Note& request, const Source& source) {
+  carry_out(request, source, [this, source, id = request.id](bool ok) {
+    exchange_.answer(
+        source, id,
+        {.kind = ok ? Note::Kind::kDone : Note::Kind::kRefused, .sequence = exchange_.source(0).mark.sequence});
+  });
+}
+
+void Purge::carry_out(const Note& request, const Source& source, Served done) {
+  ConvergentRange* range = ranges_.find(request.range);
+  const auto marks = decode_marks(request.key);
+  auto rows = decode_key_rows(request.body);
+  if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false);
+  for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
+  if (request.kind == Note::Kind::kFence) return done(hints_.certainly_none_stored(*range));
+  if (!range->coordinates()) return done(false);
+  request.kind == Note::Kind::kBury ? bury(*range, std::move(*rows), source, std::move(done))
+                                    : remove(*range, std::move(*rows), std::move(done));
+}
+
+// One clock that runs ahead removes no key.
+void Purge::bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
+  if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false);
+  merge_all(range, std::move(rows), source,
+            [done = std::move(done)](bool ok, size_t /*changed*/) mutable { done(ok); });
+}
+
+void Purge::remove(ConvergentRange& range, KeyRows rows, Served done) {
+  for (const auto& [key, row] : rows)
+    exchange_.clock().observe(decode_row(row).value_or(consensus::Versioned()).newest());
+  range.copy->note_purge(range.replicas.epoch, [this, &range, rows = std::move(rows),
+                                                done = std::move(done)](std::string_view error) mutable {
+    const auto all = std::make_shared<Joint>(std::move(done));
+    for (size_t i = 0; error.empty() && i < rows.size(); ++i) {
+      all->begin();
+      range.copy->change(
+          rows[i].first,
+          [this, buried = std::move(rows[i].second)](std::string_view row) -> std::optional<std::string> {
+            if (row != buried) return std::nullopt;
+            metrics_.rows_purged.add_owned();
+            return std::string();
+          },
+          [all](std::string_view failure) { all->end(failure.empty()); });
+    }
+    all->end(error.empty());
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,233 @@
+#include "server/cluster/convergent/range_table.h"
+
+#include <algorithm>
+#include <iterator>
+#include <tuple>
+
+#include "base/plant.h"
+#include "server/cluster/convergent/joint.h"
+#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/node_state.h"
+#include "server/replica/replica.h"
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+namespace {
+using consensus::Quorum;
+using consensus::ReplicaSet;
+
+constexpr Duration kHintHolds = kSecond;
+
+uint64_t epoch_of(const sharding::RangeDescriptor& range) {
+  return 2 * range.serial + (range.order.kind == sharding::RangeOrder::Kind::kMove ? 0 : 1);
+}
+}  // namespace
+
+bool ConvergentRange::takes_minority_writes() const {
+  if (has_sites() || !chosen || chosen->sloppy) return true;
+  return chosen->write_quorum != 0 && 2 * size_t{chosen->write_quorum} <= replicas.present.size();
+}
+
+bool ConvergentRange::admits(const Source& source) const {
+  if (source.epoch < std::max(replicas.first_epoch(), copy ? copy->purged_epoch() : 0)) return false;
+  const auto fence = purged_before.find(source.node);
+  return fence == purged_before.end() || source.mark >= fence->second;
+}
+
+void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
+               std::move_only_function<void(bool, size_t)> done) {
+  const auto changed = std::make_shared<size_t>(0);
+  const auto all = std::make_shared<Joint>([changed, done = std::move(done)](bool ok) mutable { done(ok, *changed); });
+  for (size_t i = 0; range.copy && i < rows.size(); ++i) {
+    const auto taken = std::make_shared<bool>(false);
+    all->begin();
+    range.copy->change(
+        rows[i].first,
+        [&range, source, changed, taken, other = std::move(rows[i].second)](std::string_view own) {
+          MergedRow merged = range.admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
+          *taken = !merged.malformed;
+          *changed += merged.changed ? 1 : 0;
+          return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
+        },
+        [all, taken](std::string_view error) { all->end(*taken && error.empty()); });
+  }
+  all->end(range.copy != nullptr);
+}
+
+// ---- ranges ----
+
+// After a restart the rows of group 0 may be older than the order that the replica has in its own log.
+void RangeTable::follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
+  const sharding::RangeDescriptor* own = range.copy ? &range.copy->replica().shape() : nullptr;
+  const sharding::RangeDescriptor* newest =
+      own == nullptr || (row != nullptr && epoch_of(*row) > epoch_of(*own)) ? row : own;
+  if (newest == nullptr) return;
+  range.keyspace = newest->keyspace_id;
+  const NodeId self = exchange_.self();
+  range.retired =
+      own != nullptr && (newest->replica_on(self) != own->replica_on(self) || epoch_of(*newest) < range.replicas.epoch);
+  if (node_.directory.keyspaces().contains(range.keyspace))
+    range.chosen = node_.directory.keyspace(range.keyspace).replication;
+  if (epoch_of(*newest) <= range.replicas.epoch) return;
+  range.replicas = {
+      sharding::nodes_of(newest->members), sharding::nodes_of(newest->order.members), {}, epoch_of(*newest)};
+  std::ranges::set_union(range.replicas.present, range.replicas.next, std::back_inserter(range.replicas.all));
+  range.origin_version_ = 0;
+}
+
+ConvergentRange* RangeTable::find(RangeId id) {
+  auto found = ranges_.find(id);
+  if (found == ranges_.end()) {
+    const sharding::RangeDescriptor* row = node_.directory.find_range(id);
+    if (row == nullptr || !consensus::is_convergent(row->keyspace_id)) return nullptr;
+    found = ranges_.try_emplace(id).first;
+    found->second.id = id;
+  }
+  ConvergentRange& range = found->second;
+  const uint64_t serial = range.copy ? range.copy->replica().shape().serial : 0;
+  const uint64_t version = node_.directory.ranges_version() + 1;
+  if (range.rows_version_ != version || range.own_serial_ != serial) follow(range, node_.directory.find_range(id));
+  range.rows_version_ = version;
+  range.own_serial_ = serial;
+  return &range;
+}
+
+LocalCopy* RangeTable::copy_of(RangeId id) {
+  const auto found = ranges_.find(id);
+  return found == ranges_.end() ? nullptr : found->second.copy.get();
+}
+
+void RangeTable::add(std::unique_ptr<LocalCopy> copy) {
+  const RangeId id = copy->replica().range();
+  ConvergentRange& range = ranges_[id];
+  range.id = id;
+  range.copy = std::move(copy);
+  range.rows_version_ = 0;
+  local_.insert(id);
+}
+
+void RangeTable::remove(RangeId id) {
+  if (local_.erase(id) > 0) ranges_.at(id).copy.reset();
+  ++version_;
+}
+
+void RangeTable::tick() {
+  if (ranges_.empty()) return;
+  ++version_;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    exchange_.reaches(id) ? void(silent_since_.erase(id)) : void(silent_since_.try_emplace(id, host_.now()));
+  }
+  if (std::exchange(swept_version_, node_.directory.ranges_version()) == swept_version_) return;
+  std::erase_if(
+      ranges_, [&](const auto& entry) { return !entry.second.copy && node_.directory.deleted(entry.second.keyspace); });
+}
+
+// ---- quorums ----
+
+bool RangeTable::same_site(NodeId a, NodeId b) const {
+  const auto& nodes = node_.directory.nodes();
+  const auto first = nodes.find(a), second = nodes.find(b);
+  return a == b || (first != nodes.end() && second != nodes.end() && first->second.zone == second->second.zone);
+}
+
+Quorum RangeTable::quorum_in(NodeId site, const ConvergentRange& range, uint32_t count) const {
+  if (!range.has_sites() || CAIRN_PLANTED("site-waits-for-others")) return {range.replicas, count};
+  return {range.replicas, count, [this, site](NodeId node) { return same_site(site, node); }};
+}
+
+Quorum RangeTable::quorum(const ConvergentRange& range, Consistency level, bool reading) const {
+  const Replication chosen = range.chosen.value_or(Replication());
+  const NodeId self = exchange_.self();
+  switch (level) {
+    case Consistency::kAll: return {range.replicas, Quorum::kAll};
+    case Consistency::kQuorum: return {range.replicas, Quorum::kMajority};
+    case Consistency::kThree: return {range.replicas, 3};
+    case Consistency::kTwo: return {range.replicas, 2};
+    case Consistency::kOne: return {range.replicas, 1};
+    case Consistency::kLocal: return quorum_in(self, range, Quorum::kMajority);
+    case Consistency::kSession: return reading ? Quorum() : quorum_in(self, range, chosen.write_quorum);
+    default: return quorum_in(self, range, reading ? chosen.read_quorum : chosen.write_quorum);
+  }
+}
+
+Quorum::Nodes RangeTable::reached(const ConvergentRange& range) const {
+  Quorum::Nodes nodes = 0;
+  for (const NodeId node : range.replicas.all) nodes |= exchange_.reaches(node) ? bit_of(range.replicas, node) : 0;
+  return nodes;
+}
+
+std::vector<NodeId> RangeTable::stand_ins(const ConvergentRange& range) const {
+  std::vector<NodeId> nodes;
+  for (const auto& span : node_.directory.range_map().spans(range.keyspace)) {
+    for (const auto& [node, replica] : node_.directory.find_range(span.range)->members) {
+      if (!ReplicaSet::has(range.replicas.all, node) && !ReplicaSet::has(nodes, node) && exchange_.reaches(node))
+        nodes.push_back(node);
+    }
+    if (nodes.size() + range.replicas.all.size() >= node_.directory.nodes().size()) break;
+  }
+  return nodes;
+}
+
+// A site that is silent as a whole may be cut off, and goes on taking writes.
+bool RangeTable::is_written_off(const ConvergentRange& range, NodeId node) const {
+  const auto& nodes = node_.directory.nodes();
+  const auto record = nodes.find(node);
+  if (record == nodes.end()) return node_.directory.all_nodes().contains(node);
+  if (record->second.membership >= Membership::kLost || node_.given_up(node)) return true;
+  const auto silent = silent_since_.find(node);
+  if (!range.takes_minority_writes() || silent == silent_since_.end()) return false;
+  const auto speaks_for_it = [&](const auto& other) {
+    return exchange_.reaches(other.first) && same_site(other.first, node);
+  };
+  return host_.now() >= silent->second + node_.options.replace_after &&
+         (record->second.leaves() || !range.has_sites() || std::ranges::any_of(nodes, speaks_for_it));
+}
+
+// ---- origins ----
+
+bool RangeTable::takes_commands(NodeId node) const { return exchange_.reaches(node) && !node_.leaving.closing(node); }
+
+// All nodes of a site that reach the same nodes choose the same one, and each range another.
+NodeId RangeTable::choose_origin(const ConvergentRange& range) const {
+  const NodeId self = exchange_.self();
+  const std::vector<NodeId>& present = range.replicas.present;
+  const Quorum::Nodes heard = reached(range);
+  const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
+  NodeId best;
+  std::tuple<bool, bool, bool, bool> best_rank;
+  for (size_t i = 0; i < present.size(); ++i) {
+    const NodeId node = present[(range.id.value + i) % present.size()];
+    if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
+    const bool near = range.has_sites() ? same_site(self, node) : node == self;
+    const bool hinted = node == range.hint_ && host_.now() < range.hint_until_;
+    const std::tuple rank(!range.has_sites() || quorum_in(node, range, count).met_by(heard), host_.has_room_on(node),
+                          hinted, near);
+    if (best.value != 0 && rank <= best_rank) continue;
+    best = node;
+    best_rank = rank;
+  }
+  return best;
+}
+
+NodeId RangeTable::origin(ConvergentRange& range) {
+  const bool lost = range.origin_ == exchange_.self() && !range.coordinates();
+  if (std::exchange(range.origin_version_, version_) != version_ || lost || range.origin_.value == 0)
+    range.origin_ = choose_origin(range);
+  return range.origin_;
+}
+
+NodeId RangeTable::origin_after_this(const ConvergentRange& range) const {
+  std::vector<NodeId> nodes = range.replicas.present;
+  const NodeId self = exchange_.self();
+  std::ranges::rotate(nodes, std::ranges::upper_bound(nodes, self));
+  std::erase_if(nodes, [&](NodeId node) { return node == self || !takes_commands(node); });
+  return nodes.empty() ? NodeId{} : nodes.front();
+}
+
+void RangeTable::refused(ConvergentRange& range, NodeId other) {
+  range.hint_ = other;
+  range.hint_until_ = host_.now() + kHintHolds;
+  range.origin_version_ = 0;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,69 @@
+#include "test/sim/protocol_choice.h"
+
+namespace cairn::sim {
+namespace {
+using consensus::Protocol;
+using server::Durability;
+
+void draw_durability(ProtocolChoice& choice, Random& random) {
+  server::Replication& chosen = choice.keyspace.replication;
+  chosen.protocol = static_cast<Protocol>(random.below(3));
+  const auto mode = static_cast<Durability>(random.below(server::kDurabilityNames.size()));
+  chosen.gate = {mode, static_cast<uint32_t>(random.between(1, 2)), 0};
+  // What a follower has in memory survives all that leaves its process alive.
+  if (mode == Durability::kSemiSync && random.chance(0.7)) choice.faults = "network";
+  choice.loses_disks = choice.faults == "mix";
+  choice.keeps_writes = !is_weak(mode) || choice.faults == "network";
+}
+
+void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, Random& random) {
+  server::Replication& chosen = choice.keyspace.replication;
+  chosen.protocol = protocol;
+  chosen.siblings = random.chance(0.15);
+  // Nothing can notice that such a log has lost its end.
+  choice.spared = {"41 log cut short"};
+  if (protocol == Protocol::kSites) {
+    choice.sites = random.between(2, 3);
+    choice.keyspace.replication_factor = static_cast<uint32_t>(random.between(3, nodes));
+  } else if (const uint64_t dice = random.below(100); dice < 15) {
+    chosen.read_quorum = chosen.write_quorum = 1;
+  } else if (dice < 35 && nodes > 3) {
+    chosen.sloppy = true;
+  } else {
+    choice.quorums_meet = true;
+    if (nodes == 5 && random.chance(0.3)) choice.keyspace.replication_factor = 5;
+    return;
+  }
+  // A write may be on one disk only.
+  choice.loses_disks = random.chance(0.2);
+  choice.keeps_writes = !choice.loses_disks;
+  if (!choice.loses_disks)
+    choice.spared.insert(choice.spared.end(),
+                         {"39 bit flip", "40 damaged log", "43 short read", "44 damaged manifest"});
+}
+}  // namespace
+
+std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint64_t nodes, Random& random) {
+  ProtocolChoice choice;
+  server::Replication& chosen = choice.keyspace.replication;
+  if (mode == "multipaxos" || mode == "zab") {
+    choice.linearizable = true;
+    chosen.protocol = mode == "zab" ? Protocol::kZab : Protocol::kMultiPaxos;
+    if (mode == "multipaxos" && nodes > 3 && random.chance(0.3)) {
+      choice.keyspace.replication_factor = static_cast<uint32_t>(nodes);
+      chosen.write_quorum = static_cast<uint32_t>(random.between(2, nodes - 1));
+    }
+  } else if (mode == "durability") {
+    draw_durability(choice, random);
+  } else if (mode == "quorum" || mode == "sites") {
+    draw_convergent(choice, mode == "sites" ? Protocol::kSites : Protocol::kQuorum, nodes, random);
+  } else {
+    return std::nullopt;
+  }
+  choice.keyspace.name = mode;
+  choice.keyspace.number = kNumber;
+  choice.keyspace.ranges = static_cast<uint32_t>(random.between(1, 3));
+  return choice;
+}
+
+}  // namespace cairn::sim

@@ -1,0 +1,29 @@
+// The modes whose clients work in a keyspace with another replication than that of `default`: multipaxos, zab,
+// durability, quorum and sites. Each life draws the choices of its keyspace, and they say what it must keep.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/random.h"
+#include "server/cluster/keyspace_record.h"
+
+namespace cairn::sim {
+
+struct ProtocolChoice {
+  static constexpr uint32_t kNumber = 20;
+
+  server::KeyspaceRecord keyspace;
+  uint64_t sites = 0;               // the nodes are in them by turns; 0: they have no zone
+  std::string faults = "mix";       // mode of the nemesis
+  std::vector<std::string> spared;  // faults
+  bool loses_disks = true;          // by damage, and for good
+  bool linearizable = false;
+  bool keeps_writes = true;   // that were acknowledged
+  bool quorums_meet = false;  // a read sees every write that was acknowledged before it
+
+  static std::optional<ProtocolChoice> draw(const std::string& mode, uint64_t nodes, Random& random);
+};
+
+}  // namespace cairn::sim

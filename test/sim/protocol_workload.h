@@ -1,0 +1,36 @@
+// The clients and the checker of a keyspace that is not linearizable.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "test/sim/client.h"
+#include "test/sim/protocol_choice.h"
+
+namespace cairn::sim {
+
+class ProtocolWorkload {
+ public:
+  struct Stage {
+    World& world;
+    Network& network;
+    std::vector<std::unique_ptr<SimMachine>>& machines;
+    ProtocolChoice choice;
+    std::function<bool(Instant limit, const std::function<bool()>& done)> run_until;
+  };
+
+  virtual ~ProtocolWorkload() = default;
+  virtual void drive(SimClient& client) = 0;  // until stop()
+  virtual void stop() = 0;
+  // After the healing. Returns the violations.
+  virtual std::vector<std::string> judge(SimClient& client) = 0;
+  virtual uint64_t operations() const = 0;
+  virtual uint64_t answered() const = 0;
+};
+
+std::unique_ptr<ProtocolWorkload> make_convergent_workload(ProtocolWorkload::Stage stage);
+std::unique_ptr<ProtocolWorkload> make_durability_workload(ProtocolWorkload::Stage stage);
+
+}  // namespace cairn::sim
