@@ -1,4 +1,8 @@
+#include <unistd.h>
+
 #include <cstdio>
+#include <cstdlib>
+#include <filesystem>
 #include <string>
 
 #include "test/bench/commands.h"
@@ -9,6 +13,19 @@ extern const char* malloc_conf;
 const char* malloc_conf = "thp:always,dirty_decay_ms:-1";
 }
 
+namespace {
+// It starts and kills nodes as the process tests do, so it is a script. This program lies in build/PRESET.
+int run_protocols(char** argv) {
+  const std::filesystem::path folder = std::filesystem::read_symlink("/proc/self/exe").parent_path();
+  std::string script = (folder / "../../test/bench/protocols.py").lexically_normal();
+  setenv("CAIRND", (folder / "cairnd").c_str(), 0);
+  argv[0] = script.data();
+  execv(script.c_str(), argv);
+  std::perror(script.c_str());
+  return 1;
+}
+}  // namespace
+
 int main(int argc, char** argv) {
   using namespace cairn::bench;
   const std::string command = argc > 1 ? argv[1] : "";
@@ -17,6 +34,7 @@ int main(int argc, char** argv) {
   if (command == "engine") code = run_engine(argc - 2, argv + 2);
   if (command == "tablets") code = run_tablets(argc - 2, argv + 2);
   if (command == "switch") code = run_switch(argc - 2, argv + 2);
+  if (command == "protocols") code = run_protocols(argv + 1);
   if (code == kUsage) {
     std::fputs(
         "usage: cairn-bench compaction [--engine] [--k-over-m=64,512] [--workload=NAME] [--strategy=NAME]\n"
@@ -25,6 +43,7 @@ int main(int argc, char** argv) {
         "         [--key-style decimal|binary] [--rounds N] [--strategy NAME] [--cache-mb N] [--memtable-mb N]\n"
         "         [--block-kb N] [--reads uring|threads] [--polled-reads on|off]\n"
         "         [--keep-data] [--dir D] [--before OLDER_CAIRN_BENCH]\n"
+        "       cairn-bench protocols [--help]\n"
         "       cairn-bench switch [--data-mb=1024] [--value-bytes=400] [--puts-per-s=40000] [--memtable-mb=16] "
         "[--dir=D]\n"
         "       cairn-bench tablets [--tablets N] [--flushed] [--dir D]\n",

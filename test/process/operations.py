@@ -38,6 +38,23 @@ def call(node: Node, method: str, path: str, body: Any = None) -> tuple[int, Any
         return reply.status, json.load(reply), reply.headers
 
 
+def create_keyspace(cluster: Cluster | Network, **body: Any) -> Any:
+    node = answering(cluster)[0]
+    with node.inside():
+        status, keyspace, _ = call(node, "POST", "/v1/keyspaces", body)
+    expect(status == 201, "POST %s answers %d %s" % (body, status, keyspace))
+    return keyspace
+
+
+def in_zones(cluster: Cluster | Network, zones: list[str], replace_after: str = "30m") -> None:
+    """Starts the nodes, each in its zone. They have no other setting of `cluster`."""
+    for node, zone in zip(cluster.nodes, zones):
+        with open(node.file, "a") as file:
+            file.write("cluster:\n  zone: %s\n  replace_after: %s\n" % (zone, replace_after))
+    cluster.start()
+    wait_for(lambda: sorted(node["zone"] for node in get(cluster, "/v1/nodes")) == sorted(zones), "the zones in the rows of the nodes")
+
+
 def id_of(node: Node) -> int:
     return int(json.loads(http_get(node.admin, "/v1/cluster"))["node"])
 
@@ -67,12 +84,14 @@ def join(cluster: Cluster, settings: dict[str, Any] | None = None) -> Node:
     return node
 
 
-def wait_whole(cluster: Cluster | Network, limit: float = 60) -> None:
+def wait_whole(cluster: Cluster | Network, limit: float = 60, spare: bool = True) -> None:
+    """`spare`: False where a keyspace needs all its copies."""
     def whole() -> bool:
         state = get(cluster, "/v1/cluster")
         if state["messages"]:
             raise ValueError(state["messages"])
-        return bool(state["can_lose_one_more_node"]) and not get(cluster, "/v1/jobs")
+        sound = state["can_lose_one_more_node"] if spare else state["copies"]["short_of_copies"] == 0
+        return bool(sound) and not get(cluster, "/v1/jobs")
     wait_for(whole, "a whole cluster", limit, 0.05)
 
 
