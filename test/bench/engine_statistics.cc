@@ -31,7 +31,12 @@ Instant monotonic_ns() {
 uint64_t directory_bytes(const std::string& dir) {
   uint64_t bytes = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(dir)) {
-    if (entry.is_regular_file()) bytes += entry.file_size();
+    if (!entry.is_regular_file()) continue;
+    std::error_code error;
+    const uint64_t size = entry.file_size(error);
+    if (error == std::errc::no_such_file_or_directory) continue;  // a compaction has removed it meanwhile
+    if (error) throw std::filesystem::filesystem_error("cannot get file size", entry.path(), error);
+    bytes += size;
   }
   return bytes;
 }
