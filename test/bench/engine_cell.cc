@@ -1,9 +1,11 @@
 #include "test/bench/engine_cell.h"
 
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
 #include <exception>
 #include <filesystem>
@@ -31,6 +33,7 @@ Outcome in_child(const std::string& what, const std::function<bool(CellResult&)>
   const pid_t child = ::fork();
   if (child < 0) return Outcome::kFailed;
   if (child == 0) {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     ::close(pipe_ends[0]);
     auto outcome = Outcome::kFailed;
     CellResult made;

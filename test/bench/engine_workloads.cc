@@ -55,13 +55,24 @@ class Stretch {
   Latencies latencies_;
 };
 
+double cpu_s_of_other_threads() {
+  const auto seconds = [](clockid_t clock) {
+    timespec used{};
+    clock_gettime(clock, &used);
+    return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) * 1e-9;
+  };
+  const double own = seconds(CLOCK_THREAD_CPUTIME_ID);
+  return seconds(CLOCK_PROCESS_CPUTIME_ID) - own;
+}
+
 // Writes the memtable out and waits until nothing goes on in the background. Not every engine says whether something
-// does, so the process's use of processors counts too. Returns when the last of it was seen.
+// does, so what the other threads use of processors counts too. This thread's own use does not: on some virtual
+// machines its short pauses alone cost that much. Returns when the last of it was seen.
 Instant settle(EngineTarget& engine) {
   constexpr Duration kTurn = 50 * kMicrosecond, kLook = 2 * kMillisecond, kQuiet = 300 * kMillisecond;
   engine.flush();
   Instant seen = monotonic_ns(), last = seen;
-  double cpu = ProcessUse::now().cpu_s;
+  double cpu = cpu_s_of_other_threads();
   while (last - seen < kQuiet) {
     bool busy = false;
     Instant now = last;
@@ -71,7 +82,7 @@ Instant settle(EngineTarget& engine) {
       busy |= engine.busy();
       now = monotonic_ns();
     }
-    const double used = ProcessUse::now().cpu_s;
+    const double used = cpu_s_of_other_threads();
     if (busy || used - cpu > static_cast<double>(now - last) * 1e-9 / 4) seen = now;
     cpu = used;
     last = now;
