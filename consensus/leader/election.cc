@@ -161,6 +161,11 @@ VoteResult LeaderLog::ballots_say() const {
     }
     return Ballot::kNone;
   };
+  if (deciders().joint() && !outgoing_must_elect()) {
+    Configuration incoming;
+    incoming.voters = deciders().voters;
+    return tally(incoming, ballot_of, electing_);
+  }
   return tally(deciders(), ballot_of, electing_);
 }
 

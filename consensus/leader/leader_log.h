@@ -64,8 +64,9 @@ class LeaderLog : public ReplicatedLog {
   // Of a candidate that has taken its term: asks the other voters. Those that agree are given to count_ballot().
   virtual void ask_for_term(const VoteRequest& claim) = 0;
   virtual void on_own_message(NodeId from, const Message& message) = 0;
-  virtual bool may_win(const VoteRequest& claim) const;  // by its log
-  virtual void elected() { become_leader(); }            // by a quorum, and the own term is durable
+  virtual bool may_win(const VoteRequest& claim) const;      // by its log
+  virtual void elected() { become_leader(); }                // by a quorum, and the own term is durable
+  virtual bool outgoing_must_elect() const { return true; }  // of a joint configuration
   virtual void role_left() {}
   virtual void lags(NodeId /*candidate*/) {}  // too far to win
   virtual void append_to_log(Entry entry);

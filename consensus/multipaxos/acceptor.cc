@@ -75,7 +75,8 @@ void MultiPaxos::accept(Entry slot) {
 }
 
 LogIndex MultiPaxos::accepted_through() {
-  through_ = std::exchange(through_term_, hard_.term) == hard_.term ? std::max(through_, chosen_) : chosen_;
+  if (std::exchange(through_term_, hard_.term) != hard_.term) through_ = told_chosen_ = {};
+  through_ = std::max(through_, chosen_);
   for (auto at = accepted_.upper_bound(through_);
        at != accepted_.end() && at->first == through_.next() &&
        (at->second.term == hard_.term || CAIRN_PLANTED("paxos-learns-any-ballot"));
@@ -95,7 +96,8 @@ void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
   }
   // A slot of another ballot may hold another value than the one that was chosen.
   const LogIndex through = accepted_through();
-  learn(std::min(request.commit, through));
+  told_chosen_ = std::max(told_chosen_, request.commit);
+  learn(std::min(told_chosen_, through));
   if (request.prev_index <= through) return answer_append(from, request, through);
   refuse_append(from, request, through, request.term);
   if (last > request.prev_index && !suspect_) {

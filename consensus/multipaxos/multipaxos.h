@@ -39,6 +39,7 @@ class MultiPaxos final : public LeaderLog {
   // proposer.cc
   Term next_term() const override;
   void ask_for_term(const VoteRequest& claim) override;
+  bool outgoing_must_elect() const override;
   void elected() override;
   void role_left() override;
   void append_to_log(Entry entry) override;
@@ -55,9 +56,10 @@ class MultiPaxos final : public LeaderLog {
 
   LogIndex chosen_;  // above commit_index() only while the state machine is damaged
   uint64_t chosen_time_ms_ = 0;
-  Slots accepted_;     // behind chosen_
-  LogIndex through_;   // all slots up to here are chosen, or accepted in
-  Term through_term_;  // this ballot
+  Slots accepted_;        // behind chosen_
+  LogIndex through_;      // all slots up to here are chosen, or accepted in
+  Term through_term_;     // this ballot
+  LogIndex told_chosen_;  // in that ballot: a request may overtake those that fill the gap before it
 
   // Of a candidate.
   VoteRequest claim_;

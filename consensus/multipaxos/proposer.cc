@@ -56,6 +56,10 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
   send(from, Prepare{claim_, promise.more});
 }
 
+// Every slot behind a chosen joint configuration needs a quorum of the new voters, so these alone can tell what is
+// open. The old ones may be gone: the slot that ends the change can be chosen without any acceptor having learnt that.
+bool MultiPaxos::outgoing_must_elect() const { return configuration_index() > chosen_; }
+
 // The slots behind a change of voters were chosen by the new ones. So it goes on only with the promises of these.
 void MultiPaxos::elected() {
   drop_proposals();
@@ -125,7 +129,11 @@ bool MultiPaxos::has_accepted(NodeId node, LogIndex index) {
 LogIndex MultiPaxos::replicated_index() {
   LogIndex index = std::max(commit_, LeaderLog::replicated_index());
   const auto has_next = [&](NodeId node) -> uint64_t { return has_accepted(node, index.next()) ? 1 : 0; };
-  while (!ahead_.empty() && index < log_.last_index() && accepted_value(has_next) == 1) index = index.next();
+  // Who has a gap before a change of voters may not know the change before it, and could not go on without this leader.
+  while (!ahead_.empty() && index < log_.last_index() && log_.at(index.next()).type != EntryType::kConfiguration &&
+         accepted_value(has_next) == 1) {
+    index = index.next();
+  }
   return index;
 }
 

@@ -98,6 +98,25 @@ TEST_CASE_METHOD(Conformance, "the voters change, and the new ones go on alone")
   CHECK(g.core(5).configuration() == group_of({3, 4, 5}));
 }
 
+TEST_CASE_METHOD(Conformance, "the new voters go on though none of them has heard that the change is complete") {
+  g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4}).voters});
+  g.settle();
+  g.step({1}, ChangeConfig{group_of({1, 3, 4}).voters, {}});
+  REQUIRE(g.proposed.accepted);
+  const LogIndex complete = g.proposed.index.next();
+  g.settle([&](const Packet& packet) {
+    const auto* append = std::get_if<AppendRequest>(&packet.message);
+    const auto* commit = std::get_if<Commit>(&packet.message);
+    return (append != nullptr && append->commit >= complete) || (commit != nullptr && commit->index >= complete);
+  });
+  REQUIRE(g.core(1).commit_index() == complete);
+  REQUIRE(g.core(4).commit_index() < complete);
+  g.stop({1});
+  g.stop({2});
+  g.elect(4);
+  CHECK(g.core(3).configuration() == group_of({1, 3, 4}));
+}
+
 TEST_CASE_METHOD(Conformance, "a follower behind the log gets a snapshot, and then entries") {
   g.cut = {3};
   g.propose(1, "a");
