@@ -200,14 +200,21 @@ class Grant {
       zones.insert(other.zone);
     }
     for (const auto& [id, row] : directory_.ranges()) {
-      if (row.replica_on(node.id).value == 0) continue;
-      ++held;
-      if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
+      const bool holds = row.replica_on(node.id).value != 0;
+      // A node without a copy may be the only place for that of another node that leaves.
+      const bool moves =
+          holds || std::ranges::any_of(row.members, [&](const auto& member) {
+            const auto record = directory_.nodes().find(member.first);
+            return record != directory_.nodes().end() && record->second.membership == Membership::kLeaving;
+          });
       const size_t copies = std::min<size_t>(row.members.size(), directory_.replication_factor(row.keyspace_id));
-      if (node.leaves()) continue;
-      if (staying < copies)
+      if (moves && !node.leaves() && staying < copies)
         return refusal("range {} has {} copies, and only {} nodes would be left; add a node first", id.value, copies,
                        staying);
+      if (!holds) continue;
+      ++held;
+      if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
+      if (node.leaves()) continue;
       if (!has_majority(row, facts_))
         return refusal("most copies of range {} do not answer, so it cannot move", id.value);
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {

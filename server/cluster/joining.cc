@@ -134,8 +134,8 @@ void Joining::announce_addresses() {
   const auto self = node_.state_.directory.nodes().find(node_.state_.identity.node);
   const bool known = self != node_.state_.directory.nodes().end();
   const bool recorded = known ? self->second.addresses == node_.state_.options.addresses : addresses_accepted_;
-  // Nobody talks to a node that was removed. It learns that by asking.
-  if (recorded && (node_.hears_system_leader() || node_.state_.draining)) return;
+  // Nobody tells a node that was removed. It learns that by asking.
+  if (recorded && (node_.state_.draining || hears_the_cluster())) return;
   const Replica* system = node_.system_replica();
   const bool loads = !node_.state_.directory_loaded && (system == nullptr || !system->core().damaged());
   if (loads || node_.now() < announce_at_) return;
@@ -172,6 +172,15 @@ void Joining::announce_addresses() {
     if (answer->status == JoinReplyFrame::Status::kAccepted) addresses_accepted_ = true;
     learn(*answer);
   });
+}
+
+// The node that it takes for the leader of group 0 may have been deposed by one that it does not hear.
+bool Joining::hears_the_cluster() const {
+  const auto heard = [this](const auto& member) {
+    return member.first == node_.state_.identity.node || node_.peer(member.first).reachable;
+  };
+  return node_.leads_system() ||
+         (node_.hears_system_leader() && std::ranges::all_of(node_.state_.directory.nodes(), heard));
 }
 
 // Members of a restored copy find each other through any that they know: they remember no addresses, and their records,

@@ -48,6 +48,7 @@ class Joining {
   void answered(Result<std::string> reply, size_t attempt);
   Result<void> take_part();
   void announce_addresses();
+  bool hears_the_cluster() const;
   void admit(NodeRecord record, Transport::CallDone done);
   std::string acceptance(NodeId node) const;
   void record_level();

@@ -202,6 +202,27 @@ TEST_CASE("a decommission is refused where it cannot work, and else ends with th
   CHECK(c.nodes[0]->replicas().at(kSystemRange)->core().configuration().members().size() == 4);
 }
 
+TEST_CASE("a node without copies may not leave while another one that leaves needs its room") {
+  Living c(4);
+  REQUIRE(c.replica_on(4).value == 0);
+  c.order({.kind = Ask::kDrain, .node = {4}});  // so it gets no copy yet
+  REQUIRE(c.request({.kind = Ask::kDecommission, .node = {2}}).starts_with('+'));
+  CHECK(c.request({.kind = Ask::kDecommission, .node = {4}}).contains("add a node first"));
+}
+
+TEST_CASE("a node learns that it has left though it still hears the former leader of group 0") {
+  Living c(5);
+  bool removed = false;
+  c.nodes[4]->on_removed = [&] { removed = true; };
+  c.h.cut = {{"n2:7379", "n5:7379"}, {"n5:7379", "n2:7379"}};
+  c.nodes[0]->replicas().at(kSystemRange)->step(consensus::Transfer{{2}});
+  c.wait([&] { return c.leader_of(kSystemRange) == &c.nodes[1]; }, "the new leader");
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.request({.kind = Ask::kDecommission, .node = {5}}).starts_with('+'));
+  c.wait([&] { return c.directory().all_nodes().at({5}).membership == Membership::kGone; }, "the node to be gone");
+  CHECK_THROWS_WITH(c.h.run_until([&] { return removed; }), Catch::Contains("has been removed from the cluster"));
+}
+
 TEST_CASE("a drained node leads nothing until it is resumed") {
   Living c;
   const NodeId leader = (*c.leader_of({1}))->identity().node;
