@@ -137,7 +137,10 @@ void Coordinator::spread_again(const CallPointer& call) {
   range->copy->look(
       call->key,
       [this, call, range, round = call->round](std::string_view row) {
-        if (call->round == round && range->copy->actor() == call->actor && !row.empty()) spread(call, *range, row);
+        if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
+        // A newer stamp may have come here meanwhile. The others would not name it, because they are sent it.
+        if (const auto state = decode_row(row)) call->newer = std::max(call->newer, state->newest());
+        spread(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {
         on_stored(call, round, call->asked.empty() ? "-" : error);
