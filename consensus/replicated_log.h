@@ -90,17 +90,21 @@ struct LivenessChanged {
   NodeId node;
 };                   // incarnation, epochs or reachability of `node` changed
 struct Campaign {};  // start an election now (tests, operator)
-struct Suspect {};   // own log has lost what was acknowledged: counts for nothing until a leader readmits it
-struct Damaged {};   // own state machine is damaged, the log is not: votes and acknowledges, but leads nothing and
-                     // commits nothing here until a snapshot was installed
+// The group's log begins behind an entry that this node has committed in another group, where it still leads that term.
+// It leads this group in the same term, without an election. Given once at most, to a new replica.
+struct Inherit {};
+struct Suspect {};  // own log has lost what was acknowledged: counts for nothing until a leader readmits it
+struct Damaged {};  // own state machine is damaged, the log is not: votes and acknowledges, but leads nothing and
+                    // commits nothing here until a snapshot was installed
 // The newest replica that was heard on that node was removed from the group by a committed change: it leads nothing,
 // although its node lives.
 struct Removed {
   NodeId node;
 };
 
-using Input = std::variant<TimeReached, Received, Propose, StorageDone, Applied, Compact, Read, ChangeConfig, Transfer,
-                           SnapshotSent, SnapshotInstalled, LivenessChanged, Campaign, Suspect, Damaged, Removed>;
+using Input =
+    std::variant<TimeReached, Received, Propose, StorageDone, Applied, Compact, Read, ChangeConfig, Transfer,
+                 SnapshotSent, SnapshotInstalled, LivenessChanged, Campaign, Suspect, Damaged, Removed, Inherit>;
 
 // ---- outputs ----
 struct HardState {

@@ -85,7 +85,13 @@ void LeaderLog::on_removed(NodeId node) {
 }
 
 void LeaderLog::on_campaign() {
-  if (as_leader() || !may_campaign()) return;
+  if (Leader* lead = as_leader()) {  // it asks those again that have not answered yet
+    for (Progress& peer : lead->peers) {
+      if (peer.state == Progress::State::kProbe) retry(peer);
+    }
+    return;
+  }
+  if (!may_campaign()) return;
   if (promise_.node != self_ && promise_holds()) {
     event(Event::Kind::kVoteRefused, self_, {}, "supports another leader");
     return;
@@ -184,7 +190,7 @@ void LeaderLog::check_ballots() {
   }
 }
 
-void LeaderLog::become_leader() {
+void LeaderLog::take_lead() {
   event(Event::Kind::kBecameLeader);
   out_->status_changed = true;
   election_deadline_ = kNever;
@@ -201,8 +207,25 @@ void LeaderLog::become_leader() {
     lead.peers.push_back(std::move(peer));
   }
   check_quorum_reachable();
-  lead.noop = append_own(EntryType::kNoOp, last_time_ms_, {});
+}
+
+void LeaderLog::become_leader() {
+  take_lead();
+  as_leader()->noop = append_own(EntryType::kNoOp, last_time_ms_, {});
   maybe_commit();
+}
+
+// Nobody else can lead this term: candidates take later ones. The entry before the log is its first committed one.
+void LeaderLog::on_inherit() {
+  const bool untouched = hard_.term == log_.start_term() && log_.last_index() == log_.start_index() &&
+                         hard_.voted_for.value == 0 && role() == Role::kFollower && leader().value == 0;
+  if (!untouched || !may_campaign()) return;
+  hard_.voted_for = self_;
+  hard_.voted_incarnation = incarnation_;
+  save_hard_state(false);
+  take_lead();
+  as_leader()->noop = commit_;
+  broadcast();
 }
 
 // 5.4.1: the last term decides, then the length.

@@ -105,6 +105,7 @@ void LeaderLog::step(Instant now, const Input& input, Output& out) {
         if constexpr (std::is_same_v<T, SnapshotInstalled>) on_snapshot_installed(in);
         if constexpr (std::is_same_v<T, LivenessChanged>) on_liveness(in.node);
         if constexpr (std::is_same_v<T, Campaign>) on_campaign();
+        if constexpr (std::is_same_v<T, Inherit>) on_inherit();
         if constexpr (std::is_same_v<T, Suspect>) on_suspect({});
         if constexpr (std::is_same_v<T, Damaged>) on_damaged();
         if constexpr (std::is_same_v<T, Removed>) on_removed(in.node);

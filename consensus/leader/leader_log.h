@@ -113,7 +113,9 @@ class LeaderLog : public ReplicatedLog {
   void start_ballot(bool pre, bool transfer);
   void ask_promised();
   void check_ballots();
+  void take_lead();
   void become_leader();
+  void on_inherit();
   void leader_lost();
   void hand_over();
   void send_handover();

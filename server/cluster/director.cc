@@ -24,6 +24,7 @@ constexpr Duration kFrozenAtMost = kSecond;
 constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
 constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
+constexpr size_t kRangesAPause = 500;  // both are as much longer as there are more ranges
 
 std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) {
   std::vector<sharding::NodeCondition> nodes;
@@ -227,9 +228,9 @@ void Director::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& 
 }
 
 bool Director::plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes) {
-  const bool news = facts.ranges_version != planned_facts_ && facts.now >= planned_at_ + kPlanAfterFacts;
-  if (!news && facts.now < planned_at_ + kPlanAtLeastEvery && planned_rows_ == facts.directory->ranges_version() &&
-      planned_nodes_ == nodes)
+  const Duration pause = (facts.ranges_version != planned_facts_ ? kPlanAfterFacts : kPlanAtLeastEvery) *
+                         std::max<size_t>(1, facts.directory->ranges().size() / kRangesAPause);
+  if (facts.now < planned_at_ + pause && planned_rows_ == facts.directory->ranges_version() && planned_nodes_ == nodes)
     return false;
   planned_at_ = facts.now;
   planned_rows_ = facts.directory->ranges_version();

@@ -12,6 +12,9 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kRetry = 5 * kMillisecond;
+// A split or a transfer of leadership is over sooner than a failover.
+constexpr Duration kEarlyRetry = kMillisecond;
+constexpr Duration kEarly = 20 * kMillisecond;
 constexpr std::string_view kNoLeader =
     "-CLUSTERDOWN no leader of the key's range was found in time; the command was not applied\r\n";
 const std::string kWithdrawn = "-" + std::string(kClientClosed) + "\r\n";
@@ -257,7 +260,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   host_.learn_leader(item->range, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
   if (closed(key.first)) return pump(key);
-  host_.pump_later(kRetry);
+  host_.pump_later(host_.now() + wait_for_leader_ < item->deadline + kEarly ? kEarlyRetry : kRetry);
 }
 
 void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {

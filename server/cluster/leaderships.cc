@@ -10,6 +10,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kHandoverPause = 2 * kSecond;  // after a handover was asked for
 constexpr size_t kHandoversAtOnce = 4;
+constexpr size_t kReplicasAHandover = 256;  // one more at once for so many
 
 // Not in the middle of a split or merge, and not if its replica is about to go.
 bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
@@ -21,11 +22,12 @@ bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
 void Leaderships::hand_back() {
   if (node_.state_.draining || !node_.state_.directory_loaded) return;
   const Instant at = node_.now();
+  const size_t most = kHandoversAtOnce + node_.replicas_.size() / kReplicasAHandover;
   size_t asked = 0;
   std::erase_if(handover_at_, [&](const auto& pause) { return at >= pause.second; });
   for (Replica* replica : node_.attended()) {
     const RangeId id = replica->range();
-    if (id == kSystemRange || asked >= kHandoversAtOnce || !replica->leads()) continue;
+    if (id == kSystemRange || asked >= most || !replica->leads()) continue;
     const NodeId owner = node_.state_.directory.owner(id);
     if (owner == node_.state_.identity.node || !may_lead(node_.state_.directory.find_range(id), owner)) continue;
     if (owner.value == 0 || !node_.peer(owner).reachable || node_.peer(owner).held.value == 0 ||

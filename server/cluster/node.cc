@@ -12,6 +12,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kTick = 50 * kMillisecond;
+constexpr Duration kRestingTick = 100 * kMillisecond;
 }  // namespace
 
 Node::Node(const NodeEnvironment& env, NodeOptions options)
@@ -42,7 +43,7 @@ void Node::tick() {
   for (const auto& shard : shards_) shard->repairs().tick();
   health_.tick(now);
   scrubs_.tick();
-  env_.loop->run_after(kTick, [this, alive = alive_] {
+  env_.loop->run_after(std::ranges::all_of(shards_, &Shard::log_rests) ? kRestingTick : kTick, [this, alive = alive_] {
     if (*alive) tick();
   });
 }

@@ -20,7 +20,7 @@ constexpr Duration kNewbornFor = 2 * kSecond;
 constexpr Duration kCreatingAtOnce = 20 * kMillisecond;  // each new tablet waits for the disk
 constexpr size_t kTabletsAnEdit = 500;
 constexpr size_t kIdleATick = 32;
-constexpr size_t kIdleAQuietTick = 2;
+constexpr size_t kIdleAQuietTick = 4;
 
 std::string encoded(const sharding::RangeDescriptor& range) {
   std::string out;
@@ -62,14 +62,19 @@ bool Ranges::established(const Replica& replica) const {
 
 // ---- periodic work ----
 
-void Ranges::attend(const Replica& replica) {
-  if (!replica.idle()) attended_.insert(replica.range());
+void Ranges::attend(const Replica& replica) { attended_.try_emplace(replica.range(), true); }
+
+// An idle leader may have to hand its range back to the owner.
+bool Ranges::needs_turns(const Replica& replica) const {
+  if (!replica.idle()) return true;
+  const RangeId range = replica.range();
+  return range != kSystemRange && replica.leads() && node_.directory.owner(range) != node_.identity.node;
 }
 
 std::vector<Replica*> Ranges::attended(RangeId after) const {
   std::vector<Replica*> replicas;
   replicas.reserve(attended_.size());
-  for (const RangeId range : attended_) replicas.push_back(find(range));
+  for (const auto& [range, worked] : attended_) replicas.push_back(find(range));
   std::ranges::rotate(replicas, std::ranges::upper_bound(replicas, after, {}, &Replica::range));
   return replicas;
 }
@@ -78,13 +83,18 @@ void Ranges::tick() {
   if (reconciled_ == 0) reconcile();
   drop_tablets();
   if (replicas_.size() <= kIdleATick && attended_.size() == replicas_.size()) return;
-  std::erase_if(attended_, [&](RangeId range) { return find(range)->idle(); });
+  for (auto at = attended_.begin(); at != attended_.end();) {
+    Replica& replica = *find(at->first);
+    const bool rests = !std::exchange(at->second, false) && !needs_turns(replica);
+    if (rests) replica.rest();
+    at = rests ? attended_.erase(at) : std::next(at);
+  }
   auto next = replicas_.upper_bound(visited_);
   const size_t turns = hurried_ > 0 || replicas_.size() <= kIdleATick ? kIdleATick : kIdleAQuietTick;
   hurried_ -= std::min(hurried_, turns);
   for (size_t left = std::min(turns, replicas_.size()); left > 0; --left, ++next) {
     if (next == replicas_.end()) next = replicas_.begin();
-    attended_.insert(visited_ = next->first);
+    attended_.try_emplace(visited_ = next->first, false);
   }
 }
 
@@ -203,7 +213,7 @@ void Ranges::record(const sharding::RangeDescriptor& range) {
   shard_.log_->create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
 }
 
-void Ranges::add_born(const sharding::RangeDescriptor& range, bool campaigns) {
+void Ranges::add_born(const sharding::RangeDescriptor& range, Birth birth) {
   storage::Tablet& tablet = *shard_.store_->find(range.id);
   consensus::RecoveredState state;
   state.start_index = state.applied = range.begins_at;
@@ -212,10 +222,11 @@ void Ranges::add_born(const sharding::RangeDescriptor& range, bool campaigns) {
   state.time_ms = tablet.flushed().time_ms;
   shard_.log_->compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
   if (shard_.repairs_.log_damaged) begin_suspect(range.id, tablet, state);
-  add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
+  Replica& born = add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
+  if (birth == Birth::kInherits) born.step(consensus::Inherit{});
   newborn_.insert(range.id);
   shard_.run_after(kNewbornFor, [this, id = range.id] { newborn_.erase(id); });
-  if (campaigns) campaign(range.id, shard_.now() + node_.options.raft.election_timeout);
+  if (birth != Birth::kFollows) campaign(range.id, shard_.now() + node_.options.raft.election_timeout);
 }
 
 // Until all replicas know their leader: what is sent to one that is not born yet is lost.
@@ -223,13 +234,13 @@ void Ranges::campaign(RangeId range, Instant until) {
   Replica* replica = find(range);
   if (replica == nullptr || shard_.now() >= until) return;
   const consensus::Status status = replica->core().status();
-  if (replica->core().term() == replica->shape().begins_term) {
-    replica->step(consensus::Campaign{});
-  } else if (replica->core().role() == consensus::Role::kLeader) {
+  if (status.role == consensus::Role::kLeader) {
     if (std::ranges::none_of(status.peers, &consensus::PeerStatus::probing)) return;
-    replica->step(consensus::Read{0});
-  } else if (replica->core().leader().value != 0) {
+    replica->step(consensus::Campaign{});
+  } else if (status.leader.value != 0) {
     return;
+  } else if (status.term == replica->shape().begins_term) {
+    replica->step(consensus::Campaign{});
   }
   shard_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
 }

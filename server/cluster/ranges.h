@@ -74,8 +74,9 @@ class Ranges {
 
   // For Reshapes. The replica of this node in `range` has never been here, and nothing stands in its way.
   bool may_make(const sharding::RangeDescriptor& range) const;
-  void record(const sharding::RangeDescriptor& range);                    // in the log, before its tablet is made
-  void add_born(const sharding::RangeDescriptor& range, bool campaigns);  // a split or merge has made its tablet
+  void record(const sharding::RangeDescriptor& range);  // in the log, before its tablet is made
+  enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
+  void add_born(const sharding::RangeDescriptor& range, Birth birth);  // a split or merge has made its tablet
   void destroy(RangeId range);
 
  private:
@@ -97,6 +98,7 @@ class Ranges {
   bool is_replaced(const Replica& replica) const;
   bool is_needless(const Replica& replica) const;
   void forget_removed(Replica& replica);
+  bool needs_turns(const Replica& replica) const;
   void drop_tablets();
   void follow_shapes();
 
@@ -111,7 +113,7 @@ class Ranges {
   std::map<RangeId, LogPosition> dropping_;  // tablets that go when the log is durable up to there
   std::set<RangeId> prepared_;               // tablets that were made ahead of their replicas
   std::set<RangeId> newborn_;
-  std::set<RangeId> attended_;
+  std::map<RangeId, bool> attended_;                       // true: it has worked since the last tick
   size_t hurried_ = 0;                                     // turns of idle ones
   RangeId visited_;                                        // the last idle one that had its turn
   std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;  // replicas that the configuration here does not know yet

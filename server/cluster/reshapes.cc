@@ -9,12 +9,18 @@
 
 namespace cairn::server {
 namespace {
+using Birth = Ranges::Birth;
 constexpr Duration kMergeAgainAfter = kSecond;
 
 storage::Reshape::Child child_of(const sharding::RangeDescriptor& range) {
   storage::Reshape::Child child{range.id, {}};
   sharding::encode(child.state, range);
   return child;
+}
+
+Birth birth_of(const sharding::RangeDescriptor& right, const consensus::ReplicatedLog& parent) {
+  if (parent.role() != consensus::Role::kLeader) return Birth::kFollows;
+  return parent.term() == right.begins_term ? Birth::kInherits : Birth::kCampaigns;
 }
 }  // namespace
 
@@ -35,7 +41,7 @@ void Reshapes::split(Replica& parent, const sharding::RangeDescriptor& order, co
       return shard_.note(LogLevel::kError, fmt::format("range {}: the split has failed: {}", parent.range().value,
                                                        to_string(result.error())));
     }
-    if (both) shard_.ranges_.add_born(right, parent.core().role() == consensus::Role::kLeader);
+    if (both) shard_.ranges_.add_born(right, birth_of(right, parent.core()));
     shard_.ranges_.shapes_changed();
     shard_.touch(parent);
     shard_.note(LogLevel::kInfo,
@@ -75,7 +81,7 @@ void Reshapes::merged(const sharding::RangeDescriptor& row, const Result<void>& 
   const RangeId left = row.made_from[0].first, right = row.made_from[1].first;
   if (result) {
     merges_.erase(row.id);
-    shard_.ranges_.add_born(row, row.preferred == node_.identity.node);
+    shard_.ranges_.add_born(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
     shard_.ranges_.destroy(left);
     shard_.ranges_.destroy(right);
     shard_.ranges_.shapes_changed();

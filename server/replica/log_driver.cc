@@ -99,6 +99,10 @@ void LogDriver::carry_out() {
   carrying_out_ = false;
 }
 
+void LogDriver::rest() {
+  if (!carrying_out_ && content(*out_)) outputs_ = {};
+}
+
 bool LogDriver::report_applied() {
   const LogIndex applied = owner_.applied();
   if (applied <= applied_reported_) return false;

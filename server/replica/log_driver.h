@@ -51,6 +51,8 @@ class LogDriver {
   // call goes on.
   void carry_out();
 
+  void rest();  // gives the memory of its buffers back
+
   // Everything below `position` of the shared log is durable. True: something that the core waits for. The owner is
   // asked again to wait if there is more.
   bool durable(LogPosition position);

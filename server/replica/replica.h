@@ -158,6 +158,7 @@ class Replica final : private LogDriverOwner {
   bool sound() const { return !blank_ && !skipped_ && !core().damaged(); }  // its rows are those of applied()
   LoadSample& load() { return load_; }
   bool idle() const;  // tick(), stalled(), resume_held() and expire_due() would find nothing to do
+  void rest() { log_.rest(); }
 
   // Answers every waiting command and forgets pending effects: shutdown, or the replica is going away.
   void abandon();
@@ -205,6 +206,7 @@ class Replica final : private LogDriverOwner {
   bool frozen() const { return bounds_.order.kind == sharding::RangeOrder::Kind::kFreeze; }
   void move_on();
   void prepare_split();
+  void flush_for_split();
   void close_and_propose(const ShapeEntry& entry);
   void propose_shape(const ShapeEntry& entry);
   bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);

@@ -18,6 +18,7 @@ constexpr Duration kAfterFailedSplit = 500 * kMillisecond;
 }  // namespace
 
 void Replica::pursue(const sharding::RangeDescriptor& row) {
+  if (bounds_.order.kind == OrderKind::kSplit) flush_for_split();
   if (!directs() || reshaping_ || applied() < shape_proposed_ || row.generation != bounds_.generation) return;
   if (row.serial > bounds_.serial) {
     if (row.order.kind == OrderKind::kFreeze || row.fenced != bounds_.fenced)
@@ -62,6 +63,14 @@ void Replica::prepare_split() {
   close_and_propose({ShapeEntry::Step::kSplit, bounds_});
 }
 
+// The flush that a split needs runs while its entry is being committed.
+void Replica::flush_for_split() {
+  const consensus::Entry* next = core().held_entry(applied().next());
+  if (next == nullptr || next->type != consensus::EntryType::kShape || changes_tablet()) return;
+  const auto shape = ShapeEntry::decode(next->payload.view());
+  if (shape && shape->step == ShapeEntry::Step::kSplit) tablet_.flush();
+}
+
 // Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
 void Replica::close_and_propose(const ShapeEntry& entry) {
   if (!open_prefixes_.loaded() && !loading_prefixes_) load_open_prefixes();
@@ -83,6 +92,7 @@ void Replica::close_and_propose(const ShapeEntry& entry) {
   leads_from_ = core().last_index();
   closing_ = false;
   preparations_ = 0;
+  flush_for_split();
 }
 
 void Replica::propose_shape(const ShapeEntry& entry) {

@@ -1,4 +1,4 @@
-// Bump allocation with 32-bit references. Chunks grow from 4 KiB to 2 MiB, so an idle memtable costs nothing.
+// Bump allocation with 32-bit references. Chunks grow from 512 bytes to 2 MiB, so an idle memtable costs nothing.
 #pragma once
 
 #include <algorithm>
@@ -51,11 +51,11 @@ class Arena {
     bool of_pool;
   };
   static constexpr size_t kOffsetBits = 18;  // 8-byte units in a chunk of 2 MiB
-  static constexpr size_t kChunkMin = 4u << 10, kChunkMax = SlabPool::kSlabBytes;
+  static constexpr size_t kChunkMin = 512, kChunkMax = SlabPool::kSlabBytes;
 
   void add_chunk(size_t bytes) {
     // A large value has a chunk of its own; only its start can be referred to.
-    const size_t size = std::max(bytes, std::min(kChunkMax, kChunkMin << std::min<size_t>(chunks_.size(), 9)));
+    const size_t size = std::max(bytes, std::min(kChunkMax, kChunkMin << std::min<size_t>(chunks_.size(), 12)));
     CAIRN_ASSERT(chunks_.size() < (size_t{1} << (32 - kOffsetBits)));
     const bool of_pool = pool_ != nullptr && size == kChunkMax;
     chunks_.push_back({nullptr, false});

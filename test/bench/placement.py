@@ -249,9 +249,9 @@ def join_fourth(options: argparse.Namespace) -> None:
             for i in range(int(options.gib * 2 ** 30) // 16384):
                 assert filler.stdin is not None
                 filler.stdin.write(encode("SET", "data:%d" % i, os.urandom(16384)))
-        rate = 0.3 * results(write_load(cluster.nodes, 3))["rps"]
         for node in cluster.nodes:
             settle(node)
+        rate = 0.3 * results(write_load(cluster.nodes, 3))["rps"]
         quiet = results(write_load(cluster.nodes, 10, rate))
         first, began = list(cluster.nodes), time.monotonic()
         during: list[dict[str, float]] = []
@@ -266,23 +266,24 @@ def join_fourth(options: argparse.Namespace) -> None:
                              max(part["p99_ms"] for part in during), quiet["p99_ms"], sum(part["errors"] for part in during)))
 
 
-def idle_percent(node: Node) -> float:
-    before = processor_seconds(node.pid)
-    time.sleep(10)
-    return float(10 * (processor_seconds(node.pid) - before))
+def idle_percent(nodes: list[Node]) -> float:
+    """Of the busiest one."""
+    before = [processor_seconds(node.pid) for node in nodes]
+    time.sleep(20)
+    return float(max(5 * (processor_seconds(node.pid) - used) for node, used in zip(nodes, before)))
 
 
 def idle(_options: argparse.Namespace) -> None:
     with cairn() as small:
         time.sleep(5)  # until heartbeats slow down
         base = status_mib(small.nodes[1].pid, "VmRSS")
-        print("idle with 16 ranges: %.1f %% of a core" % idle_percent(small.nodes[1]))
+        print("idle with 16 ranges: %.2f %% of a core" % idle_percent(small.nodes))
     with cairn({"cluster.ranges": 10_000}, 180) as cluster:
         wait_whole(cluster, 120)
         node = cluster.nodes[1]
-        time.sleep(30)  # leaderships go to their owners, and memory back to the system
-        print("idle with 10,000: %.1f %% of a core, %.1f KiB a replica" %
-              (idle_percent(node), (status_mib(node.pid, "VmRSS") - base) * 1024 / 10_000), flush=True)
+        time.sleep(60)  # leaderships go to their owners, every range is reported once, and memory goes back to the system
+        print("idle with 10,000: %.2f %% of a core, %.1f KiB a replica" %
+              (idle_percent(cluster.nodes), (max(status_mib(n.pid, "VmRSS") for n in cluster.nodes) - base) * 1024 / 10_000), flush=True)
         node.kill()
         began = time.monotonic()
         node.start().wait_ready(60)

@@ -156,7 +156,7 @@ def main() -> None:
     parts = {"speed": speed, "kills": kills, "neighbours": neighbours}
     parser = argparse.ArgumentParser(prog="cairn-bench protocols", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", choices=parts)
-    parser.add_argument("--rounds", type=int, default=31, help="figures are medians of so many")
+    parser.add_argument("--rounds", type=int, default=61, help="figures are medians of so many")
     parser.add_argument("--seconds", type=float, default=0.5, help="of one round of one keyspace")
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--json", type=argparse.FileType("w"), metavar="FILE", help="for the page /protocols of the console")
@@ -181,7 +181,7 @@ def main() -> None:
         print("longest wait of a write to quorum through a living node, in all kills: %.0f ms" % figures["quorum"]["longest_wait_ms"])
     if options.json:
         setting = "Three nodes and 64 clients on one machine with %d cores and one disk. SET of 64 bytes. Medians of %d rounds and %d kills."
-        rows = [{"name": name, **{what: value and round(value, 3) for what, value in own.items()}} for name, own in figures.items()]
+        rows = [{"name": name, **{what: value and round(value, 6) for what, value in own.items()}} for name, own in figures.items()]
         options.json.write('{"setting": %s, "protocols": [\n%s\n]}\n' % (
             json.dumps(setting % (os.cpu_count() or 0, options.rounds, options.kills)), ",\n".join(map(json.dumps, rows))))
 

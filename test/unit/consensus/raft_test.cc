@@ -294,3 +294,21 @@ TEST_CASE("a proposal costs about a microsecond", "[.bench]") {
   WARN("step(Propose) " << proposing.count() / rounds << " ns, commit (4 steps) " << acknowledging.count() / rounds
                         << " ns, may_serve " << serving.count() / rounds << " ns (each with one clock read)");
 }
+
+TEST_CASE("a replica inherits the term that its log begins in, unless it has heard of a later one") {
+  Links links;
+  SeededRandom random(1);
+  RecoveredState state;
+  state.start_index = state.applied = {7};
+  state.start_term = {3};
+  state.start_configuration = voters(3);
+  const auto core = make(state, links, random);
+  Output out;
+  const bool late = GENERATE(false, true);
+  if (late) core->step(1, Received{{2}, VoteRequest{{4}, {7}, {3}, {1}, false, true}}, out);
+  core->step(1, Inherit{}, out);
+  CHECK(core->may_propose() == !late);
+  CHECK(core->term() == Term{late ? 4U : 3U});
+  CHECK(core->last_index() == LogIndex{7});
+  CHECK_FALSE(core->may_serve(1));  // no follower has promised anything yet
+}

@@ -85,6 +85,36 @@ TEST_CASE("a split and a merge need no snapshot, and commands on all keys follow
   CHECK(c.ask(c.nodes[2], {"DBSIZE"}) == ":0\r\n");
 }
 
+TEST_CASE("the right half of a split has its parent's leader and term, without an election") {
+  Living c;
+  test::UnwellNode* leader = c.leader_of({1});
+  const Term term = (*leader)->replicas().at({1})->core().term();
+  c.order({.kind = Ask::kSplit, .range = {1}});
+  CHECK(c.leader_of({2}) == leader);
+  for (const test::UnwellNode& node : c.nodes) {
+    CHECK(node->replicas().at({2})->core().term() == term);
+    CHECK(node->replicas().at({2})->core().leader() == (*leader)->identity().node);
+  }
+  c.fill(20);
+  c.stop(*leader);
+  CHECK(c.ask(c.nodes[leader == c.nodes.data() ? 1 : 0], {"DBSIZE"}) == ":20\r\n");
+}
+
+TEST_CASE("hundreds of idle ranges have their owners as leaders within seconds") {
+  test::UnwellNodes c(3, 3, [](NodeOptions& o) { o.ranges = 600; });
+  const auto owners_lead = [&] {
+    return std::ranges::all_of(c.nodes[0]->directory().ranges(), [&](const auto& range) {
+      const test::UnwellNode* leader = c.leader_of(range.first);
+      return leader != nullptr && (*leader)->identity().node == c.nodes[0]->directory().owner(range.first);
+    });
+  };
+  for (const auto& [range, replica] : c.nodes[1]->replicas()) replica->step(consensus::Transfer{{3}});
+  c.h.run_for(100 * kMillisecond);
+  REQUIRE_FALSE(owners_lead());
+  c.h.run_for(5 * kSecond);
+  CHECK(owners_lead());
+}
+
 TEST_CASE("the commands of a connection keep their order through a split and a merge") {
   Living c(4);
   test::UnwellNode& through = c.nodes[GENERATE(0, 1, 3)];
