@@ -62,8 +62,11 @@ class Convergent::Parts final : public RowSteps {
     range.copy->change(
         request.key,
         [this, id = range.id, source, answer, other = std::string(request.body)](std::string_view own) {
-          MergedRow merged = ranges.find(id)->admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
-          if (!merged.malformed) *answer = {.kind = Note::Kind::kDone, .number = merged.newest};
+          const ConvergentRange& now = *ranges.find(id);
+          MergedRow merged = now.admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
+          const bool vouches = now.has_sites() || is_witness(now, source);
+          if (!merged.malformed)
+            *answer = {.kind = vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
           return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
         },
         [this, source, answer, id = request.id](std::string_view error) {
@@ -71,11 +74,16 @@ class Convergent::Parts final : public RowSteps {
         });
   }
 
-  // During a move a new replica answers before it is filled: the reader has a quorum of the old ones too.
-  void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
+  // False: it may lack writes that it has confirmed. During a move a new replica counts before it is filled, because
+  // the origin has a quorum of the old ones too.
+  bool is_witness(const ConvergentRange& range, const Source& source) const {
     const bool joins = source.epoch == range.replicas.epoch && range.replicas.moving() &&
                        !consensus::ReplicaSet::has(range.replicas.present, exchange.self());
-    if (!range.copy->filled() && !joins) return exchange.answer(source, request.id, {});
+    return joins || range.copy->filled();
+  }
+
+  void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
+    if (!is_witness(range, source)) return exchange.answer(source, request.id, {});
     const auto found = std::make_shared<std::pair<Note, std::string>>();
     range.copy->look(
         request.key,

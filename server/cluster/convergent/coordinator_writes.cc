@@ -78,7 +78,11 @@ void Coordinator::send_to(const CallPointer& call, NodeId receiver, NodeId repli
     if (answer.refused()) hints_.note(call->range, replica, call->key);
     if (call->round != round) return;
     --call->outstanding;
-    if (!answer.refused() || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
+    // A blind write learns of newer stamps from its quorum. A replica that is not filled may have lost them.
+    const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find(call->range) : nullptr;
+    const bool ignorant = range != nullptr && range->chosen && !range->chosen->sloppy && !call->restamped &&
+                          is_blind(*call->command.spec(), range->chosen->siblings);
+    if ((!answer.refused() && !ignorant) || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
     call->newer = std::max(call->newer, answer.number);
     judge_write(call);
   };
