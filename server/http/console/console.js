@@ -4,7 +4,7 @@
 const PERIOD_MS = 2000, HISTORY = 60, WINDOW = 5, RANGES_EVERY = 2, RANGES_MAX = 5000, ROWS = 50, DECISIONS = 8;
 const $ = (id) => document.getElementById(id);
 const state = {
-  token: null, samples: [], history: {}, ranges: [], nodes: [], order: new Map(), sort: ["id", 1], rows: ROWS,
+  token: null, samples: [], history: {}, ranges: [], nodes: [], keyspaces: [], order: new Map(), sort: ["id", 1], rows: ROWS,
   found: null, turn: 0, asked: 0, decided: 0, failures: 0, running: false,
 };
 
@@ -497,8 +497,9 @@ function nodeButtons({ id, membership }) {
 function rangeButtons(range) {
   const path = `/v1/ranges/${range.id}/`, holders = range.replicas.map((r) => r.node);
   const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
+  const keepsBounds = state.keyspaces.some((k) => k.name === range.keyspace && k.consensus !== "raft");
   return buttons("range " + range.id, range.id !== 0 ? [
-    ["Split", path + "split"], ["Merge", path + "merge"], ["Move", path + "move", { from: holders, to: others }],
+    ...keepsBounds ? [] : [["Split", path + "split"], ["Merge", path + "merge"]], ["Move", path + "move", { from: holders, to: others }],
     ["Transfer", path + "transfer", { to: holders.filter((id) => !range.leader || id !== range.leader.node) }]] : []);
 }
 
@@ -608,6 +609,7 @@ async function turn() {
   state.samples.push(now);
   if (state.samples.length > WINDOW + 1) state.samples.shift();
   state.nodes = nodes;
+  state.keyspaces = cluster.keyspaces;
   nodes.map((n) => n.id).sort((a, b) => a - b).forEach((id, i) => state.order.set(id, i));
   const led = new Map();
   for (const r of state.ranges) if (r.leader && r.id !== 0) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
