@@ -133,6 +133,7 @@ std::vector<std::string> Invariants::compare_replicas(
     if (!machine->running()) continue;
     for (const auto& [id, replica] : machine->node()->replicas()) {
       if (replica->core().status().suspect) continue;
+      if (replica->convergent() && !machine->node()->admin().digest(id)) continue;  // a move has just made it
       auto content = std::make_shared<Content>();
       content->where = machine->address();
       contents[id].push_back(content);
