@@ -156,7 +156,7 @@ def main() -> None:
     parts = {"speed": speed, "kills": kills, "neighbours": neighbours}
     parser = argparse.ArgumentParser(prog="cairn-bench protocols", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", choices=parts)
-    parser.add_argument("--rounds", type=int, default=61, help="figures are medians of so many")
+    parser.add_argument("--rounds", type=int, default=45, help="figures are medians of so many")
     parser.add_argument("--seconds", type=float, default=0.5, help="of one round of one keyspace")
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--json", type=argparse.FileType("w"), metavar="FILE", help="for the page /protocols of the console")
