@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/cluster/requests.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/unwell_nodes.h"
 
 using namespace cairn;
