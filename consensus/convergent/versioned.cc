@@ -38,6 +38,7 @@ Part get_part(Decoder& in, const Versioned& state) {
   if (part.is_count() || part.kind == Part::Kind::kExpiry) part.number = in.u64();
   if (part.is_count()) part.increments = in.varint();
   const bool in_order = state.parts.empty() ? part.dot >= state.replaced : part.dot > state.parts.back().dot;
+  if (part.kind == Part::Kind::kText && !part.name.empty()) in.fail();
   if (part.kind > Part::Kind::kExpiry || !in_order || !state.has_seen(part) || is_deleted(state, part)) in.fail();
   return part;
 }

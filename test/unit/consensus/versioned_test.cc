@@ -67,6 +67,16 @@ TEST_CASE("damaged bytes are no version, or one that is whole in itself") {
   }
 }
 
+TEST_CASE("a text with a name is no version") {
+  Versioned state;
+  state.replaced = {1, 1};
+  state.parts.push_back({state.replaced, Part::Kind::kField, "name", "value"});
+  std::string bytes = bytes_of(state);
+  REQUIRE(Versioned::decode(bytes) == state);
+  bytes.at(2 + 2 * sizeof(Stamp)) = static_cast<char>(Part::Kind::kText);
+  CHECK_FALSE(Versioned::decode(bytes));
+}
+
 TEST_CASE("an add outlives a concurrent removal, and a removed count does not come back with an increment") {
   Versioned east;
   east.add({{1, 1}, Part::Kind::kMember, "m"});
