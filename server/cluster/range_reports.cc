@@ -47,8 +47,9 @@ void RangeReports::tick(Instant now) {
   }
   if (!all && frame.ranges.empty()) return;
   const std::string bytes = frame.encode();
-  for (const auto& [id, record] : state.directory.nodes()) {
-    if (id != state.identity.node && node_.peer(id).reachable) node_.send(id, bytes);
+  // Not by the directory: a node that joins reaches its peers before it has their rows.
+  for (const auto& [id, report] : state.liveness) {
+    if (report.liveness.reachable) node_.send(id, bytes);
   }
   take(state.identity.node, std::move(frame));
 }

@@ -113,6 +113,7 @@ class NodeHarness {
   }
 
   std::set<std::pair<std::string, std::string>> cut;  // addresses: what the first one sends to the second one is lost
+  std::string only_heartbeats_to;                     // an address: all other frames to it are lost
   bool background_hangs = false;                      // flushes, fetches and whatever else runs there make no progress
 
   int events_a_turn = 1;
@@ -155,6 +156,7 @@ inline void HarnessTransport::send(NodeId to, server::Channel channel, std::stri
   const server::Identity& identity = self->second.node->identity();
   const server::PeerIdentity from{identity.node, identity.incarnation};
   if (nodes_.cut.contains({address_, address->second})) return;
+  if (channel != server::Channel::kLink && address->second == nodes_.only_heartbeats_to) return;
   nodes_.machine.loop.post(
       [&nodes = nodes_, to, target = address->second, from, channel, frame = std::move(frame)]() mutable {
         const auto there = nodes.nodes.find(target);

@@ -72,6 +72,19 @@ TEST_CASE("after one node was bootstrapped and two have joined, no node claims t
   }
 }
 
+TEST_CASE("a node that meets its peers before it has the directory is given copies as soon as it has") {
+  UnwellNodes c;
+  NodeOptions options = test::NodeHarness::options("n4");
+  options.join = {"n1:7379"};
+  const test::HarnessNode& fourth = c.h.start(options);
+  c.h.only_heartbeats_to = options.addresses.peer;
+  c.wait([&] { return fourth.node->identity().node.value != 0; }, "its number");
+  c.h.run_for(kSecond);
+  REQUIRE(fourth.node->directory().nodes().empty());
+  c.h.only_heartbeats_to.clear();
+  CHECK(c.h.run_until([&] { return fourth.node->replicas().size() > 1; }, 5 * kSecond));
+}
+
 // What the last write has put into the log gets durable with the flush's records, before the turn that has put it there
 // ends.
 TEST_CASE("a write that a flush syncs along with its own records is acknowledged like any other") {
