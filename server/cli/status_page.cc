@@ -67,7 +67,8 @@ std::string node_lines(const ClusterAnswers& answers) {
   for (const json& node : answers.nodes) {
     const auto id = node.at("id").get<uint64_t>();
     const NodeWork& own = work[id];
-    std::string state = node.at("state") == "reachable" ? "up" : "no answer";
+    std::string state = node.value("membership", "up");  // the first version names none
+    if (node.at("state") != "reachable") state = state == "up" ? "no answer" : state + ", no answer";
     if (node.at("disk_full").get<bool>()) state += ", disk full";
     rows.push_back({std::to_string(id), state, known ? std::to_string(own.leads) : "-",
                     known ? std::to_string(own.copies) : "-",

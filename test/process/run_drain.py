@@ -7,19 +7,22 @@ PYTHONPATH may name a newer one."""
 import contextlib
 import json
 import os
+import re
 import select
 import socket
 import socketserver
 import subprocess
 import threading
 
-from cluster import Cluster, Runner, expect, metrics, wait_for
+from cluster import BINARY, Cluster, Runner, expect, wait_for
 from operations import get, id_of, order, wait_whole
 from run_client_libraries import CLIENTS, line_of, node_modules
+from run_clients import run
 
 LIBRARIES = {"redis-py": ["/usr/bin/python3", os.path.join(CLIENTS, "redis_py_client.py")],
              "ioredis": ["node", os.path.join(CLIENTS, "node_client.js"), "ioredis"],
              "node-redis": ["node", os.path.join(CLIENTS, "node_client.js"), "redis"]}
+COUNTERS = {"redis-py": "py-count-0", "ioredis": "ioredis-count-0", "node-redis": "redis-count-0"}  # each holds its client's writes
 
 
 def redis_py_major():
@@ -49,20 +52,23 @@ def start_proxy(ports):
     return proxy.server_address[1]
 
 
-def wait_for_commands(cluster):
-    def commands():
-        return sum(metrics(node.admin)["cairn_resp_commands_total"] for node in cluster.nodes if node.running())
-    goal = commands() + 500
-    wait_for(lambda: commands() > goal, "commands")
+def wait_for_writes(node, libraries):
+    """Until each client has written all its 32 keys twice. A cluster client learns new leaders only from its own commands."""
+    with node.client_connection() as client:
+        def counts():
+            return [int(client("GET", COUNTERS[name]) or 0) for name in libraries]
+        before = counts()
+        wait_for(lambda: all(now >= then + 96 for now, then in zip(counts(), before)), "writes of every client")
 
 
-def restart(cluster, node):
-    number = id_of(node)
+def restart(cluster, node, libraries):
+    number, other = id_of(node), next(other for other in cluster.nodes if other is not node)
     order(cluster, "/v1/nodes/%d/drain" % number)
     wait_for(lambda: not get(cluster, "/v1/ranges?leader=%d" % number), "a node that leads nothing")
-    wait_for_commands(cluster)
+    wait_for(lambda: re.search(r"^%d +drained " % number, run(BINARY, "status", "--config", other.file)[1], re.M), "the status")
+    wait_for_writes(other, libraries)
     expect(node.terminate()[0] == 0, "the exit code")
-    wait_for_commands(cluster)
+    wait_for_writes(other, libraries)
     node.start().wait_ready()
     order(cluster, "/v1/nodes/%d/resume" % number)
     wait_whole(cluster)
@@ -80,7 +86,7 @@ def rolling_restart(workspace, mode, rounds):
         for client in clients.values():
             line_of(client, "ready")
         for node in rounds * cluster.nodes:
-            restart(cluster, node)
+            restart(cluster, node, clients)
         failed = 0
         for name, client in clients.items():
             client.stdin.close()
