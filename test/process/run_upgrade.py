@@ -28,12 +28,27 @@ def upgrade(workspace):
     load = Load(cluster.ports(), rate=3000)
     load.start()
 
-    def replace(node, binary):
+    def errors_since(what):
+        """Error replies since the last call. Commands whose connection ended without a reply are printed only."""
         writes = load.writes
         wait_for(lambda: load.writes > writes + 1000, "load")
+        expect(load.quiesce(), "commands without an answer")
+        errors = load.indeterminate + load.refused
+        print("  %s: %d INDETERMINATE, %d refused, %d without a reply" % (what, load.indeterminate, load.refused, load.given_up))
+        load.indeterminate = load.refused = load.given_up = 0
+        load.resume()
+        wait_for(lambda: load.writes > writes + 1500, "load")
+        return errors
+
+    def replace(node, binary):
+        expect(errors_since("a node has started") == 0, "errors while no node stopped")
         load.down.add(node.client)
+        released = node.binary == RELEASED
         node.terminate()
-        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [], binary)
+        errors = errors_since("the released build has stopped" if released else "this build has stopped")
+        expect(errors == 0 or released, "errors when this build stopped")
+        node.binary = binary
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [])
         cluster.wait_ready()
         load.down.discard(node.client)
 
@@ -50,6 +65,7 @@ def upgrade(workspace):
     order(cluster, "/v1/ranges/1/split")
     order(cluster, "/v1/ranges/2/merge")
     wait_whole(cluster)
+    expect(errors_since("level 5, a join, a split and a merge") == 0, "errors after the last stop")
     check_history(load, cluster)
     load.stop()
 
