@@ -104,7 +104,7 @@ def beside(workspace):
             expect(client("GET", "who") == b"production", "what the copy holds")
             expect(client("SET", "who", "copy") == b"OK", "a write to the copy")
         own = ["127.0.0.1:%d" % port for copy in copies for port in (copy.client, copy.peer)]
-        expect(sorted(addresses(copies[0])) == sorted(own), "the addresses of the copy: %s" % addresses(copies[0]))
+        wait_for(lambda: all(sorted(addresses(copy)) == sorted(own) for copy in copies), "the copy's own addresses in group 0")
         for node in production.nodes:
             expect(addresses(node) == known and http_request(node.admin, "GET", "/readyz")[0] == 200, "production beside the copy")
         stop(copies)
