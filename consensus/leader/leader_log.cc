@@ -280,7 +280,12 @@ void LeaderLog::on_liveness(NodeId node) {
 
 void LeaderLog::on_received(NodeId from, const Message& message) {
   if (from == self_ || from.value == 0) return;
-  if (promise_.node == from && own_term(message) > promise_.term) promise_ = {};  // it does not lead that term any more
+  if (promise_.node == from && own_term(message) > promise_.term) {  // it does not lead that term any more
+    promise_ = {};
+    // A pre-vote raises no term here. Its sender would go on as our leader, and nobody else would get our vote.
+    const auto* follower = std::get_if<Follower>(&role_);
+    if (follower != nullptr && follower->leader == from && !follower->lost) leader_lost();
+  }
   if (const auto* m = std::get_if<AppendRequest>(&message)) return on_append_request(from, *m);
   if (const auto* m = std::get_if<AppendReply>(&message)) return on_append_reply(from, *m, false);
   if (const auto* m = std::get_if<VoteRequest>(&message); m != nullptr && m->pre) return on_pre_vote(from, *m);

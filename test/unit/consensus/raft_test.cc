@@ -67,6 +67,29 @@ AppendReply refusal() {
 
 }  // namespace
 
+TEST_CASE("a follower whose leader asks for pre-votes of a later term is free to elect another node") {
+  Links links;
+  for (const uint64_t id : {2, 3})
+    links.peers[{id}] = {.incarnation = {1}, .granted = {1}, .held = {}, .reachable = true};
+  SeededRandom random(1);
+  RecoveredState state;
+  state.start_configuration = voters(3);
+  const auto core = make(std::move(state), links, random);
+  Output out;
+  AppendRequest append;
+  append.term = {1};
+  core->step(kSecond, Received{{2}, append}, out);
+  const auto refuses = [&](NodeId asking) {
+    out.clear();
+    core->step(kSecond, Received{asking, VoteRequest{{3}, {}, {}, {1}, true, false}}, out);
+    return std::ranges::any_of(out.events, [](const Event& event) { return event.kind == Event::Kind::kVoteRefused; });
+  };
+  REQUIRE(refuses({3}));
+  REQUIRE_FALSE(refuses({2}));
+  CHECK_FALSE(refuses({3}));
+  CHECK(core->next_deadline() != kNever);
+}
+
 TEST_CASE("a recovered replica hands out what is committed and not applied, at once") {
   Links links;
   SeededRandom random(1);
