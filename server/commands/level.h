@@ -9,6 +9,7 @@ inline constexpr uint32_t kFirstLevel = 2;        // of builds that name no leve
 inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, streams; scripts and messages
 inline constexpr uint32_t kOrdersLevel = 4;       // ranges move, split and merge; nodes leave
 inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, durability, consistency
-inline constexpr uint32_t kBuildLevel = kProtocolsLevel;
+inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a convergent value; a range's time can go back
+inline constexpr uint32_t kBuildLevel = kCrossingsLevel;
 
 }  // namespace cairn::server

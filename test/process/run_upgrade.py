@@ -18,7 +18,7 @@ def ask(node, *argv):
 
 def has_level(node):
     with open(os.path.join(node.directory, "data", "IDENTITY")) as identity:
-        return "level 5\n" in identity.read()
+        return "level 6\n" in identity.read()
 
 
 def upgrade(workspace):
@@ -57,20 +57,20 @@ def upgrade(workspace):
         reply = ask(first, "LPUSH", "list", "a")
         expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
     replace(second, BINARY)
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 5 on all nodes")
-    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 5")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 6 on all nodes")
+    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 6")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
     join(cluster)
     wait_for(lambda: all(node["ranges_held"] == 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
     order(cluster, "/v1/ranges/1/split")
     order(cluster, "/v1/ranges/2/merge")
     wait_whole(cluster)
-    expect(errors_since("level 5, a join, a split and a merge") == 0, "errors after the last stop")
+    expect(errors_since("level 6, a join, a split and a merge") == 0, "errors after the last stop")
     check_history(load, cluster)
     load.stop()
 
     third.terminate()
-    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 5")
+    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 6")
     third.start(binary=BINARY).wait_ready()
     late = Node(workspace.sub("late"), free_base(), 5, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
     expect(late.process.wait(20) != 0 and "newer version" in late.tail(), "the released build joins: " + late.tail())
@@ -79,7 +79,7 @@ def upgrade(workspace):
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 5 on all nodes")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 6 on all nodes")
 
 
 def main():
