@@ -149,6 +149,8 @@ class RowView {
   uint32_t level = kBuildLevel;                      // of the cluster; kept where the range has databases
   RowSteps* steps = nullptr;                         // in a convergent range
 
+  uint64_t first_page_rows = ~uint64_t{0};  // see ReplicaOptions
+
   const Audience* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                 // see notify()
   Notices notices;                     // of this evaluation; they leave when its reply may

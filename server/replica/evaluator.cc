@@ -57,6 +57,7 @@ void Evaluator::begin(EvaluationState* state) {
   scripts_began_.reset();
   notices.clear();
   events = audience->events();
+  first_page_rows = options_.first_page_rows;
   if (state == nullptr) return;
   seed_ = state->seed;
   for (LongString& text : state->chunked) text.used = false;

@@ -12,7 +12,6 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kPrefetchAhead = 6;        // rows
-constexpr uint64_t kScanStepsMax = 20'000;  // of a page on the loop: some milliseconds
 constexpr uint64_t kSortedOnLoop = 40'000;  // rows: 10 ms
 // Of what scans pass in vain.
 constexpr uint64_t kPassedLook = 1 << 14;  // rows, between two looks at whether it is enough
@@ -260,7 +259,7 @@ bool TabletImpl::scan(std::string_view prefix, std::string_view start_after,
 }
 
 bool TabletImpl::scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) {
-  return scan(page, kScanStepsMax, visit);
+  return scan(page, store_.options().scan_steps_max, visit);
 }
 
 bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,

@@ -1,4 +1,5 @@
 // cairn-sim and cairn-sim-zoo: lives of clusters under seeds.
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -6,9 +7,11 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <optional>
 #include <string>
 
 #include "base/plant.h"
+#include "test/sim/crossing/crossing.h"
 #include "test/sim/life.h"
 #include "test/sim/plants.h"
 
@@ -21,6 +24,7 @@ struct Arguments {
   unsigned jobs = 1;
   double budget_s = 0;  // 0 = none
   bool trace_hash = false;
+  bool each_pair = false;
   std::string plant;
   sim::LifeOptions life;
 };
@@ -28,7 +32,7 @@ struct Arguments {
 int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
-               "multipaxos|zab|durability|quorum|sites] "
+               "multipaxos|zab|durability|quorum|sites|crossing] [--pairs] "
                "[--trace-hash] "
                "[--verbose]%s\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "");
@@ -41,6 +45,8 @@ bool parse(int argc, char** argv, Arguments& a) {
     const char* value = i + 1 < argc ? argv[i + 1] : nullptr;
     if (arg == "--trace-hash") {
       a.trace_hash = true;
+    } else if (arg == "--pairs") {
+      a.each_pair = true;
     } else if (arg == "--verbose") {
       a.life.verbose = true;
     } else if (value == nullptr) {
@@ -89,9 +95,11 @@ void print_violation(const char* name, const sim::LifeReport& report, const Argu
 
 // Of a life that has reported its violations. Sanitizers end a process with 1 or 66.
 constexpr int kViolationExit = 10;
+// Ends a loop that spins without a look at its clock.
+constexpr rlimit kSecondsOfLife{120, 120};
 
 // One worker process: its share of the seeds, results as lines on `out`.
-void work(const char* name, const Arguments& a, unsigned worker, double deadline, FILE* out) {
+void work(const char* name, const Arguments& a, unsigned worker, double deadline, FILE* out, sim::crossing::Coverage* crossing) {
   for (uint64_t seed = a.first + worker; seed <= a.last; seed += a.jobs) {
     if (deadline > 0 && now_s() > deadline) break;
     // A process of its own: an assertion that fails costs this seed only, and the memory of a life goes with it.
@@ -111,7 +119,9 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
       if (!a.plant.empty() && status != 0) break;
       continue;
     }
-    const sim::LifeReport report = sim::run_life(seed, a.life);
+    setrlimit(RLIMIT_CPU, &kSecondsOfLife);
+    const sim::LifeReport report =
+        crossing != nullptr ? sim::crossing::run_life(seed, a.life.verbose, *crossing) : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);
     if (a.trace_hash) {
       std::fprintf(out, "hash seed=%llu hash=%016llx\n", static_cast<unsigned long long>(seed),
@@ -125,6 +135,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
       std::fprintf(out, "fault %llu %s\n", static_cast<unsigned long long>(count), kind.c_str());
     }
     std::fflush(out);
+    std::fflush(stdout);
     _exit(report.violations.empty() ? 0 : kViolationExit);
   }
 }
@@ -142,6 +153,8 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "no planted bug of that name; see --plant list\n");
     return 2;
   }
+  std::optional<sim::crossing::Coverage> coverage;
+  if (a.life.mode == "crossing") coverage.emplace(sim::crossing::space());
   const double started = now_s();
   const double deadline = a.budget_s > 0 ? started + a.budget_s : 0;
   // All workers write to one pipe, a whole line at a time. With a pipe each, those that are read later would stand
@@ -156,7 +169,7 @@ int main(int argc, char** argv) {
       close(ends[0]);
       FILE* out = fdopen(ends[1], "w");
       std::setvbuf(out, nullptr, _IOLBF, 0);
-      work(argv[0], a, w, deadline, out);
+      work(argv[0], a, w, deadline, out, coverage ? &*coverage : nullptr);
       std::fclose(out);
       _exit(0);
     }
@@ -206,6 +219,11 @@ int main(int argc, char** argv) {
         std::printf("violation: fault kind '%s' never fired\n", kind.c_str());
       }
     }
+  }
+  const bool covers = a.plant.empty() && totals.seeds >= sim::crossing::kLivesToCoverAll;
+  if (coverage && (covers || a.each_pair) && coverage->print(stdout, a.each_pair) != 0 && covers) {
+    ++totals.violations;
+    std::printf("violation: some pairs of values have not met\n");
   }
   const double minutes = (now_s() - started) / 60;
   std::printf("seeds=%llu violations=%llu seeds_per_min=%.0f\n", static_cast<unsigned long long>(totals.seeds),

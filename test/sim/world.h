@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/executor.h"
@@ -44,12 +45,15 @@ class World {
     events_.pop();
     now_ = event.at;
     ++ran_;
+    steps_ = 0;
     Task task = std::exchange(tasks_[event.place], nullptr);
     free_places_.push_back(event.place);
     task();
     return true;
   }
   uint64_t events() const { return ran_; }
+  // Time stands still within an event, so a loop that spins would hang the simulator. Looks at a clock count its steps.
+  void count_step() { CAIRN_ASSERT_MSG(++steps_ < kStepsOfTurnMax, "one turn of a loop does not end"); }
   // Destroys what was to happen, as long as what it refers to is there.
   void forget_events() {
     events_ = {};
@@ -79,7 +83,9 @@ class World {
       return at != other.at ? at > other.at : order > other.order;
     }
   };
+  static constexpr uint64_t kStepsOfTurnMax = 200'000;
   Instant now_ = kSecond;
+  uint64_t steps_ = 0;
   uint64_t next_ = 0;
   uint64_t ran_ = 0;
   uint64_t hash_ = 0;
@@ -93,6 +99,7 @@ class SimClock final : public Clock {
  public:
   explicit SimClock(World& world) : world_(world) {}
   Instant now() const override {
+    world_.count_step();
     const uint64_t elapsed = world_.now() - since_;
     return base_ + elapsed + static_cast<uint64_t>(static_cast<int64_t>(elapsed) / 1'000'000 * drift_ppm_);
   }

@@ -94,7 +94,7 @@ bool Collection::scan_pages(const Interval& names, const Scan& how, const Visit&
   page.start_after = row_key(page.reverse ? names.to : names.from);
   page.start_included = !page.reverse;
   page.bound = row_key(page.reverse ? names.from : names.to);
-  page.rows_max = std::clamp<uint64_t>(how.expected, 1, kPageBoundMax);
+  page.rows_max = std::clamp<uint64_t>(how.expected, 1, std::min(call_.ctx.rows.first_page_rows, kPageBoundMax));
   page.bytes_max = kFirstPageBytes;
   if (!how.values) page.value_bytes_max = 0;
   bool more = true;

@@ -1,0 +1,112 @@
+// The dimensions of the crossing test, one drawn value of each, and the record of which pairs of values have met.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <cstdio>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/random.h"
+
+namespace cairn::sim::crossing {
+
+// A life draws the dimensions before kMeanwhile, and each of its trials draws those before kCommand.
+enum Dimension : uint8_t {
+  kPlace,
+  kProtocol,
+  kSharding,
+  kDurability,
+  kSize,
+  kMeanwhile,
+  kLevel,
+  kForm,
+  kDoor,
+  kListener,
+  kRows,
+  kEnding,
+  kCommand,
+  kDimensions
+};
+
+struct Value {
+  std::string_view name;
+  uint32_t weight = 1;
+};
+struct Axis {
+  std::string_view name;
+  std::vector<Value> values;
+};
+// No value of `first` meets one of `second`. A list has names with '|' between them; a leading '!' means all others.
+struct Exclusion {
+  Dimension one;
+  std::string_view first;
+  Dimension other;
+  std::string_view second;
+  std::string_view reason;
+};
+
+class Space {
+ public:
+  Space(std::array<Axis, kDimensions> axes, const std::vector<Exclusion>& exclusions);
+
+  const Axis& axis(Dimension dimension) const { return axes_.at(dimension); }
+  size_t index(Dimension dimension, std::string_view name) const;  // an unknown name ends the process
+  size_t values() const { return starts_.back(); }
+  size_t pair(Dimension one, size_t a, Dimension other, size_t b) const;  // below values() * values()
+  // Why they never meet, also where that follows from a third dimension. Empty: they can.
+  std::string_view refusal(Dimension one, size_t a, Dimension other, size_t b) const {
+    return refusals_[pair(one, a, other, b)];
+  }
+
+ private:
+  std::vector<size_t> listed(Dimension dimension, std::string_view list) const;
+  void exclude_through(Dimension third);
+
+  std::array<Axis, kDimensions> axes_;
+  std::array<size_t, kDimensions + 1> starts_{};
+  std::vector<std::string_view> refusals_;
+};
+
+class Choices {
+ public:
+  explicit Choices(const Space& space) : space_(&space) {}
+
+  // Draws the dimensions from `first` up to, but without, `end`. Each value fits those before it.
+  void draw(Dimension first, Dimension end, Random& random);
+  void set(Dimension dimension, std::string_view name) { chosen_.at(dimension) = space_->index(dimension, name); }
+  size_t index(Dimension dimension) const { return chosen_.at(dimension); }
+  std::string_view name(Dimension dimension) const { return space_->axis(dimension).values[index(dimension)].name; }
+  bool is(Dimension dimension, std::string_view name) const { return index(dimension) == space_->index(dimension, name); }
+  std::string text() const;
+
+ private:
+  const Space* space_;
+  std::array<size_t, kDimensions> chosen_{};
+};
+
+// Processes that are forked after it was made share it.
+class Coverage {
+ public:
+  explicit Coverage(const Space& space);
+  Coverage(const Coverage&) = delete;
+  Coverage& operator=(const Coverage&) = delete;
+  ~Coverage();
+
+  void note(const Choices& choices);
+  // Prints a line for each two dimensions, or with `each_pair` for each two values. Returns how many pairs have
+  // neither run nor are refused.
+  size_t print(FILE* out, bool each_pair) const;
+
+ private:
+  struct Tally {
+    size_t ran = 0, refused = 0, missing = 0;
+  };
+  Tally tally(Dimension one, Dimension other, FILE* each_pair, std::string& example) const;
+
+  const Space& space_;
+  uint8_t* ran_;
+};
+
+}  // namespace cairn::sim::crossing

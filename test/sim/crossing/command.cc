@@ -1,0 +1,147 @@
+#include "test/sim/crossing/command.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "base/assert.h"
+#include "server/commands/command_info.h"
+#include "server/commands/keys.h"
+#include "server/resp/reply_parser.h"
+
+namespace cairn::sim::crossing {
+namespace {
+constexpr size_t kShownBytes = 40, kShownItems = 12;
+// The two clusters run a command at different times. Drawn expiries lie further apart than this.
+constexpr int64_t kTimesDiffer = 60'000;
+
+enum class Likeness : uint8_t {
+  kEqual,
+  kInAnyOrder,
+  kButForTimes,
+  kInShape,  // the same type and length
+  kAny,
+};
+struct KnownLikeness {
+  std::string_view name;
+  Likeness likeness;
+};
+// The tips of the command table decide for all others.
+constexpr auto kLikenesses = std::to_array<KnownLikeness>({
+    {"XADD", Likeness::kEqual},  // the drawn ids and idle times leave nothing to the clock
+    {"XTRIM", Likeness::kEqual},
+    {"XCLAIM", Likeness::kEqual},
+    {"XAUTOCLAIM", Likeness::kEqual},
+    {"XPENDING", Likeness::kButForTimes},
+    {"XINFO", Likeness::kButForTimes},
+    {"CAIRN.RANGE", Likeness::kAny},  // the plain cluster has no such keyspace
+    {"CAIRN.SIBLINGS", Likeness::kAny},
+    {"CAIRN.RESOLVE", Likeness::kAny},
+    {"CLUSTERSCAN", Likeness::kAny},
+});
+
+Likeness likeness_of(const server::CommandSpec& spec, const server::SubcommandSpec* subcommand) {
+  const auto* const known = std::ranges::find(kLikenesses, spec.name, &KnownLikeness::name);
+  if (known != kLikenesses.end()) return known->likeness;
+  if (spec.name.ends_with("TTL") || spec.name.ends_with("EXPIRETIME")) return Likeness::kButForTimes;
+  const std::string_view tips = subcommand != nullptr ? subcommand->tips : spec.tips;
+  if (tips.contains("nondeterministic_output_order")) return Likeness::kInAnyOrder;
+  return tips.contains("nondeterministic_output") ? Likeness::kInShape : Likeness::kEqual;
+}
+
+bool alike(const Reply& a, const Reply& b, Likeness likeness) {
+  if (a.type != b.type || a.items.size() != b.items.size()) return false;
+  if (likeness == Likeness::kInShape && !a.error()) return true;
+  if (likeness == Likeness::kInAnyOrder && !a.items.empty()) {
+    const auto sorted = [](const Reply& reply) {
+      std::vector<std::pair<std::string, std::string>> all;
+      const size_t step = reply.type == '%' ? 2 : 1;
+      for (size_t i = 0; i < reply.items.size(); i += step)
+        all.emplace_back(reply.items[i].text, reply.items[i + step - 1].text);
+      std::ranges::sort(all);
+      return all;
+    };
+    return sorted(a) == sorted(b);
+  }
+  const bool near =
+      likeness == Likeness::kButForTimes && std::min(a.number, b.number) >= 0 && std::abs(a.number - b.number) <= kTimesDiffer;
+  return (a.number == b.number || near) && a.text == b.text &&
+         std::ranges::equal(a.items, b.items, [&](const Reply& x, const Reply& y) { return alike(x, y, likeness); });
+}
+
+std::string shown(std::string_view text, size_t most) {
+  std::string out(text.substr(0, most));
+  std::ranges::replace_if(
+      out, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return text.size() > most ? fmt::format("{}...({})", out, text.size()) : out;
+}
+}  // namespace
+
+std::string to_text(const Words& words) {
+  std::string out;
+  for (size_t i = 0; i < std::min(words.size(), 3 * kShownItems); ++i)
+    out += (i == 0 ? "" : " ") + shown(words[i], kShownBytes);
+  return words.size() > 3 * kShownItems ? fmt::format("{} ...({} words)", out, words.size()) : out;
+}
+
+Reply Reply::read(std::string_view& bytes) {
+  server::ReplyHead head;
+  CAIRN_ASSERT(server::read_reply_head(bytes, head) == server::ReplyState::kComplete);
+  bytes.remove_prefix(head.bytes);
+  if (head.type == '_' || (head.type != ':' && head.number < 0)) return {'_'};
+  Reply reply{head.type, head.type == ':' ? head.number : 0, std::string(head.type == ':' ? "" : head.text)};
+  for (uint64_t i = 0; i < head.children; ++i) reply.items.push_back(read(bytes));
+  return reply;
+}
+
+std::string to_text(const Reply& reply) {
+  if (reply.type == Reply::kLost) return "(the connection broke)";
+  if (reply.nil()) return "nil";
+  if (reply.type == ':') return std::to_string(reply.number);
+  if (reply.error()) return "-" + shown(reply.text, 4 * kShownBytes);
+  if (!std::string_view("*%~>").contains(reply.type)) return '"' + shown(reply.text, kShownBytes) + '"';
+  std::string out = "[";
+  for (size_t i = 0; i < std::min(reply.items.size(), kShownItems); ++i)
+    out += (i == 0 ? "" : " ") + to_text(reply.items[i]);
+  return out + (reply.items.size() > kShownItems ? fmt::format(" ...({})]", reply.items.size()) : "]");
+}
+
+Command::Command(Words words) : words_(std::move(words)), spec_(server::find_command(words_.front())) {
+  CAIRN_ASSERT(spec_ != nullptr);
+  if (server::has_subcommands(*spec_) && words_.size() > 1) subcommand_ = server::find_subcommand(spec_->name, words_[1]);
+}
+
+Words Command::keys() const {
+  Words keys;
+  if (spec_->place == server::CommandPlace::kHome) return keys;
+  const std::vector<std::string_view> argv(words_.begin(), words_.end());
+  server::for_each_key(subcommand_ != nullptr ? server::key_positions(*subcommand_) : server::key_positions(*spec_), argv,
+                       [&](std::string_view key) { keys.emplace_back(key); });
+  return keys;
+}
+
+bool Command::writes() const {
+  const bool script = spec_->place == server::CommandPlace::kScript && (spec_->flags & server::kReadOnly) == 0;
+  return script || ((subcommand_ != nullptr ? subcommand_->flags : spec_->flags) & server::kWrite) != 0;
+}
+
+bool Command::of_node() const {
+  return spec_->place == server::CommandPlace::kConnection && (spec_->flags & server::kWrite) == 0;
+}
+
+bool Command::on_all_keys() const {
+  return spec_->place == server::CommandPlace::kEverywhere || spec_->place == server::CommandPlace::kWalk ||
+         (spec_->place == server::CommandPlace::kConnection && !of_node());
+}
+
+bool Command::has_random_effect() const {
+  return !of_node() && writes() && likeness_of(*spec_, subcommand_) == Likeness::kInShape;
+}
+
+bool Command::agree(const Reply& got, const Reply& plain) const {
+  const Likeness likeness = of_node() ? Likeness::kAny : likeness_of(*spec_, subcommand_);
+  return likeness == Likeness::kAny || alike(got, plain, likeness);
+}
+
+}  // namespace cairn::sim::crossing

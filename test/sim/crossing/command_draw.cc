@@ -1,0 +1,310 @@
+#include "test/sim/crossing/command_draw.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "base/assert.h"
+#include "server/commands/command_info.h"
+#include "server/commands/keys.h"
+#include "server/session/script_cache.h"
+
+namespace cairn::sim::crossing {
+
+const std::string kScript =
+    "local replies, at = {}, 2 for i = 1, tonumber(ARGV[1]) do end "
+    "while at <= #ARGV do local n = tonumber(ARGV[at]) "
+    "replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + n)) at = at + n + 1 end return replies";
+const std::string kLibrary =
+    "#!lua name=crossing\nlocal function run(KEYS, ARGV) " + kScript +
+    " end redis.register_function('run', run) "
+    "redis.register_function{function_name = 'look', callback = run, flags = {'no-writes'}}";
+const std::string kScriptSha = [] {
+  server::ScriptCache cache;
+  return std::string((*cache.load(kScript))->sha);
+}();
+
+namespace {
+using server::ArgumentDoc;
+using server::CommandSpec;
+
+constexpr uint64_t kWorldEpochSeconds = 1'700'000'000;
+constexpr std::string_view kMembers = "a|b|c|a|b|1|2|$long";
+constexpr std::string_view kIds = "1|2-0|3|4|5-0|0";
+constexpr std::string_view kBounds = "0|1|-1|2|(1|-inf|+inf|-|+|[a|(c";
+constexpr std::string_view kIdle = "0|0|1000000000000";
+
+// The first row that fits decides. `of` is a command, a family, or empty for all. `what` is the name, the token or the
+// type of an argument. Words that begin with '$' are made by expand().
+struct Vocable {
+  std::string_view of, what, choices;
+};
+constexpr auto kVocabulary = std::to_array<Vocable>({
+    {"", "numkeys", "$repetitions"},
+    {"", "numfields", "$repetitions"},
+    {"", "BLOCK", "1|15"},
+    {"WAIT", "timeout", "1|15"},
+    {"WAITAOF", "timeout", "1|15"},
+    {"CLIENT", "timeout", "1|5"},
+    {"", "timeout", "0.001|0.015"},
+    {"", "client-id", "999999"},
+    {"", "protover", "2|3"},
+    {"", "level", "DEFAULT|ALL|ONE"},
+    {"", "command", "PING"},
+    {"", "function-code", "$library"},
+    {"", "script", "return 1"},
+    {"", "seconds", "$seconds|$seconds|$seconds|$seconds|-1"},
+    {"", "milliseconds", "$milliseconds|$milliseconds|$milliseconds|$milliseconds|-1"},
+    {"", "ttl", "0|$milliseconds"},
+    {"XCLAIM", "unix-time-milliseconds", "1600000000000"},
+    {"", "unix-time-seconds", "$unix-seconds|$unix-seconds|$unix-seconds|1"},
+    {"", "unix-time-milliseconds", "$unix-milliseconds|$unix-milliseconds|$unix-milliseconds|1"},
+    {"", "serialized-value", "$payload"},
+    {"", "db", "$database"},
+    {"", "destination-db", "$database"},
+    {"SWAPDB", "integer", "$database"},
+    {"PUBLISH", "channel", kChannel},
+    {"SPUBLISH", "shardchannel", kChannel},
+    {"pubsub", "pattern", "silent*"},
+    {"SORT", "pattern", "#|nosort|$pattern|$field-pattern"},
+    {"SORT_RO", "pattern", "#|nosort|$pattern|$field-pattern"},
+    {"", "pattern", "*|*|a*|*1"},
+    {"", "cursor", "0"},
+    {"", "type", "string|hash|list"},
+    {"CAIRN.RANGE", "start", "-"},
+    {"CAIRN.RANGE", "end", "+"},
+    {"bitmap", "operation", "AND|OR|XOR|NOT"},
+    {"bitmap", "encoding", "u8|i5|u16"},
+    {"bitmap", "bit", "0|1"},
+    {"bitmap", "value", "0|1"},
+    {"bitmap", "offset", "0|3|70|900"},
+    {"string", "offset", "0|2|100"},
+    {"", "longitude", "13.36|15.08|14"},
+    {"", "latitude", "38.11|37.5|38"},
+    {"geo", "double", "1|200|100000"},
+    {"XADD", "id", "$id"},
+    {"XREAD", "id", "0|2|0-0"},
+    {"XREADGROUP", "id", ">|>|>|0"},
+    {"stream", "id", kIds},
+    {"stream", "last-id", "$last-id|1"},
+    {"stream", "max_deleted_entry_id", kIds},
+    {"stream", "start", "-|-|2|(1"},
+    {"stream", "end", "+|+|4"},
+    {"stream", "threshold", "0|1|2|5"},
+    {"stream", "min-idle-time", kIdle},
+    {"stream", "ms", "0"},
+    {"stream", "group", "g|g|g|h"},
+    {"stream", "groupname", "g|g|h"},
+    {"ZRANGE", "string", kBounds},
+    {"ZRANGESTORE", "string", kBounds},
+    {"", "member", kMembers},
+    {"sorted-set", "string", "-|+|[a|(c|[b"},
+    {"sorted-set", "double", "0|1|2.5|-inf|+inf|3"},
+    {"", "value", "1|20|-3|abc|2.5|$long|$longer"},
+    {"", "count", "1|2|3|10|200|0|-2"},
+    {"", "integer", "0|1|2|3|-1|-2|10"},
+    {"", "double", "1|2.5|-0.25"},
+    {"", "string", kMembers},
+});
+
+// Drawn arguments would close other connections, or leave the command without a reply.
+struct FixedArguments {
+  std::string_view container, name, first, second;
+};
+constexpr auto kFixed = std::to_array<FixedArguments>({{"CLIENT", "KILL", "ID", "999999"}, {"CLIENT", "REPLY", "ON", ""}});
+
+// How a key of each family gets its elements, and loses one.
+struct Family {
+  std::string_view group, key, add, remove;
+};
+constexpr auto kFamilies = std::to_array<Family>({
+    {"string", "string", "APPEND", ""},
+    {"bitmap", "string", "APPEND", ""},
+    {"hash", "hash", "HSET", "HDEL"},
+    {"list", "list", "RPUSH", "LREM"},
+    {"set", "set", "SADD", "SREM"},
+    {"sorted-set", "zset", "ZADD", "ZREM"},
+    {"geo", "geo", "GEOADD", "ZREM"},
+    {"hyperloglog", "hll", "PFADD", ""},
+    {"stream", "stream", "XADD", "XDEL"},
+});
+
+const Family* family_of(std::string_view group) {
+  const auto* const found = std::ranges::find(kFamilies, group, &Family::group);
+  return found != kFamilies.end() ? found : nullptr;
+}
+
+void add_element(const Family& family, uint64_t number, const std::string& name, Words& words) {
+  if (family.add == "ZADD") words.push_back(std::to_string(number % 5));
+  if (family.add == "GEOADD") words.insert(words.end(), {fmt::format("13.{}", number), fmt::format("38.{}", number)});
+  words.push_back(name);
+  if (family.add == "HSET") words.push_back(std::to_string(number));
+}
+}  // namespace
+
+std::string_view CommandDraw::pick(std::string_view choices) {
+  for (uint64_t left = random_.below(static_cast<uint64_t>(std::ranges::count(choices, '|')) + 1); left > 0; --left)
+    choices.remove_prefix(choices.find('|') + 1);
+  return choices.substr(0, choices.find('|'));
+}
+
+// No two expiries of a life are near each other, so that GT and LT do not depend on when they run.
+std::string CommandDraw::far_time(uint64_t unit, uint64_t base_seconds) {
+  return std::to_string((base_seconds + (++serial_ * 7919 % 100'003 + 1) * 100'000) * unit);
+}
+
+std::string CommandDraw::expand(std::string_view word) {
+  if (word == "$repetitions") return std::to_string(repetitions_);
+  if (word == "$long" || word == "$longer") return std::string(word == "$long" ? 70 : 700, 'x');
+  if (word == "$seconds" || word == "$milliseconds") return far_time(word == "$seconds" ? 1 : 1000, 0);
+  if (word.starts_with("$unix-")) return far_time(word == "$unix-seconds" ? 1 : 1000, kWorldEpochSeconds);
+  if (word == "$id" || word == "$last-id") return fmt::format("{}-{}", 1000 + ++serial_, word == "$id" ? "*" : "0");
+  if (word == "$pattern" || word == "$field-pattern") return key(word == "$pattern" ? "string*" : "hash*->a");
+  if (word == "$payload") return payloads_[random_.below(payloads_.size())];
+  if (word == "$database") return std::string(pick(setting_.databases));
+  if (word == "$library") return kLibrary;
+  CAIRN_ASSERT(!word.starts_with('$'));
+  return std::string(word);
+}
+
+std::string CommandDraw::key_for(std::string_view group) {
+  const Family* family = family_of(group);
+  if (family == nullptr || random_.chance(0.05)) family = &kFamilies.at(random_.below(kFamilies.size()));
+  return key(fmt::format("{}{}", family->key, random_.chance(0.7) ? 1 : 2));
+}
+
+std::string CommandDraw::value_of(const ArgumentDoc& argument) {
+  if (argument.type == "key") return only_key_.empty() ? key_for(spec_->group) : only_key_;
+  if (waits_ && (argument.name == "timeout" || argument.token == "BLOCK")) return "0";
+  if (waits_ && argument.name == "id") return spec_->name == "XREAD" ? "0" : ">";
+  if (repetitions_ > 3 && (argument.name == "member" || argument.name == "field" || argument.name == "element"))
+    return fmt::format("m{}", random_.below(2 * repetitions_));
+  for (const Vocable& row : kVocabulary) {
+    if ((row.of.empty() || row.of == spec_->name || row.of == spec_->group) &&
+        (row.what == argument.name || row.what == argument.token || row.what == argument.type))
+      return expand(pick(row.choices));
+  }
+  return "a";
+}
+
+void CommandDraw::add_once(const ArgumentDoc& argument, bool with_token, Words& words) {
+  if (with_token && !argument.token.empty()) words.emplace_back(argument.token);
+  if (argument.type == "oneof") {
+    // The clock would choose the id of "*".
+    const ArgumentDoc* inner = nullptr;
+    while (inner == nullptr || inner->token == "*") inner = &argument.arguments[random_.below(argument.arguments.size())];
+    add(*inner, words);
+  } else if (argument.type == "block") {
+    for (const ArgumentDoc& inner : argument.arguments) add(inner, words);
+  } else if (argument.type != "pure-token") {
+    words.push_back(value_of(argument));
+  }
+}
+
+void CommandDraw::add(const ArgumentDoc& argument, Words& words) {
+  if (argument.optional && !(waits_ && argument.token == "BLOCK") && random_.chance(0.6)) return;
+  for (uint64_t i = 0; i < (argument.multiple ? repetitions_ : 1); ++i)
+    add_once(argument, i == 0 || argument.multiple_token, words);
+}
+
+void CommandDraw::spoil(Words& words) {
+  const uint64_t how = random_.below(3);
+  if (how == 0 && words.size() > 1) return words.pop_back();
+  (how == 1 && words.size() > 1 ? words[random_.between(1, words.size() - 1)] : words.emplace_back()) = key("junk");
+}
+
+Command CommandDraw::draw(const CommandSpec& spec, const std::string& only_key) {
+  spec_ = &spec;
+  only_key_ = only_key;
+  Words words{std::string(spec.name)};
+  if (spec.place == server::CommandPlace::kScript) {
+    const bool reads = (spec.flags & server::kReadOnly) != 0;
+    const std::string program = spec.name.starts_with("FCALL") ? (reads ? "look" : "run")
+                                : spec.name.contains("SHA")    ? kScriptSha
+                                                               : kScript;
+    const std::string used = only_key.empty() ? key_for("string") : only_key;
+    words.insert(words.end(), {program, "1", used, "0", "2", std::string(pick("GET|INCR|STRLEN")), used});
+    return Command(std::move(words));
+  }
+  std::string_view grammar = spec.arguments;
+  if (server::has_subcommands(spec)) {
+    const auto all = std::ranges::equal_range(server::subcommand_table(), spec.name, {}, &server::SubcommandSpec::container);
+    const server::SubcommandSpec& subcommand = all[static_cast<ptrdiff_t>(random_.below(all.size()))];
+    words.emplace_back(subcommand.name);
+    grammar = subcommand.arguments;
+    for (const FixedArguments& fixed : kFixed) {
+      if (fixed.container != spec.name || fixed.name != subcommand.name) continue;
+      words.emplace_back(fixed.first);
+      if (!fixed.second.empty()) words.emplace_back(fixed.second);
+      return Command(std::move(words));
+    }
+  }
+  const bool of_node = Command(words).of_node();
+  const bool one_key = spec.first_key == spec.last_key && (spec.flags & server::kMovableKeys) == 0;
+  repetitions_ = of_node || waits_ ? 1 : one_key && random_.chance(0.08) ? random_.between(20, 150) : random_.between(1, 3);
+  const auto [parsed, is_new] = grammars_.try_emplace(grammar);
+  if (is_new) parsed->second = server::parse_arguments(grammar);
+  for (const ArgumentDoc& argument : parsed->second) add(argument, words);
+  if (!of_node && !waits_ && random_.chance(0.06)) spoil(words);
+  return Command(std::move(words));
+}
+
+Command CommandDraw::waiter(const CommandSpec& spec, const std::string& key) {
+  waits_ = true;
+  Command command = draw(spec, key);
+  waits_ = false;
+  return command;
+}
+
+Command CommandDraw::with_stranger(const Commands& beside) {
+  const std::string stranger(kStranger);
+  std::string own = key("string1");
+  for (const Command& command : beside) {
+    if (const Words keys = command.keys(); !keys.empty() && keys.front().starts_with(setting_.key_prefix)) own = keys.front();
+  }
+  const std::string pattern = stranger.substr(0, stranger.size() - 1) + "*";  // kMembers has the last letter
+  const std::array<Words, 7> all{{{"SET", stranger, expand(pick("1|$long"))},
+                                  {"APPEND", stranger, "z"},
+                                  {"GET", stranger},
+                                  {"MGET", own, stranger},
+                                  {"DEL", stranger, own},
+                                  {"COPY", stranger, own, "REPLACE"},
+                                  {"SORT", key("list1"), "ALPHA", "GET", pattern}}};
+  return Command(all.at(random_.below(all.size())));
+}
+
+Commands CommandDraw::fill(std::string_view group, const std::string& key, bool holes) {
+  const Family* family = family_of(group);
+  for (const Family& other : kFamilies) {
+    if (family == nullptr && key.substr(setting_.key_prefix.size()).starts_with(other.key)) family = &other;
+  }
+  Commands commands{Command({"DEL", key})};
+  if (family == nullptr || family->add == "APPEND") {
+    commands.emplace_back(Words{"SET", key, expand(pick("5|abc|$long|$longer"))});
+    return commands;
+  }
+  const bool stream = family->add == "XADD";
+  const uint64_t count = holes || random_.chance(0.15) ? random_.between(30, stream ? 50 : 140) : random_.between(1, 7);
+  const std::array<std::string, 6> first{"a", "b", "1", "c", "2", random_.chance(0.5) ? expand("$long") : "3"};
+  Words add{std::string(family->add), key}, remove{std::string(family->remove), key};
+  for (uint64_t i = 0; i < count; ++i) {
+    const bool hole = holes && i > 1 && i + 1 < count;
+    const std::string name = hole && family->remove == "LREM" ? "hole" : i < first.size() ? first.at(i) : fmt::format("m{}", i);
+    if (stream) commands.emplace_back(Words{"XADD", key, std::to_string(i + 1), "field", name});
+    add_element(*family, i, name, add);
+    if (hole) remove.push_back(stream ? std::to_string(i + 1) : name);
+  }
+  if (stream) {
+    commands.emplace_back(Words{"XGROUP", "CREATE", key, "g", "0"});
+    commands.emplace_back(Words{"XREADGROUP", "GROUP", "g", "a", "COUNT", "3", "STREAMS", key, ">"});
+  } else {
+    commands.emplace_back(std::move(add));
+  }
+  if (family->remove == "LREM") remove = {"LREM", key, "0", "hole"};
+  if (holes && !family->remove.empty()) commands.emplace_back(std::move(remove));
+  if (random_.chance(0.2)) commands.emplace_back(Words{"EXPIRE", key, expand("$seconds")});
+  return commands;
+}
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,67 @@
+// Draws commands from the grammar that the command table has for COMMAND DOCS. A new command needs no line here, unless
+// its arguments have names whose values must be of a certain form.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/random.h"
+#include "server/commands/argument_docs.h"
+#include "test/sim/crossing/command.h"
+
+namespace cairn::sim::crossing {
+
+// Every script and function of the test is this one. Its arguments are commands, each behind the number of its words.
+extern const std::string kScript;
+extern const std::string kLibrary;  // has it as the functions `run` and `look`
+extern const std::string kScriptSha;
+// It lies in another slot than all other keys, and in some lives in another keyspace.
+inline constexpr std::string_view kStranger = "s:a";
+inline constexpr std::string_view kChannel = "news";
+
+class CommandDraw {
+ public:
+  struct Setting {
+    std::string key_prefix;  // with the hash tag
+    std::string databases;   // the numbers that commands name, with '|' between them
+  };
+  CommandDraw(Random& random, Setting setting) : random_(random), setting_(std::move(setting)) {}
+
+  void add_payload(std::string dumped) { payloads_.push_back(std::move(dumped)); }  // for RESTORE
+  std::string key(std::string_view name) const { return setting_.key_prefix + std::string(name); }
+
+  // Now and then its arguments are wrong. `only_key`: not empty for a command that shall name no other one.
+  Command draw(const server::CommandSpec& spec, const std::string& only_key = {});
+  // A blocking command that waits without a timeout for `key`, which is empty.
+  Command waiter(const server::CommandSpec& spec, const std::string& key);
+  // A command that uses kStranger, alone or beside other keys.
+  Command with_stranger(const Commands& beside);
+  // Gives `key` a fresh value of the type that commands of `group` take. `holes`: most elements are deleted again.
+  Commands fill(std::string_view group, const std::string& key, bool holes);
+  std::string key_for(std::string_view group);
+
+ private:
+  void add(const server::ArgumentDoc& argument, Words& words);
+  void add_once(const server::ArgumentDoc& argument, bool with_token, Words& words);
+  std::string value_of(const server::ArgumentDoc& argument);
+  std::string expand(std::string_view word);
+  std::string_view pick(std::string_view choices);
+  std::string far_time(uint64_t unit, uint64_t base_seconds);
+  void spoil(Words& words);
+
+  Random& random_;
+  const Setting setting_;
+  Words payloads_;
+  std::map<std::string_view, std::vector<server::ArgumentDoc>> grammars_;  // by their text
+  uint64_t serial_ = 0;
+
+  // The command that is being drawn.
+  const server::CommandSpec* spec_ = nullptr;
+  std::string only_key_;
+  uint64_t repetitions_ = 1;  // of everything that may be repeated
+  bool waits_ = false;
+};
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,34 @@
+#include "test/sim/crossing/meanwhile.h"
+
+#include <array>
+
+#include "test/sim/crossing/node_events.h"
+#include "test/sim/crossing/rival_events.h"
+
+namespace cairn::sim::crossing {
+namespace {
+std::optional<Happening> nothing_at_all(const Scene& /*scene*/) { return Happening(); }
+
+// Events that few places allow have more weight.
+constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
+    {"nothing", &nothing_at_all, 0, 4},
+    {"split", &split_range, Meanwhile::kReshapes, 4},
+    {"merge", &merge_ranges, Meanwhile::kReshapes, 4},
+    {"move", &move_replica, Meanwhile::kReshapes},
+    {"transfer", &transfer_leadership, Meanwhile::kReshapes, 2},
+    {"flush", &flush_memtables},
+    {"compaction", &compact_tables},
+    {"restart", &restart_nodes, Meanwhile::kKills | Meanwhile::kReshapes},
+    {"replica down", &stop_replica, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kLacksCopy},
+    {"clock step", &step_clock, Meanwhile::kAddsKeys},
+    {"FLUSHDB", &flush_neighbour},
+    {"SWAPDB", &swap_neighbours, 0, 2},
+    {"keyspace deletion", &delete_keyspace},
+    {"expiry", &expire_keys, Meanwhile::kAddsKeys},
+    {"rival writers", &race_writers, Meanwhile::kAddsKeys},
+});
+}  // namespace
+
+std::span<const Meanwhile> meanwhiles() { return kMeanwhiles; }
+
+}  // namespace cairn::sim::crossing

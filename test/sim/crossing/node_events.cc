@@ -1,0 +1,190 @@
+#include "test/sim/crossing/node_events.h"
+
+#include <algorithm>
+
+#include "server/replica/replica.h"
+#include "storage/tablet.h"
+
+namespace cairn::sim::crossing {
+namespace {
+using OperatorWish = server::Request::Kind;
+
+sharding::RangeDescriptor row_of(const Scene& scene) {
+  return *scene.stage.subject().directory().find_range(scene.stage.range_of(scene.key));
+}
+
+// Now and then it is the range that orders the messages.
+sharding::RangeDescriptor row_to_reshape(const Scene& scene) {
+  const server::Directory& directory = scene.stage.subject().directory();
+  return scene.stage.random().chance(0.3) ? *directory.find_range(directory.range_map().find({})) : row_of(scene);
+}
+
+SimMachine* machine_where(const Scene& scene, const std::function<bool(SimMachine&)>& fits) {
+  const auto& machines = scene.stage.subject().machines();
+  const size_t first = scene.stage.random().below(machines.size());
+  for (size_t i = 0; i < machines.size(); ++i) {
+    if (SimMachine& machine = *machines[(first + i) % machines.size()]; fits(machine)) return &machine;
+  }
+  return nullptr;
+}
+
+NodeId node_where(const Scene& scene, RangeId range, bool has_copy, const SimMachine* other_than = nullptr) {
+  Cluster& cluster = scene.stage.subject();
+  const auto fits = [&](SimMachine& m) { return (cluster.replica(m, range) != nullptr) == has_copy && &m != other_than; };
+  return machine_where(scene, fits)->node()->identity().node;
+}
+
+std::optional<Happening> order(const Scene& scene, const server::Request& request) {
+  Cluster& cluster = scene.stage.subject();
+  if (!cluster.would_grant(request)) return std::nullopt;
+  const auto reply = std::make_shared<std::shared_ptr<std::string>>();
+  return Happening{
+      [&cluster, request, reply] { *reply = cluster.ask(request); },
+      [&cluster, request, reply] {
+        if ((*reply)->empty() || !cluster.directory().ordered().empty()) return false;
+        return request.kind != OperatorWish::kTransfer || (*reply)->starts_with('-') ||
+               cluster.leader_of(request.range) == cluster.machine_of(request.node);
+      }};
+}
+
+std::optional<server::Request> split_of(const Scene& scene, const sharding::RangeDescriptor& row) {
+  Stage& stage = scene.stage;
+  for (int i = 0; i < 20; ++i) {
+    server::Request request{.kind = OperatorWish::kSplit, .range = row.id};
+    if (is_ordered(row.keyspace_id)) {
+      request.text = i < 10 ? stage.commands().key_for("") : scene.key + std::to_string(stage.random().next());
+    } else {
+      request.slot = stage.random().between(row.first_slot, row.last_slot);
+    }
+    if (sharding::splits_at(row, static_cast<uint32_t>(request.slot), request.text)) return request;
+  }
+  return std::nullopt;
+}
+
+Happening on_each_replica(const Scene& scene, const std::function<void(storage::Tablet&, Task done)>& act) {
+  Cluster& cluster = scene.stage.subject();
+  const RangeId range = row_of(scene).id;
+  const auto left = std::make_shared<size_t>(0);
+  return {[&cluster, range, left, act] {
+            for (const auto& machine : cluster.machines()) {
+              server::Replica* replica = cluster.replica(*machine, range);
+              if (replica == nullptr) continue;
+              ++*left;
+              machine->run_on_loop([replica, left, act] { act(replica->tablet(), [left] { --*left; }); });
+            }
+          },
+          [left] { return *left == 0; }};
+}
+
+bool is_dispensable(const Scene& scene, SimMachine& machine) {
+  Stage& stage = scene.stage;
+  return std::ranges::none_of(machine.node()->replicas(), [&](const auto& entry) {
+    const bool used = entry.second->keyspace() == stage.keyspace() || entry.first == stage.stranger_range();
+    return used && stage.subject().leader_of(entry.first) == &machine;
+  });
+}
+}  // namespace
+
+SimMachine* dispensable_machine(const Scene& scene) {
+  return machine_where(scene, [&](SimMachine& machine) { return is_dispensable(scene, machine); });
+}
+
+std::optional<Happening> split_range(const Scene& scene) {
+  const auto request = split_of(scene, row_to_reshape(scene));
+  return request ? order(scene, *request) : std::nullopt;
+}
+
+std::optional<Happening> merge_ranges(const Scene& scene) {
+  Cluster& cluster = scene.stage.subject();
+  const sharding::RangeDescriptor row = row_to_reshape(scene);
+  if (cluster.directory().range_map().spans(row.keyspace_id).size() == 1) {
+    const auto request = split_of(scene, row);
+    if (!request) return std::nullopt;
+    cluster.have_granted(*request);
+  }
+  const auto spans = cluster.directory().range_map().spans(row.keyspace_id);
+  auto left = std::ranges::find(spans, row.id, &sharding::RangeMap::Span::range);
+  if (left + 1 == spans.end() || (left != spans.begin() && scene.stage.random().chance(0.5))) --left;
+  return order(scene, {.kind = OperatorWish::kMerge, .range = left->range});
+}
+
+std::optional<Happening> move_replica(const Scene& scene) {
+  const RangeId range = row_of(scene).id;
+  const NodeId to = node_where(scene, range, false), from = node_where(scene, range, true);
+  return order(scene, {.kind = OperatorWish::kMove, .range = range, .node = to, .from = from});
+}
+
+std::optional<Happening> transfer_leadership(const Scene& scene) {
+  const RangeId range = row_of(scene).id;
+  const NodeId to = node_where(scene, range, true, scene.stage.subject().leader_of(range));
+  return order(scene, {.kind = OperatorWish::kTransfer, .range = range, .node = to});
+}
+
+std::optional<Happening> flush_memtables(const Scene& scene) {
+  return on_each_replica(scene, [](storage::Tablet& tablet, Task done) {
+    tablet.flush();
+    done();
+  });
+}
+
+std::optional<Happening> compact_tables(const Scene& scene) {
+  return on_each_replica(scene, [](storage::Tablet& tablet, Task done) {
+    tablet.compact([done = std::move(done)](const Result<void>& /*result*/) mutable { done(); });
+  });
+}
+
+std::optional<Happening> restart_nodes(const Scene& scene) {
+  Cluster& cluster = scene.stage.subject();
+  Random& random = scene.stage.random();
+  SimMachine* leader = cluster.leader_of(row_of(scene).id);
+  std::vector<SimMachine*> victims{scene.may_lose_writes                    ? dispensable_machine(scene)
+                                   : leader != nullptr && random.chance(0.7) ? leader
+                                                                             : &cluster.any_running(random)};
+  if (victims.front() == nullptr) return std::nullopt;
+  if (!scene.may_lose_writes && random.chance(0.15)) {
+    victims.clear();
+    for (const auto& machine : cluster.machines()) victims.push_back(machine.get());
+  }
+  const Duration off = random.below(victims.size() == 1 ? 300 : 1) * kMillisecond;
+  const auto started = std::make_shared<bool>(false);
+  return Happening{[&cluster, victims, off, started, power = random.chance(0.5)] {
+                     for (SimMachine* victim : victims) victim->kill(power);
+                     const auto start = [victims, started] {
+                       for (SimMachine* victim : victims) victim->start();
+                       *started = true;
+                     };
+                     off == 0 ? start() : cluster.world().after(off, start);
+                   },
+                   [started] { return *started; }};
+}
+
+std::optional<Happening> stop_replica(const Scene& scene) {
+  Cluster& cluster = scene.stage.subject();
+  const RangeId range = row_of(scene).id;
+  SimMachine* victim = machine_where(scene, [&](SimMachine& machine) {
+    return &machine != scene.door && cluster.replica(machine, range) != nullptr && cluster.leader_of(range) != &machine;
+  });
+  if (victim == nullptr) return std::nullopt;
+  victim->kill(false);
+  cluster.run_for(scene.stage.random().below(2) * 400 * kMillisecond);
+  return Happening();
+}
+
+// A client that is blocked in the keyspace must get an error.
+std::optional<Happening> delete_keyspace(const Scene& scene) {
+  Stage& stage = scene.stage;
+  const server::KeyspaceRecord record{.strategy = {}, .name = "doomed", .ranges = 1};
+  const KeyspaceId id = stage.create(record);
+  const std::shared_ptr<Connection> tenant = stage.connect(stage.subject().directory().keyspace(id).number);
+  tenant->require({"SET", std::string(kEventKey), "1"});
+  tenant->send({{"BLPOP", std::string(kEventKey) + "list", "0"}});
+  auto happening = order(scene, {.kind = OperatorWish::kDeleteKeyspace, .text = record.encode()});
+  if (!happening) throw Violation("a keyspace cannot be deleted");
+  happening->finish = [tenant] {
+    const Reply reply = tenant->receive();
+    if (!reply.error() && !tenant->broken()) throw Violation("BLPOP in a deleted keyspace answers " + to_text(reply));
+  };
+  return happening;
+}
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,99 @@
+#include "test/sim/crossing/refusals.h"
+
+#include <algorithm>
+#include <array>
+#include <set>
+
+#include "server/commands/keys.h"
+#include "sharding/slot.h"
+
+namespace cairn::sim::crossing {
+namespace {
+
+bool any_command(const Attempt& attempt, const auto& test) { return std::ranges::any_of(attempt.unit, test); }
+
+// Among them are keys that spoiled arguments have made, and the patterns of SORT.
+bool leaves_its_slot(const Attempt& attempt) {
+  return any_command(attempt, [](const Command& command) {
+    const auto foreign = [](const std::string& key) { return !key.contains("{t}"); };
+    const auto pattern = [&](const std::string& word) { return word.contains('*') && foreign(word); };
+    return std::ranges::any_of(command.keys(), foreign) ||
+           (server::reads_by_pattern(command.spec()) && std::ranges::any_of(command.words(), pattern));
+  });
+}
+
+bool has_keys_apart(const Attempt& attempt) {
+  const Stage& stage = attempt.stage;
+  if (leaves_its_slot(attempt)) return !stage.whole() || stage.by_rule() || stage.stranger_has_rule();
+  if (attempt.atomic && !stage.has_databases() && any_command(attempt, &Command::on_all_keys)) return true;
+  if (!stage.ordered()) return false;
+  std::set<std::string> keys;
+  for (const Command& command : attempt.unit) {
+    for (std::string& key : command.keys()) keys.insert(std::move(key));
+  }
+  return keys.size() > 1 || any_command(attempt, [](const Command& command) { return server::reads_by_pattern(command.spec()); });
+}
+
+// The table of docs/convergent.md.
+bool is_no_merge(const Attempt& attempt) {
+  static const std::set<std::string_view> merges{"SETEX", "PSETEX",  "INCR",    "INCRBY",   "DECR",    "DECRBY", "HSET",
+                                                 "HMSET", "HDEL",    "HINCRBY", "SADD",     "SREM",    "DEL",    "UNLINK",
+                                                 "FLUSHDB", "FLUSHALL", "PERSIST", "MGET", "EXISTS", "TOUCH"};
+  if (!attempt.stage.convergent()) return false;
+  return attempt.atomic || any_command(attempt, [](const Command& command) {
+           const server::CommandSpec& spec = command.spec();
+           const Words& words = command.words();
+           const auto condition = [](const std::string& word) {
+             return word == "NX" || word == "XX" || word == "GET" || word == "KEEPTTL";
+           };
+           if (spec.name == "SET") return std::ranges::any_of(words, condition);
+           if (spec.name.contains("EXPIRE") && spec.group == "generic" && command.writes()) return words.size() > 3;
+           if (merges.contains(spec.name)) return false;
+           return command.writes() || command.keys().size() != 1 || spec.place == server::CommandPlace::kScript ||
+                  (spec.flags & server::kBlocking) != 0 || server::reads_by_pattern(spec) || command.of_node();
+         });
+}
+
+// A level of the selected keyspace may not fit another one that the command concerns.
+bool concerns_other_keyspace(const Attempt& attempt) {
+  return leaves_its_slot(attempt) || any_command(attempt, [&](const Command& command) {
+           if (!attempt.atomic && command.spec().place == server::CommandPlace::kHome) return false;
+           return command.spec().name == "FLUSHALL" || command.spec().name == "SWAPDB" ||
+                  (attempt.stage.by_rule() && command.keys().empty());
+         });
+}
+
+bool has_whole_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::on_all_keys); }
+bool has_node_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::of_node); }
+bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
+bool asked_for_map(const Attempt& attempt) {
+  return attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY");
+}
+bool always(const Attempt& /*attempt*/) { return true; }
+
+struct Refusal {
+  std::string_view text;  // a part of the error
+  bool (*when)(const Attempt&);
+};
+constexpr auto kRefusals = std::to_array<Refusal>({
+    {"CROSSSLOT ", &has_keys_apart},
+    {"keys that do not hash to the same slot", &has_keys_apart},
+    {"in an ordered keyspace a script has one key", &has_keys_apart},
+    {"a rule gives", &has_keys_apart},
+    {"cannot be expressed as a merge", &is_no_merge},
+    {"ERR the consistenc", &concerns_other_keyspace},
+    {"concerns all ranges", &has_whole_command},
+    {"cannot be part of a transaction", &has_node_command},
+    {"DB index is out of range", &lacks_databases},
+    {"MOVED ", &asked_for_map},
+    {"NOSCRIPT ", &always},  // a node forgets its scripts when it restarts
+});
+}  // namespace
+
+bool is_documented_refusal(const Attempt& attempt, const Reply& reply) {
+  return reply.error() && std::ranges::any_of(kRefusals, [&](const Refusal& refusal) {
+           return reply.text.contains(refusal.text) && refusal.when(attempt);
+         });
+}
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,16 @@
+// The errors with which the documents let a command be refused, and when. A refused command has changed nothing.
+#pragma once
+
+#include "test/sim/crossing/stage.h"
+
+namespace cairn::sim::crossing {
+
+struct Attempt {
+  const Stage& stage;
+  const Choices& trial;
+  const Commands& unit;  // the commands that the error may be about
+  bool atomic = false;   // they are in a transaction or a script
+};
+bool is_documented_refusal(const Attempt& attempt, const Reply& reply);
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,67 @@
+// The values of each dimension, and the pairs that cannot meet. Commands, protocols, durabilities and levels come from
+// the tables of the server.
+#include "server/commands/consistency.h"
+#include "test/sim/crossing/crossing.h"
+#include "test/sim/crossing/forms.h"
+#include "test/sim/crossing/meanwhile.h"
+
+namespace cairn::sim::crossing {
+namespace {
+
+std::vector<Value> values_of(const auto& table) {
+  std::vector<Value> values;
+  for (const auto& row : table) {
+    if constexpr (requires { row.weight; }) {
+      values.push_back({row.name, row.weight});
+    } else if constexpr (requires { row.name; }) {
+      values.push_back({row.name});
+    } else {
+      values.push_back({row});
+    }
+  }
+  return values;
+}
+
+std::array<Axis, kDimensions> all_axes() {
+  std::array<Axis, kDimensions> axes;
+  axes[kPlace] = {"place", {{"default", 2}, {"database"}, {"keyspace", 4}, {"prefix rule", 2}}};
+  axes[kProtocol] = {"protocol", values_of(consensus::kProtocolNames)};
+  axes[kSharding] = {"sharding", {}};
+  for (const auto sharding : {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange})
+    axes[kSharding].values.push_back({to_string(sharding)});
+  axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
+  axes[kSize] = {"size", {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"all tiny", 2}}};
+  axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
+  axes[kLevel] = {"level", values_of(server::kConsistencyNames)};
+  for (Value& level : axes[kLevel].values) level.weight = level.name == "DEFAULT" || level.name == "LOCAL" ? 3 : 1;
+  axes[kForm] = {"form", values_of(forms())};
+  axes[kDoor] = {"door", {{"leader", 2}, {"another node", 3}, {"loading node"}, {"cluster client"}, {"READONLY"}}};
+  axes[kListener] = {"listener", {{"nobody"}, {"subscriber"}, {"tracking"}}};
+  axes[kRows] = {"rows", {{"none"}, {"in memory", 2}, {"on disk", 2}, {"behind deletions", 2}}};
+  axes[kEnding] = {"ending", {{"plain", 3}, {"foreign key"}}};
+  axes[kCommand] = {"command", values_of(server::command_table())};
+  return axes;
+}
+
+const std::vector<Exclusion> kExclusions{
+    {kPlace, "default|database", kProtocol, "!raft", "the keyspace default uses Raft"},
+    {kPlace, "default", kSharding, "range", "the keyspace default is not ordered"},
+    {kPlace, "database", kSharding, "!whole", "databases need the sharding whole"},
+    {kMeanwhile, "SWAPDB", kSharding, "!whole", "databases need the sharding whole"},
+    {kProtocol, "quorum|sites", kSharding, "range", "a convergent keyspace is not ordered"},
+    {kProtocol, "quorum|sites", kDurability, "!quorum", "a durability needs one leader"},
+    {kProtocol, "quorum|sites", kMeanwhile, "transfer", "a convergent range has no leader"},
+    {kProtocol, "quorum|sites", kLevel, "STRONG", "STRONG needs one leader"},
+    {kProtocol, "!quorum|sites", kLevel, "TWO|THREE", "TWO and THREE need a convergent keyspace"},
+    {kProtocol, "!sites", kLevel, "LOCAL", "LOCAL needs sites"},
+    {kProtocol, "!raft", kMeanwhile, "split|merge", "only the ranges of Raft split and merge"},
+    {kSharding, "whole", kMeanwhile, "split|merge", "a whole keyspace has one range"},
+};
+}  // namespace
+
+const Space& space() {
+  static const Space all(all_axes(), kExclusions);
+  return all;
+}
+
+}  // namespace cairn::sim::crossing

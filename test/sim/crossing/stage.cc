@@ -1,0 +1,179 @@
+#include "test/sim/crossing/stage.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sharding/slot.h"
+
+namespace cairn::sim::crossing {
+namespace {
+constexpr uint32_t kOwnNumber = 20;
+constexpr std::string_view kOwnPrefix = "r:";
+
+server::NodeOptions quiet_options() {
+  server::NodeOptions options;
+  options.data_dir = "data";
+  options.ranges = 2;
+  options.balance = false;
+  options.scrub_interval = 0;
+  options.reserve_bytes = 0;
+  options.log.first_segment_bytes = 64 << 10;
+  options.log.segment_bytes = 1 << 20;
+  options.link.heartbeat = 50 * kMillisecond;  // fewer heartbeats take less time to simulate
+  options.link.short_promise = 150 * kMillisecond;
+  return options;
+}
+
+server::NodeOptions plain_options() {
+  server::NodeOptions options = quiet_options();
+  options.whole = true;
+  options.replication_factor = 1;
+  options.replica.work_here_max = server::WorkBudget::kBackground / 1024;
+  return options;
+}
+}  // namespace
+
+Stage::Stage(uint64_t seed, const Choices& life, bool verbose)
+    : life_(life),
+      random_(seed),
+      number_(life.is(kPlace, "default") ? 0
+              : in_default()             ? 1
+                                         : kOwnNumber),
+      commands_(random_, setting()),
+      subject_(random_.next(), subject_options(), {"east", "west", "east", "west"}, verbose),
+      plain_(seed, plain_options(), {""}, false) {}
+
+CommandDraw::Setting Stage::setting() const {
+  return {fmt::format("{}{{t}}", by_rule() ? kOwnPrefix : ""),
+          has_databases() ? fmt::format("{0}|{1}|{0}|{1}|99", number_, kSpareDatabase) : "6|7|99"};
+}
+
+server::NodeOptions Stage::subject_options() {
+  server::NodeOptions options = quiet_options();
+  options.whole = whole();
+  options.store.block_bytes = 512;
+  options.store.block_cache_bytes = 4 << 10;
+  options.store.hot_row_bytes = 0;
+  options.store.strategy = storage::kStrategyKinds[random_.below(std::size(storage::kStrategyKinds))];
+  const auto tiny = [&](std::string_view size) { return life_.is(kSize, size) || life_.is(kSize, "all tiny"); };
+  server::ReplicaOptions& replica = options.replica;
+  if (tiny("chunked")) {
+    replica.whole_bytes_max = random_.between(0, 40);
+    replica.chunk_bytes = static_cast<uint32_t>(random_.between(10, 100));
+  }
+  if (tiny("bulk")) {
+    replica.work_here_max = random_.between(1, 120);
+    replica.bulk_piece_bytes = random_.between(100, 1000);
+  }
+  if (tiny("long")) replica.arguments_here_max = random_.below(5);
+  if (tiny("in parts")) {
+    replica.applied_whole_max = random_.below(200);
+    replica.operations_at_once = random_.between(1, 3);
+    replica.batch_bytes_max = random_.between(1, 500);
+  }
+  if (tiny("paged")) {
+    replica.first_page_rows = random_.between(1, 3);
+    options.store.scan_steps_max = random_.between(2, 30);
+    options.store.due_rows_bytes = random_.between(500, 4000);
+  }
+  return options;
+}
+
+Cluster& Stage::plain() {
+  if (plain_.world().now() < subject_.world().now()) plain_.run_for(subject_.world().now() - plain_.world().now());
+  return plain_;
+}
+
+KeyspaceId Stage::create(server::KeyspaceRecord record) {
+  if (record.sharding != server::Sharding::kHash) record.ranges = 1;
+  subject_.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()});
+  const KeyspaceId id = *subject_.directory().keyspace_named(record.name);
+  if (const uint32_t given = subject_.directory().keyspace(id).number; given == 0 || given > kNeighbour)
+    throw Violation(fmt::format("a keyspace gets the number {}", given));
+  return id;
+}
+
+void Stage::open_place() {
+  server::KeyspaceRecord record{.strategy = {}};
+  record.replication.protocol = static_cast<consensus::Protocol>(life_.index(kProtocol));
+  if (!life_.is(kDurability, "quorum"))
+    record.replication.gate = {.mode = static_cast<server::Durability>(life_.index(kDurability))};
+  if (in_default()) {
+    SimMachine& machine = *subject_.machines().front();
+    const auto error = std::make_shared<std::optional<std::string>>();
+    machine.run_on_loop([&machine, record, error] {
+      machine.node()->admin().change_keyspace(record, [error](std::string text) { *error = std::move(text); });
+    });
+    if (!subject_.run_until([&] { return error->has_value(); }, Cluster::kPatience) || !(*error)->empty())
+      throw Violation("the keyspace default is not changed: " + error->value_or(""));
+    return;
+  }
+  record.name = "crossed";
+  record.number = number_;
+  record.sharding = static_cast<server::Sharding>(life_.index(kSharding));
+  record.ranges = 2;
+  if (by_rule()) record.rules = {{std::string(kOwnPrefix)}};
+  keyspace_ = create(record);
+}
+
+void Stage::open() {
+  subject_.settle();
+  plain_.settle();
+  const auto zoned = [](const auto& node) { return !node.second.zone.empty(); };
+  subject_.poll_until([&] { return std::ranges::all_of(subject_.directory().nodes(), zoned); }, Cluster::kPatience);
+  open_place();
+  server::KeyspaceRecord neighbour{
+      .strategy = {}, .name = "neighbour", .number = kNeighbour, .sharding = server::Sharding::kWhole};
+  create(neighbour);
+  stranger_has_rule_ = (by_rule() || number_ == 0) && random_.chance(0.5);
+  if (stranger_has_rule_) {
+    create({.strategy = {},
+            .name = "strangers",
+            .number = kOwnNumber + 1,
+            .sharding = server::Sharding::kWhole,
+            .rules = {{std::string(kStranger.substr(0, 2))}}});
+  }
+  const Words events{"CONFIG", "SET", "notify-keyspace-events", "KEA"};
+  connect(0)->require(events);
+  const auto source = connect_plain(0);
+  source->require(events);
+  for (const std::string_view group : {"string", "hash", "list", "set", "sorted-set"}) {
+    const std::string key = commands_.key("dumped");
+    for (const Command& command : commands_.fill(group, key, false)) source->require(command.words());
+    commands_.add_payload(source->require({"DUMP", key}).text);
+  }
+  source->require({"FLUSHALL"});
+}
+
+RangeId Stage::range_of(const std::string& key) {
+  return subject_.directory().range_map().find({keyspace_, sharding::key_slot(key)}, key);
+}
+
+RangeId Stage::stranger_range() {
+  const server::Directory& directory = subject_.directory();
+  const KeyspaceId keyspace = stranger_has_rule_ ? *directory.keyspace_named("strangers") : KeyspaceId{};
+  return directory.range_map().find({keyspace, sharding::key_slot(kStranger)});
+}
+
+std::unique_ptr<Connection> Stage::connect(SimMachine& machine, uint32_t selected) {
+  auto connection = std::make_unique<Connection>(subject_, machine);
+  connection->require({"HELLO", "3"});
+  connection->require({"SELECT", std::to_string(selected)});
+  return connection;
+}
+
+std::unique_ptr<Connection> Stage::connect_plain(uint32_t selected) {
+  auto connection = std::make_unique<Connection>(plain(), *plain_.machines().front());
+  connection->require({"HELLO", "3"});
+  connection->require({"SELECT", std::to_string(selected)});
+  return connection;
+}
+
+void Stage::wipe() {
+  connect(0)->require({"FLUSHALL"});
+  connect_plain(0)->require({"FLUSHALL"});
+  subject_.settle();
+}
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,63 @@
+// The two clusters of a life. The subject is what the life has drawn. The plain one is a single node with one range and
+// no thresholds; it gets the same commands, and says what is right.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "test/sim/crossing/choices.h"
+#include "test/sim/crossing/cluster.h"
+#include "test/sim/crossing/command_draw.h"
+#include "test/sim/crossing/connection.h"
+
+namespace cairn::sim::crossing {
+
+class Stage {
+ public:
+  static constexpr uint32_t kSpareDatabase = 3;  // commands move keys there
+  static constexpr uint32_t kNeighbour = 65535;  // the number of a keyspace that the commands do not use
+
+  Stage(uint64_t seed, const Choices& life, bool verbose);
+  void open();  // starts the nodes, and makes the keyspaces
+
+  Random& random() { return random_; }
+  CommandDraw& commands() { return commands_; }
+  Cluster& subject() { return subject_; }
+  Cluster& plain();  // at the subject's time
+
+  // Where the keys of the commands are.
+  KeyspaceId keyspace() const { return keyspace_; }
+  uint32_t number() const { return number_; }        // for SELECT
+  uint32_t plain_number() const { return has_databases() ? number_ : 0; }
+  bool by_rule() const { return life_.is(kPlace, "prefix rule"); }
+  bool whole() const { return life_.is(kSharding, "whole"); }
+  bool ordered() const { return life_.is(kSharding, "range"); }
+  bool convergent() const { return consensus::is_convergent(keyspace_); }
+  bool has_databases() const { return whole() && in_default(); }
+  bool stranger_has_rule() const { return stranger_has_rule_; }
+  RangeId range_of(const std::string& key);  // for a connection that has selected number()
+  RangeId stranger_range();                  // for one that has selected nothing
+
+  // A connection with nothing special about it.
+  std::unique_ptr<Connection> connect(SimMachine& machine, uint32_t selected);
+  std::unique_ptr<Connection> connect(uint32_t selected) { return connect(subject_.any_running(random_), selected); }
+  std::unique_ptr<Connection> connect_plain(uint32_t selected);
+  void wipe();  // deletes all keys of both
+  KeyspaceId create(server::KeyspaceRecord record);
+
+ private:
+  bool in_default() const { return life_.is(kPlace, "default") || life_.is(kPlace, "database"); }
+  server::NodeOptions subject_options();
+  CommandDraw::Setting setting() const;
+  void open_place();
+
+  const Choices life_;
+  SeededRandom random_;
+  const uint32_t number_;
+  CommandDraw commands_;
+  Cluster subject_, plain_;
+  KeyspaceId keyspace_;
+  bool stranger_has_rule_ = false;
+};
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,326 @@
+#include "test/sim/crossing/trial.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/replica/replica.h"
+#include "storage/tablet.h"
+#include "test/sim/crossing/node_events.h"
+
+namespace cairn::sim::crossing {
+namespace {
+constexpr uint64_t kRoundsMax = 12;
+
+Command bare(const server::CommandSpec& spec) { return Command({std::string(spec.name)}); }
+
+// It would end the transaction, or not be queued.
+bool stays_outside(const Command& command) {
+  const server::SessionCommand kind = command.spec().session;
+  return kind >= server::SessionCommand::kMulti || kind == server::SessionCommand::kQuit ||
+         kind == server::SessionCommand::kReset;
+}
+
+void put_on_disk(Cluster& cluster) {
+  for (const auto& machine : cluster.machines()) {
+    machine->cold_reads = true;
+    machine->run_on_loop([node = machine->node()] {
+      for (const auto& [id, replica] : node->replicas()) replica->tablet().flush();
+    });
+  }
+  cluster.run_for(10 * kMillisecond);
+}
+}  // namespace
+
+Trial::Trial(Stage& stage, const Choices& choices, Specs specs, const server::CommandSpec* last, Coverage& coverage)
+    : stage_(stage),
+      choices_(choices),
+      specs_(std::move(specs)),
+      last_(last),
+      coverage_(coverage),
+      form_(forms()[choices.index(kForm)]),
+      meanwhile_(&meanwhiles()[choices.index(kMeanwhile)]),
+      key_(stage.commands().key_for(specs_.front()->group)),
+      one_key_(stage.ordered() && stage.random().chance(0.8)),
+      // Through a rule, commands on all keys would concern `default`.
+      selected_(stage.by_rule() && !has(&Command::on_all_keys) && !form_.selects ? 0 : stage.number()),
+      protocol_(choices.is(kListener, "tracking") || stage.random().chance(0.5) ? "3" : "2"),
+      judge_(stage, choices_, key_) {}
+
+bool Trial::has(bool (Command::*trait)() const) const {
+  return std::ranges::any_of(specs_, [&](const server::CommandSpec* spec) { return (bare(*spec).*trait)(); });
+}
+
+bool Trial::flushes() const {
+  return std::ranges::any_of(
+      specs_, [](const server::CommandSpec* spec) { return bare(*spec).on_all_keys() && bare(*spec).writes(); });
+}
+
+bool Trial::may_lose_writes() const {
+  return choices_.is(kLevel, "ONE") || is_weak(static_cast<server::Durability>(choices_.index(kDurability)));
+}
+
+// It follows docs/consistency.md and docs/convergent.md.
+Allowance Trial::allowance() const {
+  const auto level = [&](std::string_view name) { return choices_.is(kLevel, name); };
+  const bool usual = level("DEFAULT") || level("SESSION"), sites = choices_.is(kProtocol, "sites");
+  const bool all = level("ALL") || level("THREE") || (usual && choices_.is(kDurability, "all"));
+  const bool kills = meanwhile_->has(Meanwhile::kKills), loads = choices_.is(kDoor, "loading node");
+  const bool other_origin = meanwhile_->has(Meanwhile::kReshapes) || loads;
+  const bool quorums_meet = !level("ONE") && !level("SESSION") && !(sites && (usual || level("LOCAL")));
+  const bool stranger = choices_.is(kEnding, "foreign key");
+  return {
+      .doubt = kills || loads,
+      .downtime = meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites),
+      .stale_reads = level("ONE") && !stage_.convergent() && (!choices_.is(kMeanwhile, "nothing") || loads || stranger ||
+                                                              stage_.ordered() || form_.unit == Form::Unit::kPipeline),
+      .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
+                    choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
+      .lost_watch = !choices_.is(kMeanwhile, "nothing") || loads,
+      .anything = (stage_.convergent() && !quorums_meet && other_origin) || (stranger && flushes()),
+      .no_ok = all && meanwhile_->has(Meanwhile::kLacksCopy),
+      .copies = stage_.convergent() || other_origin || may_lose_writes() ? 0U
+                : all                                                    ? 3U
+                                                                         : 2U,
+  };
+}
+
+Commands Trial::draw_round() {
+  CommandDraw& draw = stage_.commands();
+  Commands commands;
+  for (const server::CommandSpec* spec : specs_) {
+    commands.push_back(draw.draw(*spec, one_key_ ? key_ : ""));
+    const Words keys = commands.back().keys();
+    // The two clusters choose differently.
+    if (commands.back().has_random_effect() && !keys.empty()) commands.emplace_back(Words{"DEL", keys.front()});
+    // A read that runs again must not see what comes behind it.
+    if (form_.unit == Form::Unit::kPipeline && stage_.random().chance(0.5))
+      commands.insert(commands.end(), {Command({"GET", key_ + "count"}), Command({"INCR", key_ + "count"})});
+  }
+  if (choices_.is(kEnding, "foreign key")) commands.push_back(draw.with_stranger(commands));
+  return commands;
+}
+
+Manner Trial::manner_for(const Commands& unit) {
+  Random& random = stage_.random();
+  Manner manner{choices_.name(kLevel), stage_.number(), {}, random.chance(0.2) ? random.below(20'000) : 0};
+  const bool all = random.chance(0.5);
+  for (const Command& command : unit) {
+    for (const std::string& key : command.keys()) {
+      if (key.contains("{t}") && (all || manner.declared.empty())) manner.declared.push_back(key);
+    }
+  }
+  if (manner.declared.empty()) manner.declared = {key_};
+  // A script needs no names where it finds its range without them.
+  const bool finds_range = form_.selects ? stage_.whole() : selected_ == stage_.number() && !stage_.ordered();
+  if (finds_range && random.chance(0.4)) manner.declared.clear();
+  return manner;
+}
+
+void Trial::prepare_rows(Line& line, const Commands& first) {
+  if (form_.name == "function" || std::ranges::count(specs_, "scripting", &server::CommandSpec::group) != 0)
+    judge_.run(line, {Command({"FUNCTION", "LOAD", "REPLACE", kLibrary})});
+  if (std::ranges::count(specs_, "scripting", &server::CommandSpec::group) != 0) {
+    line.subject->require({"SCRIPT", "LOAD", kScript});
+    line.plain->require({"SCRIPT", "LOAD", kScript});
+  }
+  if (choices_.is(kRows, "none")) return stage_.wipe();
+  std::set<std::string> keys;
+  for (const Command& command : first) {
+    for (const std::string& key : command.keys()) {
+      if (key.contains("{t}") && keys.insert(key).second && stage_.random().chance(0.8))
+        judge_.run(line, stage_.commands().fill("", key, choices_.is(kRows, "behind deletions")));
+    }
+  }
+  if (choices_.is(kEnding, "foreign key")) judge_.run(line, {Command({"SET", std::string(kStranger), "7"})});
+  stage_.subject().settle();
+  if (choices_.is(kRows, "on disk") || (choices_.is(kRows, "behind deletions") && stage_.random().chance(0.7)))
+    put_on_disk(stage_.subject());
+}
+
+SimMachine* Trial::choose_door() {
+  Cluster& cluster = stage_.subject();
+  const RangeId range = stage_.range_of(key_);
+  SimMachine* owner = cluster.machine_of(cluster.directory().owner(range));
+  if (choices_.is(kDoor, "loading node")) {
+    if (SimMachine* machine = dispensable_machine({stage_, key_})) return machine;
+    choices_.set(kDoor, "another node");
+  }
+  if (choices_.is(kDoor, "leader") || choices_.is(kDoor, "cluster client")) return owner;
+  for (;;) {
+    if (SimMachine& other = cluster.any_running(stage_.random()); &other != owner) return &other;
+  }
+}
+
+std::vector<Words> Trial::greeting(uint32_t selected) const {
+  std::vector<Words> commands{{"HELLO", protocol_}, {"SELECT", std::to_string(selected)}};
+  if (form_.name != "CAIRN.WITH" && !form_.selects)
+    commands.push_back({"CAIRN.CONSISTENCY", std::string(choices_.name(kLevel))});
+  if (choices_.is(kDoor, "READONLY")) commands.push_back({"READONLY"});
+  if (choices_.is(kDoor, "cluster client") && !stage_.whole()) commands.push_back({"CLUSTER", "SLOTS"});
+  if (choices_.is(kListener, "tracking")) commands.push_back({"CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP"});
+  return commands;
+}
+
+bool Trial::enter(Line& line, uint32_t selected, bool loading) {
+  Cluster& cluster = stage_.subject();
+  std::vector<Words> commands = greeting(selected);
+  if (form_.selects) {  // the level has to fit the keyspace that is selected when it is chosen
+    commands.insert(commands.end(), {{"CAIRN.CONSISTENCY", std::string(choices_.name(kLevel))}, {"SELECT", "0"}});
+  }
+  if (loading) {
+    door_->kill(false);
+    line.subject = std::make_unique<Connection>(cluster, *door_, commands);
+    // What a loading node has refused is sent again, with all that follows it.
+    std::vector<Words> again;
+    for (const Words& command : commands) {
+      if (line.subject->receive().error() || !again.empty()) again.push_back(command);
+    }
+    commands = std::move(again);
+  } else {
+    line.subject = std::make_unique<Connection>(cluster, door_->running() ? *door_ : cluster.any_running(stage_.random()));
+  }
+  commands.push_back({"ECHO", "entered"});
+  const std::vector<Reply> replies = line.subject->ask_all(commands);
+  for (size_t i = 0; i < replies.size(); ++i) {
+    if (judge_.is_failure({Command(commands[i])}, replies[i])) return false;
+    if (replies[i].error() || (replies[i].text == "entered") != (i + 1 == replies.size()))
+      throw Violation(fmt::format("{} gets {}", to_text(commands[i]), to_text(replies[i])));
+  }
+  line.plain = stage_.connect_plain(form_.selects ? 0 : stage_.plain_number());
+  line.plain->require({"HELLO", protocol_});
+  return true;
+}
+
+// False: EXEC was sent, and has not run.
+bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
+  const Commands watch{Command({"WATCH", manner.declared.empty() ? key_ : manner.declared.front()})};
+  const Reply watching = line.subject->ask(watch.front().words());
+  if (judge_.is_refused(watch, watching, true) || judge_.is_failure(watch, watching)) return false;
+  if (meanwhile_->has(Meanwhile::kKills) || stage_.random().chance(0.7)) return true;
+  const std::string& key = watch.front().words().back();
+  const Command swap({"SWAPDB", std::to_string(stage_.number()), std::to_string(Stage::kSpareDatabase)});
+  const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !meanwhile_->has(Meanwhile::kAddsKeys) &&
+                     stage_.random().chance(0.5);
+  Line other{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
+  const Allowance allowed = allowance();
+  judge_.allow({.doubt = allowed.doubt, .anything = allowed.anything});
+  const bool changed = judge_.run(other, swaps ? Commands{swap, swap} : Commands{Command({"SET", key, "9"})});
+  judge_.allow(allowed);
+  if (changed && !perform(*line.subject, form_, unit, manner).each.empty())
+    throw Violation(fmt::format("EXEC runs after {} of its watched key", swaps ? "two SWAPDBs" : "a SET"));
+  return false;
+}
+
+void Trial::note(const server::CommandSpec& spec) {
+  choices_.set(kCommand, spec.name);
+  coverage_.note(choices_);
+  ++commands_;
+}
+
+bool Trial::run_round(Line& line, Commands commands, bool first) {
+  Commands afterwards;
+  if (first && last_ != nullptr) {
+    const Command last = stage_.commands().draw(*last_, one_key_ ? key_ : "");
+    (form_.unit == Form::Unit::kAtomic && stays_outside(last) ? afterwards : commands).push_back(last);
+  }
+  for (auto next = commands.begin(); next != commands.end();) {
+    const Commands unit(next, form_.unit == Form::Unit::kCommand ? next + 1 : commands.end());
+    next += std::ssize(unit);
+    for (const Command& command : unit) note(command.spec());
+    const Manner manner = manner_for(unit);
+    if (choices_.is(kLevel, "ONE") && choices_.is(kMeanwhile, "nothing")) stage_.subject().catch_up(stage_.range_of(key_));
+    const bool runs = !form_.watches || watch(line, unit, manner);
+    if (judge_.saw_failure() || (runs && !judge_.run(line, form_, unit, manner))) return false;
+  }
+  for (const Command& command : afterwards) note(command.spec());
+  return judge_.run(line, afterwards);
+}
+
+void Trial::run_rounds(Commands first, const Happening& happening, BlockedClients& blocked) {
+  Cluster& cluster = stage_.subject();
+  Random& random = stage_.random();
+  Line line;
+  bool goes_on = enter(line, selected_, choices_.is(kDoor, "loading node") && !form_.blocks);
+  const auto begun = std::make_shared<bool>(false);
+  cluster.world().after(random.below(random.chance(0.5) ? 3000 : 300) * kMicrosecond, [&happening, begun] {
+    happening.begin();
+    *begun = true;
+  });
+  const auto over = [&] { return *begun && happening.over(); };
+  const uint64_t fed_after = random.below(4);
+  for (uint64_t round = 0; goes_on; ++round) {
+    goes_on = run_round(line, round == 0 ? std::move(first) : draw_round(), round == 0);
+    const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == kRoundsMax || (round > 0 && over());
+    if (last) cluster.run_for(2 * kMillisecond);
+    if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
+    for (const Reply& push : last && round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
+      if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks)
+        throw Violation("in spite of NOLOOP a writer gets " + to_text(push));
+    }
+    if (goes_on && form_.blocks && (last || round == fed_after)) {
+      Line feeder{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
+      goes_on = blocked.feed(feeder, allowance().no_ok);
+    }
+    if (last || !goes_on) break;
+    cluster.run_for(random.below(1 + round * round * 200) * kMicrosecond);
+    goes_on = enter(line, selected_);
+  }
+  if (!goes_on && form_.blocks) judge_.give_up();
+  if (!cluster.poll_until(over, 60 * kSecond)) throw Violation("the event does not end");
+}
+
+void Trial::run() {
+  Cluster& cluster = stage_.subject();
+  Line usual{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
+  const auto blocking = [](const server::CommandSpec* spec) { return (spec->flags & server::kBlocking) != 0; };
+  Specs waiting;
+  if (form_.blocks) {
+    std::ranges::copy_if(specs_, std::back_inserter(waiting), blocking);
+    while (waiting.empty() || !blocking(waiting.front()))
+      waiting = {&server::command_table()[stage_.random().below(server::command_table().size())]};
+  }
+  Commands first = draw_round();
+  prepare_rows(usual, first);
+  door_ = choose_door();
+
+  std::optional<Listeners> listeners;
+  std::optional<Happening> happening;
+  {
+    BlockedClients blocked(stage_, judge_);
+    for (size_t i = 0; i < waiting.size(); ++i) {
+      Line line;
+      judge_.allow({.doubt = true});
+      if (!enter(line, selected_, i == 0 && choices_.is(kDoor, "loading node"))) continue;
+      cluster.settle();
+      blocked.add(*waiting[i], fmt::format("{}wait{}", key_, i), usual, std::move(line));
+    }
+    if (!choices_.is(kListener, "nobody")) listeners.emplace(stage_, choices_.is(kListener, "subscriber"));
+    happening = meanwhile_->prepare({stage_, key_, door_, may_lose_writes(), flushes()});
+    if (!happening) {
+      choices_.set(kMeanwhile, "nothing");
+      meanwhile_ = &meanwhiles()[choices_.index(kMeanwhile)];
+      happening.emplace();
+    }
+    judge_.allow(allowance());
+    run_rounds(std::move(first), *happening, blocked);
+  }
+  cluster.settle();
+  happening->finish();
+  const bool killed = meanwhile_->has(Meanwhile::kKills) || choices_.is(kDoor, "loading node");
+  if (killed) cluster.run_for(200 * kMillisecond);  // the others learn who has lost its subscribers
+  cluster.settle();
+  cluster.audit_files();
+  if (listeners && !judge_.saw_failure() && !allowance().anything && !choices_.is(kDoor, "loading node"))
+    listeners->compare(*meanwhile_);
+  listeners.reset();
+  for (const auto& machine : cluster.machines()) machine->cold_reads = false;
+  if (flushes() && meanwhile_->has(Meanwhile::kAddsKeys)) judge_.give_up();
+  judge_.compare_contents(selected_, killed || flushes());
+  if (choices_.is(kEnding, "foreign key")) {
+    stage_.connect(selected_)->require({"DEL", std::string(kStranger)});
+    usual.plain->require({"DEL", std::string(kStranger)});
+  }
+}
+
+}  // namespace cairn::sim::crossing

@@ -1,0 +1,55 @@
+// One trial: some commands, in one form and through one door, again and again while one event takes place.
+#pragma once
+
+#include <vector>
+
+#include "test/sim/crossing/listeners.h"
+#include "test/sim/crossing/waiters.h"
+
+namespace cairn::sim::crossing {
+
+class Trial {
+ public:
+  using Specs = std::vector<const server::CommandSpec*>;
+  // `last` is a command that the node answers by itself. It may change the connection, so it comes once, at the end of
+  // the first round.
+  Trial(Stage& stage, const Choices& choices, Specs specs, const server::CommandSpec* last, Coverage& coverage);
+
+  void run();  // requires: the subject is at rest. So it is afterwards
+  const Choices& choices() const { return choices_; }
+  uint64_t commands() const { return commands_; }
+
+ private:
+  bool has(bool (Command::*trait)() const) const;
+  bool flushes() const;
+  bool may_lose_writes() const;
+  Allowance allowance() const;
+
+  Commands draw_round();
+  Manner manner_for(const Commands& unit);
+  void prepare_rows(Line& line, const Commands& first);
+  SimMachine* choose_door();
+  std::vector<Words> greeting(uint32_t selected) const;
+  bool enter(Line& line, uint32_t selected, bool loading = false);  // false: a node that restarts has not let it in
+  bool watch(Line& line, const Commands& unit, const Manner& manner);
+  bool run_round(Line& line, Commands commands, bool first);
+  void run_rounds(Commands first, const Happening& happening, BlockedClients& blocked);
+  void note(const server::CommandSpec& spec);
+
+  Stage& stage_;
+  Choices choices_;
+  Specs specs_;
+  const server::CommandSpec* last_;
+  Coverage& coverage_;
+  const Form& form_;
+  const Meanwhile* meanwhile_;
+  const std::string key_;  // the commands use it most; in an ordered keyspace it may be their only one
+  const bool one_key_;
+  const uint32_t selected_;
+  const std::string protocol_;
+  Judge judge_;
+  SimMachine* door_ = nullptr;
+  uint64_t commands_ = 0;
+};
+
+}  // namespace cairn::sim::crossing
