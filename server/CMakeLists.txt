@@ -4,7 +4,7 @@ cairn_library(cairn_server_core
     commands/set commands/sorted_set commands/stream commands/blocking commands/geo commands/hyperloglog commands/dump
     commands/messages commands/scripting lua session replica cluster cluster/convergent
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO
-  PLANTED "ack_gate|anti_entropy|anti_entropy_session|convergent|coordinator_writes|hints|local_copy|purge|range_table|cluster_health|command_router|director|forwarding|node_links|follower_(reads|pressure)|evaluator_rows|ranges|replica_(blocking|chunks|evaluate|orders|scripts|waiting)|session_transaction")
+  PLANTED "ack_gate|anti_entropy|anti_entropy_session|convergent|coordinator_writes|hints|local_copy|purge|range_table|cluster_health|command_router|director|forwarding|node_links|follower_(reads|pressure)|blocked_clients|evaluator|evaluator_rows|reply_gate|ranges|replica_(blocking|chunks|evaluate|orders|scripts|waiting)|session_transaction")
 
 file(GLOB shell_sources CONFIGURE_DEPENDS runtime/*.cc net/*.cc http/*.cc observe/*.cc cli/*.cc)
 if(shell_sources AND NOT CAIRN_FUZZ)

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "base/plant.h"
 #include "server/commands/transaction.h"
+#include "server/replica/ack_gate.h"
 
 namespace cairn::server {
 namespace {
@@ -52,6 +54,7 @@ void BlockedClients::send(Blocked& blocked) {
   argv.insert(argv.end(), words.begin(), words.end());
   CommandCall call = blocked.call;
   call.argv = argv;
+  if (CAIRN_PLANTED("pop-loses-level")) call.target.consistency = Consistency::kDefault;
   host_.ask(call, blocked.range,
             [this, session = ticket.client.session, command = ticket.command](std::string_view reply) {
               answered(session, command, reply);
@@ -73,7 +76,10 @@ void BlockedClients::answered(uint64_t session, uint64_t command, std::string_vi
 
 void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
   const bool withdrawn = is_verdict(blocked.verdict, Verdict::kNothing);
-  if (reply.starts_with("-INDETERMINATE")) {
+  if (blocked.takes && reply.starts_with(kShortOfDurability)) {  // another attempt would wait for the same copies
+    blocked.unsure = true;
+    blocked.verdict = reply;
+  } else if (reply.starts_with("-INDETERMINATE")) {
     blocked.unsure = blocked.takes;
     ++blocked.losses;
     blocked.verdict.clear();
@@ -102,6 +108,7 @@ void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
 
 std::string BlockedClients::last_word(const Blocked& blocked) {
   if (is_verdict(blocked.verdict, Verdict::kReply)) return blocked.verdict.substr(1);
+  if (blocked.verdict.starts_with(kShortOfDurability)) return blocked.verdict;
   std::string text;
   RespWriter reply(text, blocked.call.proto);
   if (is_verdict(blocked.verdict, Verdict::kNothing)) {

@@ -150,7 +150,7 @@ class CommandRouter final : public CommandSink,
   void forward(const CommandCall& call, RangeId range, Instant since) override;
 
   // KeyspaceWalkHost
-  void ask_range(Argv argv, KeyPlace place, std::function<void(std::string_view)> done) override;
+  void ask_range(Argv argv, KeyPlace place, Consistency level, std::function<void(std::string_view)> done) override;
   void run_later(Task task) override;
   bool wanted(uint64_t walk) const override { return walk == 0 || hub_.sessions().contains(walk); }
 

@@ -83,8 +83,11 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
 
 // Each page is its own turn of the loop. They need no place among the commands of the connection: it sends nothing more
 // before it has the reply.
-void CommandRouter::ask_range(Argv argv, KeyPlace place, std::function<void(std::string_view)> done) {
-  auto command = std::make_shared<OwnedCommand>(CommandCall{find_any_command(argv[0]), argv, place, 2, {}});
+void CommandRouter::ask_range(Argv argv, KeyPlace place, Consistency level,
+                              std::function<void(std::string_view)> done) {
+  ReplyTarget target;
+  if (!consensus::is_convergent(place.keyspace)) target.consistency = level;  // there one replica answers a page
+  auto command = std::make_shared<OwnedCommand>(CommandCall{find_any_command(argv[0]), argv, place, 2, target});
   run_later([this, command, done = std::move(done)]() mutable {
     std::vector<std::string_view> argv;
     const CommandCall call = command->call(argv);
@@ -123,7 +126,8 @@ void CommandRouter::run_walk(const CommandCall& call, uint64_t id, KeyspaceWalk:
     return OrderedWalk::start({*this, *this, shard_.ranges_.map()}, id, call, std::move(done));
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
   if (asks_for_share(call)) slots = advertised_slots();
-  KeyspaceWalk::start(*this, id, call.place, std::move(slots), *call.spec, call.argv, call.proto, std::move(done));
+  KeyspaceWalk::start(*this, id, call.place, std::move(slots), *call.spec, call.argv, call.proto, std::move(done),
+                      call.target.consistency);
 }
 
 void CommandRouter::walk(KeyPlace place, Argv argv, KeyspaceWalk::Done done) {
@@ -182,16 +186,14 @@ void CommandRouter::ask_all_ranges(const std::shared_ptr<Everywhere>& all) {
     if (span.generation <= 1 && all->counts()) part.spec = databases ? &kCountDatabaseCommand : &kCountKeysCommand;
     const std::array<std::string_view, 2> argv{part.spec->name, generation};
     part.argv = Argv(argv).first(span.generation > 1 ? 2 : 1);
-    part.target = {ReplyTarget::Kind::kCallback,
-                   {},
-                   add_callback([this, all, keyspace, span](std::string_view reply) {
-                     if (reply.starts_with('+')) all->flushed.add(keyspace, span);
-                     range_answered(all, reply);
-                   }),
-                   0};
+    part.target = call.target.through_callback(add_callback([this, all, keyspace, span](std::string_view reply) {
+      if (reply.starts_with('+')) all->flushed.add(keyspace, span);
+      range_answered(all, reply);
+    }));
     // The other keyspaces of a FLUSHALL may not know the level.
-    if (keyspace == all->command.place().keyspace && call.target.consistency != Consistency::kSession)
-      part.target.consistency = call.target.consistency;
+    if (call.target.consistency == Consistency::kSession ||
+        !consistency_refusal(consensus::protocol_of(keyspace), call.target.consistency).empty())
+      part.target.consistency = Consistency::kDefault;
     std::string bytes;
     RespWriter reply(bytes, call.proto);
     if (dispatch(call.target.id, span.range, part, reply, all->deadline)) deliver(part.target, bytes);
@@ -229,7 +231,7 @@ void CommandRouter::ask_leader(const CommandSpec& spec, RangeId range, std::func
 // Every one has a stream of its own: none waits for another.
 void CommandRouter::ask(CommandCall call, RangeId range, std::function<void(std::string_view)> done) {
   const uint64_t callback = add_callback(std::move(done));
-  call.target = {ReplyTarget::Kind::kCallback, {}, callback, 0};
+  call.target = call.target.through_callback(callback);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   if (dispatch(kSystemSessions | callback, range, call, reply)) deliver(call.target, bytes);

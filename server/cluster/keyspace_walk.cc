@@ -19,13 +19,14 @@ constexpr std::string_view kTooManyKeys =
 }  // namespace
 
 void KeyspaceWalk::start(KeyspaceWalkHost& host, uint64_t id, KeyPlace place, Slots slots, const CommandSpec& spec,
-                         Argv argv, int proto, Done done) {
+                         Argv argv, int proto, Done done, Consistency level) {
   const Kind kind = spec.name == "SCAN"          ? Kind::kScan
                     : spec.name == "CLUSTERSCAN" ? Kind::kClusterScan
                     : spec.name == "KEYS"        ? Kind::kKeys
                                                  : Kind::kRandomKey;
   const std::shared_ptr<KeyspaceWalk> walk(new KeyspaceWalk(host, id, std::move(slots), kind, proto, std::move(done)));
   walk->place_ = place;
+  walk->level_ = level;
   walk->set_out(argv);
   if (walk->cursor_ < kScanCursorEnd) return walk->ask();
   walk->cursor_ = 0;
@@ -82,7 +83,7 @@ void KeyspaceWalk::ask() {
   const std::string cursor = std::to_string(cursor_);
   const std::string count = std::to_string(std::min(count_, kScanPageKeysMax));
   const std::string_view argv[] = {kScanRangeCommand.name, cursor, count, pattern_, type_};
-  host_.ask_range(argv, {place_.keyspace, static_cast<uint16_t>(cursor_ >> 32), place_.database},
+  host_.ask_range(argv, {place_.keyspace, static_cast<uint16_t>(cursor_ >> 32), place_.database}, level_,
                   [self = shared_from_this()](std::string_view reply) { self->page(reply); });
 }
 

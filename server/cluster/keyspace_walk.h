@@ -14,6 +14,7 @@
 #include "base/executor.h"
 #include "base/key_place.h"
 #include "base/types.h"
+#include "server/commands/consistency.h"
 #include "server/commands/generic/scan.h"
 
 namespace cairn::server {
@@ -25,7 +26,8 @@ class KeyspaceWalkHost {
   virtual uint64_t random() = 0;
   // Runs the command on the leader of the place's range. `done` gets the reply, never inside this call; not at all
   // if the node goes first.
-  virtual void ask_range(Argv argv, KeyPlace place, std::function<void(std::string_view reply)> done) = 0;
+  virtual void ask_range(Argv argv, KeyPlace place, Consistency level,
+                         std::function<void(std::string_view reply)> done) = 0;
   virtual void run_later(Task task) = 0;  // in a turn of its own
   // Somebody still waits for the reply.
   virtual bool wanted(uint64_t walk) const = 0;
@@ -40,7 +42,7 @@ class KeyspaceWalk : public std::enable_shared_from_this<KeyspaceWalk> {
   // Goes through `slots`, of which each stretch is of whole ranges. `id`: for KeyspaceWalkHost::wanted(). Requires:
   // scan_error() finds nothing wrong. The arguments are copied; `done` is never called inside this call.
   static void start(KeyspaceWalkHost& host, uint64_t id, KeyPlace place, Slots slots, const CommandSpec& spec,
-                    Argv argv, int proto, Done done);
+                    Argv argv, int proto, Done done, Consistency level = Consistency::kDefault);
 
  private:
   enum class Kind : uint8_t { kScan, kClusterScan, kKeys, kRandomKey };
@@ -60,6 +62,7 @@ class KeyspaceWalk : public std::enable_shared_from_this<KeyspaceWalk> {
   KeyspaceWalkHost& host_;
   const uint64_t id_;
   KeyPlace place_;  // without the slot
+  Consistency level_ = Consistency::kDefault;
   Slots slots_;
   const Kind kind_;
   const int proto_;

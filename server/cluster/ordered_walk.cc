@@ -28,7 +28,12 @@ bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 
 }  // namespace
 
 OrderedWalk::OrderedWalk(const Hosts& hosts, uint64_t id, const CommandCall& call, KeyspaceWalk::Done done)
-    : hosts_(hosts), id_(id), keyspace_(call.place.keyspace), proto_(call.proto), done_(std::move(done)) {
+    : hosts_(hosts),
+      id_(id),
+      keyspace_(call.place.keyspace),
+      proto_(call.proto),
+      level_(call.target.consistency),
+      done_(std::move(done)) {
   const std::string_view name = call.spec->name;
   if (name == "SCAN") kind_ = Kind::kScan;
   if (name == "KEYS") kind_ = Kind::kKeys;
@@ -72,7 +77,8 @@ std::string OrderedWalk::cursor_key() const { return std::to_string(keyspace_.va
 // The first argument is the key, or what stands for it.
 void OrderedWalk::send(const std::vector<std::string>& words, KeyspaceId keyspace, Step next) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
-  hosts_.ranges.ask_range(argv, {keyspace, sharding::key_slot(words[1])},
+  const Consistency level = keyspace == keyspace_ ? level_ : Consistency::kDefault;
+  hosts_.ranges.ask_range(argv, {keyspace, sharding::key_slot(words[1])}, level,
                           [self = shared_from_this(), next](std::string_view reply) {
                             if (!self->hosts_.ranges.wanted(self->id_)) return;
                             if (reply == kReshaped) return self->ask_again(reply);

@@ -54,6 +54,7 @@ class OrderedWalk : public std::enable_shared_from_this<OrderedWalk> {
   const uint64_t id_;
   const KeyspaceId keyspace_;
   const int proto_;
+  const Consistency level_;
   const KeyspaceWalk::Done done_;
   Kind kind_ = Kind::kRange;
   KeyInterval left_;  // to be looked at

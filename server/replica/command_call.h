@@ -32,6 +32,9 @@ struct ReplyTarget {
   uint64_t epoch = 0;     // kPeer: of its stream
   Consistency consistency = Consistency::kDefault;
 
+  // For a call that the node makes on behalf of this one: the reply goes to a callback, and what the client has
+  // demanded stays.
+  ReplyTarget through_callback(uint64_t callback) const { return {Kind::kCallback, {}, callback, 0, 0, consistency}; }
   uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
 };
 

@@ -1,8 +1,10 @@
 #include "server/replica/evaluator.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/codec.h"
+#include "base/plant.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
@@ -95,6 +97,11 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   }
   batch_.rollback(mark);
   overlay_.rollback();
+  // What it has seen of its own writes is gone. Nobody would propose a batch that they have left empty.
+  if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, newest_batch());
+  if (state != nullptr) {
+    for (LongString& text : state->chunked) text.used = false;  // no row names it any more
+  }
   result.lookups = {};
   notices.clear();
   if (!chunks) version_counter_ = counter;  // otherwise a new collection keeps its version

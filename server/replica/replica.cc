@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
 
 #include "base/assert.h"
 #include "base/codec.h"
@@ -12,10 +11,6 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kExpectedRepliesMax = 1024;  // memory that is asked for ahead; one takes about 200 bytes
-constexpr std::string_view kIndeterminate =
-    "-INDETERMINATE the request may have been applied: leadership of its range changed before it was confirmed\r\n";
-
 sharding::RangeDescriptor decoded(std::string_view descriptor) {
   sharding::RangeDescriptor any;
   any.last_slot = sharding::kSlots - 1;
@@ -34,6 +29,7 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_vie
       options_(options),
       audience_(host.audience()),
       evaluator_(tablet, bounds_, options_, [&host] { return host.random(); }),
+      gate_(host, log_.core()),
       queues_(options, host.metrics().waiting_bytes),
       receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
@@ -49,7 +45,10 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_vie
 Replica::~Replica() { *alive_ = false; }
 
 void Replica::step(const consensus::Input& input) {
-  if (std::holds_alternative<consensus::Transfer>(input)) propose_batch();  // afterwards it would be refused
+  if (const auto* transfer = std::get_if<consensus::Transfer>(&input)) {
+    propose_batch();  // afterwards it would be refused
+    if (puts_off(*transfer)) return;
+  }
   log_.give(input);
   host_.touch(*this);  // its deadline may have moved
   log_.carry_out();
@@ -65,25 +64,11 @@ LogIndex Replica::applied() const { return tablet_.applied().index; }
 
 bool Replica::writable() const { return tablet_.writable(); }
 
-void Replica::release(ParkedReply& parked) {
-  if (parked.read_round > done_round_) {
-    rounds_[parked.read_round].push_back(std::move(parked));
-    return;
-  }
-  if (parked.effects) host_.metrics().writes_acked.add_owned();
-  host_.deliver(parked.target, parked.reply);
-}
-
 void Replica::read_ready(const consensus::ReadReady& ready) {
   if (!ready.ok || !leading_) return;  // leadership is gone or going: lose_leadership() takes care of the replies
-  done_round_ = std::max(done_round_, ready.id);
+  gate_.confirm_round(ready.id);
   release_notices();
-  while (!rounds_.empty() && rounds_.begin()->first <= done_round_) {
-    auto replies = std::move(rounds_.begin()->second);
-    rounds_.erase(rounds_.begin());
-    host_.metrics().reads_by_index.add_owned(replies.size());
-    for (ParkedReply& parked : replies) release(parked);
-  }
+  gate_.release_rounds();
 }
 
 void Replica::core_changed() {
@@ -102,60 +87,29 @@ void Replica::core_changed() {
     leads_from_ = {};  // of an earlier leadership: its entries may never have been committed
     host_.metrics().leader_changes.add_owned();
   }
-  if (gated_) choose_to_tell();
+  if (gate_.watchful()) choose_to_tell();
   host_.status_changed(*this);
 }
 
-void Replica::lose_leadership() {
+// `same_term`: the core goes on leading, and the replica begins anew.
+void Replica::lose_leadership(bool same_term) {
   leading_ = false;
   ++leadership_;
   evaluator_.end_leadership();
   auto tasks = std::exchange(after_batch_, {});
   round_ = 0;
-  done_round_ = last_round_;
   turn_ms_ = 0;
+  if (!same_term) transfer_.reset();
 
-  // What was proposed may still commit under the next leader: its fate is unknown. Everything else runs elsewhere.
-  std::vector<std::pair<uint64_t, OwnedCommand>> again;
-  std::vector<ReplyTarget> unknown;
-  const auto sort_out = [&](ParkedReply& parked) {
-    if (parked.retry) {
-      again.emplace_back(parked.order, std::move(*parked.retry));
-    } else {
-      unknown.push_back(parked.target);
-    }
-  };
-  for (PendingBatch& batch : pending_) {
-    for (ParkedReply& parked : batch.replies) sort_out(parked);
-  }
-  for (ParkedReply& parked : batch_replies_) {
-    if (parked.number == 0) {
-      sort_out(parked);
-    } else {
-      again.emplace_back(parked.order, batch_commands_.take(parked.number, parked.target));
-    }
-  }
-  for (auto& [round, replies] : rounds_) {
-    for (ParkedReply& parked : replies) sort_out(parked);
-  }
+  ReplyGate::Leftovers left = gate_.end_leadership(same_term);
+  gate_.confirm_round(last_round_);
   for (auto& [id, waiting] : queues_.take_all()) {
     discard_detached(waiting);
-    if (!waiting.proposed) again.emplace_back(waiting.order, std::move(waiting.command));
-  }
-  std::vector<ParkedReply> committed;
-  for (UnappliedBatch& batch : unapplied_batches_) {
-    std::move(batch.replies.begin(), batch.replies.end(), std::back_inserter(committed));
+    if (!waiting.proposed) left.again.emplace_back(waiting.order, std::move(waiting.command));
   }
   unapplied_batches_.clear();
-  const LazyQueue<PendingBatch> kept_back = std::exchange(kept_back_, {});
-  in_memory_.clear();
-  passed_batch_ = 0;
-  answered_index_ = {};
   pending_.clear();
   pending_bytes_ = 0;
-  batch_replies_.clear();
-  batch_commands_.clear();
-  rounds_.clear();
   detached_ready_.clear();
   bulk_ready_.clear();
   open_prefixes_ = {};
@@ -169,17 +123,10 @@ void Replica::lose_leadership() {
   chunks_done_.clear();
   chunks_pending_ = 0;
 
-  for (ParkedReply& parked : committed) release(parked);
-  for (const PendingBatch& batch : kept_back) {
-    for (const ParkedReply& parked : batch.replies) answer_not_reached(parked);
-  }
-  for (const ReplyTarget& target : unknown) {
-    host_.metrics().indeterminate.add_owned();
-    host_.deliver(target, kIndeterminate);
-  }
-  std::stable_sort(again.begin(), again.end(), [](const auto& a, const auto& b) { return a.first < b.first; });
+  gate_.answer(left);
+  std::ranges::stable_sort(left.again, {}, &std::pair<uint64_t, OwnedCommand>::first);
   std::vector<std::string_view> argv;
-  for (const auto& [order, command] : again) host_.redispatch(command.call(argv), range_);
+  for (const auto& [order, command] : left.again) host_.redispatch(command.call(argv), range_);
   for (auto& [batch, task] : tasks) task();  // they see that the leadership they belong to is gone
   answer_dismissed();
 }
@@ -193,7 +140,7 @@ void Replica::propose_batch() {
   if (evaluator_.batch().empty()) return;
   // It goes with what is evaluated next once enough is committed; meanwhile writes wait.
   if (core().may_propose() && !core().has_room(open_bytes())) return;
-  if (!propose(evaluator_.take_batch(), batch_replies_)) proposal_refused();
+  if (!propose(evaluator_.take_batch())) proposal_refused();
 }
 
 // Certainly not in the log. Later evaluations of this turn saw these effects: they must go as well, so leadership of
@@ -203,7 +150,7 @@ void Replica::proposal_refused() {
   log_.carry_out();
 }
 
-bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
+bool Replica::propose(std::string payload, std::optional<ReplyGate::Reply> of_long) {
   DataEntry::finish(payload, evaluator_.version_counter(), receipts_.take_open());
   consensus::Propose propose;
   propose.proposal.type = consensus::EntryType::kData;
@@ -218,11 +165,11 @@ bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
   if (!result || !result->accepted) return false;
   pending.number = evaluator_.proposed();
   pending.index = result->index;
-  pending.replies = std::exchange(replies, {});
-  batch_commands_.clear();
-  last_replies_ = std::min(pending.replies.size(), kExpectedRepliesMax);
+  pending.round = closed_round_ = last_round_;
+  gate_.proposed(pending.number, pending.index, pending.proposed_at);
+  if (of_long) gate_.add_long(std::move(*of_long));
   pending_bytes_ += pending.bytes;
-  pending_.push_back(std::move(pending));
+  pending_.push_back(pending);
   host_.metrics().entries_proposed.add_owned();
   log_.carry_out();
   return true;
@@ -235,8 +182,8 @@ void Replica::end_turn(bool gather) {
   if (!chunking_.empty() || !chunks_done_.empty()) serve_chunks();
   if (!bulk_ready_.empty()) serve_bulk();
   if (waiters_.has_work()) serve_waiters();
-  if (leading_ && (!gather || gate_.mode == Durability::kMemory)) propose_batch();
-  if (gated_) open_gate();
+  if (leading_ && (!gather || gate_.rule().mode == Durability::kMemory)) propose_batch();
+  if (gate_.watchful()) open_gate();
   if (round_ != 0 && leading_) {
     const uint64_t round = std::exchange(round_, 0);
     step(consensus::Read{round});
@@ -288,8 +235,8 @@ void Replica::end_install(bool ok, const storage::AppliedPosition& position, con
 
 bool Replica::idle() const {
   if (!leading_ || !unapplied_.empty()) return unapplied_.empty();
-  return pending_.empty() && kept_back_.empty() && queues_.all().empty() && waiters_.size() == 0 &&
-         !waiters_.has_work() && long_scripts_.empty() && open_prefixes_.loaded() && !open_prefixes_.has_abandoned() &&
+  return !gate_.holds_writes() && !transfer_ && queues_.all().empty() && waiters_.size() == 0 && !waiters_.has_work() &&
+         long_scripts_.empty() && open_prefixes_.loaded() && !open_prefixes_.has_abandoned() &&
          tablet_.row_sum().expiring == 0;
 }
 
@@ -306,8 +253,8 @@ std::string Replica::waiting_text() const {
   for (const auto& [id, waiting] : queues_.all()) fetching += waiting.waits_for == WaitsFor::kRows ? 1 : 0;
   return fmt::format(
       "range {}: leads {} batch {} done {} pending {} rounds {} (asked {}, done {}) rows {} (fetching {})",
-      range_.value, leads(), evaluator_.batch_number(), done_batch_, pending_.size(), rounds_.size(), last_round_,
-      done_round_, queues_.all().size(), fetching);
+      range_.value, leads(), evaluator_.batch_number(), done_batch_, pending_.size(), gate_.rounds(), last_round_,
+      gate_.done_round(), queues_.all().size(), fetching);
 }
 
 }  // namespace cairn::server

@@ -1,5 +1,5 @@
 // One replica of one range. It joins three parts: CommandQueues says which command runs, the Evaluator turns it into
-// effects, and the LogDriver replicates them. The replica keeps each reply until it may leave.
+// effects, and the LogDriver replicates them. The ReplyGate keeps each reply until it may leave.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,6 @@
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/replica/ack_gate.h"
-#include "server/replica/batch_commands.h"
 #include "server/replica/bulk_rows.h"
 #include "server/replica/command_call.h"
 #include "server/replica/command_queues.h"
@@ -32,6 +31,7 @@
 #include "server/replica/receipts.h"
 #include "server/replica/replica_host.h"
 #include "server/replica/replica_options.h"
+#include "server/replica/reply_gate.h"
 #include "server/replica/shape_entry.h"
 #include "server/replica/waiters.h"
 #include "sharding/range_descriptor.h"
@@ -70,7 +70,7 @@ class Replica final : private LogDriverOwner {
   bool convergent() const { return consensus::is_convergent(keyspace()); }
   void set_gate(const AckGate& gate);
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
-  bool leads() const { return !closing_ && !frozen() && directs(); }
+  bool leads() const { return !closing_ && !transfer_ && !frozen() && directs(); }
   // What the tablet holds is a prefix of what is committed, and whole: it may be shown to whoever knows that it is new
   // enough.
   bool may_follow() const {
@@ -164,41 +164,17 @@ class Replica final : private LogDriverOwner {
   void abandon();
 
  private:
-  struct ParkedReply {
-    // Of a command that has read.
-    ParkedReply(const CommandCall& call, std::string_view text, uint64_t place, uint64_t round)
-        : target(call.target),
-          reply(text),
-          order(place),
-          read_round(round),
-          retry(std::make_unique<OwnedCommand>(call)) {}
-    // Of one that has written.
-    ParkedReply(const ReplyTarget& to, std::string text, uint64_t place)
-        : target(to), reply(std::move(text)), order(place), effects(true) {}
-    ReplyTarget target;
-    std::string reply;
-    uint64_t order = 0;       // of arrival
-    uint64_t read_round = 0;  // also waits for this round; 0 = none
-    bool effects = false;
-    bool after_applied = false;  // its effects are not in the overlay
-    // To run elsewhere if leadership is lost: its number in batch_commands_, of the batch that is being
-    // gathered, or the command.
-    uint32_t number = 0;
-    std::unique_ptr<OwnedCommand> retry;
-  };
   struct PendingBatch {
     uint64_t number = 0;
     LogIndex index;
     Instant proposed_at = 0;
     size_t bytes = 0;
-    std::vector<ParkedReply> replies = {};
-    size_t modes_reached = 0;  // of the gate, at the last look
+    uint64_t round = 0;  // the newest read round before it; its commit confirms that too
   };
-  // Committed, but not applied yet.
-  struct UnappliedBatch {
-    uint64_t number = 0;
-    LogIndex index;
-    std::vector<ParkedReply> replies;  // after_applied
+  // It waits for the writes that still need copies, for the next leader could not answer them.
+  struct WaitingTransfer {
+    consensus::Transfer input;
+    Instant at_last = 0;
   };
 
   // Orders (replica_orders.cc)
@@ -224,7 +200,6 @@ class Replica final : private LogDriverOwner {
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
   bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order, uint64_t seen_batch,
                    Notices notices = {});
-  void park(ParkedReply parked, uint64_t wait_batch);
   void count_keys(const CommandCall& call);
   void after_batch(uint64_t batch, Task task);
   uint64_t newest_batch() const;  // the newest one with effects, proposed or not; 0 = all applied
@@ -277,6 +252,7 @@ class Replica final : private LogDriverOwner {
   // Blocking commands (replica_blocking.cc)
   bool evaluate_attempt(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool evaluate_wake(const CommandCall& call, const Attempt& wake, WaitingCommand* waiting);
+  void repeat_receipt(const CommandCall& call, const Receipt& receipt);
   bool add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply);
   void serve_waiters();
   void answer_dismissed();
@@ -301,20 +277,15 @@ class Replica final : private LogDriverOwner {
   void discard_chunks(WaitingCommand& waiting);
 
   // Durability (replica_gate.cc)
-  Durability durability_of(const ParkedReply& parked) const {
-    return gate_.mode_for(parked.target.consistency, parked.effects);
-  }
   void choose_to_tell();
   void note_in_memory(NodeId follower, const consensus::InMemory& said);
-  void keep_back(PendingBatch& batch);
+  bool puts_off(const consensus::Transfer& transfer);
   void open_gate();
-  void watch_gate();
-  void answer_not_reached(const ParkedReply& parked);
 
   // Commit (replica.cc, replica_apply.cc)
   void propose_batch();
-  // Takes `replies` if the payload is in the log; false: it certainly is not.
-  bool propose(std::string payload, std::vector<ParkedReply>& replies);
+  // False: the payload certainly is not in the log. `of_long`: the reply of the long command whose effects it is.
+  bool propose(std::string payload, std::optional<ReplyGate::Reply> of_long = {});
   void proposal_refused();
   // LogDriverOwner
   void core_changed() override;
@@ -327,10 +298,9 @@ class Replica final : private LogDriverOwner {
   void apply_later();
   void apply_some();
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
-  void batch_committed(PendingBatch& batch);
-  void batch_applied(uint64_t batch, std::vector<ParkedReply> replies);
-  void release(ParkedReply& parked);
-  void lose_leadership();
+  void batch_committed();  // the oldest pending one
+  void batch_applied(uint64_t batch);
+  void lose_leadership(bool same_term = false);
 
   ReplicaHost& host_;
   const RangeId range_;
@@ -376,25 +346,16 @@ class Replica final : private LogDriverOwner {
   bool copies_full_ = false;
   LazyQueue<PendingBatch> pending_;
   size_t pending_bytes_ = 0;
-  LazyQueue<UnappliedBatch> unapplied_batches_;
-  std::vector<ParkedReply> batch_replies_;     // wait for the open batch
-  BatchCommands batch_commands_;               // of these
-  size_t last_replies_ = 0;                    // of the batch before: about as many will come
+  LazyQueue<PendingBatch> unapplied_batches_;  // committed
   std::multimap<uint64_t, Task> after_batch_;  // run once that batch is applied
   uint64_t next_order_ = 1;
   uint64_t watched_batch_ = 0;  // done_batch_ when stalled() last saw it move
   Instant watched_since_ = 0;
-  uint64_t round_ = 0;  // read round of this turn; 0 = none asked for yet
+  uint64_t round_ = 0;  // the read round to ask for at the end of this turn; 0 = none
   uint64_t last_round_ = 0;
-  uint64_t done_round_ = 0;                              // newest confirmed one
-  std::map<uint64_t, std::vector<ParkedReply>> rounds_;  // replies that wait for a read round only
-
-  AckGate gate_;
-  bool gated_ = false;                 // some reply has waited for something else than its commit
-  uint64_t passed_batch_ = 0;          // the newest one that has the durability of the keyspace
-  LogIndex answered_index_;            // the newest entry with a reply that the gate has let out
-  LazyQueue<PendingBatch> kept_back_;  // committed
-  std::map<NodeId, LogIndex> in_memory_;
+  uint64_t closed_round_ = 0;  // a batch was proposed behind it, so later reads need another one
+  ReplyGate gate_;
+  std::optional<WaitingTransfer> transfer_;
 
   LazyQueue<uint64_t> chunking_;       // ids of waiting commands whose strings are being proposed, one after another
   std::vector<uint64_t> chunks_done_;  // those whose strings are committed

@@ -2,7 +2,6 @@
 // few thousand operations a turn: others have their turn in between, and the replies to later writes need not wait, for
 // their effects are in the overlay.
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 #include "base/codec.h"
@@ -38,13 +37,8 @@ void Replica::committed(const std::vector<consensus::Entry>& entries) {
       continue;
     }
     if (leading_ && !pending_.empty() && pending_.front().index == entry.index) {
-      PendingBatch batch = std::move(pending_.front());
-      pending_.pop_front();
-      UnappliedBatch& unapplied = unapplied_batches_.emplace_back(batch.number, batch.index);
-      const auto later = std::ranges::stable_partition(batch.replies, std::not_fn(&ParkedReply::after_applied));
-      std::ranges::move(later, std::back_inserter(unapplied.replies));
-      batch.replies.erase(later.begin(), later.end());
-      batch_committed(batch);
+      unapplied_batches_.push_back(pending_.front());
+      batch_committed();
     }
     unapplied_.push_back(entry);
   }
@@ -124,33 +118,31 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   receipts_.applied(entry.index, position.time_ms, data->receipts);
   host_.metrics().entries_applied.add_owned();
   if (waited) {
-    UnappliedBatch done = std::move(unapplied_batches_.front());
     unapplied_batches_.pop_front();
-    batch_applied(done.number, std::move(done.replies));
   } else if (own) {
-    PendingBatch done = std::move(pending_.front());
-    pending_.pop_front();
-    batch_committed(done);
-    batch_applied(done.number, {});
+    batch_committed();
   }
+  if (batch != 0) batch_applied(batch);
   return true;
 }
 
-void Replica::batch_committed(PendingBatch& batch) {
+void Replica::batch_committed() {
+  const PendingBatch batch = pending_.front();
+  pending_.pop_front();
   done_batch_ = batch.number;
+  gate_.confirm_round(batch.round);
   release_notices();
   const Instant now = host_.now();
   host_.metrics().commit_duration.record_owned(now - batch.proposed_at);
   pending_bytes_ -= batch.bytes;
-  if (gated_) keep_back(batch);
   host_.deliver_together(now);
-  for (ParkedReply& parked : batch.replies) release(parked);
+  gate_.committed();
   host_.deliver_together(0);
 }
 
-void Replica::batch_applied(uint64_t batch, std::vector<ParkedReply> replies) {
+void Replica::batch_applied(uint64_t batch) {
   applied_batch_ = batch;
-  for (ParkedReply& parked : replies) release(parked);
+  gate_.applied(batch);
   while (!after_batch_.empty() && after_batch_.begin()->first <= applied_batch_) {
     Task task = std::move(after_batch_.begin()->second);
     after_batch_.erase(after_batch_.begin());

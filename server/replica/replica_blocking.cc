@@ -26,7 +26,10 @@ bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, Waiti
   if (call.spec == &kWakeCommand) return evaluate_wake(call, *attempt, waiting);
   Ticket& ticket = attempt->ticket;
   const Receipt* receipt = receipts_.find(ticket.client);
-  if (receipt != nullptr && receipt->command == ticket.command) return answer(receipt->reply, receipt->batch);
+  if (receipt != nullptr && receipt->command == ticket.command) {
+    repeat_receipt(call, *receipt);
+    return false;
+  }
   if (ticket.term != leading_term_.value) {
     std::string verdict = verdict_text(Verdict::kTerm);
     put_varint(verdict, leading_term_.value);
@@ -59,6 +62,14 @@ bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, Waiti
   }
   if (has_taken(result, text)) receipts_.add(ticket, text, evaluator_.batch_number());
   return conclude(call, reply, start, result, waiting);
+}
+
+// The reply tells of a write, so it waits for the same durability as the first one.
+void Replica::repeat_receipt(const CommandCall& call, const Receipt& receipt) {
+  ReplyGate::Reply reply(call, receipt.reply, next_order_++, 0);
+  reply.writes = true;
+  if (receipt.batch > done_batch_) return gate_.add(std::move(reply), receipt.batch);
+  gate_.add_committed(std::move(reply), receipt.batch != 0 ? core().commit_index() : receipt.index);
 }
 
 bool Replica::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
@@ -129,7 +140,10 @@ void Replica::dismiss_waiters(NodeId node) {
 
 void Replica::tick() {
   if (!unapplied_.empty() && !changes_tablet()) apply_later();  // a split has failed
-  if (gated_ && (!pending_.empty() || !kept_back_.empty())) watch_gate();
+  if (gate_.watchful() && (gate_.holds_writes() || transfer_)) {
+    gate_.expire();
+    host_.touch(*this);
+  }
   if (!long_scripts_.empty()) watch_scripts();
   waiters_.expire(host_.now(), applied());
   if (waiters_.has_work()) host_.touch(*this);

@@ -171,11 +171,10 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
           is_attempt(*waiting.command.spec()) ? Attempt::parse(waiting.command.call(argv).argv) : std::nullopt) {
     receipts_.add(attempt->ticket, command.reply(), evaluator_.batch_number());
   }
-  std::vector<ParkedReply> replies;
-  replies.emplace_back(target, std::move(command.reply()), waiting.order).after_applied = true;
+  ReplyGate::Reply reply(target, std::move(command.reply()), waiting.order);
   const uint64_t id = waiting.id, number = evaluator_.batch_number();
   waiting.proposed = true;
-  if (!propose(command.effects().take(), replies)) {
+  if (!propose(command.effects().take(), std::move(reply))) {
     waiting.proposed = false;
     proposal_refused();
     return true;

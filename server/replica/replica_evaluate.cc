@@ -68,7 +68,7 @@ std::optional<bool> Replica::execute_inner(const CommandCall& call, RespWriter& 
   }
   if (call.spec == &kReadIndexCommand) {
     const size_t start = reply.size();
-    reply.bulk(ReadIndex{std::max(core().commit_index(), answered_index_), turn_ms_}.encode());
+    reply.bulk(ReadIndex{std::max(core().commit_index(), gate_.answered_index()), turn_ms_}.encode());
     host_.metrics().read_indexes.add_owned();
     return settle_read(call, reply, start, next_order_++, 0);
   }
@@ -81,7 +81,6 @@ std::optional<bool> Replica::execute_inner(const CommandCall& call, RespWriter& 
 }
 
 bool Replica::execute(const CommandCall& call, RespWriter& reply) {
-  gated_ = gated_ || call.target.consistency != Consistency::kDefault;
   begin_turn();
   if (is_internal(call.spec->name) || call.spec->place == CommandPlace::kEverywhere) {
     if (const auto replied = execute_inner(call, reply)) return *replied;
@@ -185,9 +184,11 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
 
 // The reply waits for the commit of the open batch.
 void Replica::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
-  if (batch_replies_.empty()) batch_replies_.reserve(last_replies_);
-  batch_replies_.emplace_back(call.target, reply.buffer().substr(reply_start), order).number =
-      batch_commands_.add(call);
+  if ((call.spec->flags & kReadOnly) == 0) {
+    gate_.add_write(call, reply.buffer().substr(reply_start), order);
+  } else {  // it has deleted what had expired, and stays a read for its client
+    gate_.add({call, std::string_view(reply.buffer()).substr(reply_start), order, 0}, evaluator_.batch_number());
+  }
   reply.rollback(reply_start);
   if (open_bytes() >= options_.batch_bytes_max) propose_batch();
 }
@@ -198,35 +199,24 @@ bool Replica::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
   // The value was taken above; now the clock is asked. In this order the check is the linearization point.
   served_at_ = host_.now();
   const bool leased = core().may_serve(served_at_);
-  if (!leased && round_ == 0 && !CAIRN_PLANTED("uncommitted-read")) round_ = ++last_round_;
+  if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++last_round_;
   uint64_t round = leased ? 0 : round_;
   if (!notices.empty()) {  // they leave exactly if the reply does
     const Outbox::Parcel& parcel = outbox_.add({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = parcel.batch;
-    round = parcel.round > done_round_ ? parcel.round : 0;
+    round = parcel.round > gate_.done_round() ? parcel.round : 0;
     release_notices();
   }
-  const bool weak = gated_ && is_weak(gate_.mode_for(call.target.consistency, false));
-  const uint64_t wait_batch = seen_batch > std::max(done_batch_, weak ? passed_batch_ : 0) ? seen_batch : 0;
+  const bool waits = seen_batch > done_batch_ && !gate_.may_show(seen_batch, call.target.consistency);
+  const uint64_t wait_batch = waits ? seen_batch : 0;
   if (round == 0 && wait_batch == 0) {
     host_.metrics().reads_by_lease.add_owned();
     return true;
   }
   if (CAIRN_PLANTED("uncommitted-read")) return true;
-  park({call, std::string_view(reply.buffer()).substr(reply_start), order, round}, wait_batch);
+  gate_.add({call, std::string_view(reply.buffer()).substr(reply_start), order, round}, wait_batch);
   reply.rollback(reply_start);
   return false;
-}
-
-void Replica::park(ParkedReply parked, uint64_t wait_batch) {
-  if (wait_batch == 0) {
-    rounds_[parked.read_round].push_back(std::move(parked));
-  } else if (wait_batch == evaluator_.batch_number()) {
-    batch_replies_.push_back(std::move(parked));
-  } else {
-    CAIRN_ASSERT(!pending_.empty() && wait_batch >= pending_.front().number);
-    pending_[wait_batch - pending_.front().number].replies.push_back(std::move(parked));
-  }
 }
 
 uint64_t Replica::newest_batch() const {
@@ -246,7 +236,7 @@ void Replica::after_batch(uint64_t batch, Task task) {
 void Replica::write(const std::function<void(RowView&)>& effects, const ReplyTarget& target) {
   begin_turn();
   if (!evaluator_.write(effects)) return host_.deliver(target, "+OK\r\n");
-  batch_replies_.emplace_back(target, "+OK\r\n", next_order_++);
+  gate_.add({target, "+OK\r\n", next_order_++}, evaluator_.batch_number());
 }
 
 // DBSIZE of this range, once everything pending is committed: the tablet knows the number.

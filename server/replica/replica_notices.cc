@@ -32,7 +32,7 @@ void Replica::note_effects(const ReplyTarget& target, std::string_view operation
 }
 
 void Replica::release_notices() {
-  outbox_.release(done_batch_, done_round_,
+  outbox_.release(done_batch_, gate_.done_round(),
                   [&](Outbox::Parcel& parcel) { host_.send_notices(range_, parcel.node, std::move(parcel.notices)); });
 }
 

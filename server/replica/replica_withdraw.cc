@@ -34,7 +34,7 @@ bool Replica::stalled(Duration limit) {
 
 void Replica::give_up_pending() {
   leads_from_ = core().last_index();  // first: nothing may be run again here without the effects that are pending
-  lose_leadership();
+  lose_leadership(core().role() == consensus::Role::kLeader && core().term() == leading_term_);
   if (core().role() != consensus::Role::kLeader) return;
   leading_ = true;
   ++leadership_;

@@ -167,7 +167,8 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
  private:
   uint64_t random() override { return rows.random(); }
   bool wanted(uint64_t) const override { return true; }
-  void ask_range(server::Argv argv, KeyPlace place, std::function<void(std::string_view)> done) override {
+  void ask_range(server::Argv argv, KeyPlace place, server::Consistency /*level*/,
+                 std::function<void(std::string_view)> done) override {
     const std::vector<std::string> owned(argv.begin(), argv.end());
     pages.push_back([this, owned, place, done = std::move(done)] {
       const std::vector<std::string_view> views(owned.begin(), owned.end());
