@@ -33,6 +33,9 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
 namespace {
 constexpr std::string_view kFenced =
     "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";
+// The keys of a rule could not leave database 0, and those of the other database with its prefix could not be reached.
+constexpr std::string_view kSwapBesideRule =
+    "ERR database 0 cannot be swapped while a prefix rule gives some of its keys to another keyspace";
 
 // FLUSHDB gives a database an id that no row has had, so it deletes one prefix and nothing else.
 struct DatabaseIds {
@@ -57,12 +60,13 @@ struct DatabaseIds {
     for (const KeyspaceId id : ids) put_u32(row, id.value);
     put_u32(row, next);
     rows.put(kDatabasesRow, row);
+    rows.databases.mapped = true;
   }
 };
 
-EvalStatus change_databases(EvalContext& ctx, const DatabaseIds& all) {
+EvalStatus change_databases(EvalContext& ctx, const DatabaseIds& all, DatabaseSet changed) {
   all.write(ctx.rows);
-  ctx.rows.void_reads();
+  ctx.rows.databases.changed |= changed;
   ctx.keyspace = all.ids.at(ctx.database);
   return answer_ok(ctx);
 }
@@ -74,8 +78,9 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   if (first == second) return answer_ok(ctx);
+  if (std::min(first, second) == 0 && !ctx.rows.range->fenced.empty()) return fail(ctx, kSwapBesideRule);
   std::swap(all->ids.at(first), all->ids.at(second));
-  return change_databases(ctx, *all);
+  return change_databases(ctx, *all, only_database(first) | only_database(second));
 }
 
 EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
@@ -92,7 +97,7 @@ EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   sharding::append_keyspace_prefix(prefix, ctx.keyspace);
   ctx.rows.remove_prefix(prefix);
   all->ids.at(ctx.database).value = kDatabaseOfDefault | all->next++;
-  return change_databases(ctx, *all);
+  return change_databases(ctx, *all, only_database(ctx.database));
 }
 
 EvalStatus count_database(EvalContext& ctx, Argv /*argv*/) {
@@ -106,8 +111,7 @@ Answered enter_by_id(EvalContext& ctx) {
   if (!all) return EvalStatus::kNeedsRows;
   const auto* const found = std::ranges::find(all->ids, ctx.keyspace);
   if (found == all->ids.end()) return answer_ok(ctx);  // flushed
-  ctx.database = static_cast<uint8_t>(found - all->ids.begin());
-  return std::nullopt;
+  return enter_database(ctx, static_cast<uint8_t>(found - all->ids.begin()));
 }
 
 Answered note_written(EvalContext& ctx) {
@@ -135,6 +139,7 @@ Answered enter_database(EvalContext& ctx, uint8_t database) {
   if (!all) return EvalStatus::kNeedsRows;
   ctx.keyspace = all->ids.at(database);
   ctx.database = database;
+  ctx.rows.databases.entered |= only_database(database);
   return std::nullopt;
 }
 
@@ -168,6 +173,16 @@ EvaluateFn database_command(const CommandSpec& spec) {
   if (spec.session == SessionCommand::kSelect) return &evaluate_select;
   if (spec.session == SessionCommand::kSwapdb) return &swap_databases;
   return spec.evaluate == &evaluate_flushdb ? &flush_by_prefix : nullptr;
+}
+
+bool changes_databases(const CommandSpec& spec, Argv argv) {
+  if ((spec.flags & kWrite) == 0) return false;
+  if (!is_exec(spec)) return &spec == &kSwapDatabasesCommand || spec.place == CommandPlace::kEverywhere;
+  return argv.size() > 2 && std::ranges::any_of(argv.subspan(2), [](std::string_view command) {
+           const CommandSpec* queued = find_command(Decoder(command).bytes());
+           return queued != nullptr && queued->session != SessionCommand::kSelect &&
+                  database_command(*queued) != nullptr;
+         });
 }
 
 EvalStatus evaluate_select(EvalContext& ctx, Argv argv) {

@@ -41,6 +41,8 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
 
 // SELECT, SWAPDB and FLUSHDB in a transaction. Null: it is none of them. They leave `ctx` where later commands run.
 EvaluateFn database_command(const CommandSpec& spec);
+// A swap or a flush, also in a transaction. Such commands run one after another, as if kDatabasesRow were their key.
+bool changes_databases(const CommandSpec& spec, Argv argv);
 EvalStatus evaluate_select(EvalContext& ctx, Argv argv);
 // Empty, or the error in Redis' words.
 std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);

@@ -47,6 +47,16 @@ struct ChunksWritten {
 // A version that no rows have: they are still to be written, and the evaluation is run again then.
 inline constexpr uint64_t kChunksToCome = 0;
 
+using DatabaseSet = uint16_t;  // a bit for each number
+constexpr DatabaseSet only_database(uint8_t number) { return static_cast<DatabaseSet>(1U << number); }
+
+// What an evaluation has done with the databases of its range (databases.h).
+struct DatabaseUse {
+  DatabaseSet entered = 0;
+  DatabaseSet changed = 0;  // their keys have other rows from now on
+  bool mapped = false;      // it has written the row that maps them, or has deleted it
+};
+
 // Reads see, newest first: writes of this evaluation, effects proposed but not committed, committed rows.
 class RowView {
  public:
@@ -83,8 +93,6 @@ class RowView {
   virtual void remove(std::string_view row_key) = 0;
   virtual void remove_prefix(std::string_view prefix) = 0;
   virtual void clear_all() = 0;  // every row of the range
-  // Keys have other rows from now on: commands that wait read theirs again.
-  virtual void void_reads() {}
 
   // Whether rows under fresh versions may fill many log entries. Only then the next two may be called. The evaluation
   // does not read the rows under `to`, the prefix of a fresh version, afterwards.
@@ -126,6 +134,8 @@ class RowView {
   virtual Moment watch(std::string_view key_prefix) = 0;
   // True: some row of the key was written after the evaluation that watched it, or this leader cannot tell.
   virtual bool changed_since(std::string_view key_prefix, const Moment& moment) = 0;
+  // True: it was flushed or swapped after that moment of this leadership.
+  virtual bool database_changed_since(uint8_t /*database*/, const Moment& /*moment*/) { return false; }
 
   // A fresh version for a collection, larger than any given before in this range. Part of the replicated
   // state.
@@ -145,6 +155,7 @@ class RowView {
   void drop_kept() { kept_.clear(); }
 
   WorkBudget work;
+  DatabaseUse databases;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
   uint32_t level = kBuildLevel;                      // of the cluster; kept where the range has databases
   RowSteps* steps = nullptr;                         // in a convergent range

@@ -50,7 +50,7 @@ Answered find_changes(EvalContext ctx, std::string_view watched, bool& changed) 
     if (!mark) return fail(ctx, kMalformed);
     if (has_databases(ctx)) {
       if (const Answered answered = enter_database(ctx, mark->database)) return answered;
-      changed = changed || ctx.keyspace != mark->rows;
+      changed = changed || ctx.keyspace != mark->rows || ctx.rows.database_changed_since(mark->database, mark->moment);
     }
     const bool due = mark->expire_ms != 0 && mark->expire_ms <= ctx.rows.now_ms();
     changed = due || ctx.rows.changed_since(key_prefix(ctx, words[i]), mark->moment) || changed;

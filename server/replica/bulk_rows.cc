@@ -17,7 +17,8 @@ void BulkRows::take_from(storage::WriteBatch& effects, uint64_t first_version) {
   storage::BatchReader reader(std::string_view(all).substr(kBatchHeader));
   for (storage::Op op; reader.next(op);) {
     const size_t version_at = sharding::key_prefix_of(op.key).size() + 1, end = version_at + sizeof(uint64_t);
-    if (op.key.size() < end || get_big_u64(&op.key[version_at]) < first_version) {
+    const bool of_key = version_at > 1;  // other rows have no versions
+    if (!of_key || op.key.size() < end || get_big_u64(&op.key[version_at]) < first_version) {
       effects.add(op);
       continue;
     }

@@ -31,9 +31,12 @@ struct WaitingCommand {
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
-  uint64_t data_epoch = 0;                    // of `state`; see Evaluator::data_epoch()
+  uint64_t data_epoch = 0;                    // of `state`: DataEpochs::last() then; 0: it is void
+  DatabaseSet databases = 0;                  // that it is known to use
+  uint32_t voided = 0;                        // times that it had to begin again for that
   std::shared_ptr<DetachedCommand> detached;  // its evaluation in the background
   bool proposed = false;                      // the effects of that evaluation are in the log
+  bool maps_databases = false;                // they have the row of the databases
   bool only_reads = false;                    // its evaluation on the loop has written nothing, not even for an expiry
   uint64_t command_bytes = 0, chunked_bytes = 0;  // what CommandQueues has counted for it
 };

@@ -34,6 +34,7 @@ class FetchedRows {
     pages_.clear();
     bytes_ = 0;
   }
+  void forget(std::string_view key) { rows_.erase(std::string(key)); }
   // More than one command may hold: pages may lack rows, and it is refused.
   bool too_large() const { return bytes_ >= kFetchedBytesMax; }
   // Null: not fetched. Null inside: the row is absent.

@@ -51,6 +51,7 @@ class DetachedCommand final : private RowView {
   const KeyLookups& lookups() const { return lookups_; }
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // by its scripts
   Notices take_notices() { return std::exchange(notices, {}); }
+  const DatabaseUse& database_use() const { return databases; }
   uint64_t last_version() const { return last_version_; }
   storage::WriteBatch& effects() { return effects_; }  // behind a header
 
@@ -70,7 +71,6 @@ class DetachedCommand final : private RowView {
   void remove(std::string_view row_key) override { effects_.remove(row_key); }
   void remove_prefix(std::string_view prefix) override { effects_.remove_prefix(prefix); }
   void clear_all() override { leader_wanted_ = true; }
-  void void_reads() override { leader_wanted_ = true; }
   bool writes_bulk() const override;
   void copy_bulk(std::string_view from, std::string_view to) override { transfer(from, to, true); }
   void move_bulk(std::string_view from, std::string_view to) override { transfer(from, to, false); }

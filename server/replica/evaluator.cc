@@ -29,7 +29,7 @@ void Evaluator::begin_leadership(Term term, uint64_t leadership, uint64_t versio
 }
 
 void Evaluator::end_leadership() {
-  ++data_epoch_;
+  epochs_.changed(DataEpochs::kAll, ++evaluation_);
   overlay_.drop();
   watched_.clear();
   batch_.reset();
@@ -57,6 +57,7 @@ void Evaluator::begin(EvaluationState* state) {
   overdue_.reset();
   used_keys_.clear();
   scripts_began_.reset();
+  databases = {};
   notices.clear();
   events = audience->events();
   if (state == nullptr) return;
@@ -86,12 +87,14 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   drop_kept();
   state_ = nullptr;
   result.seen_batch = seen_batch_;
+  result.databases = databases.entered;
   result.wrote = batch_.count() != mark.count;
   // A script may write another string each time that it runs. In the background it writes its chunks itself.
   if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
   const bool chunks = !wanted_chunks_.empty();
   if (status == EvalStatus::kDone && !chunks) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
+    if (databases.mapped) epochs_.changed(databases.changed, evaluation_);
     if (!watched_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
     return result;
   }
@@ -155,9 +158,19 @@ bool Evaluator::write(const std::function<void(RowView&)>& effects) {
   return batch_.count() != before;
 }
 
-void Evaluator::note_detached(std::string_view operations) {
+void Evaluator::note_detached(std::string_view operations, const DatabaseUse& use) {
   ++evaluation_;
   if (!watched_.empty()) note_changes(operations);
+  if (!use.mapped) return;
+  epochs_.changed(use.changed, evaluation_);
+  if (CAIRN_PLANTED("flush-takes-other-database")) return;
+  // Its keys are held until they are applied. Every command reads this row, so it goes into the overlay.
+  std::string_view row;
+  storage::BatchReader reader(operations);
+  for (storage::Op op; reader.next(op);) {
+    if (op.key == kDatabasesRow) row = op.value;
+  }
+  overlay_.write({batch_number_, SIZE_MAX}, kDatabasesRow, row, false);
 }
 
 // The watched keys among those that this evaluation has written.

@@ -13,6 +13,7 @@
 #include "base/random.h"
 #include "server/replica/command_call.h"
 #include "server/replica/data_entry.h"
+#include "server/replica/data_epochs.h"
 #include "server/replica/evaluation_state.h"
 #include "server/replica/overlay.h"
 #include "server/replica/replica_options.h"
@@ -31,9 +32,10 @@ struct Evaluation {
     kOverdue,      // Evaluator::take_overdue() names a hash with too many due fields
   };
   Outcome outcome = Outcome::kReplied;
-  size_t effect_bytes = 0;  // added to the open batch
-  uint64_t seen_batch = 0;  // the newest batch whose pending effects the reply depends on; 0: none
-  bool wrote = false;       // also if that was undone
+  size_t effect_bytes = 0;    // added to the open batch
+  uint64_t seen_batch = 0;    // the newest batch whose pending effects the reply depends on; 0: none
+  bool wrote = false;         // also if that was undone
+  DatabaseSet databases = 0;  // that it has entered
   KeyLookups lookups;
 };
 
@@ -82,7 +84,7 @@ class Evaluator final : private RowView {
   // Effects without a command. False: there were none.
   bool write(const std::function<void(RowView&)>& effects);
   // Effects that were evaluated elsewhere go into the log next.
-  void note_detached(std::string_view operations);
+  void note_detached(std::string_view operations, const DatabaseUse& use);
   void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
 
   const storage::WriteBatch& batch() const { return batch_; }
@@ -98,9 +100,8 @@ class Evaluator final : private RowView {
   void set_level(uint32_t of_cluster) { level = of_cluster; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
-  // Rises when rows that were fetched earlier become void: with a clear, a change of databases, and at the end of a
-  // leadership.
-  uint64_t data_epoch() const { return data_epoch_; }
+  // Only effects that stay in a batch count. The end of a leadership changes all databases.
+  const DataEpochs& epochs() const { return epochs_; }
 
  private:
   using Visit = std::function<bool(std::string_view key, std::string_view value)>;
@@ -114,7 +115,6 @@ class Evaluator final : private RowView {
   void remove(std::string_view row_key) override;
   void remove_prefix(std::string_view prefix) override;
   void clear_all() override;
-  void void_reads() override { ++data_epoch_; }
   // Only exploded collections and long strings get versions. A range without a version never had one of them.
   bool may_be_exploded(std::string_view) override { return has_given_versions(version_counter_); }
   bool has_marks() const override { return version_counter_ >= kMarkedVersions; }
@@ -129,6 +129,9 @@ class Evaluator final : private RowView {
   uint64_t next_owner(std::string_view key_prefix) override;
   Moment watch(std::string_view key_prefix) override;
   bool changed_since(std::string_view key_prefix, const Moment& moment) override;
+  bool database_changed_since(uint8_t database, const Moment& moment) override {
+    return epochs_.changed_since(only_database(database), moment.number);
+  }
   uint64_t next_version() override { return ++version_counter_; }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
@@ -152,7 +155,7 @@ class Evaluator final : private RowView {
   uint64_t batch_number_ = 1;    // of batch_
   uint64_t proposed_batch_ = 0;  // the newest one of this leadership; 0: none
   uint64_t version_counter_ = 0;
-  uint64_t data_epoch_ = 1;
+  DataEpochs epochs_;  // by the numbers of evaluations
   Term term_;
   std::function<bool(std::string_view)> may_use_;
   uint64_t script_us_ = 0;
@@ -161,7 +164,7 @@ class Evaluator final : private RowView {
   uint64_t leadership_ = 0;
 
   // The present evaluation
-  uint64_t evaluation_ = 0;  // its number
+  uint64_t evaluation_ = 1;  // its number
   uint64_t now_ms_ = 0;
   EvaluationState* state_ = nullptr;
   std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not in the log yet

@@ -88,7 +88,8 @@ void Evaluator::remove_prefix(std::string_view prefix) { batch_.remove_prefix(pr
 void Evaluator::clear_all() {
   batch_.clear_all();
   overlay_.clear_all(batch_end());
-  ++data_epoch_;
+  databases.changed = DataEpochs::kAll;
+  databases.mapped = true;
 }
 
 ChunksWritten Evaluator::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,

@@ -4,13 +4,22 @@
 #include <iterator>
 
 #include "base/assert.h"
+#include "server/commands/databases.h"
 #include "server/commands/keys.h"
+#include "server/replica/internal_commands.h"
 
 namespace cairn::server {
+namespace {
+template <class Fn>
+void for_each_held_key(const CommandCall& call, Fn fn) {
+  for_each_key(*call.spec, call.argv, fn);
+  if (call.spec == &kFlushGenerationCommand || changes_databases(*call.spec, call.argv)) fn(kDatabasesRow);
+}
+}  // namespace
 
 bool KeyQueues::conflicts(const CommandCall& call) const {
   bool found = ordering_.contains(connection_of(call));
-  for_each_key(*call.spec, call.argv, [&](std::string_view key) { found = found || !is_free(key); });
+  for_each_held_key(call, [&](std::string_view key) { found = found || !is_free(key); });
   return found;
 }
 
@@ -55,7 +64,7 @@ bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& 
 
 void KeyQueues::add(uint64_t id, const CommandCall& call) {
   size_t count = 0;
-  for_each_key(*call.spec, call.argv, [&](std::string_view) { ++count; });
+  for_each_held_key(call, [&](std::string_view) { ++count; });
   Place place;
   const auto follow = [&](Place& earlier) {
     earlier.successors.push_back(id);
@@ -71,7 +80,7 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
   if (count > keys_max_) {
     place.many = std::make_unique<KeySet>(count);
     const KeySet& many = *place.many;
-    for_each_key(*call.spec, call.argv, [&](std::string_view key) { place.many->add(key); });
+    for_each_held_key(call, [&](std::string_view key) { place.many->add(key); });
     for (auto& [other, earlier] : places_) {
       if (earlier.many || std::ranges::any_of(earlier.keys, [&](const auto& key) { return many.contains(key); })) {
         follow(earlier);
@@ -79,7 +88,7 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
     }
     many_.emplace(id, &many);
   } else {
-    for_each_key(*call.spec, call.argv, [&](std::string_view key) { place.keys.emplace_back(key); });
+    for_each_held_key(call, [&](std::string_view key) { place.keys.emplace_back(key); });
     std::ranges::sort(place.keys);
     const auto same = std::ranges::unique(place.keys);
     place.keys.erase(same.begin(), same.end());

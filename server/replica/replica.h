@@ -206,6 +206,8 @@ class Replica final : private LogDriverOwner {
 
   // Commands that wait (replica_waiting.cc)
   WaitingCommand* enqueue(const CommandCall& call);
+  bool is_void(const WaitingCommand& waiting) const;
+  bool bring_up_to_date(WaitingCommand& waiting);
   void start_fetch(WaitingCommand& waiting);
   void fetch(uint64_t id, storage::FetchRequest request);
   void fetch_done(uint64_t id, std::vector<std::string> row_keys, const std::vector<storage::RowPage>& pages,

@@ -13,7 +13,7 @@ void Replica::serve_bulk() {
     WaitingCommand* waiting = queues_.find(bulk_ready_.front());
     bulk_ready_.pop_front();
     if (waiting == nullptr) continue;
-    if (!leads() || waiting->data_epoch != evaluator_.data_epoch()) {
+    if (!leads() || is_void(*waiting)) {
       start_again(*waiting);
     } else if (possible) {
       propose_piece(*waiting);

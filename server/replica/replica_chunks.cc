@@ -34,7 +34,7 @@ void Replica::serve_chunks() {
          chunks_pending_ < kEntriesPending * kChunksPerEntry * options_.chunk_bytes) {
     const uint64_t id = chunking_.front();
     WaitingCommand* waiting = queues_.find(id);
-    const bool cleared = waiting != nullptr && waiting->data_epoch != evaluator_.data_epoch();
+    const bool cleared = waiting != nullptr && is_void(*waiting);
     if (waiting != nullptr && leads() && can_store() && (!cleared || CAIRN_PLANTED("chunks-survive-clear"))) {
       propose_chunks(*waiting);
       continue;

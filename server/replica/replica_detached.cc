@@ -52,7 +52,7 @@ void Replica::detach(WaitingCommand& waiting) {
 }
 
 void Replica::start_detached(WaitingCommand& waiting) {
-  if (waiting.data_epoch != evaluator_.data_epoch()) return start_again(waiting);  // a FLUSHALL is not applied yet
+  if (is_void(waiting)) return start_again(waiting);  // a flush or swap may not be applied yet
   begin_turn();
   std::vector<std::string_view> argv;
   const DetachedCommand::Facts facts{turn_ms_,     evaluator_.version_counter(), host_.random() | 1, audience_, bounds_,
@@ -97,6 +97,8 @@ void Replica::detached_stepped(WaitingCommand& waiting) {
     tablet_.report(command.pinned());
     return fetch_failed(waiting, *error);
   }
+  waiting.databases |= command.database_use().entered;
+  waiting.maps_databases = command.database_use().mapped;
   if (runs_scripts(waiting) && !validate_script(waiting)) return;
   const bool blocks =
       is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
@@ -110,6 +112,7 @@ void Replica::detached_stepped(WaitingCommand& waiting) {
 
 void Replica::discard_detached(WaitingCommand& waiting) {
   if (!waiting.detached) return;
+  waiting.maps_databases = false;
   open_prefixes_.abandon(waiting.id);
   waiting.detached->cancel();
   // It may have millions of rows to free.
@@ -134,7 +137,7 @@ void Replica::propose_detached() {
 // False: the log has no room yet.
 bool Replica::propose_detached(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
-  if (waiting.data_epoch != evaluator_.data_epoch()) {  // it has seen what a FLUSHALL has deleted since
+  if (is_void(waiting)) {
     start_again(waiting);
     return true;
   }
@@ -161,7 +164,7 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
 
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   evaluator_.reserve_versions(command.last_version());
-  evaluator_.note_detached(operations);
+  evaluator_.note_detached(operations, command.database_use());
   note_effects(target, operations, command.take_notices());
   open_prefixes_.close(waiting.id, command.effects());
   host_.metrics().lookups.add(command.lookups());

@@ -163,6 +163,7 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
     reply.error(kBusy);
     return true;
   }
+  waiting->databases |= result.databases;
   const bool script = (call.spec->flags & kRunsScripts) != 0;
   if (script && !claim_keys(*waiting, evaluator_.take_used_keys())) return false;
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/commands/databases.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 
@@ -20,14 +21,35 @@ constexpr size_t kPageFetchesMax = 16;
 // Of waiting commands that can go on; then others have their turn.
 constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
+constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the command
 }  // namespace
 
 WaitingCommand* Replica::enqueue(const CommandCall& call) {
   WaitingCommand* waiting = queues_.add(call);
   if (waiting == nullptr) return nullptr;
   waiting->order = next_order_++;
-  waiting->data_epoch = evaluator_.data_epoch();
+  waiting->data_epoch = evaluator_.epochs().last();
+  waiting->databases = only_database(call.place.database);
   return waiting;
+}
+
+// What it has read or written so far belongs to a database as it no longer is.
+bool Replica::is_void(const WaitingCommand& waiting) const {
+  const DataEpochs& epochs = evaluator_.epochs();
+  return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
+         (waiting.maps_databases && epochs.last() != waiting.data_epoch);
+}
+
+// Before an evaluation. False: it has to wait for a flush or a swap, and is run again.
+bool Replica::bring_up_to_date(WaitingCommand& waiting) {
+  if (waiting.data_epoch == evaluator_.epochs().last()) return true;
+  const bool voided = is_void(waiting), overtaken = waiting.data_epoch == 0;
+  waiting.data_epoch = evaluator_.epochs().last();
+  waiting.state.fetched.forget(kDatabasesRow);
+  if (!voided) return true;
+  if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.fetched.clear();
+  if (!CAIRN_PLANTED("chunks-survive-clear")) discard_chunks(waiting);
+  return overtaken || ++waiting.voided < kVoidedMax || claim_keys(waiting, {std::string(kDatabasesRow)});
 }
 
 void Replica::start_fetch(WaitingCommand& waiting) {
@@ -128,11 +150,7 @@ void Replica::run_one(WaitingCommand& waiting) {
     return;
   }
   begin_turn();
-  if (waiting.data_epoch != evaluator_.data_epoch()) {
-    if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.fetched.clear();
-    if (!CAIRN_PLANTED("chunks-survive-clear")) discard_chunks(waiting);
-    waiting.data_epoch = evaluator_.data_epoch();
-  }
+  if (!bring_up_to_date(waiting)) return;
   // They broke off while this replica could not propose, as during a transfer that failed.
   const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
   if (broken_off) discard_chunks(waiting);

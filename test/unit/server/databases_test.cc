@@ -1,0 +1,109 @@
+// Flushes and swaps of databases beside long commands, in whole nodes.
+#include <catch2/catch.hpp>
+
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+struct Databases : test::QuietRange {
+  Session& in_database(int number) {
+    Session& session = client(leader());
+    REQUIRE(ask(session, {"SELECT", std::to_string(number)}) == "+OK\r\n");
+    return session;
+  }
+  uint64_t evaluations() { return leader().node->shard(0).counters().replica.evaluations.get(); }
+  // Lets the background take one step between two flushes, until the session has a reply.
+  void flush_until_answered(Session& flusher, Session& session) {
+    for (int flushes = 0; session.output().empty(); ++flushes) {
+      REQUIRE(flushes < 1000);
+      h.background_hangs = true;
+      send(flusher, {{"FLUSHDB"}});
+      const bool flushed = !replies(flusher, 1, 5 * kMillisecond)[0].empty();
+      h.background_hangs = false;
+      if (flushed) h.machine.settle();
+      if (!flushed) REQUIRE(replies(flusher, 1)[0] == "+OK\r\n");
+    }
+  }
+
+  Session &zero = in_database(0), &one = in_database(1), &two = in_database(2);
+};
+
+TEST_CASE_METHOD(Databases, "a transaction that swaps or flushes may take every long path") {
+  const std::string text(3000, 'v');
+  const Words change = GENERATE(Words{"SWAPDB", "0", "1"}, Words{"FLUSHDB"});
+  REQUIRE(ask(zero, {"SET", "old", "v"}) == "+OK\r\n");
+  SECTION("long strings") {
+    CHECK(last_reply(zero, {{"MULTI"}, change, {"SET", "k", text}, {"APPEND", "k", text}, {"EXEC"}}) ==
+          "*3\r\n+OK\r\n+OK\r\n:6000\r\n");
+  }
+  SECTION("many rows") {
+    CHECK(last_reply(zero, {{"MULTI"}, change, numbered({"SADD", "k"}, 20000), {"EXEC"}}) == "*2\r\n+OK\r\n:20000\r\n");
+  }
+  SECTION("a long script, which leaves the loop") {
+    h.background_hangs = true;
+    CHECK(last_reply(zero, {{"MULTI"}, change, long_script("return redis.call('INCR', KEYS[1])", "k"), {"EXEC"}})
+              .empty());
+    CHECK(ask(two, {"SET", "beside", "v"}) == "+OK\r\n");
+    h.background_hangs = false;
+    CHECK(replies(zero, 1)[0] == "*2\r\n+OK\r\n:1\r\n");
+    CHECK(ask(two, {"KEYS", "*"}) == test::request({"beside"}));
+  }
+  CHECK(ask(zero, {"KEYS", "*"}) == test::request({"k"}));
+  CHECK(ask(one, {"EXISTS", "old"}) == (change[0] == "SWAPDB" ? ":1\r\n" : ":0\r\n"));
+}
+
+TEST_CASE_METHOD(Databases, "the first write of a database is long, and another one is flushed or swapped meanwhile") {
+  const bool swaps = GENERATE(false, true);
+  // The change comes after each number of turns, until the write is over before it.
+  for (int turns = 0, over = 0; over == 0; turns += 1 + turns / 16) {
+    CAPTURE(swaps, turns);
+    REQUIRE(last_reply(zero, {{"FLUSHALL"}, {"SET", "before", "v"}}) == "+OK\r\n");
+    send(one, {numbered({"SADD", "set"}, 200)});
+    for (int turn = 0; turn < turns; ++turn) h.step();
+    over = one.output().empty() ? 0 : 1;
+    REQUIRE(last_reply(zero, {swaps ? Words{"SWAPDB", "0", "2"} : Words{"FLUSHDB"}, {"SET", "after", "v"}}) ==
+            "+OK\r\n");
+    REQUIRE(replies(one, 1)[0] == ":200\r\n");
+    REQUIRE(ask(one, {"SINTERCARD", "1", "set"}) == ":200\r\n");
+    REQUIRE(ask(zero, {"KEYS", "*"}) == test::request({"after"}));
+    REQUIRE(ask(two, {"EXISTS", "before"}) == (swaps ? ":1\r\n" : ":0\r\n"));
+  }
+}
+
+TEST_CASE_METHOD(Databases, "a flush of another database does not make a long command begin again") {
+  REQUIRE(ask(one, {"SET", "k", "v"}) == "+OK\r\n");
+  h.background_hangs = true;
+  send(zero, {long_script("return redis.call('INCR', KEYS[1])", "n")});
+  h.run_for(10 * kMillisecond);
+  REQUIRE(ask(one, {"FLUSHDB"}) == "+OK\r\n");
+  const uint64_t before = evaluations();
+  h.background_hangs = false;
+  CHECK(replies(zero, 1)[0] == ":1\r\n");
+  CHECK(evaluations() == before);
+}
+
+TEST_CASE_METHOD(Databases, "flushes of its own database do not starve a long command") {
+  send(one, {numbered({"SADD", "set"}, 1000)});
+  flush_until_answered(in_database(1), one);
+  CHECK(replies(one, 1)[0] == ":1000\r\n");
+}
+
+TEST_CASE_METHOD(Databases, "WATCH notices a swap that a second one has undone") {
+  const std::string other = GENERATE("0", "2");
+  REQUIRE(ask(zero, {"WATCH", "k"}) == "+OK\r\n");
+  REQUIRE(last_reply(one, {{"SWAPDB", "1", other}, {"SWAPDB", "1", other}}) == "+OK\r\n");
+  CHECK(last_reply(zero, {{"MULTI"}, {"INCR", "k"}, {"EXEC"}}) == (other == "0" ? "*-1\r\n" : "*1\r\n:1\r\n"));
+}
+
+TEST_CASE_METHOD(Databases, "database 0 is not swapped beside a prefix rule") {
+  REQUIRE(ask(one, {"SET", "log:old", "v"}) == "+OK\r\n");
+  create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  CHECK_THAT(ask(zero, {"SWAPDB", "1", "0"}), Catch::StartsWith("-ERR database 0 cannot be swapped"));
+  CHECK_THAT(last_reply(zero, {{"MULTI"}, {"SWAPDB", "0", "1"}, {"EXEC"}}), Catch::Contains("cannot be swapped"));
+  CHECK(ask(zero, {"SWAPDB", "1", "2"}) == "+OK\r\n");
+  CHECK(ask(two, {"EXISTS", "log:old"}) == ":1\r\n");
+}
+
+}  // namespace
+}  // namespace cairn::server
