@@ -14,6 +14,10 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
+// What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
+// evaluation gets beyond the one before.
+constexpr uint32_t kRoundsInMovingTime = 3;
+constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself, in the background, if it can
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
@@ -78,7 +82,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   const auto mark = open_batch().mark();
   const uint64_t counter = version_counter_;
   const size_t reply_start = reply.size();
-  now_ms_ = now_ms;
+  now_ms_ = state != nullptr && state->now_ms != 0 ? state->now_ms : now_ms;
   begin(state);
   work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
@@ -111,6 +115,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (status == EvalStatus::kRefused) return result;
   reply.rollback(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
+  if (state != nullptr && state->rounds >= kRoundsOnLoop) work.expect(WorkBudget::kBackground);
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
@@ -136,6 +141,7 @@ KeyNames Evaluator::take_used_keys() {
 
 storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
   state.seed = seed_;
+  if (++state.rounds >= kRoundsInMovingTime) state.now_ms = now_ms_;
   return committed_.take_missing();
 }
 

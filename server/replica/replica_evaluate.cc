@@ -15,7 +15,6 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kExpiredBeforeCount = 1000;  // keys that are due and shall not count
-constexpr uint32_t kScriptRoundsMax = 64;     // of fetches; then it reads from the disk in the background
 }  // namespace
 
 void Replica::begin_turn() {
@@ -168,15 +167,14 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
   if (script && !claim_keys(*waiting, evaluator_.take_used_keys())) return false;
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
     start_chunks(*waiting);
-  } else if (result.outcome == Evaluation::Outcome::kNeedsRows &&
-             (!script || ++waiting->state.rounds <= kScriptRoundsMax)) {
+  } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
     start_fetch(*waiting);
   } else {
     // Both may end the command, which its caller still looks at. So they begin in the next turn.
     const bool overdue = result.outcome == Evaluation::Outcome::kOverdue;
     if (overdue) evaluator_.take_overdue(waiting->state);
     waiting->waits_for = WaitsFor::kRows;
-    waiting->state.fetched.clear();
+    waiting->state.forget_rows();
     waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script;
     host_.run_later(with_waiting(waiting->id, overdue ? &Replica::start_again : &Replica::detach));
   }

@@ -42,7 +42,7 @@ void Replica::expire_overdue(WaitingCommand& waiting, std::string_view meta_key)
   if (result.effect_bytes > 0)
     note_effects({}, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   waiting.state.overdue.reset();
-  waiting.state.fetched.clear();
+  waiting.state.forget_rows();
   waiting.waits_for = WaitsFor::kRows;
   start_again_when_applied(waiting);
 }

@@ -16,6 +16,10 @@ constexpr std::string_view kCannotWrite =
     "MISCONF rows of this range cannot be written to disk: writes are refused until they can";
 constexpr std::string_view kTooMuchFetched =
     "-ERR the command needs more than 536870912 bytes at once that are not in memory; ask for less\r\n";
+// For a command that cannot leave the loop, and asks for other rows each time.
+constexpr uint32_t kFetchRoundsMax = 10'000;
+constexpr std::string_view kTooManyFetches =
+    "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
 // Each may bring strings of 32 MiB, or a whole hash; the others wait.
 constexpr size_t kPageFetchesMax = 16;
 // Of waiting commands that can go on; then others have their turn.
@@ -47,7 +51,7 @@ bool Replica::bring_up_to_date(WaitingCommand& waiting) {
   waiting.data_epoch = evaluator_.epochs().last();
   waiting.state.fetched.forget(kDatabasesRow);
   if (!voided) return true;
-  if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.fetched.clear();
+  if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.forget_rows();
   if (!CAIRN_PLANTED("chunks-survive-clear")) discard_chunks(waiting);
   return overtaken || ++waiting.voided < kVoidedMax || claim_keys(waiting, {std::string(kDatabasesRow)});
 }
@@ -94,6 +98,7 @@ void Replica::fetch_done(uint64_t id, std::vector<std::string> row_keys, const s
   if (!result) return fetch_failed(*waiting, result.error());
   waiting->state.fetched.add(std::move(row_keys), pages, std::move(*result));
   if (waiting->state.fetched.too_large()) return answer_waiting(*waiting, kTooMuchFetched);
+  if (waiting->state.rounds > kFetchRoundsMax) return answer_waiting(*waiting, kTooManyFetches);
   run_waiting(id);
 }
 

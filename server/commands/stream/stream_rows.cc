@@ -54,7 +54,11 @@ std::string Stream::entry_prefix() const {
 
 Interval Stream::entries(StreamId low, StreamId high) const {
   if (size() == 0) return {};
-  return {id_row(entry_prefix(), std::max(low, first_)), next_name(id_row(entry_prefix(), std::min(high, last_)))};
+  if (std::max(low, first_) > std::min(high, last_)) return {};
+  // No row lies above the last id. That may be of this very moment, and a page from the disk serves only the same
+  // bounds.
+  const StreamId end = high >= last_ ? kHighestId : high;
+  return {id_row(entry_prefix(), std::max(low, first_)), next_name(id_row(entry_prefix(), end))};
 }
 
 std::optional<StreamId> Stream::newest_entry() {

@@ -1,0 +1,55 @@
+// A command that is evaluated again after a fetch gets further, although the time has moved.
+#include <catch2/catch.hpp>
+
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+struct ThinnedStream : test::QuietRange {
+  ThinnedStream() : QuietRange([](size_t, NodeOptions& options) { options.whole = true; }) {
+    const auto for_ids = [&](const std::string& loop) {
+      REQUIRE(ask(session, {"EVAL", loop + " end return 1", "1", "s"}) == ":1\r\n");
+    };
+    for_ids("for i = 1, 12000 do redis.call('XADD', KEYS[1], '0-' .. i, 'f', 'v')");
+    replica(leader()).tablet().flush();
+    h.run_for(kSecond);
+    for_ids("for i = 2, 11999 do redis.call('XDEL', KEYS[1], '0-' .. i)");
+  }
+  // Each turn takes a millisecond.
+  std::string in_moving_time(const Commands& commands) {
+    send(session, commands);
+    (void)replies(session, commands.size() - 1, 0);
+    for (int turn = 0; turn < 300 && session.output().empty(); ++turn) {
+      h.machine.clock.advance(kMillisecond);
+      h.step();
+    }
+    return take(session);
+  }
+
+  Session& session = client(leader());
+};
+
+TEST_CASE_METHOD(ThinnedStream, "a capped XADD behind many deleted entries ends") {
+  const ReplicaMetrics& metrics = leader().node->shard(0).counters().replica;
+  const uint64_t before = metrics.row_fetches.get();
+  const Words add{"XADD", "s", "MAXLEN", GENERATE("1", "2"), "*", "f", "v"};
+  SECTION("alone") { CHECK_THAT(in_moving_time({add}), Catch::StartsWith("$")); }
+  SECTION("in a transaction") { CHECK_THAT(in_moving_time({{"MULTI"}, add, {"EXEC"}}), Catch::StartsWith("*1\r\n$")); }
+  CHECK(metrics.row_fetches.get() > before);
+  CHECK(metrics.row_fetches.get() < before + 5);
+  CHECK(ask(session, {"XLEN", "s"}) == ":" + add[3] + "\r\n");
+}
+
+TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the time ends") {
+  // PTTL tells the time of the evaluation, and the range ends at another id in each millisecond.
+  REQUIRE(ask(session, {"SET", "clock", "v", "PX", "11999"}) == "+OK\r\n");
+  const std::string script = "return #redis.call('XRANGE', 's', '-', '0-' .. redis.call('PTTL', 'clock'), 'COUNT', 2)";
+  const ReplicaMetrics& metrics = leader().node->shard(0).counters().replica;
+  const uint64_t before = metrics.row_fetches.get();
+  CHECK(in_moving_time({{"EVAL", script, "2", "s", "clock"}}) == ":1\r\n");
+  CHECK(metrics.row_fetches.get() < before + 10);
+}
+
+}  // namespace
+}  // namespace cairn::server
