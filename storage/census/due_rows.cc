@@ -60,13 +60,28 @@ void DueRows::drop(Slots::iterator slot) {
 }
 
 // The latest slots go until there is some room again. No row of a slot expires earlier than one narrow slot before it
-// is looked at.
+// is looked at. A slot that is most of the index loses only some rows: no later fill would find room for all of them.
 void DueRows::shrink() {
-  while (!slots_.empty() && bytes_ > bytes_max_ - bytes_max_ / 8) {
+  const size_t wanted = bytes_max_ - bytes_max_ / 8;
+  while (!slots_.empty() && bytes_ > wanted) {
     const auto last = std::prev(slots_.end());
     complete_until_ms_ = std::min(complete_until_ms_, last->first - std::min(last->first, kPreciseMs));
-    drop(last);
+    Slot& slot = last->second;
+    size_t others = bytes_ - kSlotBytes;
+    for (const std::string& rows : slot.pieces) others -= rows.size();
+    if (others > bytes_max_ / 2) {
+      drop(last);
+      continue;
+    }
+    for (; bytes_ > wanted && slot.pieces.size() > slot.piece + 1; slot.pieces.pop_back())
+      bytes_ -= slot.pieces.back().size();
+    return;
   }
+}
+
+// Rows of a slot that has lost some are taken first. A fill before that would bring the same ones again.
+bool DueRows::needs_fill(uint64_t by_ms) const {
+  return by_ms >= complete_until_ms_ && !slots_.contains(complete_until_ms_ + kPreciseMs);
 }
 
 bool DueRows::look(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due) {

@@ -12,7 +12,8 @@ namespace cairn::storage {
 // A row is in it once for each version that was added, so whoever takes one has to look whether it is due.
 //
 // What does not fit is forgotten, the latest first. Then the index is complete only up to complete_until_ms(), and has
-// to be filled again before that time comes. Thread safety: none.
+// to be filled again before that time comes. Rows of one time that do not fit are taken in several fills. Thread
+// safety: none.
 class DueRows {
  public:
   static constexpr uint64_t kForEver = ~0ull;
@@ -38,6 +39,7 @@ class DueRows {
   void fill_begun() { complete_until_ms_ = kForEver; }
   void fill(DueRows&& other);
 
+  bool needs_fill(uint64_t by_ms) const;  // to go on until then
   uint64_t complete_until_ms() const { return complete_until_ms_; }
   size_t bytes() const { return bytes_; }
   size_t bytes_max() const { return bytes_max_; }

@@ -298,7 +298,7 @@ void TabletCensus::scanned(RowScan& scan) {
 bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {
   taken_ms_ = std::max(taken_ms_, now_ms);
   asked_ = reads_.store().env().clock->now();
-  if (now_ms + kFillAheadMs >= due_.complete_until_ms()) scan();
+  if (due_.needs_fill(now_ms + kFillAheadMs)) scan();
   return due_.take(now_ms, rows_max, keys);
 }
 
