@@ -39,6 +39,8 @@ constexpr std::string_view kTooLong =
 constexpr std::string_view kLost =
     "-INDETERMINATE the request may have been applied: the connection to the range's leader was lost\r\n";
 
+bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
+
 // A few words can make a healthy leader work for long: a script, or a write of a whole collection.
 Duration longest_work(const CommandSpec& spec) {
   if ((spec.flags & kRunsScripts) != 0) return kScriptTimeMax;
@@ -149,6 +151,7 @@ void Forwarding::pump(const Key& key) {
     const bool gone = kind != Destination::Kind::kRange;
     const bool here = gone || host_.leads(range);
     if (here ? stream.sent > 0 : !may_send(range, stream)) break;  // earlier ones are still away
+    if (follows_read(stream) && !CAIRN_PLANTED("write-passes-read")) break;
     std::string frame = here ? std::string() : encode(key, stream, argv);
     if (!here && frame.size() <= kFrameBytesMax - kRelayHeaderMax && argv.size() <= kForwardArgumentsMax) {
       send_next(key, stream, std::move(frame));
@@ -187,6 +190,24 @@ void Forwarding::withdraw(const Key& key) {
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
   for (const Item& item : items) host_.deliver(item.command.target(), kWithdrawn);
+}
+
+// True: the next item is a write, and a read of one of its keys has no answer yet.
+bool Forwarding::follows_read(Stream& stream) {
+  if (stream.sent == 0) stream.reads = false;
+  Item& next = stream.items[stream.sent];
+  if (!stream.reads || !is_write(next.command)) return false;
+  const auto keys_of = [](Item& item) -> const KeyPrints& {
+    return item.keys ? *item.keys : item.keys.emplace(item.command);
+  };
+  stream.reads = false;
+  for (size_t at = stream.sent; at-- > 0;) {
+    Item& earlier = stream.items[at];
+    if (is_write(earlier.command)) continue;
+    stream.reads = true;
+    if (keys_of(earlier).may_share(keys_of(next))) return true;
+  }
+  return false;
 }
 
 // False: no leader is known, or it is another one than what was sent before went to.
@@ -228,6 +249,7 @@ void Forwarding::send_next(const Key& key, Stream& stream, std::string frame) {
   Item& item = stream.items[stream.sent++];
   item.request = next_request_++;
   item.sent = host_.now();
+  stream.reads = stream.reads || !is_write(item.command);
   requests_[item.request] = key;
   --waiting_;
   metrics_.forwarded.add_owned();
@@ -328,7 +350,7 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
       requests_.erase(item->request);
       --stream.sent;
       stream.refused = true;
-      if (sent && (item->command.spec()->flags & kWrite) != 0) {
+      if (sent && is_write(item->command)) {
         unknown.push_back(item->command.target());
         item = stream.items.erase(item);
       } else if (host_.now() >= item->deadline || (sent && ++item->lost == kLostMax)) {
@@ -443,7 +465,7 @@ void Forwarding::expire(const Key& key) {
       ++item;
       continue;
     }
-    const bool writes = (item->command.spec()->flags & kWrite) != 0;
+    const bool writes = is_write(item->command);
     expired.emplace_back(item->command.target(), !sent ? kNoLeader : writes ? kNoOutcome : kNoAnswer);
     if (sent) {
       requests_.erase(item->request);

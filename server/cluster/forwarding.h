@@ -1,11 +1,13 @@
 // Commands of this node's connections that cannot run here at once: forwarded to the leader, or waiting for one, or for
-// this node to know their range. First-in first-out per (connection, range), retries included.
+// this node to know their range. First-in first-out per (connection, range), retries included. A read that is
+// lost is sent again, so a write of its key waits for its answer.
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -13,6 +15,7 @@
 
 #include "base/metrics.h"
 #include "base/types.h"
+#include "server/cluster/key_prints.h"
 #include "server/cluster/peer_frames.h"
 #include "server/cluster/transport.h"
 #include "server/replica/command_call.h"
@@ -137,8 +140,9 @@ class Forwarding {
     NodeId peer;
     NodeId hop;
     Instant sent = 0;
-    uint32_t lost = 0;   // times that it was sent in vain
-    std::string pieces;  // of its reply, as far as they have come
+    uint32_t lost = 0;              // times that it was sent in vain
+    std::string pieces;             // of its reply, as far as they have come
+    std::optional<KeyPrints> keys;  // made when they are first compared
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }
   };
@@ -148,6 +152,7 @@ class Forwarding {
     bool pumping =
         false;  // a reply that pump() delivers may bring the next command of the stream: the outer call takes it
     bool refused = false;  // some item came back: everything sent has to come back before anything is sent again
+    bool reads = false;    // some item that is away may be a read
     Instant heard = 0;     // when the last answer, or a piece of one, has come
     std::deque<Item> items;
   };
@@ -161,6 +166,7 @@ class Forwarding {
   void withdraw(const Key& key);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
+  static bool follows_read(Stream& stream);
   bool may_send(RangeId range, Stream& stream);
   std::string encode(const Key& key, const Stream& stream, std::vector<std::string_view>& argv) const;
   void send_next(const Key& key, Stream& stream, std::string frame);

@@ -1,0 +1,42 @@
+// A command that runs again after the loss of a leader never runs behind a later write of its connection.
+#include <catch2/catch.hpp>
+
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader is lost behind its writes") {
+  test::HarnessNode& first = leader();
+  const bool forwarded = GENERATE(false, true);
+  Session &session = client(forwarded ? follower() : first), &later = client(follower());
+  const Words between = GENERATE(Words{"GET", "k"}, Words{"MGET", "a", "k"}, Words{"GETDEL", "gone"},
+                                 Words{"EVAL_RO", "return redis.call('GET', 'k')", "0"});
+  // The entries reach the followers, and nothing comes back from them, or from the leader afterwards.
+  REQUIRE(ask(session, {"SET", "gone", "v"}) == "+OK\r\n");
+  const LogIndex before = replica(first).core().last_index();
+  send(session,
+       {{"MSET", "k", "first", "a", "v"}, {"DEL", "gone"}, between, {"MSET", "k", "second", "gone", "second"}});
+  h.events_a_turn = 100;
+  REQUIRE(h.run_until([&] { return replica(first).core().last_index() > before; }));
+  cut_off(first);
+  const Words got = replies(session, 4, 30 * kSecond);
+  CAPTURE(forwarded, between, got);
+  CHECK_THAT(got[0], Catch::StartsWith("-INDETERMINATE"));
+  CHECK_FALSE(got[2].empty());
+  CHECK_FALSE(got[2].contains("second"));
+  CHECK(ask(later, {"MGET", "k", "gone"}) == test::request({"second", "second"}));
+}
+
+TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a forwarded read") {
+  test::HarnessNode& origin = follower();
+  const Counter& sent = origin.node->shard(0).router().forwarding().metrics().forwarded;
+  const uint64_t before = sent.get();
+  Session& session = client(origin);
+  send(session, {{"GET", "a"}, {"SET", "b", "v"}, {"GET", "b"}, {"SET", "a", "v"}});
+  CHECK(sent.get() == before + 3);
+  CHECK(replies(session, 4) == Words{"$-1\r\n", "+OK\r\n", test::bulk("v"), "+OK\r\n"});
+}
+
+}  // namespace
+}  // namespace cairn::server
