@@ -1,8 +1,10 @@
 #include "server/replica/evaluator.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/codec.h"
+#include "base/plant.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
@@ -12,6 +14,10 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
+// What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
+// evaluation gets beyond the one before.
+constexpr uint32_t kRoundsInMovingTime = 3;
+constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself, in the background, if it can
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
@@ -27,7 +33,7 @@ void Evaluator::begin_leadership(Term term, uint64_t leadership, uint64_t versio
 }
 
 void Evaluator::end_leadership() {
-  ++data_epoch_;
+  epochs_.changed(DataEpochs::kAll, ++evaluation_);
   overlay_.drop();
   watched_.clear();
   batch_.reset();
@@ -55,6 +61,7 @@ void Evaluator::begin(EvaluationState* state) {
   overdue_.reset();
   used_keys_.clear();
   scripts_began_.reset();
+  databases = {};
   notices.clear();
   events = audience->events();
   first_page_rows = options_.first_page_rows;
@@ -76,7 +83,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   const auto mark = open_batch().mark();
   const uint64_t counter = version_counter_;
   const size_t reply_start = reply.size();
-  now_ms_ = now_ms;
+  now_ms_ = state != nullptr && state->now_ms != 0 ? state->now_ms : now_ms;
   begin(state);
   work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
@@ -85,23 +92,31 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   drop_kept();
   state_ = nullptr;
   result.seen_batch = seen_batch_;
+  result.databases = databases.entered;
   result.wrote = batch_.count() != mark.count;
   // A script may write another string each time that it runs. In the background it writes its chunks itself.
   if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
   const bool chunks = !wanted_chunks_.empty();
   if (status == EvalStatus::kDone && !chunks) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
+    if (databases.mapped) epochs_.changed(databases.changed, evaluation_);
     if (!watched_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
     return result;
   }
   batch_.rollback(mark);
   overlay_.rollback();
+  // What it has seen of its own writes is gone. Nobody would propose a batch that they have left empty.
+  if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, newest_batch());
+  if (state != nullptr) {
+    for (LongString& text : state->chunked) text.used = false;  // no row names it any more
+  }
   result.lookups = {};
   notices.clear();
   if (!chunks) version_counter_ = counter;  // otherwise a new collection keeps its version
   if (status == EvalStatus::kRefused) return result;
   reply.rollback(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
+  if (state != nullptr && state->rounds >= kRoundsOnLoop) work.expect(WorkBudget::kBackground);
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
@@ -127,6 +142,7 @@ KeyNames Evaluator::take_used_keys() {
 
 storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
   state.seed = seed_;
+  if (++state.rounds >= kRoundsInMovingTime) state.now_ms = now_ms_;
   return committed_.take_missing();
 }
 
@@ -149,9 +165,19 @@ bool Evaluator::write(const std::function<void(RowView&)>& effects) {
   return batch_.count() != before;
 }
 
-void Evaluator::note_detached(std::string_view operations) {
+void Evaluator::note_detached(std::string_view operations, const DatabaseUse& use) {
   ++evaluation_;
   if (!watched_.empty()) note_changes(operations);
+  if (!use.mapped) return;
+  epochs_.changed(use.changed, evaluation_);
+  if (CAIRN_PLANTED("flush-takes-other-database")) return;
+  // Its keys are held until they are applied. Every command reads this row, so it goes into the overlay.
+  std::string_view row;
+  storage::BatchReader reader(operations);
+  for (storage::Op op; reader.next(op);) {
+    if (op.key == kDatabasesRow) row = op.value;
+  }
+  overlay_.write({batch_number_, SIZE_MAX}, kDatabasesRow, row, false);
 }
 
 // The watched keys among those that this evaluation has written.
