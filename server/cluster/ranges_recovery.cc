@@ -123,6 +123,9 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
 
 Result<void> Ranges::recover(storage::LogRecovery& recovery) {
   started_at_ = shard_.now();
+  // What the last life has left is listed before a replica exists that could add to it.
+  const std::string& snap_dir = shard_.paths_.snapshots;
+  CAIRN_TRY(const auto leftovers, shard_.env_.fs->list(snap_dir));
   recover_from_states(recovery);
   for (auto& [id, group] : recovery.groups) {
     if (group.tombstone.value != 0) tombstones_[id] = group.tombstone;
@@ -133,8 +136,6 @@ Result<void> Ranges::recover(storage::LogRecovery& recovery) {
     const bool kept = recovery.set_aside && !tombstones_.contains(id);
     if (!replicas_.contains(id) && !kept) CAIRN_TRY_VOID(shard_.store_->drop(id));
   }
-  const std::string& snap_dir = shard_.paths_.snapshots;
-  CAIRN_TRY(const auto leftovers, shard_.env_.fs->list(snap_dir));
   for (const std::string& name : leftovers)
     CAIRN_TRY_VOID(storage::remove_tree(*shard_.env_.fs, join_path(snap_dir, name)));
   CAIRN_TRY_VOID(shard_.repairs_.find_leftovers());

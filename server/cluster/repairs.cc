@@ -6,7 +6,6 @@
 
 #include "server/cluster/shard.h"
 #include "server/replica/replica.h"
-#include "storage/compaction/output_job.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 #include "storage/version/manifest.h"
@@ -93,15 +92,7 @@ Result<void> Repairs::find_leftovers() {
     if (name.ends_with(storage::kDamagedManifest)) manifests_.push_back(join_path(shard, name));
   }
   if (manifests_.empty()) return {};
-  const std::string& sst = shard_.paths_.sstables;
-  std::set<std::string> live;
-  for (const RangeId range : shard_.store_->tablets()) {
-    for (const auto& info : shard_.store_->find(range)->tables()) live.insert(storage::sstable_path(sst, info.id));
-  }
-  CAIRN_TRY(const auto files, fs.list(sst));
-  for (const std::string& file : files) {
-    if (!live.contains(join_path(sst, file))) orphans_.push_back(join_path(sst, file));
-  }
+  orphans_ = shard_.store_->leftovers();
   shard_.note(
       LogLevel::kError,
       fmt::format("the manifest is damaged. It is kept as {}, and so are {} SSTables that it named, until other "

@@ -11,6 +11,7 @@
 namespace cairn::server {
 namespace {
 
+constexpr Duration kLookForFilesEvery = 5 * kSecond;
 constexpr std::string_view kScrubMagic = "cairn scrub 1\nended_ms ";
 
 std::string scrub_path(const std::string& data_dir) { return storage::join_path(data_dir, "SCRUB"); }
@@ -79,9 +80,16 @@ storage::ScrubStatus Scrubs::status() const {
   return all;
 }
 
+void Scrubs::look_for_files() {
+  if (node_.now() < look_at_) return;
+  look_at_ = node_.now() + kLookForFilesEvery;
+  for (const auto& shard : node_.shards()) shard->store().look_for_missing_tables();
+}
+
 // Nodes that were set up together do not scrub together.
 void Scrubs::tick() {
   using State = storage::ScrubStatus::State;
+  look_for_files();
   const storage::ScrubStatus status = this->status();
   if (status.state == State::kRunning) return;
   if (of_all_ && status.state == State::kDone) {

@@ -1,9 +1,11 @@
-// Scrubs of a node's SSTables: on request, and all of them once in every interval, restarts included.
+// Scrubs of a node's SSTables: on request, and all of them once in every interval, restarts included. Much more
+// often it looks whether their files are still there.
 #pragma once
 
 #include <cstdint>
 #include <vector>
 
+#include "base/clock.h"
 #include "base/types.h"
 #include "storage/tablet/scrub_status.h"
 
@@ -24,8 +26,10 @@ class Scrubs {
 
  private:
   void save();
+  void look_for_files();
 
   Node& node_;
+  Instant look_at_ = 0;
   uint64_t base_ms_ = 0;  // wall time at which the present interval began
   bool of_all_ = false;   // the newest scrub covers all replicas, and its end is not saved yet
 };

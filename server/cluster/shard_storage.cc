@@ -69,6 +69,13 @@ Result<void> Shard::open() {
   };
   store_env.on_corruption = [this](RangeId range, const Error& error) { repairs_.tablet_damaged(range, error); };
   store_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
+  store_env.on_missing = [this](RangeId range, const std::string& path, const Result<void>& rewritten) {
+    const std::string outcome = rewritten ? "The node still had it open, and has written it again"
+                                          : "Do not stop this node: it still has the file open, and tries to write it "
+                                            "again. That has failed: " +
+                                                to_string(rewritten.error());
+    note(LogLevel::kError, fmt::format("range {}: the SSTable {} is missing. {}", range.value, path, outcome));
+  };
   storage::TabletStoreOptions store = node_.options.store;
   store.expiry = &row_expiry;
   store.expired_grace_ms = kExpiredGraceMs;

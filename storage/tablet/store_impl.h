@@ -20,6 +20,7 @@
 #include "storage/io/paced_job.h"
 #include "storage/memtable/slab_pool.h"
 #include "storage/tablet/checkpoint.h"
+#include "storage/tablet/missing_tables.h"
 #include "storage/tablet/recent_rates.h"
 #include "storage/tablet/scrub.h"
 #include "storage/tablet/tablet_store.h"
@@ -81,7 +82,9 @@ class StoreImpl final : public TabletStore {
   Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                            const AppliedPosition& position) override;
   Result<void> condemn(RangeId range, const AppliedPosition& position, const Error& damage) override;
+  const std::vector<std::string>& leftovers() const override { return leftovers_; }
   Result<void> collect_garbage() override;
+  void look_for_missing_tables() override { missing_tables_.look(); }
   void split(RangeId parent, std::string_view key, RangeId left, RangeId right,
              std::move_only_function<void(Result<void>)> done) override;
   void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
@@ -109,6 +112,7 @@ class StoreImpl final : public TabletStore {
   const ScrubStatus& scrub_status() const override { return scrubber_.status(); }
 
   // For tablets.
+  TabletImpl* find_impl(RangeId range);
   Environment& env() { return env_; }
   const TabletStoreOptions& options() const { return options_; }
   const std::shared_ptr<StoreShared>& shared() const { return shared_; }
@@ -194,6 +198,8 @@ class StoreImpl final : public TabletStore {
   bool saving_row_sums_ = false;
   int out_of_space_ = 0;
   bool failed_ = false;
+  std::vector<std::string> leftovers_;
+  MissingTables missing_tables_{*this};
   Scrubber scrubber_;
 };
 

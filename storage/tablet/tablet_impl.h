@@ -70,6 +70,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   // For the store.
   uint64_t life() const override { return life_; }
   RangeId range() const { return range_; }
+  bool damaged() const { return corruption_.has_value(); }
   std::shared_ptr<const Sstable> table(uint64_t id) const;  // null: not there, or not any more
   uint64_t flushable_bytes() const { return stalled_ ? 0 : mutable_->bytes(); }
   void retire();               // dropped: pending work ends, files go with their last reader

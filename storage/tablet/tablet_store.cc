@@ -2,6 +2,7 @@
 #include <cstdlib>
 
 #include "base/assert.h"
+#include "base/plant.h"
 #include "storage/census/row_sums.h"
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/install.h"
@@ -21,6 +22,23 @@ uint64_t shard_of(const std::string& dir) {
   size_t at = dir.size();
   while (at > 0 && dir[at - 1] >= '0' && dir[at - 1] <= '9') --at;
   return std::strtoull(dir.c_str() + at, nullptr, 10) & 0xFFFF;
+}
+
+// The paths of the SSTables among `names` that the manifest does not name. Files of other shards are theirs to judge.
+std::vector<std::string> unnamed_tables(const StoreShared& shared, uint64_t shard,
+                                        const std::vector<std::string>& names) {
+  std::set<uint64_t> named;
+  const ManifestState state = shared.manifest->state();
+  for (const auto& [life, tablet] : state.tablets) {
+    for (const auto& [id, info] : tablet.tables) named.insert(id);
+  }
+  std::vector<std::string> paths;
+  for (const std::string& name : names) {
+    const auto number = parse_sstable_name(name);
+    if (number && *number >> kShardShift == shard && !named.contains(*number))
+      paths.push_back(join_path(shared.sst_dir, name));
+  }
+  return paths;
 }
 
 }  // namespace
@@ -92,6 +110,7 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
     if (number && *number >> kShardShift == shard_) last = std::max(last, *number);
   }
   shared_->last_number = last;
+  leftovers_ = unnamed_tables(*shared_, shard_, names);  // no tablet exists yet, so nothing is being written
   row_sums_path_ = join_path(manifest_dir, kRowSumsName);
   // Lives are counted from the beginning again: what the file says of them is of others.
   CAIRN_TRY(const bool has_sums, fs.exists(row_sums_path_));
@@ -134,7 +153,9 @@ std::vector<RangeId> StoreImpl::tablets() const {
   return ids;
 }
 
-Tablet* StoreImpl::find(RangeId range) {
+Tablet* StoreImpl::find(RangeId range) { return find_impl(range); }
+
+TabletImpl* StoreImpl::find_impl(RangeId range) {
   const auto it = tablets_.find(range);
   return it == tablets_.end() ? nullptr : it->second.get();
 }
@@ -246,21 +267,17 @@ Result<void> StoreImpl::installed(InstallJob& job) {
 }
 
 Result<void> StoreImpl::collect_garbage() {
-  const ManifestState state = shared_->manifest->state();
-  std::vector<uint64_t> live;
-  for (const auto& [life, tablet] : state.tablets) {
-    for (const auto& [id, info] : tablet.tables) live.push_back(id);
-  }
-  std::ranges::sort(live);
-  CAIRN_TRY(const auto names, env_.fs->list(shared_->sst_dir));
-  const uint64_t started_below = shared_->last_number;
-  for (const auto& name : names) {
-    // Files of other shards are theirs to judge.
-    const auto number = parse_sstable_name(name);
-    if (!number || *number >> kShardShift != shard_ || *number > started_below) continue;
-    if (!std::ranges::binary_search(live, *number)) shared_->deleter->add(join_path(shared_->sst_dir, name));
-  }
+  for (std::string& path : std::exchange(leftovers_, {})) shared_->deleter->add(std::move(path));
   for (const auto& [range, tablet] : tablets_) tablet->maybe_compact();
+  // The mistake looks at the directory while compactions write into it.
+  if (CAIRN_PLANTED("start-collects-live-table")) {
+    env_.background->submit(JobPriority::kLow, [shared = shared_, shard = shard_] {
+      const auto names = shared->fs->list(shared->sst_dir);
+      if (names)
+        std::ranges::for_each(unnamed_tables(*shared, shard, *names), [&](auto& p) { shared->deleter->add(p); });
+      return false;
+    });
+  }
   return {};
 }
 

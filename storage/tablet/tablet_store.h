@@ -63,6 +63,8 @@ class TabletStore {
     std::function<void(RangeId range)> on_flushed;                   // flushed() has moved: the log may be compacted
     std::function<void(RangeId range, const Error&)> on_corruption;  // the replica must stop voting and serving
     std::function<void(const Error&)> on_fatal;                      // manifest write failed: stop the process
+    // The file of an SSTable was gone. `rewritten`: whether the store could write it again. May be empty.
+    std::function<void(RangeId range, const std::string& path, const Result<void>& rewritten)> on_missing = nullptr;
   };
 
   // `manifest_dir` = DATA/shard-N, `sst_dir` = DATA/sst, `snap_dir` = DATA/snap. Reads the manifest; does not
@@ -97,9 +99,13 @@ class TabletStore {
   // next start finds out again.
   virtual Result<void> condemn(RangeId range, const AppliedPosition& position, const Error& damage) = 0;
 
-  // Has files in sst/ that no tablet references unlinked, as remove_snapshot() does. Call once, after the log was
-  // recovered and snapshots redone.
+  // The paths of the SSTables that open() found and the manifest did not name. No file that the store makes is among
+  // them, for it gives each a higher number.
+  virtual const std::vector<std::string>& leftovers() const = 0;
+  // Has the leftovers unlinked, as remove_snapshot() does, and begins the compactions that are due. At any time.
   virtual Result<void> collect_garbage() = 0;
+  // Looks in the background whether every SSTable still has its file, and writes a missing one again; see on_missing.
+  virtual void look_for_missing_tables() = 0;
 
   // Two tablets in the place of one: `left` gets what lies below `key` (not empty), `right` the rest. One durable
   // manifest edit; no row is written anew. Either may take over the parent's id, else they must not exist, and the

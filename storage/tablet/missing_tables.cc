@@ -1,0 +1,123 @@
+#include "storage/tablet/missing_tables.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <set>
+#include <utility>
+
+#include "storage/tablet/tablet_impl.h"
+
+namespace cairn::storage {
+namespace {
+
+// Copies the open file of a table to the path that it had. The copy is made under the name of an SSTable that no tablet
+// has, so that the next start removes what a crash leaves.
+class TableRewrite {
+ public:
+  TableRewrite(std::shared_ptr<StoreShared> shared, std::shared_ptr<const Sstable> table)
+      : shared_(std::move(shared)), table_(std::move(table)) {}
+
+  // False: it has ended.
+  bool step() {
+    const Result<bool> more = copy_ ? copy_on() : begin();
+    if (more) return *more;
+    result_ = more.error();
+    copy_.reset();
+    if (!path_.empty()) (void)shared_->fs->remove(path_);
+    return false;
+  }
+  const Sstable& table() const { return *table_; }
+  const Result<bool>& result() const { return result_; }  // false: the file was there
+
+ private:
+  static constexpr uint64_t kSliceBytes = uint64_t{1} << 20;
+
+  // The table may be younger than the list that lacked it. Nobody removes its file while it has an owner.
+  Result<bool> begin() {
+    const Result<bool> there = shared_->fs->exists(table_->path());
+    if (!there || *there) return false;
+    path_ = sstable_path(shared_->sst_dir, shared_->new_number());
+    CAIRN_TRY(copy_, shared_->fs->open(path_, OpenMode::kCreateNew));
+    return true;
+  }
+
+  Result<bool> copy_on() {
+    std::string bytes(std::min(kSliceBytes, table_->file_bytes() - copied_), '\0');
+    CAIRN_TRY(const size_t got, table_->file().read_at(copied_, bytes));
+    if (got != bytes.size()) return corrupt(table_->path(), "is cut off");
+    CAIRN_TRY_VOID(copy_->write_at(copied_, bytes));
+    copied_ += got;
+    if (copied_ < table_->file_bytes()) return true;
+    CAIRN_TRY_VOID(copy_->sync());
+    CAIRN_TRY_VOID(shared_->fs->rename(path_, table_->path()));
+    CAIRN_TRY_VOID(shared_->fs->sync_dir(shared_->sst_dir));
+    result_ = true;
+    return false;
+  }
+
+  std::shared_ptr<StoreShared> shared_;
+  std::shared_ptr<const Sstable> table_;
+  std::string path_;  // of the copy
+  std::unique_ptr<File> copy_;
+  uint64_t copied_ = 0;
+  Result<bool> result_ = false;
+};
+
+}  // namespace
+
+void MissingTables::look() {
+  if (jobs_ > 0) return;
+  ++jobs_;
+  store_.env().background->submit(
+      JobPriority::kLow, [this, shared = store_.shared(), loop = store_.env().loop, alive = store_.alive()] {
+        if (alive.expired()) return false;
+        auto names = shared->fs->list(shared->sst_dir);
+        loop->post([this, alive, names = names ? std::move(*names) : std::vector<std::string>()] {
+          if (!alive.expired()) compare(names);
+        });
+        return false;
+      });
+}
+
+void MissingTables::compare(const std::vector<std::string>& names) {
+  --jobs_;
+  std::set<uint64_t> listed;
+  for (const std::string& name : names) {
+    if (const auto number = parse_sstable_name(name)) listed.insert(*number);
+  }
+  for (const RangeId range : store_.tablets()) {
+    const TabletImpl& tablet = *store_.find_impl(range);
+    if (tablet.damaged()) continue;
+    for (const Run& run : tablet.version()->runs) {
+      for (const auto& table : run.tables) {
+        if (!listed.contains(table->number())) rewrite(range, table);
+      }
+    }
+  }
+}
+
+void MissingTables::rewrite(RangeId range, std::shared_ptr<const Sstable> table) {
+  ++jobs_;
+  auto job = std::make_shared<TableRewrite>(store_.shared(), std::move(table));
+  store_.env().background->submit(
+      JobPriority::kLow, [this, range, job = std::move(job), loop = store_.env().loop, alive = store_.alive()] {
+        if (alive.expired()) return false;
+        if (job->step()) return true;
+        loop->post([this, range, job, alive] {
+          if (!alive.expired()) rewritten(range, job->table(), job->result());
+        });
+        return false;
+      });
+}
+
+void MissingTables::rewritten(RangeId range, const Sstable& table, const Result<bool>& result) {
+  --jobs_;
+  TabletImpl* tablet = store_.find_impl(range);
+  if (tablet == nullptr || !tablet->table(table.number()) || (result && !*result)) return;
+  if (!result && result.error().code == ErrorCode::kCorruption) return tablet->report_corruption(result.error());
+  // After any other error the open file still has the rows, and the next look tries again.
+  const auto& tell = store_.env().on_missing;
+  if (tell) tell(range, table.path(), result ? Result<void>() : result.error());
+}
+
+}  // namespace cairn::storage

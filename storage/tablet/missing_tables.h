@@ -1,0 +1,36 @@
+// Finds SSTables of a running store whose files have been removed. Internal to storage/.
+//
+// Reads go on through the open file, so nothing else would notice before the next start, when the rows are gone. The
+// open file also lets the store write the table again.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "base/types.h"
+
+namespace cairn::storage {
+
+class Sstable;
+class StoreImpl;
+
+// Thread safety: the loop. It lists and copies in the background.
+class MissingTables {
+ public:
+  explicit MissingTables(StoreImpl& store) : store_(store) {}
+
+  void look();  // does nothing while the last look is under way
+
+ private:
+  void compare(const std::vector<std::string>& names);
+  void rewrite(RangeId range, std::shared_ptr<const Sstable> table);
+  void rewritten(RangeId range, const Sstable& table, const Result<bool>& result);
+
+  StoreImpl& store_;
+  size_t jobs_ = 0;  // under way
+};
+
+}  // namespace cairn::storage
