@@ -79,13 +79,7 @@ void ClientServer::serve(std::vector<LoadedClient> clients) {
     options.peer_address = client.peer_address;
     const auto connection = enter(client.id, std::move(options));
     if (!connection) continue;
-    Session& session = connection->session;
-    session.on_input(client.rest.settings);
-    while (session.yields()) session.go_on();
-    (void)session.output().take();  // the client has had these replies
-    session.on_output_sent();
-    if (!client.rest.output.empty()) session.output().append(std::move(client.rest.output));
-    session.on_input(client.rest.input);
+    LoadingSession::go_on(std::move(client.rest), connection->session);
     mark(connection);
   }
   accept_next();

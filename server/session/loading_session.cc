@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <limits>
 
 #include "server/commands/command_info.h"
 #include "server/session/wording.h"
@@ -25,16 +26,27 @@ bool answers_while_loading(const CommandSpec& spec, const SubcommandSpec* subcom
       (subcommand->name == "PAUSE" || subcommand->name == "UNPAUSE")) {
     return false;
   }
+  if (subcommand != nullptr && spec.name == "CONFIG" && (subcommand->name == "SET" || subcommand->name == "REWRITE"))
+    return false;
   return ((subcommand != nullptr ? subcommand->flags : spec.flags) & kLoading) != 0;
 }
 
-// A listener that connects again asks for this at once, and few try again after an error.
-bool begins_to_listen(Argv argv) {
+// A client that connects again asks for these at once, and few try again after an error. A node that loads knows
+// neither its keyspaces nor its functions, so it cannot accept a command that names one.
+bool waits_for_the_node(Argv argv, bool in_transaction) {
   const CommandSpec* spec = find_command(argv[0]);
   if (spec == nullptr) return false;
+  if (spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
+  if (in_transaction && (spec->name.starts_with("FCALL") || spec->name == "FUNCTION")) return true;
   const SubcommandSpec* subcommand = subcommand_of(*spec, argv);
   return spec->session == SessionCommand::kSubscription || spec->name == "MONITOR" ||
          (subcommand != nullptr && subcommand->name == "TRACKING");
+}
+
+// The parser takes no part of an unfinished command out of the input, which the next session reads from its start.
+ParserLimits leaving_input(ParserLimits limits) {
+  limits.long_arguments = std::numeric_limits<size_t>::max();
+  return limits;
 }
 
 }  // namespace
@@ -59,6 +71,9 @@ InfoSections LoadingSink::info_sections() const {
         {"loading_eta_seconds", std::to_string(left_s)}}}};
 }
 
+LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
+    : session_(id, sink, options), parser_(leaving_input(options.limits.parser)) {}
+
 void LoadingSession::on_input(std::string_view bytes) {
   input_ += bytes;
   while (!waits_ && !session_.wants_close()) {
@@ -73,7 +88,8 @@ void LoadingSession::on_input(std::string_view bytes) {
       waits_ = true;  // what is left of it is skipped by whoever says so
       break;
     }
-    waits_ = step.status == ParseStatus::kCommand && session_.authenticated() && begins_to_listen(parser_.argv());
+    waits_ = step.status == ParseStatus::kCommand && session_.authenticated() &&
+             waits_for_the_node(parser_.argv(), session_.client_.transaction.open());
     if (waits_) break;
     const std::string_view command = std::string_view(input_).substr(0, step.consumed);
     if (step.status == ParseStatus::kCommand) run(command);
@@ -88,62 +104,47 @@ void LoadingSession::run(std::string_view command) {
   const bool valid = spec != nullptr && arity_matches(spec->arity, argv.size()) &&
                      (subcommand != nullptr ? arity_matches(subcommand->arity, argv.size())
                                             : !has_subcommands(*spec) || argv.size() == 1);
-  const bool refused = valid && session_.authenticated() && !answers_while_loading(*spec, subcommand);
-  const bool done = pass_on(refused ? kAnyCommand : command);
-  const bool exec = valid && spec->session == SessionCommand::kExec;  // ends its transaction with any answer
-  if (spec != nullptr && (done || exec)) note(*spec, subcommand, argv, command);
+  const Transaction& transaction = session_.client_.transaction;
+  // A transaction would queue the stand-in, but it does not queue WATCH, or the EXEC behind a CAIRN.WITH.
+  const bool as_it_is = valid && transaction.open() &&
+                        (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
+  const bool refused = valid && !as_it_is && session_.authenticated() && !answers_while_loading(*spec, subcommand);
+  pass_on(refused ? kAnyCommand : command);
+  if (transaction.commands().size() > queued_.size()) {
+    queued_.emplace_back(argv.begin(), argv.end());
+    queued_bytes_ += command.size();
+  } else if (!transaction.open()) {
+    queued_.clear();
+    queued_bytes_ = 0;
+  }
 }
 
-// False: the answer is an error.
-bool LoadingSession::pass_on(std::string_view command) {
+void LoadingSession::pass_on(std::string_view command) {
   session_.on_input(command);
   while (session_.yields()) session_.go_on();
-  const std::string reply = session_.output().take();
+  output_ += session_.output().take();
   session_.on_output_sent();
-  output_ += reply;
-  return !reply.starts_with('-');
-}
-
-// What the session that follows has to know.
-void LoadingSession::note(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv,
-                          std::string_view command) {
-  const SessionCommand kind = spec.session;
-  const bool ends = kind == SessionCommand::kExec || kind == SessionCommand::kDiscard || kind == SessionCommand::kReset;
-  if (ends) transaction_.clear();
-  if (kind == SessionCommand::kReset) settings_.clear();
-  if (ends) return;
-  if (kind == SessionCommand::kMulti || !transaction_.empty()) {
-    transaction_ += command;
-    return;
-  }
-  static constexpr std::string_view kSkip = "REPLY SKIP";
-  std::erase_if(settings_, [](const auto& setting) { return setting.first == kSkip; });  // it was for this command
-  std::string name;
-  switch (kind) {
-    case SessionCommand::kHello: name = argv.size() > 2 ? "HELLO AUTH" : "HELLO"; break;
-    case SessionCommand::kAuth:
-    case SessionCommand::kSelect: name = spec.name; break;
-    case SessionCommand::kReadonly:
-    case SessionCommand::kReadwrite: name = "READONLY"; break;
-    case SessionCommand::kClient:
-      if (subcommand == nullptr) return;
-      name = subcommand->name;
-      if (name == "SETINFO") name += equals_ignoring_case(argv[2], "LIB-NAME") ? " NAME" : " VERSION";
-      if (name == "REPLY" && equals_ignoring_case(argv[2], "SKIP")) name = kSkip;
-      break;
-    default: return;
-  }
-  std::erase_if(settings_, [&](const auto& setting) { return setting.first == name; });
-  settings_.emplace_back(std::move(name), command);
 }
 
 LoadingSession::Rest LoadingSession::take() {
-  Rest rest;
-  for (const auto& [name, command] : settings_) rest.settings += command;
-  rest.settings += transaction_;
-  rest.input = std::move(input_);
-  rest.output = std::move(output_);
+  Rest rest{session_.client_, std::move(queued_), std::move(input_), std::move(output_)};
+  const Transaction before = std::exchange(rest.client.transaction, {});
+  if (before.open()) rest.client.transaction.begin();
+  if (before.failed()) rest.client.transaction.fail();
   return rest;
+}
+
+// No command that has had its reply goes through the input again, where it could wait and get a second one.
+void LoadingSession::go_on(Rest rest, Session& next) {
+  next.client_ = std::move(rest.client);
+  next.parser_.set_authenticated(next.client_.authenticated);
+  for (const std::vector<std::string>& words : rest.queued) {
+    const std::vector<std::string_view> argv(words.begin(), words.end());
+    next.client_.skip_next = !next.client_.replies_off;
+    next.execute(find_command(argv[0]), argv);
+  }
+  if (!rest.output.empty()) next.output().append(std::move(rest.output));
+  next.on_input(rest.input);
 }
 
 }  // namespace cairn::server

@@ -55,36 +55,38 @@ class LoadingSink final : public CommandSink {
 
 class LoadingSession {
  public:
-  LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
-      : session_(id, sink, options), parser_(options.limits.parser) {}
+  LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options);
 
   void on_input(std::string_view bytes);
   std::string& output() { return output_; }  // for the client; the owner removes what was sent
   // Read nothing more: it would only wait here.
-  bool paused() const { return waits_ || input_.size() + transaction_.size() >= kHeld || output_.size() >= kHeld; }
+  bool paused() const { return waits_ || input_.size() + queued_bytes_ >= kHeld || output_.size() >= kHeld; }
   bool wants_close() const { return session_.wants_close(); }  // once output() is sent
   Session& session() { return session_; }
 
+  using Queued = std::vector<std::vector<std::string>>;
   struct Rest {
-    std::string settings;  // commands that bring a new session to where this one is; their replies were sent
-    std::string input;     // not answered yet
-    std::string output;    // not sent yet
+    ClientState client;  // its transaction has no commands
+    Queued queued;       // the commands of that transaction; the client has had their replies
+    std::string input;   // not answered yet
+    std::string output;  // not sent yet
   };
   Rest take();
+  // The connection goes on in `next`, a new session of the node.
+  static void go_on(Rest rest, Session& next);
 
  private:
   static constexpr size_t kHeld = 1u << 20;
 
   void run(std::string_view command);
-  bool pass_on(std::string_view command);
-  void note(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, std::string_view command);
+  void pass_on(std::string_view command);
 
   Session session_;
   RequestParser parser_;
   std::string input_, output_;
-  bool waits_ = false;  // a command that is too large, or that begins to listen, waits for the session that follows
-  std::vector<std::pair<std::string, std::string>> settings_;  // name and command, the newest last
-  std::string transaction_;                                    // since MULTI
+  bool waits_ = false;  // the next command is too large, or only the session that follows can answer it
+  Queued queued_;       // since MULTI; `session_` has stand-ins for most of them
+  size_t queued_bytes_ = 0;
 };
 
 }  // namespace cairn::server

@@ -146,6 +146,8 @@ class Session : private ReplyObserver {
   std::string client_line() const;
 
  private:
+  friend class LoadingSession;  // moves a client from one session to another
+
   bool loaded() const {
     return replies_.size() >= options_.limits.outstanding_commands_max ||
            replies_.expected_bytes() >= options_.limits.expected_bytes_max ||

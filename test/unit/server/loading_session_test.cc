@@ -85,7 +85,7 @@ TEST_CASE("a password is asked for while a node loads") {
   CHECK(e.ask({"AUTH", "wrong"}).starts_with("-WRONGPASS"));
   CHECK(e.ask({"AUTH", "secret"}) == "+OK\r\n");
   CHECK(e.ask({"GET", "a"}) == kLoadingReply);
-  CHECK(e.session.take().settings == request({"AUTH", "secret"}));
+  CHECK(e.session.take().client.authenticated);
 }
 
 TEST_CASE("a connection goes on where it was when the node is there") {
@@ -99,7 +99,7 @@ TEST_CASE("a connection goes on where it was when the node is there") {
   if (!in_transaction) CHECK(e.ask({"EXEC"}) == kLoadingReply);
   const std::string half = request({"APPEND", "a", "2"});
   CHECK(e.send(half.substr(0, 12)).empty());
-  const LoadingSession::Rest rest = e.session.take();
+  LoadingSession::Rest rest = e.session.take();
   CHECK(rest.input == half.substr(0, 12));
 
   NodeHarness h;
@@ -107,11 +107,12 @@ TEST_CASE("a connection goes on where it was when the node is there") {
   options.bootstrap = true;
   test::HarnessNode& n = h.start(options);
   REQUIRE(h.run_until([&] { return n.node->ready(nullptr); }));
-  n.session->on_input(rest.settings);
-  (void)n.take();
+  rest.client.id = n.session->id();
+  LoadingSession::go_on(std::move(rest), *n.session);
+  CHECK(n.take().empty());
   CHECK(n.session->proto() == 3);
   CHECK(n.session->name() == "second");
-  n.session->on_input(rest.input + half.substr(12) + (in_transaction ? request({"EXEC"}) : ""));
+  n.session->on_input(half.substr(12) + (in_transaction ? request({"EXEC"}) : ""));
   const std::string expected = in_transaction ? "+QUEUED\r\n*2\r\n+OK\r\n:2\r\n" : ":1\r\n";
   std::string got;
   h.run_until([&] { return (got += n.take()).size() >= expected.size(); });
