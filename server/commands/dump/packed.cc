@@ -20,6 +20,16 @@ bool read_listpack_item(Decoder& in, const ItemSink& add) {
   return first <= 0xf4 && add(signed_text(in.raw(first == 0xf4 ? 8 : first - 0xef)));
 }
 
+// An item ends with its length in groups of 7 bits, the highest first. Where the length fills its groups with ones,
+// older servers write an empty group in front of them and newer ones do not. So the groups themselves say where it
+// ends.
+bool skip_back_length(Decoder& in, size_t length) {
+  size_t read = in.u8();
+  for (size_t left = back_length_bytes(length) - 1; left > 0 && read != length; --left)
+    read = read << 7 | in.u8() % 128;
+  return in.ok() && read == length;
+}
+
 bool read_ziplist_item(Decoder& in, const ItemSink& add) {
   const size_t first = in.u8();
   if (first < 0x40) return add(in.raw(first));
@@ -59,7 +69,7 @@ bool read_listpack(std::string_view bytes, const ItemSink& add) {
   Decoder in(bytes);
   return in.u32() == bytes.size() && read_counted(in, [&] {
            const size_t before = in.remaining();
-           return read_listpack_item(in, add) && !in.raw(back_length_bytes(before - in.remaining())).empty();
+           return read_listpack_item(in, add) && skip_back_length(in, before - in.remaining());
          });
 }
 
