@@ -11,22 +11,9 @@
 #include "base/plant.h"
 #include "base/types.h"
 #include "consensus/configuration.h"
+#include "consensus/quorum_rule.h"
 
 namespace cairn::consensus {
-
-inline constexpr size_t majority(size_t voters) { return voters / 2 + 1; }
-
-// How many voters make a quorum. Flexible Paxos (Howard, Malkhi, Spiegelman 2016): it is enough that every quorum that
-// elects meets every quorum that accepts. Neither is a single voter, so groups of three have majorities.
-struct QuorumRule {
-  uint32_t accept = 0;  // voters that accept an entry; 0: a majority
-  bool electing = false;
-  constexpr size_t of(size_t voters) const {
-    if (accept == 0 || voters < 4) return majority(voters);
-    const size_t accepting = std::clamp<size_t>(accept, 2, voters - 1);
-    return electing ? voters - accepting + 1 : accepting;
-  }
-};
 
 // The largest number that a majority of `voters` reaches: the majority-th largest of value(node). No voters:
 // no limit.

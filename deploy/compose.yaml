@@ -33,8 +33,8 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    # No effect once the data directory belongs to a cluster.
-    command: ["--bootstrap", "--initial-nodes", "3"]
+    # It creates a cluster only if the other two have none. So after the loss of its volume it joins them again.
+    command: ["--bootstrap", "--initial-nodes", "3", "--join", "172.30.67.12:7379,172.30.67.13:7379"]
     environment:
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6379
       CAIRN_PEER__ADVERTISE: 172.30.67.11:7379

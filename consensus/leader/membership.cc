@@ -72,9 +72,8 @@ void LeaderLog::find_survivors() {
   const auto lost = [this](const Member& member) { return liveness_.given_up(member.node); };
   for (const auto half : {&Configuration::voters, &Configuration::outgoing}) {
     const std::vector<Member>& voters = configuration().*half;
-    if (voters.empty() || voters.size() - static_cast<size_t>(std::ranges::count_if(voters, lost)) >=
-                              std::max(accepting_.of(voters.size()), electing_.of(voters.size())))
-      continue;
+    const size_t left = voters.size() - static_cast<size_t>(std::ranges::count_if(voters, lost));
+    if (voters.empty() || can_elect_and_accept(left, voters.size(), accepting_.accept)) continue;
     if (!survivors_) survivors_ = std::make_unique<Configuration>(configuration());
     std::erase_if((*survivors_).*half, lost);
   }

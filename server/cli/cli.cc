@@ -101,7 +101,8 @@ int run_cli(int argc, char** argv) {
   StartFlags flags;
   std::vector<std::string> joins;
   start->add_option("--config", file, "YAML file")->required();
-  start->add_flag("--bootstrap", flags.bootstrap, "create a cluster; no effect on existing data");
+  start->add_flag("--bootstrap", flags.bootstrap,
+                  "create a cluster, unless a node of --join has one; no effect on existing data");
   start->add_option("--initial-nodes", flags.initial_nodes, "with --bootstrap: nodes to wait for")
       ->check(CLI::Range(1, 100));
   start->add_option("--join", joins, "HOST:PORT[,...] of members' peer addresses")->delimiter(',');

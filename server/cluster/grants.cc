@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "consensus/quorum_rule.h"
 #include "server/cluster/keyspace_grants.h"
 #include "server/cluster/range_edits.h"
 #include "sharding/range_orders.h"
@@ -19,10 +20,10 @@ Error refusal(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
-bool has_majority(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+bool has_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
   const auto reached =
       std::ranges::count_if(row.members, [&](const auto& member) { return facts.reaches(member.first); });
-  return 2 * static_cast<size_t>(reached) > row.members.size();
+  return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
 }
 
 // Empty: it can take a replica now.
@@ -76,7 +77,7 @@ class Grant {
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
     if (directory_.ordered().contains(id)) return refusal("range {} is busy: {}", id.value, row->decision.text);
     const RangeFacts* led = facts_.led(*row);
-    if (led == nullptr || !has_majority(*row, facts_)) return refusal("no leader of range {} is known", id.value);
+    if (led == nullptr || !has_quorums(*row, facts_)) return refusal("no leader of range {} is known", id.value);
     const auto reached = [&](const auto& member) { return facts_.reaches(member.first); };
     if (whole && (!led->healthy || !std::ranges::all_of(row->members, reached))) {
       return refusal("a copy of range {} is silent or behind", id.value);
@@ -215,7 +216,7 @@ class Grant {
       ++held;
       if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
       if (node.leaves()) continue;
-      if (!has_majority(row, facts_))
+      if (!has_quorums(row, facts_))
         return refusal("most copies of range {} do not answer, so it cannot move", id.value);
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
         return refusal(
@@ -256,7 +257,7 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
   std::vector<std::string> found;
   for (const auto& [id, row] : facts.directory->ranges()) {
     if (row.replica_on(node).value == 0 || found.size() == kHindrancesMax) continue;
-    if (!has_majority(row, facts)) {
+    if (!has_quorums(row, facts)) {
       found.push_back(fmt::format("most copies of range {} do not answer", id.value));
       continue;
     }

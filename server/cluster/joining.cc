@@ -14,6 +14,7 @@ namespace {
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
 constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
+constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
 constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
 }  // namespace
 
@@ -63,7 +64,10 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
       if (*alive && !node_.stopped_) ask(attempt + 1);
     });
   };
-  if (!reply) return again(to_string(reply.error()));
+  if (!reply) {
+    tell_of_wrong_address(reply.error());
+    return again(to_string(reply.error()));
+  }
   const auto answer = JoinReplyFrame::decode(*reply);
   if (!answer) return again("a malformed answer");
   if (answer->status == JoinReplyFrame::Status::kAskOther) {
@@ -94,6 +98,12 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
   }
   node_.note(LogLevel::kInfo, fmt::format("joined cluster {} as node {}", to_hex(node_.state_.identity.cluster),
                                           node_.state_.identity.node.value));
+}
+
+// Once: the same answer comes many times a second.
+void Joining::tell_of_wrong_address(const Error& answer) {
+  if (answer.message.contains(kAdvertiseAdvice) && std::exchange(wrong_address_, answer.message) != answer.message)
+    node_.note(LogLevel::kWarn, answer.message);
 }
 
 // From here on the others hear of this life.
@@ -157,7 +167,8 @@ void Joining::announce_addresses() {
     node_.note(LogLevel::kInfo, fmt::format("announcing new addresses to {}", to));
   }
   node_.env_.data->call(to, frame.encode(), [this, alive = node_.alive_, to](const Result<std::string>& reply) {
-    if (!*alive || node_.stopped_ || !reply) return;
+    if (!*alive || node_.stopped_) return;
+    if (!reply) return tell_of_wrong_address(reply.error());
     const auto answer = JoinReplyFrame::decode(*reply);
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
@@ -298,15 +309,54 @@ void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
   if (known == nullptr || old.empty() || known->id == node_.state_.identity.node || old == frame.addresses.peer) {
     return answer_join(frame, std::move(done));
   }
-  // A member that has moved. Its address is never given to a copy of it while it is still there itself.
-  auto shared_done = std::make_shared<Transport::CallDone>(std::move(done));
-  find_twin(old, frame, [this, frame, refusal, old, shared_done, id = known->id](bool twin) mutable {
-    if (!twin) return answer_join(frame, std::move(*shared_done));
-    node_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
-                                             id.value, old, frame.addresses.peer));
-    refusal.detail = fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice);
-    (*shared_done)(refusal.encode());
+  serve_move(frame, *known, std::move(done));
+}
+
+// A member that has moved gets no address at which another node answers. A copy of it gets none while the member itself
+// is still there.
+void Joining::serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
+  const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
+  const std::string old = known.addresses.peer;
+  who_is_at(frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
+    if (now && now->uuid != frame.uuid) return (*answer)(address_taken(frame, *now));
+    who_is_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
+      const bool still_there = before && before->uuid == frame.uuid && before->cluster == node_.state_.identity.cluster;
+      // The same process may have two addresses, say a number and a name.
+      if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
+      node_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
+                                               id.value, old, frame.addresses.peer));
+      JoinReplyFrame refusal;
+      refusal.cluster = node_.state_.identity.cluster;
+      refusal.detail = fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice);
+      (*answer)(refusal.encode());
+    });
   });
+}
+
+// A new node counts, and replaces a member, only if it answers at the address that it names.
+void Joining::call_back(const JoinFrame& frame, Transport::CallDone done) {
+  const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
+  who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
+    if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
+    // The first version does not understand the question. It joins only at the first level, where it replaces nobody.
+    if (there || node_.state_.directory.level() == kFirstLevel) return answer_join(frame, std::move(*answer), true);
+    (*answer)(
+        Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", node_.state_.identity.node.value,
+                                                   frame.addresses.peer, kAdvertiseAdvice)});
+  });
+}
+
+// The address of a member is refused for good. Otherwise a name may still lead to the machine that had it before.
+Result<std::string> Joining::address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const {
+  const NodeRecord* owner = node_.state_.directory.node_by_uuid(there.uuid);
+  if (owner == nullptr || owner->addresses.peer != frame.addresses.peer) {
+    return Error{ErrorCode::kUnavailable,
+                 fmt::format("another node answers at {}: {}", frame.addresses.peer, kAdvertiseAdvice)};
+  }
+  JoinReplyFrame refusal;
+  refusal.cluster = node_.state_.identity.cluster;
+  refusal.detail = fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice);
+  return refusal.encode();
 }
 
 std::string Joining::ask_other() const {
@@ -327,7 +377,7 @@ std::string Joining::ask_other() const {
   return reply.encode();
 }
 
-void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done) {
+void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back) {
   const NodeRecord* known = node_.state_.directory.node_by_uuid(frame.uuid);
   // A member that has moved is reached at its new address at once: it may be needed to write the record.
   if (known != nullptr && known->id != node_.state_.identity.node && frame.cluster == node_.state_.identity.cluster &&
@@ -346,6 +396,9 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done) {
     return done(refusal.encode());
   }
   if (known != nullptr && known->addresses == frame.addresses) return done(acceptance(known->id));
+  if (known == nullptr && recovery_is_due(node_.state_.identity.given_up, node_.state_.directory))
+    return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
+  if (known == nullptr && !called_back) return call_back(frame, std::move(done));
   if (node_.planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
   NodeRecord record =
       known != nullptr ? *known : NodeRecord{node_.state_.directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};

@@ -35,6 +35,8 @@ class Joining {
   void announce();      // every turn of the clock: what the others have to know of this node
   void update_peers();  // what the links and the transport know of addresses
   void serve(std::string_view request, Transport::CallDone done);
+  // Who answers at an address? nullopt: nobody in time, or nobody who understands the question.
+  void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done);
 
  private:
   struct Inquiry;
@@ -46,6 +48,7 @@ class Joining {
 
   // joining.cc
   void answered(Result<std::string> reply, size_t attempt);
+  void tell_of_wrong_address(const Error& answer);
   Result<void> take_part();
   void announce_addresses();
   bool hears_the_cluster() const;
@@ -57,7 +60,11 @@ class Joining {
   void found_peers();
   void claim_copy();  // as the leader of group 0 of a restored copy: its rows get the new cluster and addresses
   void serve_join(const JoinFrame& frame, Transport::CallDone done);
-  void answer_join(const JoinFrame& frame, Transport::CallDone done);
+  void serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
+  void answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back = false);
+  void call_back(const JoinFrame& frame, Transport::CallDone done);
+  // The answer to a node at whose address `there`, another one, has answered.
+  Result<std::string> address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const;
   std::string ask_other() const;
   void save_hints();
   PeerHint& hint(NodeId node);
@@ -71,10 +78,6 @@ class Joining {
   void serve_life(const LifeFrame& frame, Transport::CallDone done);
   void tell_life();
   void note_lives();
-  // Who answers at an address? nullopt: nobody in time, or nobody who understands the question.
-  void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done);
-  // Does the node still run at its recorded address, while the announced one is another process?
-  void find_twin(const std::string& recorded, const JoinFrame& frame, std::function<void(bool)> done);
 
   Node& node_;
   uint64_t life_ = 0;            // of this process
@@ -83,6 +86,7 @@ class Joining {
   Instant announce_at_ = 0;                         // not again before
   uint64_t announcements_ = 0;                      // chooses whom to tell
   std::set<std::string> announced_to_, strangers_;  // addresses that the log has named
+  std::string wrong_address_;                       // what the log has said of the own address
   bool addresses_accepted_ = false;                 // a member has answered that they are recorded
   std::string announce_to_;                         // whom the last answer named; empty: none
   std::set<NodeId> told_;                           // know this life

@@ -102,6 +102,7 @@ void Joining::refuse_start(const Error& why, Incarnation outlived) {
 
 void Joining::serve_life(const LifeFrame& frame, Transport::CallDone done) {
   const Identity& self = node_.state_.identity;
+  node_.founding_.asked_by(frame);
   LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
   const bool member = frame.cluster == self.cluster && !self.cluster.empty() && frame.node.value != 0;
   if (member && node_.state_.given_up(frame.node)) {
@@ -169,16 +170,6 @@ void Joining::who_is_at(const std::string& address, std::function<void(std::opti
   node_.env_.loop->run_after(kAnswerLimit, [answer] { answer(std::nullopt); });
   node_.env_.data->call(address, own_life(false).encode(), [answer](const Result<std::string>& reply) {
     answer(reply ? LifeReplyFrame::decode(*reply) : std::nullopt);
-  });
-}
-
-void Joining::find_twin(const std::string& recorded, const JoinFrame& frame, std::function<void(bool)> done) {
-  who_is_at(recorded, [this, frame, done = std::move(done)](const std::optional<LifeReplyFrame>& old) {
-    if (!old || old->uuid != frame.uuid || old->cluster != node_.state_.identity.cluster) return done(false);
-    // The same process may have two addresses, say a number and a name.
-    who_is_at(frame.addresses.peer, [old, done](const std::optional<LifeReplyFrame>& now) {
-      done(!now || now->uuid != old->uuid || now->life != old->life);
-    });
   });
 }
 

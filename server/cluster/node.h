@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "server/cluster/founding.h"
 #include "server/cluster/health.h"
 #include "server/cluster/joining.h"
 #include "server/cluster/leaderships.h"
@@ -60,6 +61,7 @@ class Node final : private ShardHost {
   // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
   std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
 
+  Founding& founding() { return founding_; }
   NodeAdmin& admin() { return admin_; }
   const Identity& identity() const { return state_.identity; }
   const NodeOptions& options() const { return state_.options; }
@@ -134,6 +136,7 @@ class Node final : private ShardHost {
   void tell_leaving(LeavingFrame::Stage stage);
 
   // Parts of a node's work, each with the state that only it needs.
+  friend class Founding;
   friend class Joining;
   friend class Health;
   friend class PlannerDriver;
@@ -142,6 +145,7 @@ class Node final : private ShardHost {
   friend class RangeReports;
   friend class NodeAdmin;
   friend class Survival;
+  Founding founding_{*this};
   Joining joining_{*this};
   Health health_{*this};
   PlannerDriver planner_{*this};

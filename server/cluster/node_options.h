@@ -30,7 +30,7 @@ namespace cairn::server {
 struct NodeOptions : config::NodeSettings {
   std::string data_dir;
   NodeAddresses addresses;                        // to advertise
-  bool bootstrap = false;                         // create a cluster; no effect on existing data
+  bool bootstrap = false;                         // create a cluster (founding.h); no effect on existing data
   uint32_t initial_nodes = 1;                     // with bootstrap: the ranges are created once so many have joined
   std::vector<std::string> join;                  // peer addresses of members
   Duration follower_staleness = 0;                // reads on followers may be as old as this; 0: linearizable

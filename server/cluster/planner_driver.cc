@@ -124,7 +124,7 @@ PlannerFacts PlannerDriver::facts() const {
   facts.directory = &state.directory;
   facts.settings = &options;
   facts.given_up = &state.identity.given_up;
-  if (options.bootstrap && !state.directory.cluster()) {
+  if (options.bootstrap && facts.self == NodeId{1} && !state.directory.cluster()) {
     ClusterRecord cluster;
     cluster.uuid = state.identity.cluster;
     cluster.initial_nodes = options.initial_nodes;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "consensus/quorum_rule.h"
 #include "server/cluster/range_edits.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
@@ -24,8 +25,15 @@ std::vector<NodeId> without(std::vector<NodeId> nodes, const std::set<NodeId>& l
   return nodes;
 }
 
-bool keeps_majority(const std::vector<NodeId>& voters, const std::set<NodeId>& lost) {
-  return 2 * without(voters, lost).size() > voters.size();
+bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lost, uint32_t accept_quorum = 0) {
+  return consensus::can_elect_and_accept(without(voters, lost).size(), voters.size(), accept_quorum);
+}
+
+// It was admitted, but group 0 has not taken it in yet. So it holds nothing, and cannot hear of a recovery.
+bool is_newcomer(NodeId node, const PlannerFacts& facts) {
+  return facts.group0 != nullptr && facts.group0->configuration.find(node) == nullptr &&
+         std::ranges::none_of(facts.directory->ranges(),
+                              [&](const auto& range) { return range.second.replica_on(node).value != 0; });
 }
 
 // Its replicas cannot be brought in line by the orders that the row has, or will get.
@@ -196,7 +204,7 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   }
   Losses found;
   for (const auto& [id, record] : directory.nodes()) {
-    if (lost.contains(id) || id == facts.self) continue;
+    if (lost.contains(id) || id == facts.self || is_newcomer(id, facts)) continue;
     if (!facts.reaches(id))
       return refusal(fmt::format("node {} does not answer either: start it, or name it too", id.value));
     found.others.push_back(record.addresses.admin);
@@ -204,10 +212,10 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   std::vector<NodeId> voters;
   for (const consensus::Member& voter : facts.group0->configuration.voters) voters.push_back(voter.node);
   if (without(voters, lost).empty()) return refusal("no voter of the system range has survived; restore a backup");
-  if (!keeps_majority(voters, lost)) found.ranges.push_back({kSystemRange, without(voters, lost), "system", {}});
+  if (!keeps_quorums(voters, lost)) found.ranges.push_back({kSystemRange, without(voters, lost), "system", {}});
   for (const auto& [id, row] : directory.ranges()) {
     voters = sharding::nodes_of(row.members);
-    if (!keeps_majority(voters, lost))
+    if (!keeps_quorums(voters, lost, row.accept_quorum))
       found.ranges.push_back({id, without(voters, lost), row.keyspace, sharding::bounds_text(row)});
   }
   return found;
@@ -233,7 +241,7 @@ bool Recovery::settled() const {
 DirectoryChange Recovery::next(const PlannerFacts& facts) {
   std::erase_if(held_, [&](const auto& entry) { return facts.given_up->contains(entry.first); });
   for (const auto& [id, record] : facts.directory->nodes()) {
-    if (!facts.given_up->contains(id) && !held_.contains(id)) return {};
+    if (!facts.given_up->contains(id) && !held_.contains(id) && !is_newcomer(id, facts)) return {};
   }
   all_told_at_ = std::min(all_told_at_, facts.now);
   if (!settled() && facts.now < all_told_at_ + kElectionsAwaited) return {};
@@ -248,7 +256,7 @@ void shed_given_up(const Directory& directory, RangeEdits& edits) {
   for (const auto& [id, row] : directory.ranges()) {
     const bool moves = row.order.kind == sharding::RangeOrder::Kind::kMove;
     if (directory.ordered().contains(id) && !moves) continue;
-    if (keeps_majority(sharding::nodes_of(moves ? row.order.members : row.members), lost)) continue;
+    if (keeps_quorums(sharding::nodes_of(moves ? row.order.members : row.members), lost, row.accept_quorum)) continue;
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     std::ranges::copy(sharding::nodes_of(row.joining), std::back_inserter(nodes));
     if (nodes = without(nodes, lost); !nodes.empty()) edits.move(row, nodes, "the others were given up");

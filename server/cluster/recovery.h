@@ -34,7 +34,7 @@ struct RangeLoss {
   std::string bounds;
 };
 struct Losses {
-  std::vector<RangeLoss> ranges;    // those without a majority, group 0 first
+  std::vector<RangeLoss> ranges;    // those that cannot elect or accept, group 0 first
   std::vector<std::string> others;  // admin addresses of the other survivors
 };
 // An error says why the nodes cannot be given up.

@@ -47,9 +47,10 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
     return Problem{.status = status, .detail = losses.error().message, .hint = "Nothing was changed."}.reply();
   }
   if (losses->ranges.empty()) {
-    return Problem{.status = 409,
-                   .detail = "every range keeps a majority without these nodes",
-                   .hint = "Decommission them: that loses nothing."}
+    return Problem{
+        .status = 409,
+        .detail = "every range keeps a majority without these nodes, and enough copies to elect and to write",
+        .hint = "Decommission them: that loses nothing."}
         .reply();
   }
   const bool applies = call.text("apply") != nullptr && *call.text("apply") == "true";

@@ -127,6 +127,7 @@ void PeerListener::check(const std::shared_ptr<Pending>& pending) {
   } else if (hello->cluster != cluster_) {
     welcome.reason = "another cluster";
     refused(*pending, "it is of another cluster");
+    if (on_other_cluster) on_other_cluster(*hello);
   } else if (hello->to != self_.node) {
     welcome.reason = fmt::format("this is node {}, not {}", self_.node.value, hello->to.value);
     refused(*pending, fmt::format("node {} looks for node {} here, but this is node {}", hello->from.node.value,

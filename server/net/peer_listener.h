@@ -26,6 +26,8 @@ class PeerListener {
   // Until it is set only calls are accepted.
   void set_identity(const std::string& cluster, PeerIdentity self);
   void close();
+  // A node of another cluster, with the right secret, has looked for one of its members here. May be empty.
+  std::function<void(const PeerHello&)> on_other_cluster;
 
  private:
   struct Pending;

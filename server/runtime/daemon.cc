@@ -126,6 +126,9 @@ class Daemon {
     apply(config_);
     data_net_.set_events(&shard_);
     node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
+    listener_.on_other_cluster = [this](const PeerHello& hello) {
+      loop_.post([this, hello] { node_.founding().claimed(hello.cluster, hello.from.node, hello.to); });
+    };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
     allow_huge_pages(huge_pages_.wanted());
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };

@@ -343,6 +343,13 @@ def compose(workspace):
         with Client(base + 2) as client:
             client("AUTH", password)
             expect(all(client("GET", "k%d" % i) == b"v%d" % i for i in range(200)), "the data after down and up")
+        processes[0].stop()
+        shutil.rmtree(os.path.join(processes[0].directory, "data"))
+        processes[0].start()
+        wait_for(processes[0].healthy, "node1 is healthy without its volume", 30, 0.1)
+        with Client(base) as client:
+            client("AUTH", password)
+            expect(client("GET", "k7") == b"v7", "the data through node1 after the loss of its volume")
         for service in processes:
             service.stop()
         print("  healthy after %.1f s, again after %.1f s" % (first, second))

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """A cluster that has lost a majority for good goes on with what has survived, after it has shown what that costs."""
+import os
 import random
+import shutil
 
 from cluster import Cluster, Runner, expect, slot_of, wait_for
 from operations import call, get, id_of, join, order, reshape_at_random, rest, wait_whole
@@ -112,11 +114,23 @@ def survivors_differ(workspace, seed):
     cluster.kill()
 
 
+def founder_without_disk(workspace):
+    """It still has --bootstrap, and no --join."""
+    cluster = Cluster(workspace.path).start()
+    founder = cluster.nodes[0]
+    founder.kill()
+    shutil.rmtree(os.path.join(founder.directory, "data"))
+    for when in ("when the others call", "at its next start"):
+        expect(founder.start().process.wait(20) == 2 and "start it with --join" in founder.tail(), "it stops " + when)
+    cluster.kill()
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("one_of_three", one_of_three)
     runner.check("three_of_five", three_of_five)
     runner.check("survivors_differ", lambda w: [survivors_differ(w, seed) for seed in range(runner.rounds(2, 20))])
+    runner.check("founder_without_disk", founder_without_disk)
     runner.finish()
 
 
