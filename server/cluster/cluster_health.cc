@@ -202,7 +202,7 @@ class Summary {
   }
 
   void tell_nodes() {
-    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id); });
+    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.stands_still; });
     if (!silent.empty()) {
       tell("node_unreachable", fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do"),
            "Start it again, or look at the network between it and this node. If it is lost for good, decommission it.");
@@ -223,11 +223,32 @@ class Summary {
                      : "GET /v1/storage/levels on that node says why. It is tried again by itself.");
       }
     }
+    tell_slow_nodes();
     tell_lags();
     if (never_made_ > 0) {
       tell("copies_missing",
            fmt::format("{} fewer copies than the {} that are wanted", of_ranges(never_made_), most_wanted_),
            "Until they are made, the loss of one node can stop these ranges, and the loss of its disk their data.");
+    }
+  }
+
+  // A disk is slow only beside others that are not: otherwise it is the load.
+  void tell_slow_nodes() {
+    const auto heard = nodes_that([&](const ViewedNode& node) { return reports(node) && reachable(node.id); });
+    const auto fine = static_cast<size_t>(
+        std::ranges::count(heard, DiskPace::kFine, [](const ViewedNode* node) { return node->report->disk; }));
+    for (const ViewedNode& node : view_.nodes) {
+      const bool is_there = reachable(node.id) || node.stands_still;
+      const DiskPace pace = is_there && reports(node) ? node.report->disk : DiskPace::kFine;
+      if (pace == DiskPace::kHung || (pace == DiskPace::kSlow && 2 * fine >= heard.size())) {
+        tell("disk_slow",
+             fmt::format("the disk of {} {}", name_of(node),
+                         pace == DiskPace::kHung ? "hangs" : "is much slower than the others"),
+             "Look at that disk and at what else uses it. Other nodes lead its ranges until it is well again.");
+      } else if (node.stands_still) {
+        tell("node_stands_still", name_of(node) + " runs, but its disk or its range loop has stood still for seconds",
+             "Look at its disk, and restart it if that is well. Other nodes lead its ranges meanwhile.");
+      }
     }
   }
 

@@ -25,6 +25,7 @@ struct HealthView {
     const HealthReport* report = nullptr;  // null: none yet, or its build sends none
     Instant reported_at = 0;
     std::optional<int64_t> clock_ms;  // ahead of the clock here
+    bool stands_still = false;        // that is why it is not reachable
   };
   struct Range {
     RangeId id;

@@ -39,7 +39,7 @@ void Health::tick(Instant now) {
 // The others shall know at once who leads, and where they can hand leadership to.
 bool Health::changed() const {
   return own_.has_room == full_ || own_.log_full == node_.logs_have_room() || own_.draining != node_.state_.draining ||
-         own_leaderships_ != leaderships();
+         own_.disk != disk_pace(node_.state_.identity.node) || own_leaderships_ != leaderships();
 }
 
 // Differs once a range here has another leader or other copies, or a node has come or gone.
@@ -152,6 +152,7 @@ void Health::send(Instant now) {
   report.has_room = !full_;
   report.log_full = !node_.logs_have_room();
   report.draining = node_.state_.draining;
+  report.disk = disk_pace(node_.state_.identity.node);
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
@@ -222,6 +223,23 @@ bool Health::has_room(NodeId node) const {
   return peer == nullptr || peer->report.has_room;  // a build that says nothing may have some
 }
 
+// What a process has said last holds, however long ago: its disk may keep it from saying more.
+DiskPace Health::disk_pace(NodeId node) const {
+  DiskPace worst = DiskPace::kFine;
+  if (node == node_.state_.identity.node) {
+    for (const auto& shard : node_.shards()) worst = std::max(worst, shard->disk_pace());
+  } else if (const auto peer = peers_.find(node);
+             peer != peers_.end() && peer->second.incarnation == node_.peer(node).incarnation) {
+    worst = peer->second.report.disk;
+  }
+  return worst;
+}
+
+bool Health::is_slower(NodeId node) const {
+  const DiskPace there = disk_pace(node);
+  return there >= DiskPace::kSlow && there > disk_pace(node_.state_.identity.node);
+}
+
 bool Health::takes_leadership(NodeId node, RangeId range) const {
   const Peer* peer = fresh(node);
   if (peer == nullptr) return true;  // of a build that says nothing
@@ -230,15 +248,18 @@ bool Health::takes_leadership(NodeId node, RangeId range) const {
                               [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });
 }
 
-// ---- full disks ----
+// ---- full and slow disks ----
 
-// To whoever has all entries, and room.
+// To whoever has all entries, and room. A slow node gives only to a disk that is fine: where all are strained by
+// the load, a change of leaders helps nobody.
 void Health::hand_away(Instant now) {
-  if (!full_ && away_at_.empty() && own_.unwell.empty()) return;
+  const bool slow = own_.disk >= DiskPace::kSlow;  // as the others have heard it
+  if (!full_ && !slow && away_at_.empty() && own_.unwell.empty()) return;
   if (full_ && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
   for (const auto& [id, replica] : node_.replicas_) {
-    if (!replica->core().may_propose() || (!full_ && replica->writable())) continue;
+    const bool must = full_ || !replica->writable();
+    if (!replica->core().may_propose() || (!must && !slow)) continue;
     const auto tried = away_at_.find(id);
     if (tried != away_at_.end() && now < tried->second) {
       again.insert(*tried);
@@ -250,6 +271,7 @@ void Health::hand_away(Instant now) {
     for (const consensus::PeerStatus& peer : status.peers) {
       const NodeId node = peer.member.node;
       if (!peer.voter || peer.snapshotting || !node_.peer(node).reachable || !takes_leadership(node, id)) continue;
+      if (!must && disk_pace(node) != DiskPace::kFine) continue;
       if (peer.match.value + node_.state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       if (best == nullptr || peer.match > best->match) best = &peer;
     }
@@ -324,6 +346,8 @@ HealthView Health::view() const {
     node.address = record.addresses.client;
     const auto heard = heard_.find(id);
     node.reachable = id == view.self || node_.peer(id).reachable;
+    const auto link = node_.state_.liveness.find(id);
+    node.stands_still = link != node_.state_.liveness.end() && link->second.stands_still;
     if (heard != heard_.end()) node.changed_at = heard->second.second;
     if (id == view.self) {
       if (own_at_ != 0) node.report = &own_;

@@ -1,5 +1,5 @@
 // What the nodes tell each other of their disks, their clocks and the copies of the ranges that they lead, so that each
-// of them can say how the cluster is; and what a full disk means for leadership and writes.
+// of them can say how the cluster is; and what a full or slow disk means for leadership and writes.
 #pragma once
 
 #include <deque>
@@ -30,7 +30,8 @@ class Health {
 
   // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
   bool takes_leadership(NodeId node, RangeId range = {}) const;
-  bool has_room(NodeId node) const;  // false: its disk is full
+  bool has_room(NodeId node) const;   // false: its disk is full
+  bool is_slower(NodeId node) const;  // its disk is slow or hangs, and is worse than the one here
   // What a follower here does with entries that its leader sends. False: the log has no room, and the others do without
   // this copy. The leader sends them again.
   bool takes(const Replica& replica, const consensus::AppendRequest& append) const;
@@ -69,6 +70,7 @@ class Health {
   };
 
   const Peer* fresh(NodeId node) const;  // null: its last report no longer holds
+  DiskPace disk_pace(NodeId node) const;
   void watch_nodes(Instant now);
   bool changed() const;
   uint64_t leaderships() const;

@@ -12,6 +12,7 @@ constexpr uint64_t kRangesMax = 1u << 17;  // of one report
 constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4;
+constexpr unsigned kPaceShift = 3, kPaceMask = 3;
 
 // Runs of equal distances: the ranges of a healthy cluster lie on its nodes in turn.
 void put_ranges(std::string& out, const std::vector<RangeId>& ranges) {
@@ -80,7 +81,8 @@ NodeFacts get_facts(Decoder& in) {
 std::string HealthReport::encode() const {
   std::string out;
   put_u8(out, static_cast<uint8_t>(FrameKind::kHealth));
-  put_u8(out, static_cast<uint8_t>((has_room ? 0 : kNoRoom) | (draining ? kDraining : 0) | (log_full ? kLogFull : 0)));
+  put_u8(out, static_cast<uint8_t>((has_room ? 0 : kNoRoom) | (draining ? kDraining : 0) | (log_full ? kLogFull : 0) |
+                                   static_cast<uint8_t>(disk) << kPaceShift));
   put_varint(out, wall_ms);
   put_varint(out, led.size());
   for (const Group& group : led) {
@@ -115,6 +117,7 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
   report.has_room = (flags & kNoRoom) == 0;
   report.draining = (flags & kDraining) != 0;
   report.log_full = (flags & kLogFull) != 0;
+  report.disk = static_cast<DiskPace>(flags >> kPaceShift & kPaceMask);
   report.wall_ms = in.varint();
   uint64_t left = kRangesMax;
   for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/types.h"
+#include "server/cluster/disk_pace.h"
 #include "server/cluster/node_facts.h"
 
 namespace cairn::server {
@@ -51,6 +52,7 @@ struct HealthReport {
   bool has_room = true;
   bool log_full = false;  // it takes no entries that the others can do without
   bool draining = false;
+  DiskPace disk = DiskPace::kFine;
   uint64_t wall_ms = 0;
   std::vector<Group> led;
   std::vector<Lag> lags;

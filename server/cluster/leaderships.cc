@@ -31,7 +31,8 @@ void Leaderships::hand_back() {
     const NodeId owner = node_.state_.directory.owner(id);
     if (owner == node_.state_.identity.node || !may_lead(node_.state_.directory.find_range(id), owner)) continue;
     if (owner.value == 0 || !node_.peer(owner).reachable || node_.peer(owner).held.value == 0 ||
-        node_.state_.leaving.leaving(owner) || !node_.health_.takes_leadership(owner, id)) {
+        node_.state_.leaving.leaving(owner) || !node_.health_.takes_leadership(owner, id) ||
+        node_.health_.is_slower(owner)) {
       continue;
     }
     if (handover_at_.contains({id, owner})) continue;
@@ -61,7 +62,7 @@ NodeId Leaderships::successor(const Replica& replica) const {
       best = node;
       match = peer.match;
     }
-    if (!node_.health_.takes_leadership(node, replica.range())) continue;
+    if (!node_.health_.takes_leadership(node, replica.range()) || node_.health_.is_slower(node)) continue;
     if (peer.match.value + node_.state_.options.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
   }
   if (std::ranges::find(close, owner) != close.end()) return owner;

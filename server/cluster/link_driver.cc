@@ -1,5 +1,6 @@
 #include "server/cluster/link_driver.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace cairn::server {
@@ -27,7 +28,10 @@ void LinkDriver::tick() {
   if (shared_->stopped) return;
   const Instant now = env_.clock->now();
   shared_->news = true;  // the range loop shows that it lives
-  const bool healthy = now <= shared_->progress.load() + kStandstill;
+  const Instant progress = shared_->progress.load();
+  still_for_ += std::min(now - std::exchange(ticked_at_, now), kTickMax);
+  if (std::exchange(progress_seen_, progress) != progress) still_for_ = 0;
+  const bool healthy = still_for_ <= kStandstill;
   const Instant again = links_.tick(now, healthy, shared_->write_delay_ps.load(), shared_->calm.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
@@ -57,7 +61,7 @@ void LinkDriver::deliver() {
   const Pulse pulse = pulse_();
   shared_->write_delay_ps = pulse.write_delay_ps;
   shared_->calm = pulse.calm;
-  if (pulse.log_moves) shared_->progress = env_.clock->now();  // the log counts as part of the loop
+  if (pulse.moves) shared_->progress = env_.clock->now();  // the log counts as part of the loop
 }
 
 void LinkDriver::set_peers(std::vector<std::pair<NodeId, std::string>> peers) {

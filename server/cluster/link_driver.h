@@ -24,7 +24,7 @@ class LinkDriver final : public TransportEvents {
     Transport* transport;
   };
   struct Pulse {
-    bool log_moves = false;
+    bool moves = false;           // the range loop and its log
     bool calm = false;            // see LinkOptions
     uint64_t write_delay_ps = 0;  // see HeartbeatFrame
   };
@@ -60,12 +60,15 @@ class LinkDriver final : public TransportEvents {
 
   static constexpr Duration kStandstill =
       2 * kSecond;  // a range loop or log without progress for so long loses support
+  static constexpr Duration kTickMax = 100 * kMillisecond;  // more between two ticks was a pause of the whole process
   Environment env_;
   std::function<void(const PeerReport&)> report_;
   std::function<Pulse()> pulse_;
   NodeLinks links_;
   std::shared_ptr<Shared> shared_;
   std::map<NodeId, consensus::PeerLiveness> passed_on_;  // link loop
+  Instant progress_seen_ = 0, ticked_at_ = 0;            // link loop
+  Duration still_for_ = 0;                               // link loop
 };
 
 }  // namespace cairn::server

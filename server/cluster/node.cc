@@ -33,6 +33,7 @@ Node::~Node() {
 void Node::tick() {
   if (stopped_) return;
   const Instant now = env_.clock->now();
+  ticked_ = true;
   next_session_ = std::max(next_session_, state_.identity.node.value << kSessionBits);
   for (const auto& shard : shards_) shard->tick(now);
   joining_.announce();
@@ -115,7 +116,8 @@ void Node::on_liveness(const PeerReport& report) {
   for (const auto& shard : shards_) shard->liveness_changed(report.node, met);
   if (met) reports_.met();
   if (before.reachable && !now.reachable) {
-    note(LogLevel::kWarn, fmt::format("node {} is unreachable", report.node.value));
+    note(LogLevel::kWarn, fmt::format("node {} is unreachable{}", report.node.value,
+                                      report.stands_still ? ": its disk or its range loop stands still" : ""));
     for (const auto& shard : shards_) shard->peer_lost(report.node);
     joining_.update_peers();
   } else if (!before.reachable && now.reachable) {

@@ -161,6 +161,7 @@ class Node final : private ShardHost {
   NodeState state_;
   bool stopped_ = false;
   bool removed_ = false;
+  bool ticked_ = false;  // since the links have last asked
   std::unique_ptr<storage::FileLock> lock_;
   std::optional<storage::DiskReserve> reserve_;
   std::vector<std::unique_ptr<Shard>> shards_;

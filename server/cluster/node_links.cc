@@ -40,7 +40,8 @@ void NodeLinks::report(NodeId node, const Peer& peer) {
   report.liveness.granted = peer.granted;
   report.liveness.held = peer.held;
   report.liveness.held_until = peer.held_until;
-  report.liveness.reachable = peer.reachable;
+  report.liveness.reachable = peer.reachable && !peer.stands_still;
+  report.stands_still = peer.reachable && peer.stands_still;
   report.reachable = peer.hears;
   report.write_delay_ps = peer.write_delay_ps;
   report_(report);
@@ -55,7 +56,8 @@ void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
   peer.held = {};
   peer.held_until = 0;
   peer.names_lengths = false;
-  peer.last_heard = 0;
+  peer.last_heard = peer.unhealthy_since = 0;
+  peer.stands_still = false;
   withdraw(peer);
 }
 
@@ -65,7 +67,8 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
   Peer& peer = found->second;
   if (from.incarnation < peer.incarnation) return;  // a message of a dead life
   const auto told = [](const Peer& p) {
-    return std::tuple(p.incarnation, p.granted, p.held, p.held_until, p.reachable, p.write_delay_ps, p.hears);
+    return std::tuple(p.incarnation, p.granted, p.held, p.held_until, p.reachable, p.stands_still, p.write_delay_ps,
+                      p.hears);
   };
   const auto before = told(peer);
   notice_incarnation(peer, from.incarnation);
@@ -88,6 +91,12 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
 void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame) {
   peer.hears = frame.reachable;
   peer.write_delay_ps = frame.write_delay_ps;
+  if (frame.healthy) {
+    peer.unhealthy_since = 0;
+    peer.stands_still = false;
+  } else if (peer.unhealthy_since == 0) {
+    peer.unhealthy_since = now;
+  }
   HeartbeatReplyFrame reply;
   reply.sequence = frame.sequence;
   reply.sent_at = frame.sent_at;
@@ -146,14 +155,18 @@ Duration NodeLinks::patience(const Peer& peer) const {
   return std::min(std::max(kGapsTolerated * gap, options_.short_suspicion), options_.suspicion);
 }
 
-// Returns when the judgement may change.
-Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer) {
+// Returns when the judgement may change. The time in which this node stands still itself counts against nobody.
+Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer, bool healthy) {
+  if (!healthy && peer.unhealthy_since != 0) peer.unhealthy_since = now;
+  const bool stops =
+      !peer.stands_still && peer.unhealthy_since != 0 && now >= peer.unhealthy_since + options_.standstill;
+  if (stops) peer.stands_still = true;
   const Instant lost_at = peer.refused ? now : peer.last_heard + patience(peer);
-  const Instant free_at = std::max(lost_at, peer.promised_until + 1);
+  const Instant free_at = std::max(peer.stands_still ? now : lost_at, peer.promised_until + 1);
   const bool loses = peer.reachable && now >= lost_at, withdraws = peer.granted.value != 0 && now >= free_at;
   if (loses) peer.reachable = false;
   if (withdraws) withdraw(peer);
-  if (loses || withdraws) report(id, peer);
+  if (stops || loses || withdraws) report(id, peer);
   return peer.reachable ? lost_at : peer.granted.value != 0 ? free_at : kNever;
 }
 
@@ -165,7 +178,7 @@ Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool
   tick_at_ = now >= heartbeat_at_ ? now + heartbeat : heartbeat_at_;
   for (auto& [id, peer] : peers_) {
     if (peer.reachable) peer.last_heard = std::min(now, peer.last_heard + late);
-    tick_at_ = std::min(tick_at_, judge(now, id, peer));
+    tick_at_ = std::min(tick_at_, judge(now, id, peer, healthy));
   }
   if (now >= heartbeat_at_) {
     heartbeat_at_ = now + heartbeat;
@@ -180,7 +193,7 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
   heartbeat.healthy = healthy;
   heartbeat.write_delay_ps = write_delay_ps;
   for (const auto& [id, peer] : peers_) {
-    if (peer.member && peer.reachable) heartbeat.reachable.push_back(id);
+    if (peer.member && peer.reachable && !peer.stands_still) heartbeat.reachable.push_back(id);
   }
   for (const auto& [id, peer] : peers_) {
     if (!peer.member) continue;

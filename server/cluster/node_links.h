@@ -31,7 +31,8 @@ struct LinkOptions {
   Duration calm_heartbeat = 75 * kMillisecond;
   Duration calm_promise = 200 * kMillisecond;
   Duration pause_tolerance = 20 * kMillisecond;  // a tick later than this was a pause of our own: judge nobody by it
-  uint32_t drift_ppm = 10'000;                   // bound on the relative drift of two monotonic clocks
+  Duration standstill = 2 * kSecond;  // a peer that has said for so long that it makes no progress counts as lost
+  uint32_t drift_ppm = 10'000;        // bound on the relative drift of two monotonic clocks
 };
 
 // What the range loop is told about one peer; consensus::PeerLiveness plus whom that peer hears.
@@ -40,6 +41,7 @@ struct PeerReport {
   consensus::PeerLiveness liveness;
   std::vector<NodeId> reachable;
   uint64_t write_delay_ps = 0;  // see HeartbeatFrame
+  bool stands_still = false;    // its heartbeats come, but it counts as unreachable: see LinkOptions::standstill
 
   bool renews(const consensus::PeerLiveness& before) const {  // only a promise has become longer
     return before.incarnation == liveness.incarnation && before.granted == liveness.granted &&
@@ -88,6 +90,8 @@ class NodeLinks {
     Duration round_trip = 0;     // smoothed
     RecentGaps gaps;
     bool reachable = false;
+    Instant unhealthy_since = 0;  // by its heartbeats; 0: it is healthy
+    bool stands_still = false;
     std::vector<NodeId> hears;
     uint64_t write_delay_ps = 0;
   };
@@ -95,7 +99,7 @@ class NodeLinks {
   void on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame);
   void on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
   Duration patience(const Peer& peer) const;
-  Instant judge(Instant now, NodeId id, Peer& peer);
+  Instant judge(Instant now, NodeId id, Peer& peer, bool healthy);
   void send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm);
   void notice_incarnation(Peer& peer, Incarnation incarnation);
   void withdraw(Peer& peer);

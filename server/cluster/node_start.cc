@@ -67,7 +67,8 @@ Result<void> Node::adopt_identity() {
       [this] {
         double longest = 0;
         for (const auto& shard : shards_) longest = std::max(longest, shard->write_delay());
-        return LinkDriver::Pulse{std::ranges::all_of(shards_, &Shard::log_moves),
+        // A loop that only ends turns, and never gets to its timers, makes no progress.
+        return LinkDriver::Pulse{std::exchange(ticked_, false) && std::ranges::all_of(shards_, &Shard::log_moves),
                                  std::ranges::all_of(shards_, &Shard::log_rests),
                                  static_cast<uint64_t>(longest * kPicoseconds)};
       });

@@ -120,11 +120,17 @@ void Shard::when_log_durable(Task task) {
   log_->flush();
 }
 
-bool Shard::log_moves() const { return log_->durable() >= log_->end() || now() < durable_moved_ + 2 * kSecond; }
+// A node with a full disk says so itself, and still serves reads.
+bool Shard::log_moves() const {
+  return log_->durable() >= log_->end() || now() < durable_moved_ + 2 * kSecond ||
+         (!log_->writing() && !log_->has_room());
+}
 
 bool Shard::log_rests() const { return now() > durable_moved_ + 3 * kSecond; }
 
 void Shard::tick(Instant now) {
+  disk_watch_.look(now);
+  if (!log_moves()) log_->flush();  // records that nobody has asked to write are no fault of the disk
   ranges_.tick();
   orders_.tick();
   snapshots_.tick(now);

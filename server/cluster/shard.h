@@ -11,6 +11,7 @@
 
 #include "server/cluster/command_router.h"
 #include "server/cluster/convergent/convergent.h"
+#include "server/cluster/disk_watch.h"
 #include "server/cluster/log_purge.h"
 #include "server/cluster/messaging.h"
 #include "server/cluster/node_state.h"
@@ -65,6 +66,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   bool has_room() const override;
   bool log_moves() const;  // false: records have waited for the disk for seconds
   bool log_rests() const;  // nothing was written for some seconds
+  DiskPace disk_pace() const { return disk_watch_.pace(); }
   void watch_log_from_now() { durable_moved_ = now(); }
   double write_delay() const;  // nanoseconds a byte, so that the flushes keep up
   bool owes_peers() const;     // answers to their commands
@@ -174,6 +176,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   Relay relay_{*this, node_};
   Messaging messaging_{*this, node_};
   SharedRows shared_rows_{*this, node_};
+  DiskWatch disk_watch_{*env_.writer, *env_.clock};
   std::unique_ptr<storage::SharedLog> log_;
   std::unique_ptr<storage::TabletStore> store_;
   Snapshots snapshots_{*this, env_, node_.options};

@@ -25,7 +25,7 @@ Result<void> Shard::open() {
   storage::LogRecovery recovery;
   storage::SharedLog::Environment log_env;
   log_env.fs = env_.fs;
-  log_env.writer = env_.writer;
+  log_env.writer = &disk_watch_;
   log_env.background = env_.background;
   log_env.loop = env_.loop;
   log_env.clock = env_.clock;

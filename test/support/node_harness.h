@@ -52,13 +52,15 @@ struct HarnessNode {
 
 class NodeHarness {
  public:
+  storage::MemoryFileSystem fs;  // outlives the jobs that the machine still has
   storage::test::Machine machine;
-  storage::MemoryFileSystem fs;
   storage::InlineDurableWriter writer;
   std::map<std::string, HarnessNode> nodes;  // by peer address
   // Of nodes with a disk or a clock of their own, by data_dir.
   std::map<std::string, storage::FileSystem*> disks;
   std::map<std::string, const Clock*> clocks;
+  std::map<std::string, storage::DurableWriter*> writers;  // likewise
+  std::map<std::string, Executor*> loops;  // range loops that pass their tasks on to that of the machine
 
   ~NodeHarness() {
     while (!nodes.empty()) stop(nodes.begin()->first);
@@ -86,10 +88,10 @@ class NodeHarness {
     const auto disk = disks.find(options.data_dir);
     env.clock = clock != clocks.end() ? clock->second : &machine.clock;
     env.random = &machine.random;
-    env.loop = &machine.loop;
+    env.loop = loops.contains(options.data_dir) ? loops[options.data_dir] : &machine.loop;
     env.background = &machine.background;
     env.fs = disk != disks.end() ? disk->second : &fs;
-    env.writer = &writer;
+    env.writer = writers.contains(options.data_dir) ? writers[options.data_dir] : &writer;
     env.data = n.data.get();
     env.log = [](server::LogLevel, std::string_view) {};
     env.fatal = [](const Error& error) { throw std::runtime_error(to_string(error)); };
