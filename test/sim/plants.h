@@ -25,6 +25,7 @@ inline std::vector<std::string_view> plants() {
           "fetched-row-survives-clear",
           "vote-before-sync",
           "sst-above-durable-index",
+          "start-collects-live-table",
           "watch-ignored",
           "multi-split-in-two",
           "follower-read-without-index",
