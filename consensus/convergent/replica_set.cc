@@ -1,6 +1,7 @@
 #include "consensus/convergent/replica_set.h"
 
 #include <bit>
+#include <utility>
 
 #include "base/plant.h"
 
@@ -19,6 +20,16 @@ Quorum::Quorum(const ReplicaSet& replicas, uint32_t count, const std::function<b
     return Share{of, static_cast<int>(std::min(count == kMajority ? majority : count, size))};
   };
   shares_ = {share_of(replicas.present), share_of(replicas.next)};
+}
+
+Quorum Quorum::at_least(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near) {
+  Quorum quorum(replicas, count, near);
+  const Quorum wide(replicas, count);
+  for (size_t i = 0; count != kMajority && i < quorum.shares_.size(); ++i) {
+    Share& share = quorum.shares_.at(i);
+    if (share.of != 0 && std::cmp_less(share.needed, count)) share = {wide.shares_.at(i).of, static_cast<int>(count)};
+  }
+  return quorum;
 }
 
 bool Quorum::met_by(Nodes nodes) const {

@@ -29,10 +29,13 @@ class Quorum {
   Quorum() = default;
   // `count` of the replicas, or all if there are fewer. With `near`: of those that it names, if it names any.
   Quorum(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near = {});
+  // Never fewer than `count`. Where `near` names too few, it is one of all replicas.
+  static Quorum at_least(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near = {});
 
   // A set of replicas has a bit for each place in ReplicaSet::all.
   using Nodes = uint32_t;
   bool met_by(Nodes nodes) const;
+  bool can_be_met() const { return met_by(~Nodes{0}); }
   bool is_helped_by(Nodes nodes, Nodes one) const;  // `one` brings `nodes` closer to a quorum
 
  private:

@@ -8,7 +8,8 @@
 
 namespace cairn::consensus {
 namespace {
-constexpr uint8_t kAnyState = 0, kReplacedText = 1;
+constexpr uint8_t kAnyState = 0, kReplacedText = 1, kExpiredState = 2;
+constexpr uint8_t kTimedPart = 0x80;  // in its kind
 
 void put_stamp(std::string& out, Stamp stamp) {
   put_u64(out, stamp.time);
@@ -25,33 +26,41 @@ void note_seen(std::vector<Stamp>& seen, Stamp stamp) {
   }
 }
 
-bool is_deleted(const Versioned& state, const Part& part) {
-  return (part.kind == Part::Kind::kText || part.kind == Part::Kind::kExpiry) && part.dot <= state.deleted;
-}
-
 Part get_part(Decoder& in, const Versioned& state) {
-  Part part{.dot = {}, .kind = static_cast<Part::Kind>(in.u8())};
+  const uint8_t kind = in.u8();
+  Part part{.dot = {}, .kind = static_cast<Part::Kind>(kind & ~kTimedPart)};
   const uint64_t actor = in.varint();
   part.dot = actor < state.seen.size() ? Stamp{in.u64(), state.seen[actor].actor} : state.replaced;
   part.name = in.bytes();
   part.value = in.bytes();
   if (part.is_count() || part.kind == Part::Kind::kExpiry) part.number = in.u64();
   if (part.is_count()) part.increments = in.varint();
+  if ((kind & kTimedPart) != 0) {
+    const uint64_t stamp_ms = Stamp::ms_of(part.dot.time), ahead_ms = in.varint();
+    if (ahead_ms >= stamp_ms || part.kind == Part::Kind::kText) in.fail();
+    part.written_ms = stamp_ms - ahead_ms;
+  }
   const bool in_order = state.parts.empty() ? part.dot >= state.replaced : part.dot > state.parts.back().dot;
   if (part.kind == Part::Kind::kText && !part.name.empty()) in.fail();
-  if (part.kind > Part::Kind::kExpiry || !in_order || !state.has_seen(part) || is_deleted(state, part)) in.fail();
+  if (part.kind > Part::Kind::kExpiry || !in_order || !state.has_seen(part) || state.voids(part)) in.fail();
   return part;
 }
 }  // namespace
 
+// A deletion leaves the elements that it has not seen. So it leaves their expiry too.
+bool Versioned::voids(const Part& part) const {
+  if (part.kind == Part::Kind::kText) return part.dot <= deleted;
+  return part.is_value() ? part.dot <= expired : part.written_ms == 0 && part.dot <= deleted;
+}
+
 bool Versioned::has_seen(const Part& part) const {
-  if (part.dot <= replaced || is_deleted(*this, part)) return true;
+  if (part.dot <= replaced || voids(part)) return true;
   const auto at = std::ranges::lower_bound(seen, part.dot.actor, {}, &Stamp::actor);
   return at != seen.end() && at->actor == part.dot.actor && part.dot.time <= at->time;
 }
 
 uint64_t Versioned::newest() const {
-  uint64_t time = std::max(replaced.time, deleted.time);
+  uint64_t time = std::max({replaced.time, deleted.time, expired.time});
   for (const Stamp& stamp : seen) time = std::max(time, stamp.time);
   return time;
 }
@@ -68,21 +77,29 @@ void Versioned::replace(Stamp stamp, std::string text) {
 
 // An actor goes on with its own count. Whoever removes that count removes the later increments too, so a removed sum
 // never comes back with them.
-void Versioned::count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment) {
+void Versioned::count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms) {
   const auto own = std::ranges::find_if(parts, [&](const Part& part) {
     const bool same_actor = part.dot.actor == stamp.actor || CAIRN_PLANTED("count-shared");
     return same_actor && part.kind == kind && part.name == name;
   });
-  if (own == parts.end()) return add({stamp, kind, std::string(name), {}, increment, 1});
+  if (own == parts.end()) return add({stamp, kind, std::string(name), {}, increment, 1, written_ms});
   own->number += increment;
   ++own->increments;
 }
 
+void Versioned::expire_with_text(uint64_t deadline_ms, uint64_t written_ms) {
+  const Stamp text = parts.back().dot;
+  const Stamp dot = CAIRN_PLANTED("set-keeps-other-expiry") ? Stamp{text.time + 1, text.actor} : text.twin();
+  add({.dot = dot, .kind = Part::Kind::kExpiry, .number = deadline_ms, .written_ms = written_ms});
+}
+
 Versioned merge(const Versioned& a, const Versioned& b) {
-  Versioned out{std::max(a.replaced, b.replaced), std::max(a.deleted, b.deleted), a.seen, {}};
+  Versioned out{
+      std::max(a.replaced, b.replaced), std::max(a.deleted, b.deleted), a.seen, {}, std::max(a.expired, b.expired)};
   for (const Stamp& stamp : b.seen) note_seen(out.seen, stamp);
   std::erase_if(out.seen, [&](Stamp stamp) { return stamp <= out.replaced; });
   if (out.deleted <= out.replaced) out.deleted = {};
+  if (out.expired <= out.replaced) out.expired = {};
   const auto keep_unseen = [&](const Part& part, const Versioned& other) {
     const bool kept = CAIRN_PLANTED("removal-forgotten") && part.kind == Part::Kind::kMember && part.dot > out.replaced;
     if (!other.has_seen(part) || kept) out.parts.push_back(part);
@@ -117,15 +134,18 @@ bool Versioned::decode_replaced(std::string_view bytes, Stamp& stamp, std::strin
 }
 
 void Versioned::encode(std::string& out) const {
-  if (seen.empty() && deleted == Stamp() && parts.size() == 1 && parts.front().kind == Part::Kind::kText)
+  const bool has_expired = expired != Stamp();
+  if (seen.empty() && deleted == Stamp() && !has_expired && parts.size() == 1 &&
+      parts.front().kind == Part::Kind::kText)
     return encode_replaced(out, replaced, parts.front().value);
-  put_u8(out, kAnyState);
+  put_u8(out, has_expired ? kExpiredState : kAnyState);
   put_stamp(out, replaced);
   put_stamp(out, deleted);
+  if (has_expired) put_stamp(out, expired);
   put_varint(out, seen.size());
   for (const Stamp& stamp : seen) put_stamp(out, stamp);
   for (const Part& part : parts) {
-    put_u8(out, static_cast<uint8_t>(part.kind));
+    put_u8(out, static_cast<uint8_t>(part.kind) | (part.written_ms != 0 ? kTimedPart : 0));
     const auto actor = std::ranges::lower_bound(seen, part.dot.actor, {}, &Stamp::actor);
     put_varint(out, part.dot == replaced ? seen.size() : static_cast<size_t>(actor - seen.begin()));
     if (part.dot != replaced) put_u64(out, part.dot.time);
@@ -133,6 +153,7 @@ void Versioned::encode(std::string& out) const {
     put_bytes(out, part.value);
     if (part.is_count() || part.kind == Part::Kind::kExpiry) put_u64(out, part.number);
     if (part.is_count()) put_varint(out, part.increments);
+    if (part.written_ms != 0) put_varint(out, Stamp::ms_of(part.dot.time) - part.written_ms);
   }
 }
 
@@ -144,9 +165,11 @@ std::optional<Versioned> Versioned::decode(std::string_view bytes) {
     return state;
   }
   Decoder in(bytes);
-  if (in.u8() != kAnyState) return std::nullopt;
+  const uint8_t form = in.u8();
+  if (form != kAnyState && form != kExpiredState) return std::nullopt;
   state.replaced = get_stamp(in);
   state.deleted = get_stamp(in);
+  if (form == kExpiredState) state.expired = get_stamp(in);
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     stamp = get_stamp(in);
     if (stamp <= state.replaced || (!state.seen.empty() && stamp.actor <= state.seen.back().actor)) in.fail();

@@ -14,17 +14,24 @@
 
 namespace cairn::consensus {
 
-// An actor is one replica for as long as it forgets none of its own writes. Its times rise.
+// An actor is one replica for as long as it forgets none of its own writes. Its number is odd, and its times in a key
+// rise. A time is milliseconds since 1970 << 16, plus a count.
 struct Stamp {
   uint64_t time = 0;
   uint64_t actor = 0;
+
+  static uint64_t time_at(uint64_t ms) { return ms << 16; }
+  static uint64_t ms_of(uint64_t time) { return time >> 16; }
+  // Of the expiry that a SET brings. No stamp lies between the two, so they win and lose together.
+  Stamp twin() const { return {time, actor + 1}; }
+  bool is_twin() const { return actor % 2 == 0; }
   friend auto operator<=>(const Stamp&, const Stamp&) = default;
 };
 
-// A hybrid logical clock: milliseconds since 1970 << 16, and above every time that it was shown.
+// A hybrid logical clock: never behind the wall clock, and above every time that it was shown.
 class StampClock {
  public:
-  uint64_t next(uint64_t wall_ms) { return last_ = std::max(last_ + 1, wall_ms << 16); }
+  uint64_t next(uint64_t wall_ms) { return last_ = std::max(last_ + 1, Stamp::time_at(wall_ms)); }
   void observe(uint64_t time) { last_ = std::max(last_, time); }
   uint64_t last() const { return last_; }
 
@@ -41,22 +48,28 @@ struct Part {
   // kExpiry: milliseconds since 1970, or 0. A count: the sum of its actor's increments, modulo 2^64.
   uint64_t number = 0;
   uint64_t increments = 0;  // of a count: the copy with more of them is the newer one
+  // By the clock of its writer, which its stamp may be ahead of. 0: a text, or a part from below level 6.
+  uint64_t written_ms = 0;
+  bool is_value() const { return kind != Kind::kExpiry; }
   bool is_count() const { return kind == Kind::kCount || kind == Kind::kFieldCount; }
   friend bool operator==(const Part&, const Part&) = default;
 };
 
 struct Versioned {
   Stamp replaced;           // the last writer wins: all parts before it are void
-  Stamp deleted;            // texts and expiries before it are void
+  Stamp deleted;            // texts before it are void, and expiries without `written_ms`
   std::vector<Stamp> seen;  // the newest dot of each actor, if it lies behind `replaced`; sorted by actor
   std::vector<Part> parts;  // sorted by dot
+  Stamp expired = {};       // values before it are void, but for texts (expiry.h)
 
+  bool voids(const Part& part) const;  // by `deleted` or `expired`
   bool has_seen(const Part& part) const;
   uint64_t newest() const;  // time
   // These require a stamp behind newest().
   void add(Part part);
   void replace(Stamp stamp, std::string text);
-  void count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment);
+  void count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms = 0);
+  void expire_with_text(uint64_t deadline_ms, uint64_t written_ms);  // requires: the last part is a new text
 
   void encode(std::string& out) const;  // equal states have equal bytes
   static std::optional<Versioned> decode(std::string_view bytes);

@@ -276,7 +276,7 @@ class Summary {
            fmt::format("the clock of {} is {:.1f} s {} {}", name_of(*node), std::abs(ms - middle) / 1000.0,
                        ms > middle ? "ahead of" : "behind",
                        clocks.size() == 2 ? "that of the other node" : "the others"),
-           "Keep the clocks of all nodes in step (NTP): EXPIREAT and the like go by them.");
+           "Keep the clocks of all nodes in step (NTP). A node does not follow a clock that most others contradict.");
     }
   }
 

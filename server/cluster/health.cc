@@ -173,6 +173,11 @@ void Health::tell(Instant now) {
   }
 }
 
+void Health::greet(NodeId node) {
+  own_.wall_ms = node_.env_.clock->wall_ms();
+  if (own_at_ != 0) node_.send(node, own_.encode());
+}
+
 // ---- the others' reports ----
 
 void Health::on_frame(const PeerIdentity& from, std::string_view frame) {
@@ -182,6 +187,7 @@ void Health::on_frame(const PeerIdentity& from, std::string_view frame) {
   if (from.incarnation != peer.incarnation) peer.clocks.clear();
   peer.incarnation = from.incarnation;
   peer.reported_at = node_.now();
+  node_.state_.time.heard(from.node, report->wall_ms, node_.env_.clock->wall_ms(), node_.now());
   peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - node_.env_.clock->wall_ms()));
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   peer.report = std::move(*report);

@@ -27,6 +27,7 @@ class Health {
 
   void tick(Instant now);
   void on_frame(const PeerIdentity& from, std::string_view frame);  // FrameKind::kHealth
+  void greet(NodeId node);  // one that has just started learns the time before it leads
 
   // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
   bool takes_leadership(NodeId node, RangeId range = {}) const;

@@ -34,6 +34,8 @@ void Node::tick() {
   if (stopped_) return;
   const Instant now = env_.clock->now();
   next_session_ = std::max(next_session_, state_.identity.node.value << kSessionBits);
+  if (const auto news = state_.time.tick(state_.directory.nodes().size(), env_.clock->wall_ms(), now))
+    note(LogLevel::kWarn, *news);
   for (const auto& shard : shards_) shard->tick(now);
   joining_.announce();
   reports_.tick(now);
@@ -112,6 +114,7 @@ void Node::on_liveness(const PeerReport& report) {
   if (!inserted && report.renews(before)) return;  // cores read held_until when they need it
   state_.leaving.alive(report.node, now.incarnation);
   const bool met = now.reachable && (!before.reachable || before.incarnation != now.incarnation);
+  if (met) health_.greet(report.node);
   for (const auto& shard : shards_) shard->liveness_changed(report.node, met);
   if (met) reports_.met();
   if (before.reachable && !now.reachable) {

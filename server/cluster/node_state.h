@@ -5,6 +5,7 @@
 #include <map>
 
 #include "consensus/replicated_log.h"
+#include "server/cluster/agreed_time.h"
 #include "server/cluster/directory.h"
 #include "server/cluster/follower_pressure.h"
 #include "server/cluster/identity.h"
@@ -24,6 +25,7 @@ struct NodeState final : consensus::LivenessView {
   std::map<NodeId, PeerReport> liveness;
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
+  AgreedTime time;
 
   const consensus::PeerLiveness& peer(NodeId node) const override {
     static const consensus::PeerLiveness kUnknown;

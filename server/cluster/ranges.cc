@@ -319,7 +319,8 @@ bool Ranges::is_needless(const Replica& replica) const {
   if (node_.directory.deleted(replica.keyspace()) || (cluster && cluster->dropped.contains(replica.range())))
     return true;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
-    if (replica.convergent()) return !is_named(replica, *row) && row->serial >= replica.shape().serial;
+    if (replica.convergent())
+      return !is_named(replica, *row) && row->serial >= replica.shape().serial && !shard_.convergent_.keeps(row->id);
     if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
       return !voters_only(row->order.members).is_voter(node_.identity.node);
     }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 namespace cairn::server {
 namespace {
@@ -56,8 +57,12 @@ std::string replication_objection(const KeyspaceRecord& record, const Directory&
   }
   const uint32_t copies =
       record.replication_factor != 0 ? record.replication_factor : directory.cluster()->replication_factor;
-  return is_convergent(chosen.protocol) ? convergent_objection(record, copies, directory)
-                                        : one_leader_objection(chosen, copies);
+  std::string objection = is_convergent(chosen.protocol) ? convergent_objection(record, copies, directory)
+                                                         : one_leader_objection(chosen, copies);
+  const auto nodes = std::ranges::count_if(directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
+  if (objection.empty() && std::cmp_greater(chosen.write_quorum, nodes))
+    return fmt::format("a write_quorum of {} needs as many nodes, and the cluster has {}", chosen.write_quorum, nodes);
+  return objection;
 }
 
 }  // namespace cairn::server

@@ -93,7 +93,8 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   // ReplicaHost
   Instant now() const override { return env_.clock->now(); }
   bool has_memory() const override;
-  uint64_t wall_ms() const override { return env_.clock->wall_ms(); }
+  uint64_t wall_ms() const override { return node_.time.time_ms(env_.clock->wall_ms(), now()); }
+  bool time_is_confirmed() const override { return node_.time.confirmed(); }
   uint64_t random() override { return env_.random->next(); }
   void touch(Replica& replica) override;
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
@@ -129,6 +130,8 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   bool is_congested(NodeId peer) const override;
   bool has_room_on(NodeId node) const override;
   void renew(RangeId range) override;
+  void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) override;
+  void release_replicas() override { ranges_.shapes_changed(); }
 
   // SnapshotHost
   Replica* find_replica(RangeId range) override { return ranges_.find(range); }

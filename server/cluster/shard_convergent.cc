@@ -15,6 +15,12 @@ bool Shard::is_congested(NodeId peer) const {
 
 bool Shard::has_room_on(NodeId node) const { return host_.health().has_room(node); }
 
+void Shard::pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) {
+  call.target = {ReplyTarget::Kind::kCallback, {}, router_.add_callback(std::move(done)), 0, 0,
+                 call.target.consistency};
+  router_.redispatch(call, range);
+}
+
 void Shard::renew(RangeId range) {
   if (ranges_.find(range)->changes_tablet()) return;
   metrics_.repairs.add_owned();

@@ -33,6 +33,7 @@ struct ReplyTarget {
   Consistency consistency = Consistency::kDefault;
 
   uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
+  uint64_t writer() const { return kind == Kind::kStep ? sequence : session(); }  // of a step: whose write it stores
 };
 
 // Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.

@@ -1,6 +1,6 @@
 // The payload of a log entry with effects (docs/formats/batch.md).
 //
-//   version counter u64 | operations | [receipts | their length u32]
+//   version counter u64 | operations | [receipts | their length u32] | [time u64]
 #pragma once
 
 #include <optional>
@@ -18,29 +18,40 @@ constexpr bool has_given_versions(uint64_t counter) { return counter % kMarkedVe
 
 struct DataEntry {
   static constexpr uint64_t kHasReceipts = uint64_t{1} << 63;  // in the header
+  static constexpr uint64_t kHasTime = uint64_t{1} << 62;
 
   uint64_t version_counter = 0;  // after the entry
   std::string_view operations;
   std::string_view receipts = {};
+  uint64_t time_ms = 0;  // of the range, which may go back, unlike that of the log. 0: that of the log
 
   static std::optional<DataEntry> decode(std::string_view payload) {
     if (payload.size() < kBatchHeader) return std::nullopt;
     const auto header = get_fixed<uint64_t>(payload.data());
     payload.remove_prefix(kBatchHeader);
-    if ((header & kHasReceipts) == 0) return DataEntry{header, payload};
+    uint64_t time_ms = 0;
+    if ((header & kHasTime) != 0) {
+      if (payload.size() < sizeof time_ms) return std::nullopt;
+      time_ms = get_fixed<uint64_t>(&payload[payload.size() - sizeof time_ms]);
+      payload.remove_suffix(sizeof time_ms);
+    }
+    const uint64_t counter = header & ~(kHasReceipts | kHasTime);
+    if ((header & kHasReceipts) == 0) return DataEntry{counter, payload, {}, time_ms};
     if (payload.size() < sizeof(uint32_t)) return std::nullopt;
     const size_t end = payload.size() - sizeof(uint32_t), length = get_fixed<uint32_t>(&payload[end]);
     if (length > end) return std::nullopt;
-    return DataEntry{header & ~kHasReceipts, payload.substr(0, end - length), payload.substr(end - length, length)};
+    return DataEntry{counter, payload.substr(0, end - length), payload.substr(end - length, length), time_ms};
   }
 
   // `payload` has room for the header, and the operations.
-  static void finish(std::string& payload, uint64_t version_counter, std::string_view receipts) {
-    const uint64_t header = version_counter | (receipts.empty() ? 0 : kHasReceipts);
+  static void finish(std::string& payload, uint64_t version_counter, std::string_view receipts, uint64_t time_ms = 0) {
+    const uint64_t header = version_counter | (receipts.empty() ? 0 : kHasReceipts) | (time_ms == 0 ? 0 : kHasTime);
     std::memcpy(payload.data(), &header, kBatchHeader);
-    if (receipts.empty()) return;
-    payload += receipts;
-    put_u32(payload, static_cast<uint32_t>(receipts.size()));
+    if (!receipts.empty()) {
+      payload += receipts;
+      put_u32(payload, static_cast<uint32_t>(receipts.size()));
+    }
+    if (time_ms != 0) put_u64(payload, time_ms);
   }
 };
 

@@ -16,7 +16,7 @@
 namespace cairn::server {
 namespace {
 EvalStatus run_probe(EvalContext& context, Argv argv) {
-  context.rows.put("\xff\xff\xff\xff\x01probe", argv.size() > 1 ? argv[1] : std::string_view());
+  context.rows.put(kProbeRow, argv.size() > 1 ? argv[1] : std::string_view());
   context.reply.ok();
   return EvalStatus::kDone;
 }

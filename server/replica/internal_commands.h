@@ -15,6 +15,8 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view kProbeRow = "\xff\xff\xff\xff\x01probe";
+
 const CommandSpec* find_internal_command(std::string_view name);
 extern const CommandSpec kCountKeysCommand;    // reply: integer, keys of the range
 extern const CommandSpec kRangeStatusCommand;  // reply: bulk, encoded RangeStatus, from the confirmed leader

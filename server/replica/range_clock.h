@@ -1,4 +1,4 @@
-// Time in a range, by which its keys expire. Entries carry it, and it never goes back.
+// Time in a range, by which its keys expire. Entries carry it. It goes back only if it has been far ahead for a while.
 #pragma once
 
 #include <algorithm>
@@ -12,18 +12,34 @@ namespace cairn::server {
 // time does not stand still until the others have caught up. Pure.
 class RangeClock {
  public:
-  // Of a leader: it has given or applied this stamp, some time after it was made.
+  static constexpr uint64_t kFarAheadMs = 5000;
+  static constexpr Duration kGoesBackAfter = 10 * kSecond;
+
+  // Of a leader: it has given this stamp, some time after it was made.
   void led(uint64_t stamp_ms, Instant now) {
     newest_ms_ = std::max(newest_ms_, stamp_ms);
     if (stamp_ms > goes_on(now)) restart(stamp_ms, now);
   }
   // Of a follower: it has applied this stamp. A pace of its own would add up.
   void followed(uint64_t stamp_ms, Instant now) {
-    if (stamp_ms <= newest_ms_) return;
+    ahead_since_ = kNever;
+    if (stamp_ms <= newest_ms_ && newest_ms_ - stamp_ms <= kFarAheadMs) return;
     newest_ms_ = stamp_ms;
     restart(stamp_ms, now);
   }
   uint64_t time_ms(uint64_t wall_ms, Instant now) const { return std::max({wall_ms, newest_ms_, goes_on(now)}); }
+  uint64_t newest_ms() const { return newest_ms_; }
+
+  // Of a leader, from time to time. `confirmed`: most nodes agree with `wall_ms`. True: it is to go back to that.
+  bool stays_ahead(uint64_t wall_ms, bool confirmed, Instant now) {
+    const bool ahead = confirmed && time_ms(wall_ms, now) > wall_ms + kFarAheadMs;
+    ahead_since_ = ahead ? std::min(ahead_since_, now) : kNever;
+    return ahead && now - ahead_since_ >= kGoesBackAfter;
+  }
+  void go_back(uint64_t wall_ms, Instant now) {
+    newest_ms_ = wall_ms;
+    restart(wall_ms, now);
+  }
 
  private:
   void restart(uint64_t stamp_ms, Instant now) {
@@ -37,6 +53,7 @@ class RangeClock {
   uint64_t newest_ms_ = 0;
   uint64_t from_ms_ = 0;
   Instant from_ = 0;
+  Instant ahead_since_ = kNever;
 };
 
 }  // namespace cairn::server

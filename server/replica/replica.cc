@@ -204,7 +204,8 @@ void Replica::proposal_refused() {
 }
 
 bool Replica::propose(std::string payload, std::vector<ParkedReply>& replies) {
-  DataEntry::finish(payload, evaluator_.version_counter(), receipts_.take_open());
+  const uint64_t time_ms = host_.level() >= kCrossingsLevel ? std::max(turn_ms_, clock_.newest_ms()) : 0;
+  DataEntry::finish(payload, evaluator_.version_counter(), receipts_.take_open(), time_ms);
   consensus::Propose propose;
   propose.proposal.type = consensus::EntryType::kData;
   propose.proposal.time_ms = turn_ms_;

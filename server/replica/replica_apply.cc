@@ -82,18 +82,16 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   if (entry.index <= position.index) return true;  // replayed: the tablet had made it durable
   position.index = entry.index;
   position.term = entry.term;
-  position.time_ms = std::max(position.time_ms, entry.time_ms);
-  if (leading_) {
-    clock_.led(entry.time_ms, host_.now());
-  } else {
-    clock_.followed(entry.time_ms, host_.now());
-  }
   if (entry.type == consensus::EntryType::kShape) return apply_shape(entry, position);
   const auto data = entry.type == consensus::EntryType::kData ? DataEntry::decode(entry.payload.view()) : DataEntry();
   if (!data || entry.type > consensus::EntryType::kShape) {
     skipped_ = true;
     host_.replica_failed(*this, Error{ErrorCode::kCorruption, "an entry is malformed"});
     return true;
+  }
+  if (entry.type == consensus::EntryType::kData) {
+    position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
+    if (!leading_ || entry.term != leading_term_) clock_.followed(position.time_ms, host_.now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
   const std::string_view operations = data->operations.substr(part_place_);

@@ -56,6 +56,7 @@ class ReplicaHost {
   virtual ~ReplicaHost() = default;
   virtual Instant now() const = 0;
   virtual uint64_t wall_ms() const = 0;
+  virtual bool time_is_confirmed() const = 0;  // most nodes agree with wall_ms()
   virtual uint64_t random() = 0;
   virtual uint32_t level() const = 0;  // of the cluster
   virtual storage::SharedLog& log() = 0;

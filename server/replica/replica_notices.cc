@@ -27,7 +27,7 @@ void add_changed_keys(std::string_view operations, uint64_t writer, Notices& not
 void Replica::note_effects(const ReplyTarget& target, std::string_view operations, Notices notices) {
   if (!waiters_.empty()) waiters_.changed(operations);
   if (!long_scripts_.empty()) long_scripts_.changed(operations);
-  if (audience_->any(Topic::kChanges) && range_.value != 0) add_changed_keys(operations, target.session(), notices);
+  if (audience_->any(Topic::kChanges) && range_.value != 0) add_changed_keys(operations, target.writer(), notices);
   if (!notices.empty()) outbox_.add({evaluator_.batch_number(), 0, target.node, std::move(notices)});
 }
 

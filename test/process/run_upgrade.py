@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
-CAIRND_RELEASED names a cairnd of commit 82ce15c."""
+CAIRND_RELEASED names a cairnd of commit 82ce15c or 4511fcb."""
 import os
+import threading
 
-from cluster import BINARY, Cluster, Node, Runner, expect, free_base, wait_for
+from cluster import BINARY, Cluster, Failure, Node, Runner, expect, free_base, wait_for
 from load import Load
-from operations import get, join, order, wait_whole
+from operations import call, get, join, order, wait_whole
 from run_failover import check_history
 
 RELEASED = os.environ.get("CAIRND_RELEASED")
@@ -16,9 +17,71 @@ def ask(node, *argv):
         return client(*argv)
 
 
-def has_level(node):
+def level_of(node):
     with open(os.path.join(node.directory, "data", "IDENTITY")) as identity:
-        return "level 6\n" in identity.read()
+        return next((int(line.split()[1]) for line in identity if line.startswith("level ")), 2)
+
+
+def has_level(node):
+    return level_of(node) == 6
+
+
+class ConvergentRows:
+    """Rows of keyspaces without one leader, and a client that goes on writing through the nodes that are up."""
+
+    OLD = (("SET", "text", "v"), ("SET", "timed", "v", "EX", 3600), ("INCRBY", "count", 5), ("SET", "timed count", 5, "EX", 3600),
+           ("INCR", "timed count"), ("SADD", "set", "a", "b"), ("SREM", "set", "a"), ("HSET", "hash", "f", "v"),
+           ("EXPIRE", "hash", 3600), ("HINCRBY", "hash", "n", 2), ("SET", "kept", "v", "EX", 3600), ("PERSIST", "kept"),
+           ("SET", "deleted", "v"), ("DEL", "deleted"), ("SADD", "expired", "a"), ("PEXPIRE", "expired", 1))
+    READS = (("MGET", "text", "timed", "count", "timed count", "kept", "deleted"), ("SMEMBERS", "set"), ("HMGET", "hash", "f", "n"),
+             ("EXISTS", "expired"), *(("PEXPIRETIME", key) for key in ("text", "timed", "timed count", "hash", "kept")))
+
+    def __init__(self, cluster, down):
+        self.nodes, self.down, self.over = list(cluster.nodes), down, threading.Event()
+        self.numbers = [call(self.nodes[0], "POST", "/v1/keyspaces", {"name": name, "ranges": 2, **fields})[1]["number"]
+                        for name, fields in (("q", {"consensus": "quorum"}), ("s", {"consensus": "sites", "siblings": True}))]
+        cluster.wait_ready()
+        for number in self.numbers:
+            self.run(self.nodes[0], number, self.OLD)
+        self.before = [self.run(self.nodes[1], number, self.READS) for number in self.numbers]
+        expect(all(replies[0] == [b"v", b"v", b"5", b"6", b"v", None] for replies in self.before), "old rows: %r" % self.before)
+        self.tried, self.answered = 0, []
+        self.writer = threading.Thread(target=self.write, daemon=True)
+        self.writer.start()
+
+    @staticmethod
+    def run(node, number, commands):
+        with node.client_connection() as client:
+            expect(client("SELECT", number) == "OK", "SELECT")
+            return [client(*command) for command in commands]
+
+    def write(self):
+        while not self.over.wait(0.02) and self.tried < 20000:
+            self.tried = turn = self.tried + 1
+            node = self.nodes[turn % 3]
+            commands = (("SET", "new%d" % turn, turn, "EX", 3600), ("SADD", "members", turn), ("EXPIRE", "members", 3600), ("INCR", "turns"))
+            try:
+                replies = None if node.client in self.down else self.run(node, self.numbers[turn % 2], commands)
+            except (OSError, Failure):
+                continue
+            if replies and replies[:3] == ["OK", 1, 1] and isinstance(replies[3], int):
+                self.answered.append(turn)
+
+    def check_old(self, node):
+        now = [self.run(node, number, self.READS) for number in self.numbers]
+        expect(now == self.before, "convergent rows of the released build: %r, not %r" % (now, self.before))
+
+    def check_new(self):
+        self.over.set()
+        self.writer.join()
+        for parity, number in enumerate(self.numbers):
+            turns = [turn for turn in self.answered if turn % 2 == parity]
+            members, count, *rest = self.run(self.nodes[0], number, [("SMEMBERS", "members"), ("GET", "turns")] + [
+                (command, "new%d" % turn) for turn in turns for command in ("GET", "TTL")])
+            expect(turns and set(turns) <= set(map(int, members)), "members that were answered")
+            expect(len(turns) <= int(count) <= (self.tried + 1) // 2, "%s increments of %d" % (count, len(turns)))
+            expect(rest[::2] == [b"%d" % turn for turn in turns] and min(rest[1::2]) > 3000, "strings with their expiry")
+        print("  %d turns of convergent writes were answered, and are all there" % len(self.answered))
 
 
 def upgrade(workspace):
@@ -27,6 +90,8 @@ def upgrade(workspace):
     ask(first, "SET", "old", "value")
     load = Load(cluster.ports(), rate=3000)
     load.start()
+    old_level = level_of(first)
+    convergent = ConvergentRows(cluster, load.down) if old_level >= 5 else None
 
     def errors_since(what):
         """Error replies since the last call. Commands whose connection ended without a reply are printed only."""
@@ -51,21 +116,29 @@ def upgrade(workspace):
         node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [])
         cluster.wait_ready()
         load.down.discard(node.client)
+        if convergent:
+            convergent.check_old(node)
 
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
-        reply = ask(first, "LPUSH", "list", "a")
-        expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
+        expect(not any(map(has_level, cluster.nodes)), "level 6 in a mixed cluster")
+        if old_level < 3:
+            reply = ask(first, "LPUSH", "list", "a")
+            expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
     replace(second, BINARY)
     wait_for(lambda: all(map(has_level, cluster.nodes)), "level 6 on all nodes")
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 6")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
     join(cluster)
-    wait_for(lambda: all(node["ranges_held"] == 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
+    share = 15 if convergent else 12
+    wait_for(lambda: all(abs(node["ranges_held"] - share) <= share - 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
     order(cluster, "/v1/ranges/1/split")
     order(cluster, "/v1/ranges/2/merge")
     wait_whole(cluster)
     expect(errors_since("level 6, a join, a split and a merge") == 0, "errors after the last stop")
+    if convergent:
+        convergent.check_old(third)
+        convergent.check_new()
     check_history(load, cluster)
     load.stop()
 

@@ -5,6 +5,8 @@
 //   things     keys, members and fields that are added once and removed once: none is lost, and none comes back
 //   counters   they lie between the increments that were acknowledged and those that may have been applied
 //   sessions   a connection with SESSION reads its own writes
+//   rivals     of two SETs at one moment, one wins with its value and its expiry
+//   heirs      a counter that begins in a key that has expired stays, also while that is purged
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -31,6 +33,7 @@ class ConvergentWorkload final : public ProtocolWorkload {
       if (stopped_) return;
       drive(client);
       if (client.idle()) issue(client);
+      last_client_ = &client;
     });
   }
   void stop() override { stopped_ = true; }
@@ -45,6 +48,8 @@ class ConvergentWorkload final : public ProtocolWorkload {
     for (const auto& [key, writes] : registers_) read_register(client, key);
     for (const auto& [key, increments] : counters_) read_counter(client, key);
     for (size_t thing = 0; thing < things_.size(); ++thing) look_for(client, thing);
+    for (size_t key = 0; key < rivals_; ++key) read_rivals(client, key);
+    for (const std::string& key : heirs_) read_heir(client, key);
     stage_.run_until(stage_.world.now() + 30 * kSecond, [&] { return client.idle(); });
     return problems_;
   }
@@ -88,6 +93,8 @@ class ConvergentWorkload final : public ProtocolWorkload {
   bool is_judged() const { return stage_.choice.quorums_meet || (final_ && stage_.choice.keeps_writes); }
 
   void issue(SimClient& client) {
+    if (random_.chance(0.04)) return write_rivals(client);
+    if (random_.chance(0.15)) return use_expiring(client);
     const uint64_t dice = random_.below(100);
     const std::string key = std::to_string(random_.below(3));
     if (dice < 20) return write_register(client, "r" + key);
@@ -198,6 +205,47 @@ class ConvergentWorkload final : public ProtocolWorkload {
     });
   }
 
+  // ---- rivals and heirs ----
+
+  void write_rivals(SimClient& client) {
+    if (stage_.choice.keyspace.replication.siblings || last_client_ == nullptr || !last_client_->idle()) return;
+    const std::string key = fmt::format("rival{}", rivals_++);
+    send(client, {"SET", key, "temp", "EX", "10000000"});
+    send(*last_client_, {"SET", key, "kept"});
+  }
+
+  void read_rivals(SimClient& client, size_t number) {
+    const std::string key = fmt::format("rival{}", number);
+    const auto value = std::make_shared<std::string>();
+    send(client, {"GET", key}, [value](const Command&, const server::ReplyHead& head) { *value = head.text; });
+    send(client, {"TTL", key}, [this, key, value](const Command&, const server::ReplyHead& head) {
+      if ((*value == "temp") != (head.number > 0))
+        problems_.push_back(fmt::format("{} is {} with the TTL {}", key, *value, head.number));
+    });
+  }
+
+  // The increment comes about when the purge does.
+  void use_expiring(SimClient& client) {
+    if (expiring_.empty() || stage_.world.now() < expiring_.front().first) {
+      const std::string key = fmt::format("heir{}", commands_.size());
+      send(client, {"SET", key, "7", "PX", "1"}, [this, key](const Command& write, const server::ReplyHead&) {
+        expiring_.emplace_back(write.returned + random_.between(2000, 3000) * kMillisecond, key);
+      });
+      return;
+    }
+    const std::string key = std::move(expiring_.front().second);
+    expiring_.pop_front();
+    send(client, {"INCR", key}, [this, key](const Command&, const server::ReplyHead& head) {
+      if (head.number == 1 && stage_.choice.quorums_meet) heirs_.push_back(key);
+    });
+  }
+
+  void read_heir(SimClient& client, const std::string& key) {
+    send(client, {"EXISTS", key}, [this, key](const Command&, const server::ReplyHead& head) {
+      if (head.number != 1) problems_.push_back(fmt::format("the counter {} is lost with the value before it", key));
+    });
+  }
+
   // ---- sessions ----
 
   void use_session(SimClient& client) {
@@ -275,6 +323,10 @@ class ConvergentWorkload final : public ProtocolWorkload {
   std::deque<Command> commands_;
   std::map<std::string, std::vector<const Command*>> registers_, counters_;
   std::deque<Thing> things_;
+  SimClient* last_client_ = nullptr;
+  size_t rivals_ = 0;
+  std::deque<std::pair<Instant, std::string>> expiring_;  // and when each is to be counted
+  std::vector<std::string> heirs_;
   std::map<const SimClient*, std::tuple<uint64_t, std::string, size_t>> sessions_;  // connection, key, last command
   std::vector<std::string> problems_;
 };

@@ -31,9 +31,20 @@ bool AntiEntropy::lags(RangeId range, NodeId peer) const {
   return other != known->second.peers.end() && !other->second.filled;
 }
 
+bool AntiEntropy::has_compared_for(RangeId range, NodeId peer, Duration time) const {
+  const auto known = known_.find(range);
+  if (known == known_.end()) return false;
+  const auto other = known->second.peers.find(peer);
+  return other != known->second.peers.end() && other->second.first_compared != kNever && exchange_.reaches(peer) &&
+         other->second.last_compared >= other->second.first_compared + time;
+}
+
 void AntiEntropy::met(NodeId peer) {
   for (auto& [id, known] : known_) {
-    if (const auto other = known.peers.find(peer); other != known.peers.end()) other->second.next_at = 0;
+    const auto other = known.peers.find(peer);
+    if (other == known.peers.end()) continue;
+    other->second.next_at = 0;
+    other->second.first_compared = kNever;
   }
 }
 
@@ -82,6 +93,8 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
           Peer& peer = known->second.peers[node];
           peer.busy = false;
           if (ok) peer.filled = filled;
+          peer.last_compared = host_.now();
+          peer.first_compared = ok ? std::min(peer.first_compared, host_.now()) : kNever;
           if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch)
             known->second.fetched[node] = filled;
           const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();

@@ -30,6 +30,8 @@ class AntiEntropy {
 
   bool has_copied(RangeId range, uint64_t epoch) const;  // what the old replicas of that move have
   bool lags(RangeId range, NodeId peer) const;           // that replica is not filled
+  // Every comparison with it has succeeded for so long.
+  bool has_compared_for(RangeId range, NodeId peer, Duration time) const;
 
  private:
   using Leaves = std::bitset<consensus::MerkleTree::kLeaves>;
@@ -39,6 +41,7 @@ class AntiEntropy {
     bool filled = true;
     std::unique_ptr<Leaves> suspects;  // differed at the last look
     uint64_t agreed_root = 0;
+    Instant first_compared = kNever, last_compared = 0;  // since the last failure
   };
   struct Known {
     std::map<NodeId, Peer> peers;

@@ -124,12 +124,13 @@ void AntiEntropy::on_rows(const SessionPointer& session, ConvergentRange& range,
                           const Source& source) {
   auto rows = decode_key_rows(answer.body);
   if (!rows) return session->done(false, false);
-  merge_all(range, std::move(*rows), source, [this, session, next = std::string(answer.key)](bool ok, size_t changed) {
-    metrics_.rows_repaired.add_owned(changed);
-    session->failures = ok ? 0 : session->failures + 1;
-    if (ok) session->after = next;
-    session->failures < kPageTries ? ask_rows(session) : session->done(false, false);
-  });
+  merge_all(range, std::move(*rows), source,
+            [this, session, next = std::string(answer.key)](bool ok, const MergedRows& merged) {
+              metrics_.rows_repaired.add_owned(merged.changed);
+              session->failures = ok ? 0 : session->failures + 1;
+              if (ok) session->after = next;
+              session->failures < kPageTries ? ask_rows(session) : session->done(false, false);
+            });
 }
 
 }  // namespace cairn::server

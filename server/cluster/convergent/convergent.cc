@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/cluster/convergent/anti_entropy.h"
 #include "server/cluster/convergent/coordinator.h"
+#include "server/cluster/convergent/handover.h"
 #include "server/cluster/convergent/key_commands.h"
 #include "server/cluster/convergent/purge.h"
 #include "server/cluster/convergent/range_flush.h"
@@ -71,7 +72,8 @@ class Convergent::Parts final : public RowSteps {
         },
         [this, source, answer, id = request.id](std::string_view error) {
           exchange.answer(source, id, error.empty() ? *answer : Note());
-        });
+        },
+        request.number);
   }
 
   // False: it may lack writes that it has confirmed. During a move a new replica counts before it is filled, because
@@ -122,6 +124,7 @@ class Convergent::Parts final : public RowSteps {
   Coordinator coordinator{host, node, exchange, ranges, hints, metrics};
   AntiEntropy anti_entropy{host, exchange, ranges, metrics};
   Purge purge{host, exchange, ranges, hints, metrics};
+  Handover handover{host, exchange, ranges, hints, anti_entropy};
   // The actor that has run all commands of a connection with the consistency SESSION; 0: they use quorums.
   std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;
 };
@@ -133,13 +136,16 @@ Convergent::~Convergent() = default;
 
 void Convergent::add(Replica& replica, bool born_filled) {
   Parts& p = *parts_;
-  p.ranges.add(std::make_unique<LocalCopy>(replica, p.steps, p.host, p.exchange.clock(), born_filled));
+  p.ranges.add(std::make_unique<LocalCopy>(replica, p.steps, p.host, p.exchange.purged(), born_filled));
 }
 
 void Convergent::forget(RangeId range) {
   parts_->ranges.remove(range);
   parts_->anti_entropy.forget(range);
+  parts_->handover.forget(range);
 }
+
+bool Convergent::keeps(RangeId range) { return parts_->handover.keeps(range); }
 
 RowSteps& Convergent::row_steps() { return *parts_; }
 
@@ -227,6 +233,7 @@ void Convergent::tick(Instant now) {
   p.hints.tick();
   p.anti_entropy.tick();
   p.purge.tick();
+  p.handover.tick();
 }
 
 void Convergent::liveness_changed(NodeId peer, bool met) {

@@ -32,6 +32,7 @@ class Convergent {
   // ---- replicas ----
   void add(Replica& replica, bool born_filled);  // true: it is one of the first replicas of its range
   void forget(RangeId range);                    // after Replica::abandon()
+  bool keeps(RangeId range);                     // of a replica that has left: it has writes to hand over first
   RowSteps& row_steps();
   void step_done(uint64_t step, std::string_view reply);
 

@@ -17,11 +17,14 @@ constexpr std::string_view kNoQuorum =
     "-CLUSTERDOWN too few replicas of the key have answered in time; the command was not applied\r\n";
 constexpr std::string_view kNoWriteQuorum =
     "-INDETERMINATE the request may have been applied: too few replicas of the key have confirmed it\r\n";
+constexpr std::string_view kTooFewReplicas =
+    "-CLUSTERDOWN the key has fewer replicas than the write needs; the command was not applied\r\n";
 constexpr std::string_view kOtherSite =
     "-CLUSTERDOWN no majority of the key's replicas in this site answers; the command was not applied\r\n";
 
 uint64_t line_of(const CommandCall& command) {
-  return hash64(command.argv[1], command.target.session() * 0x9E3779B97F4A7C15ULL + command.target.node.value);
+  return hash64(key_of(*command.spec, command.argv),
+                command.target.session() * 0x9E3779B97F4A7C15ULL + command.target.node.value);
 }
 
 // Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
@@ -61,7 +64,8 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   }
   const auto call = std::make_shared<Call>();
   call->command = OwnedCommand(command);
-  call->key = command.argv[1];
+  call->key = key_of(*command.spec, command.argv);
+  call->writer = (command.spec->flags & kWrite) != 0 ? command.target.session() : 0;
   call->range = range;
   call->done = std::move(done);
   call->deadline = host_.now() + node_.options.wait_for_leader;
@@ -128,7 +132,7 @@ void Coordinator::begin(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
   if (range == nullptr || !range->coordinates() || !range->chosen) {
-    if (call->done || call->wrote) return give_up(call, kNoQuorum);
+    if (call->done || call->wrote) return pass_on(call);
     std::vector<std::string_view> argv;
     call->phase = Call::Phase::kOver;
     host_.redispatch(call->command.call(argv), call->range);
@@ -137,11 +141,28 @@ void Coordinator::begin(const CallPointer& call) {
   if (call->level() == Consistency::kLocal && target.node.value != 0 &&
       !ranges_.same_site(target.node, exchange_.self()))
     return finish(call, kOtherSite);
+  if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
+    return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) return again_later(call, &Coordinator::begin);
   call->epoch = range->replicas.epoch;
   call->actor = range->copy->actor();
   reads ? read(call, *range) : evaluate(call, *range);
+}
+
+// The replica here has gone. The router cannot run the whole command again, because a part of it is done: other keys,
+// or the first stamp of a blind write. The call keeps its place in the line meanwhile.
+void Coordinator::pass_on(const CallPointer& call) {
+  call->begin(Call::Phase::kPassedOn);
+  const bool had_written = call->wrote;
+  call->wrote = (call->command.spec()->flags & kWrite) != 0;
+  call->evaluated = false;
+  std::vector<std::string_view> argv;
+  host_.pass_on(call->command.call(argv), call->range,
+                [this, call, had_written, round = call->round](std::string_view reply) {
+                  if (call->round == round)
+                    finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
+                });
 }
 
 void Coordinator::again_later(const CallPointer& call, void (Coordinator::*step)(const CallPointer&)) {

@@ -36,7 +36,7 @@ class Coordinator {
  private:
   using Nodes = boost::container::small_vector<NodeId, 4>;
   struct Call {
-    enum class Phase : uint8_t { kWaiting, kReading, kWriting, kOver };
+    enum class Phase : uint8_t { kWaiting, kReading, kWriting, kPassedOn, kOver };
     OwnedCommand command;
     std::string key;
     RangeId range;
@@ -49,6 +49,8 @@ class Coordinator {
     uint64_t round = 0;  // answers of earlier ones are not counted
     uint64_t epoch = 0, actor = 0;
     Instant asked_at = 0;
+    uint64_t ran_at_ms = 0;
+    uint64_t writer = 0;  // the session of a write, for caches
     Nodes asked, answered;
     size_t outstanding = 0;
     std::vector<std::pair<Source, std::string>> others;  // rows that differ from the one here
@@ -71,6 +73,7 @@ class Coordinator {
   // coordinator.cc
   void start_each_key(const CommandCall& command, RangeId range);
   void begin(const CallPointer& call);
+  void pass_on(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
   bool is_met(const ConvergentRange& range, const Call& call) const;
   void again_later(const CallPointer& call, void (Coordinator::*step)(const CallPointer&));
@@ -91,6 +94,7 @@ class Coordinator {
   std::optional<std::string> edit(const CallPointer& call, std::string_view own);
   void spread(const CallPointer& call, ConvergentRange& range, std::string_view row);
   void send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
+  void owe(const Call& call, NodeId replica);
   void spread_again(const CallPointer& call);
   void on_stored(const CallPointer& call, uint64_t round, std::string_view error);
   void answer_unrepaired(const CallPointer& call, std::string_view error);

@@ -10,8 +10,9 @@ namespace cairn::server {
 
 std::string Coordinator::run_command(Call& call, const ConvergentRange& range, std::string_view row) {
   const CommandCall command = call.command.call(argv_);
-  const KeyContext context{exchange_.clock(), range.copy->actor(), host_.wall_ms(),
-                           range.chosen && range.chosen->siblings, host_.random()};
+  call.ran_at_ms = host_.wall_ms();
+  const KeyContext context{std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
+                           range.chosen && range.chosen->siblings,          host_.random(),      host_.level()};
   call.reply.clear();
   call.evaluated = true;
   RespWriter reply(call.reply, command.proto);
@@ -27,7 +28,7 @@ void Coordinator::evaluate(const CallPointer& call, ConvergentRange& range) {
       [this, call, round = call->round](std::string_view own) {
         return call->round == round ? edit(call, own) : std::nullopt;
       },
-      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); });
+      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer);
 }
 
 // The others get the row at once: their disks work while ours does.
@@ -53,7 +54,8 @@ std::optional<std::string> Coordinator::edit(const CallPointer& call, std::strin
 
 void Coordinator::spread(const CallPointer& call, ConvergentRange& range, std::string_view row) {
   const uint64_t epoch = range.replicas.epoch;
-  Note request{Note::Kind::kMerge, range.id, epoch, exchange_.source(epoch).mark.sequence, 0, call->key, row};
+  Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.source(epoch).mark.sequence,
+               call->writer,       call->key, row};
   call->asked = {exchange_.self()};
   for (const NodeId node : range.replicas.all) {
     if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0) send_to(call, node, node, request);
@@ -75,7 +77,7 @@ void Coordinator::spread(const CallPointer& call, ConvergentRange& range, std::s
 
 void Coordinator::send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request) {
   const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
-    if (answer.refused()) hints_.note(call->range, replica, call->key);
+    if (answer.refused()) owe(*call, replica);
     if (call->round != round) return;
     --call->outstanding;
     // A blind write learns of newer stamps from its quorum. A replica that is not filled may have lost them.
@@ -89,8 +91,15 @@ void Coordinator::send_to(const CallPointer& call, NodeId receiver, NodeId repli
   if (exchange_.ask(receiver, request, answered)) {
     ++call->outstanding;
   } else {
-    hints_.note(call->range, replica, call->key);
+    owe(*call, replica);
   }
+}
+
+// The writes of others that came here while that replica was silent may be missing there too.
+void Coordinator::owe(const Call& call, NodeId replica) {
+  if (LocalCopy* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
+    copy->owe(replica, std::min(call.ran_at_ms, host_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
+  hints_.note(call.range, replica, call.key);
 }
 
 void Coordinator::on_stored(const CallPointer& call, uint64_t round, std::string_view error) {
@@ -128,7 +137,6 @@ void Coordinator::judge_write(const CallPointer& call) {
                          is_blind(*call->command.spec(), range->chosen && range->chosen->siblings);
   if (!overtaken || std::exchange(call->restamped, true)) return finish(call, call->reply);
   metrics_.restamps.add_owned();
-  exchange_.clock().observe(call->newer);
   begin(call);
 }
 

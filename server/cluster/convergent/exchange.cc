@@ -38,7 +38,7 @@ void Exchange::add(NodeId to, Incarnation life, const Note& note) {
   Outgoing& outgoing = outgoing_[to];
   if (outgoing.life != life || outgoing.frame.size() + note.body.size() > kFullFrameBytes) send(to, outgoing);
   outgoing.life = life;
-  if (outgoing.frame.empty()) NotesFrame::begin(outgoing.frame, life, clock_.last());
+  if (outgoing.frame.empty()) NotesFrame::begin(outgoing.frame, life, purged_.last());
   NotesFrame::add(outgoing.frame, note);
 }
 
@@ -56,7 +56,7 @@ void Exchange::on_frame(const PeerIdentity& from, std::string_view frame,
                         const std::function<void(const Note&, const Source&)>& serve) {
   const auto decoded = NotesFrame::decode(frame);
   if (!decoded) return;
-  clock_.observe(decoded->clock);
+  purged_.observe(decoded->clock);
   const bool for_this_life = decoded->to_life == node_.identity.incarnation;
   for (const Note& note : decoded->notes) {
     Source source{from.node, {from.incarnation, note.sequence}, note.epoch};

@@ -24,7 +24,8 @@ class Exchange {
   NodeId self() const;
   bool reaches(NodeId node) const;    // true for this one
   std::vector<NodeId> nodes() const;  // of the cluster
-  consensus::StampClock& clock() { return clock_; }
+  // The newest time in a row that some node has purged. Every new stamp lies behind it.
+  consensus::StampClock& purged() { return purged_; }
   Source source(uint64_t epoch);  // of what is read now
 
   // `answered` runs once, never inside this call; with a refusal if no answer comes. False: nothing was sent, and it
@@ -55,7 +56,7 @@ class Exchange {
 
   ConvergentHost& host_;
   const NodeState& node_;
-  consensus::StampClock clock_;
+  consensus::StampClock purged_;
   uint64_t sequence_ = 0;
   Slots<Asked> asked_;
   std::map<NodeId, Outgoing> outgoing_;

@@ -19,7 +19,10 @@ constexpr Duration kHintPause = 250 * kMillisecond;
 // ---- keys that this node owes ----
 
 void Hints::note(RangeId range, NodeId node, std::string_view key) {
-  if (bytes_ >= kNotedBytesMax) return metrics_.hints_dropped.add_owned();
+  if (bytes_ >= kNotedBytesMax) {
+    if (LocalCopy* copy = ranges_.copy_of(range)) copy->lose_hints(node);
+    return metrics_.hints_dropped.add_owned();
+  }
   if (!owed_[{range, node}].keys.emplace(key).second) return;
   bytes_ += key.size() + kNoteOverhead;
   metrics_.hints_noted.add_owned();
@@ -31,11 +34,13 @@ void Hints::tick() {
     const auto& [debtor, owed] = entry;
     if (owed.sending) return false;
     const ConvergentRange* range = ranges_.find(debtor.first);
-    if (range != nullptr && range->copy && consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
+    if (range != nullptr && range->copy && !range->retired &&
+        consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
         !ranges_.is_written_off(*range, debtor.second)) {
       if (exchange_.reaches(debtor.second) && host_.now() >= owed.again_at) due.push_back(debtor);
       return false;
     }
+    if (range != nullptr && range->copy) range->copy->lose_hints(debtor.second);
     for (const std::string& key : owed.keys) bytes_ -= key.size() + kNoteOverhead;
     return true;
   });
@@ -90,9 +95,10 @@ void Hints::send_key(const Debtor& debtor, const std::string& key, const std::sh
         const uint64_t epoch = range->replicas.epoch;
         const Note request{Note::Kind::kMerge, range->id, epoch, exchange_.source(epoch).mark.sequence, 0, key, row};
         state->second = row.empty();
-        state->first = !row.empty() && exchange_.ask(debtor.second, request, [end](const Note& answer, const Source&) {
-          end(!answer.refused());
-        });
+        // The rows of a replica that has left may be older than a purge.
+        state->first =
+            !row.empty() && !range->retired &&
+            exchange_.ask(debtor.second, request, [end](const Note& answer, const Source&) { end(!answer.refused()); });
       },
       [end, state](std::string_view) {
         if (!state->first) end(state->second);
@@ -175,7 +181,7 @@ void Hints::hand_on_row(RangeId holder, RangeId range, const std::pair<std::stri
   for (const NodeId node : receivers(*target)) {
     everywhere->begin();
     if (node == exchange_.self()) {
-      merge_all(*target, {hint}, source, [everywhere](bool ok, size_t /*changed*/) { everywhere->end(ok); });
+      merge_all(*target, {hint}, source, [everywhere](bool ok, const MergedRows& /*merged*/) { everywhere->end(ok); });
     } else if (!exchange_.ask(node, request, [everywhere](const Note& answer, const Source&) {
                  everywhere->end(!answer.refused());
                })) {

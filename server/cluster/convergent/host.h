@@ -1,6 +1,7 @@
 // What the parts of convergent replication need of their shard.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -31,7 +32,8 @@ class ConvergentHost {
  public:
   virtual ~ConvergentHost() = default;
   virtual Instant now() const = 0;
-  virtual uint64_t wall_ms() const = 0;
+  virtual uint64_t wall_ms() const = 0;  // the agreed time
+  virtual uint32_t level() const = 0;
   virtual uint64_t random() = 0;
   virtual void run_after(Duration delay, Task task) = 0;
   virtual void note(LogLevel level, std::string_view text) const = 0;
@@ -40,7 +42,10 @@ class ConvergentHost {
   virtual bool has_room_on(NodeId node) const = 0;   // on its disk
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;  // it has had no effect
-  virtual void renew(RangeId range) = 0;                                // destroys the replica, and makes an empty one
+  // It runs at the origin that the range has now. `done` gets its reply.
+  virtual void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
+  virtual void release_replicas() = 0;    // those that Convergent::keeps() no longer
+  virtual void renew(RangeId range) = 0;  // destroys the replica, and makes an empty one
 };
 
 }  // namespace cairn::server

@@ -4,13 +4,16 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <map>
 #include <set>
 #include <vector>
 
 #include "base/codec.h"
+#include "consensus/convergent/expiry.h"
 #include "server/cluster/convergent/scratch_rows.h"
 #include "server/cluster/convergent/versioned_row.h"
+#include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/row_class.h"
@@ -99,6 +102,20 @@ bool has_condition(const CommandSpec& spec, Argv argv) {
   });
 }
 
+// It may name that key twice. It waits for nothing, and has no pattern for other keys.
+bool reads_one_key(const CommandSpec& spec, Argv argv) {
+  if (spec.place != CommandPlace::kRange) return false;
+  if (spec.first_key == 1 && spec.last_key == 1 && (spec.flags & (kMovableKeys | kBlocking)) == 0) return true;
+  const std::string_view first = first_key(spec, argv);
+  bool one = true;
+  for_each_key(spec, argv, [&](std::string_view key) { one = one && key == first; });
+  return one && std::ranges::none_of(argv.subspan(1), [&](std::string_view word) {
+           if (word.data() == first.data()) return false;
+           return reads_by_pattern(spec) ? word.contains('*')
+                                         : (spec.flags & kBlocking) != 0 && equals_ignoring_case(word, "BLOCK");
+         });
+}
+
 // A text, or the value of a field, with the increments of all actors.
 struct Shown {
   const std::string* text = nullptr;
@@ -116,6 +133,17 @@ struct Shown {
 
 std::string context_of(Stamp dot) { return fmt::format("{:016x}{:016x}", dot.time, dot.actor); }
 
+Stamp item_of_context(std::string_view digits) {
+  Stamp item;
+  const char* const middle = digits.begin() + digits.size() / 2;
+  std::from_chars(digits.begin(), middle, item.time, 16);
+  std::from_chars(middle, digits.end(), item.actor, 16);
+  return item;
+}
+
+// A count keeps its dot while it grows. So a context has this behind the dot; no actor has an even number.
+Stamp state_of_count(const Part& count) { return {count.number, 2 * count.increments}; }
+
 class KeyCommand {
  public:
   KeyCommand(const CommandSpec& spec, Argv argv, Versioned state, const KeyContext& context, RespWriter& reply)
@@ -125,18 +153,20 @@ class KeyCommand {
         state_(std::move(state)),
         context_(context),
         reply_(reply),
-        rows_(context.now_ms, context.seed) {
-    context.clock.observe(state_.newest());
-    const uint64_t expiry = expiry_of(state_);
-    type_ = expiry != 0 && expiry <= context.now_ms ? std::nullopt : type_of(state_);
+        rows_(context.now_ms, context.seed),
+        key_(key_of(spec, argv)),
+        written_ms_(context.level >= kCrossingsLevel ? context.now_ms : 0),
+        expiries_(state_) {
+    clock_.observe(std::max(context.after, state_.newest()));
+    expiries_.settle(state_, context.now_ms, written_ms_ != 0);
+    type_ = type_of(state_);
     // A write removes what is hidden, or that would show again later.
-    std::erase_if(state_.parts, [&](const Part& part) {
-      return !type_ || (part.kind != Part::Kind::kExpiry && type_of(part.kind) != type_);
-    });
+    std::erase_if(state_.parts,
+                  [&](const Part& part) { return !type_ || (part.is_value() && type_of(part.kind) != type_); });
     const size_t step = meaning_.needs == Needs::kEveryOtherName ? 2 : 1;
     const size_t end = meaning_.needs == Needs::kFirstName ? 3 : argv.size();
     for (size_t i = 2; meaning_.needs >= Needs::kFirstName && i < end; i += step) names_.insert(argv[i]);
-    meta_key_ = meta_key_of({}, argv[1]);
+    meta_key_ = meta_key_of({}, key_);
   }
 
   // Null: the state stays.
@@ -156,10 +186,10 @@ class KeyCommand {
   }
 
  private:
-  Stamp stamp() const { return {context_.clock.next(context_.now_ms), context_.actor}; }
+  Stamp stamp() { return {clock_.next(context_.now_ms), context_.actor}; }
 
   void evaluate(const CommandSpec& spec, Argv argv, RespWriter& reply) {
-    EvalContext ctx{rows_, reply, {}, sharding::key_slot(argv_[1])};
+    EvalContext ctx{rows_, reply, {}, sharding::key_slot(key_)};
     (void)spec.evaluate(ctx, argv);
   }
   void prepare(Argv argv) {
@@ -179,14 +209,14 @@ class KeyCommand {
       if (needed || !std::exchange(stands_for_others, true)) elements[part.name].take(part);
     }
     const std::string_view collection = type_ == ValueType::kHash ? "HSET" : "SADD";
-    std::vector<std::string_view> words{type_ == ValueType::kString ? "SET" : collection, argv_[1]};
+    std::vector<std::string_view> words{type_ == ValueType::kString ? "SET" : collection, key_};
     for (const auto& [name, shown] : elements) {
       if (type_ != ValueType::kString) words.push_back(name);
       if (type_ != ValueType::kSet) words.push_back(rows_.keep(shown.value()));
     }
     prepare(words);
-    if (const uint64_t expiry = expiry_of(state_); expiry != 0)
-      prepare(std::array<std::string_view, 3>{"PEXPIREAT", argv_[1], std::to_string(expiry)});
+    if (const uint64_t expiry = expiries_.deadline_of(state_.parts); expiry != 0)
+      prepare(std::array<std::string_view, 3>{"PEXPIREAT", key_, std::to_string(expiry)});
   }
 
   bool take_effect() {
@@ -217,7 +247,7 @@ class KeyCommand {
     } else {
       state_.replace(stamp(), std::string(meta.payload));
     }
-    (void)expire(meta.expire_ms);
+    if (meta.expire_ms != 0) state_.expire_with_text(meta.expire_ms, written_ms_);
     return true;
   }
 
@@ -229,14 +259,15 @@ class KeyCommand {
   }
 
   bool expire(uint64_t expire_ms) {
-    if (expire_ms == expiry_of(state_)) return false;
+    const auto has_it = [&](const Part& part) { return !part.is_value() || expiries_.deadline_of(part) == expire_ms; };
+    if (std::ranges::all_of(state_.parts, has_it)) return false;
     std::erase_if(state_.parts, [](const Part& part) { return part.kind == Part::Kind::kExpiry; });
-    state_.add({.dot = stamp(), .kind = Part::Kind::kExpiry, .number = expire_ms});
+    state_.add({.dot = stamp(), .kind = Part::Kind::kExpiry, .number = expire_ms, .written_ms = written_ms_});
     return true;
   }
 
   bool count(Part::Kind kind, std::string_view name, uint64_t increment) {
-    state_.count(stamp(), kind, name, increment);
+    state_.count(stamp(), kind, name, increment, written_ms_);
     return true;
   }
 
@@ -255,7 +286,8 @@ class KeyCommand {
     std::map<std::string_view, std::string_view> last;
     for (size_t i = 2; i < argv_.size(); i += fields ? 2 : 1) last[argv_[i]] = fields ? argv_[i + 1] : "";
     for (const auto& [name, value] : last)
-      state_.add({stamp(), fields ? Part::Kind::kField : Part::Kind::kMember, std::string(name), std::string(value)});
+      state_.add({stamp(), fields ? Part::Kind::kField : Part::Kind::kMember, std::string(name), std::string(value), 0,
+                  0, written_ms_});
     return true;
   }
 
@@ -277,7 +309,9 @@ class KeyCommand {
     Shown counts;
     for (const Part& part : state_.parts) {
       if (part.kind != Part::Kind::kExpiry) context += context_of(part.dot);
-      if (part.is_count()) counts.take(part);
+      if (!part.is_count()) continue;
+      context += context_of(state_of_count(part));
+      counts.take(part);
     }
     std::vector<std::string> values;
     for (const std::string_view text : siblings()) {
@@ -292,7 +326,8 @@ class KeyCommand {
     return nullptr;
   }
 
-  // A value that was written since the context was read stays a sibling.
+  // A value that was written since the context was read stays a sibling, and increments since then add to the new
+  // value.
   const Versioned* resolve() {
     const size_t width = context_of({}).size();
     const std::string_view context = argv_[2];
@@ -300,10 +335,25 @@ class KeyCommand {
       reply_.error("ERR that is no context of CAIRN.SIBLINGS");
       return nullptr;
     }
-    std::set<std::string_view> dots;
-    for (size_t at = 0; at < context.size(); at += width) dots.insert(context.substr(at, width));
-    std::erase_if(state_.parts, [&](const Part& part) { return dots.contains(context_of(part.dot)); });
-    state_.add({.dot = stamp(), .value = std::string(argv_[3])});
+    std::map<Stamp, Stamp> named;  // with the state of a count, if one follows
+    Stamp last;
+    for (size_t at = 0; at < context.size(); at += width) {
+      const Stamp item = item_of_context(context.substr(at, width));
+      item.is_twin() ? named[last] = item : named[last = item];
+    }
+    const uint64_t deadline = expiries_.deadline_of(state_.parts);
+    const std::string value(argv_[3]);
+    Shown resolved{&value, {}};
+    for (const Part& part : state_.parts) {
+      const auto seen = part.is_count() ? named.find(part.dot) : named.end();
+      if (seen != named.end() && seen->second != Stamp() && seen->second.actor < state_of_count(part).actor)
+        resolved.sum = resolved.sum.value_or(0) + part.number - seen->second.time;
+    }
+    std::erase_if(state_.parts, [&](const Part& part) {
+      return named.contains(part.dot) || (part.written_ms != 0 && named.contains({part.dot.time, part.dot.actor - 1}));
+    });
+    state_.add({.dot = stamp(), .value = resolved.value()});
+    if (deadline != 0 && written_ms_ != 0) state_.expire_with_text(deadline, written_ms_);
     reply_.ok();
     return &state_;
   }
@@ -315,17 +365,25 @@ class KeyCommand {
   const KeyContext& context_;
   RespWriter& reply_;
   ScratchRows rows_;
+  const std::string_view key_;
+  const uint64_t written_ms_;  // of new parts
+  const consensus::Expiries expiries_;
+  consensus::StampClock clock_;
   std::optional<ValueType> type_;  // none: the key is absent
   std::set<std::string_view> names_;
   std::string meta_key_;
 };
 }  // namespace
 
+std::string_view key_of(const CommandSpec& spec, Argv argv) {
+  return spec.first_key == 1 ? argv[1] : first_key(spec, argv);
+}
+
 std::string merge_refusal(const CommandSpec& spec, Argv argv) {
-  const bool one_key = spec.place == CommandPlace::kRange && spec.first_key == 1 && spec.last_key == 1 &&
-                       (spec.flags & (kMovableKeys | kBlocking)) == 0;
-  const bool reads = (spec.flags & kReadOnly) != 0 && (one_key || spec.place == CommandPlace::kScatter);
-  const bool expressed = !is_internal(spec.name) && (reads || meaning_of(spec).effect != Effect::kNone);
+  const bool of_client = !is_internal(spec.name) || &spec == &kMemoryUsageCommand;
+  const bool reads =
+      (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));
+  const bool expressed = of_client && (reads || meaning_of(spec).effect != Effect::kNone);
   if (expressed && !has_condition(spec, argv)) return {};
   std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
   if (is_internal(spec.name)) what = "this command";
@@ -350,8 +408,9 @@ std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row,
   const size_t start = reply.size();
   std::string next;
   if ((plain || row.empty()) && spec.name == "SET" && argv.size() == 3 && !context.siblings) {
-    context.clock.observe(stamp.time);
-    next = replaced_row({context.clock.next(context.now_ms), context.actor}, argv[2]);
+    consensus::StampClock clock;
+    clock.observe(std::max(context.after, stamp.time));
+    next = replaced_row({clock.next(context.now_ms), context.actor}, argv[2]);
     reply.ok();
   } else if (auto state = decode_row(row)) {
     KeyCommand command(spec, argv, std::move(*state), context, reply);

@@ -12,15 +12,18 @@ namespace cairn::server {
 
 // The error for a command that no merge can express. Empty: it may run.
 std::string merge_refusal(const CommandSpec& spec, Argv argv);
+// The key of a command that may run, or the first of several.
+std::string_view key_of(const CommandSpec& spec, Argv argv);
 // Neither its reply nor the state that it leaves depends on what the key held.
 bool is_blind(const CommandSpec& spec, bool siblings);
 
 struct KeyContext {
-  consensus::StampClock& clock;
+  uint64_t after = 0;  // new stamps lie behind this time, and behind those of the key
   uint64_t actor = 0;
   uint64_t now_ms = 0;
   bool siblings = false;  // the keyspace keeps them
   uint64_t seed = 0;
+  uint32_t level = kBuildLevel;  // of the cluster
 };
 
 // `argv` names one key, whose row is `row`; empty: it has none. Returns the next row; empty: it stays.

@@ -95,9 +95,9 @@ void LocalCopy::start_survey() {
 
 // ---- its life ----
 
-LocalCopy::LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& clock,
+LocalCopy::LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& purged,
                      bool born_filled)
-    : replica_(replica), steps_(steps), host_(host), clock_(clock), born_filled_(born_filled) {}
+    : replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
 
 LocalCopy::~LocalCopy() { *alive_ = false; }
 
@@ -120,6 +120,7 @@ void LocalCopy::tick() {
     control_.reset();
     replica_.give_up_pending();
   }
+  if (debts_unsaved_ && !saving_debts_) save_debts();
   if ((control_ && (filled() || !born_filled_)) || std::exchange(loading_, true)) return;
   const auto load = [this](RowView& rows) {
     if (!load_control(rows)) return false;
@@ -134,7 +135,7 @@ void LocalCopy::tick() {
 
 // ---- steps ----
 
-void LocalCopy::run(std::string_view key, bool writes, RowStep step) {
+void LocalCopy::run(std::string_view key, bool writes, RowStep step, uint64_t writer) {
   if (!open()) return step.done(kNotOpen);
   const uint64_t id = steps_.add(std::move(step));
   const CommandSpec& spec = writes ? kWritingStepCommand : kReadingStepCommand;
@@ -143,7 +144,7 @@ void LocalCopy::run(std::string_view key, bool writes, RowStep step) {
   std::string text;
   RespWriter reply(text, 2);
   const KeyPlace place{replica_.keyspace(), static_cast<uint16_t>(replica_.shape().first_slot)};
-  const ReplyTarget target{ReplyTarget::Kind::kStep, {}, id};
+  const ReplyTarget target{ReplyTarget::Kind::kStep, {}, id, writer};
   if (replica_.execute({&spec, argv, place, 2, target}, reply)) host_.deliver(target, text);
 }
 
@@ -153,17 +154,27 @@ bool LocalCopy::load_control(RowView& rows) {
   if (row.state == RowState::kNeedsRows) return false;
   Decoder in(row.value);
   control_ = {in.u8() != 0, in.varint()};
-  clock_.observe(in.varint());
+  purged_.observe(in.varint());
+  while (!in.at_end()) {
+    const NodeId node = in.number<NodeIdTag>();
+    const uint64_t since_ms = in.varint();
+    Debt& debt = debts_.try_emplace(node, Debt{since_ms}).first->second;
+    debt = {std::min(debt.since_ms, since_ms), false};
+  }
   return true;
 }
 
-// With the clock: a new write must come behind a deletion that is purged here and not yet elsewhere.
+// With the time of the purges: a new write must come behind a deletion that is purged here and not yet elsewhere.
 void LocalCopy::write_control(RowView& rows) const {
   const Control control = control_.value_or(Control());
   std::string row;
   put_u8(row, control.filled ? 1 : 0);
   put_varint(row, control.purged_epoch);
-  put_varint(row, clock_.last());
+  put_varint(row, purged_.last());
+  for (const auto& [node, debt] : debts_) {
+    put_varint(row, node.value);
+    put_varint(row, debt.since_ms);
+  }
   rows.put(kControlRow, row);
 }
 
@@ -189,9 +200,35 @@ void LocalCopy::note_purge(uint64_t epoch, StepDone done) {
        std::move(done)});
 }
 
+void LocalCopy::owe(NodeId node, uint64_t since_ms) {
+  const auto [debt, is_new] = debts_.try_emplace(node, Debt{since_ms, true});
+  if (!is_new && debt->second.since_ms <= since_ms) return;
+  debt->second.since_ms = since_ms;
+  debts_unsaved_ = true;
+}
+
+void LocalCopy::lose_hints(NodeId node) {
+  if (const auto debt = debts_.find(node); debt != debts_.end()) debt->second.has_hints = false;
+}
+
+void LocalCopy::save_debts() {
+  saving_debts_ = true;
+  debts_unsaved_ = false;
+  run({}, true,
+      {[this](RowView& rows) {
+         if (!load_control(rows)) return false;
+         write_control(rows);
+         return true;
+       },
+       [this](std::string_view error) {
+         saving_debts_ = false;
+         debts_unsaved_ = debts_unsaved_ || !error.empty();
+       }});
+}
+
 std::string LocalCopy::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }
 
-void LocalCopy::edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done) {
+void LocalCopy::edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer) {
   run(key, true,
       {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
          const RowResult row = rows.get(row_key);
@@ -202,7 +239,8 @@ void LocalCopy::edit_row(std::string_view key, std::string row_key, Edit edit, S
          next->empty() ? rows.remove(row_key) : rows.put(row_key, *next);
          return true;
        },
-       std::move(done)});
+       std::move(done)},
+      writer);
 }
 
 void LocalCopy::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done) {
@@ -281,7 +319,7 @@ void LocalCopy::note_dead(size_t first, size_t end) {
 }
 
 void LocalCopy::note_dead(std::string_view key, std::string_view row) {
-  if (const uint64_t dead = dead_since_ms(row); dead != 0)
+  if (const uint64_t dead = purgeable_from_ms(row); dead != 0)
     survey_.note_dead(survey_.leaf_of(row_key(key)), std::max(dead, host_.wall_ms()) + kPurgeAfterMs);
 }
 

@@ -30,7 +30,7 @@ struct RowStep {
 class LocalCopy {
  public:
   // `born_filled`: no write has ever counted on this replica.
-  LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& clock,
+  LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& purged,
             bool born_filled);
   LocalCopy(const LocalCopy&) = delete;
   LocalCopy& operator=(const LocalCopy&) = delete;
@@ -49,8 +49,9 @@ class LocalCopy {
 
   // `edit` gets the row of the key, empty if there is none. It may return the next one, which is empty to remove it.
   using Edit = std::move_only_function<std::optional<std::string>(std::string_view row)>;
-  void change(std::string_view key, Edit edit, StepDone done) {
-    edit_row(key, row_key(key), std::move(edit), std::move(done));
+  // `writer`: the session whose command this is, if any.
+  void change(std::string_view key, Edit edit, StepDone done, uint64_t writer = 0) {
+    edit_row(key, row_key(key), std::move(edit), std::move(done), writer);
   }
   void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done);
 
@@ -60,6 +61,18 @@ class LocalCopy {
 
   void set_filled(StepDone done);
   void note_purge(uint64_t epoch, StepDone done);
+
+  // Another replica may lack writes that were made here since that time. The time outlives a restart.
+  struct Debt {
+    uint64_t since_ms = 0;
+    bool has_hints = false;  // one for each of those writes
+  };
+  using Debts = std::map<NodeId, Debt>;
+  bool knows_debts() const { return open() && control_; }
+  const Debts& debts() const { return debts_; }
+  void owe(NodeId node, uint64_t since_ms);
+  void lose_hints(NodeId node);
+  void clear_debt(NodeId node) { debts_unsaved_ = debts_.erase(node) > 0 || debts_unsaved_; }
 
   // The first leaves in a row that may have a deleted or expired key; they count as looked at. None: no such leaf.
   std::optional<std::pair<size_t, size_t>> take_dead_leaves(size_t from, size_t count_max);
@@ -90,20 +103,23 @@ class LocalCopy {
   std::string leaf_bound(size_t leaf) const;
   Survey empty_survey() const;
   void start_survey();
-  void run(std::string_view key, bool writes, RowStep step);
+  void run(std::string_view key, bool writes, RowStep step, uint64_t writer = 0);
+  void save_debts();
   bool load_control(RowView& rows);
   void write_control(RowView& rows) const;
-  void edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done);
+  void edit_row(std::string_view key, std::string row_key, Edit edit, StepDone done, uint64_t writer = 0);
   void read_page(storage::RowPage page, PageDone done);
 
   Replica& replica_;
   Slots<RowStep>& steps_;
   ConvergentHost& host_;
-  consensus::StampClock& clock_;
+  consensus::StampClock& purged_;
   const bool born_filled_;
   uint64_t actor_ = 0;
   std::optional<Control> control_;
   bool loading_ = false;
+  Debts debts_;
+  bool debts_unsaved_ = false, saving_debts_ = false;
   Survey survey_;
   bool surveyed_ = false;
   Instant restart_at_ = kNever;  // after a survey has failed

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/codec.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/versioned_row.h"
 
@@ -57,17 +58,18 @@ void Purge::read_page(const SweepPointer& sweep) {
   sweep->source = exchange_.source(range->replicas.epoch);
   sweep->began = host_.now();
   sweep->marks.clear();
+  sweep->empties = host_.level() >= kCrossingsLevel;
   range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
     LocalCopy* copy = ranges_.copy_of(sweep->range);
     if (!ok || copy == nullptr) return end(sweep, false);
     sweep->next = std::move(next);
     std::erase_if(rows, [&](const auto& row) {
-      if (is_dead(row.second)) return false;
+      if (is_dead(row.second) && purgeable_from_ms(row.second) <= host_.wall_ms()) return false;
       copy->note_dead(row.first, row.second);
       return true;
     });
-    sweep->rows = encode_key_rows(rows);
-    rows.empty() ? end(sweep, true) : run_round(sweep, Note::Kind::kBury);
+    sweep->rows = std::move(rows);
+    sweep->rows.empty() ? end(sweep, true) : run_round(sweep, Note::Kind::kBury);
   });
 }
 
@@ -76,26 +78,52 @@ void Purge::run_round(const SweepPointer& sweep, Note::Kind round) {
   if (range == nullptr || range->replicas.epoch != sweep->source.epoch) return end(sweep, false);
   const auto all = std::make_shared<Joint>([this, sweep, round](bool ok) {
     if (!ok || round == Note::Kind::kPurge) return end(sweep, ok);
-    run_round(sweep, round == Note::Kind::kBury ? Note::Kind::kFence : Note::Kind::kPurge);
+    round == Note::Kind::kBury ? buried(sweep) : run_round(sweep, Note::Kind::kPurge);
   });
-  const auto answered = [sweep, all](bool ok, const Source& source) {
+  const auto answered = [sweep, all](bool ok, std::string_view differing, const Source& source) {
     if (ok) sweep->marks[source.node] = source.mark;
+    for (Decoder in(differing); !in.at_end();) sweep->differing.emplace(in.bytes());
     all->end(ok);
   };
   const std::string marks = encode_marks(sweep->marks);
-  const std::string_view rows = round == Note::Kind::kFence ? std::string_view() : sweep->rows;
+  const std::string rows = round == Note::Kind::kFence ? std::string() : encode_key_rows(sweep->rows);
   const Note request{round, sweep->range, sweep->source.epoch, sweep->source.mark.sequence, 0, marks, rows};
   for (const NodeId node : nodes_for(*range, round)) {
     all->begin();
     if (node == exchange_.self()) {
-      carry_out(request, sweep->source, [this, answered](bool ok) { answered(ok, exchange_.source(0)); });
+      carry_out(request, sweep->source, [this, answered](bool ok, std::string_view differing) {
+        answered(ok, differing, exchange_.source(0));
+      });
     } else if (!exchange_.ask(node, request, [answered](const Note& answer, const Source& source) {
-                 answered(!answer.refused(), source);
+                 answered(!answer.refused(), answer.body, source);
                })) {
       all->end(false);
     }
   }
   all->end(true);
+}
+
+// A replica that has purged a row writes as if the key had never been. Where that write meets the row, it must find
+// nothing in it: neither an expiry that takes it, nor values that it frees of their expiry.
+void Purge::buried(const SweepPointer& sweep) {
+  LocalCopy* copy = ranges_.copy_of(sweep->range);
+  if (copy == nullptr) return end(sweep, false);
+  std::erase_if(sweep->rows, [&](const auto& row) {
+    if (!sweep->differing.contains(row.first)) return false;
+    copy->note_dead(row.first, row.second);
+    return true;
+  });
+  sweep->differing.clear();
+  if (sweep->rows.empty()) return end(sweep, true);
+  bool emptied = false;
+  for (auto& [key, row] : sweep->rows) {
+    if (!sweep->empties || CAIRN_PLANTED("purge-takes-new-counter")) break;
+    std::string deletion = emptied_row(row);
+    emptied = emptied || deletion != row;
+    row = std::move(deletion);
+  }
+  if (emptied) sweep->marks.clear();
+  run_round(sweep, emptied ? Note::Kind::kBury : Note::Kind::kFence);
 }
 
 // It rests as long as it has worked.
@@ -110,10 +138,11 @@ void Purge::end(const SweepPointer& sweep, bool ok) {
 // ---- every node ----
 
 void Purge::serve(const Note& request, const Source& source) {
-  carry_out(request, source, [this, source, id = request.id](bool ok) {
-    exchange_.answer(
-        source, id,
-        {.kind = ok ? Note::Kind::kDone : Note::Kind::kRefused, .sequence = exchange_.source(0).mark.sequence});
+  carry_out(request, source, [this, source, id = request.id](bool ok, std::string_view differing) {
+    exchange_.answer(source, id,
+                     {.kind = ok ? Note::Kind::kDone : Note::Kind::kRefused,
+                      .sequence = exchange_.source(0).mark.sequence,
+                      .body = differing});
   });
 }
 
@@ -121,27 +150,27 @@ void Purge::carry_out(const Note& request, const Source& source, Served done) {
   ConvergentRange* range = ranges_.find(request.range);
   const auto marks = decode_marks(request.key);
   auto rows = decode_key_rows(request.body);
-  if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false);
+  if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false, {});
   for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
-  if (request.kind == Note::Kind::kFence) return done(hints_.certainly_none_stored(*range));
-  if (!range->coordinates()) return done(false);
+  if (request.kind == Note::Kind::kFence) return done(hints_.certainly_none_stored(*range), {});
+  if (!range->coordinates()) return done(false, {});
   request.kind == Note::Kind::kBury ? bury(*range, std::move(*rows), source, std::move(done))
                                     : remove(*range, std::move(*rows), std::move(done));
 }
 
 // One clock that runs ahead removes no key.
 void Purge::bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
-  if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false);
+  if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false, {});
   merge_all(range, std::move(rows), source,
-            [done = std::move(done)](bool ok, size_t /*changed*/) mutable { done(ok); });
+            [done = std::move(done)](bool ok, const MergedRows& merged) mutable { done(ok, merged.richer); });
 }
 
 void Purge::remove(ConvergentRange& range, KeyRows rows, Served done) {
   for (const auto& [key, row] : rows)
-    exchange_.clock().observe(decode_row(row).value_or(consensus::Versioned()).newest());
+    exchange_.purged().observe(decode_row(row).value_or(consensus::Versioned()).newest());
   range.copy->note_purge(range.replicas.epoch, [this, &range, rows = std::move(rows),
                                                 done = std::move(done)](std::string_view error) mutable {
-    const auto all = std::make_shared<Joint>(std::move(done));
+    const auto all = std::make_shared<Joint>([done = std::move(done)](bool ok) mutable { done(ok, {}); });
     for (size_t i = 0; error.empty() && i < rows.size(); ++i) {
       all->begin();
       range.copy->change(

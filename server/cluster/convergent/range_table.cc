@@ -4,6 +4,7 @@
 #include <iterator>
 #include <tuple>
 
+#include "base/codec.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/joint.h"
 #include "server/cluster/convergent/versioned_row.h"
@@ -35,18 +36,19 @@ bool ConvergentRange::admits(const Source& source) const {
 }
 
 void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
-               std::move_only_function<void(bool, size_t)> done) {
-  const auto changed = std::make_shared<size_t>(0);
-  const auto all = std::make_shared<Joint>([changed, done = std::move(done)](bool ok) mutable { done(ok, *changed); });
+               std::move_only_function<void(bool, const MergedRows&)> done) {
+  const auto result = std::make_shared<MergedRows>();
+  const auto all = std::make_shared<Joint>([result, done = std::move(done)](bool ok) mutable { done(ok, *result); });
   for (size_t i = 0; range.copy && i < rows.size(); ++i) {
     const auto taken = std::make_shared<bool>(false);
     all->begin();
     range.copy->change(
         rows[i].first,
-        [&range, source, changed, taken, other = std::move(rows[i].second)](std::string_view own) {
+        [&range, source, result, taken, key = rows[i].first, other = std::move(rows[i].second)](std::string_view own) {
           MergedRow merged = range.admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
           *taken = !merged.malformed;
-          *changed += merged.changed ? 1 : 0;
+          result->changed += merged.changed ? 1 : 0;
+          if (merged.newest != 0) put_bytes(result->richer, key);
           return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
         },
         [all, taken](std::string_view error) { all->end(*taken && error.empty()); });
@@ -72,6 +74,7 @@ void RangeTable::follow(ConvergentRange& range, const sharding::RangeDescriptor*
   range.replicas = {
       sharding::nodes_of(newest->members), sharding::nodes_of(newest->order.members), {}, epoch_of(*newest)};
   std::ranges::set_union(range.replicas.present, range.replicas.next, std::back_inserter(range.replicas.all));
+  range.members = newest->members;
   range.origin_version_ = 0;
 }
 
@@ -130,9 +133,12 @@ bool RangeTable::same_site(NodeId a, NodeId b) const {
   return a == b || (first != nodes.end() && second != nodes.end() && first->second.zone == second->second.zone);
 }
 
-Quorum RangeTable::quorum_in(NodeId site, const ConvergentRange& range, uint32_t count) const {
-  if (!range.has_sites() || CAIRN_PLANTED("site-waits-for-others")) return {range.replicas, count};
-  return {range.replicas, count, [this, site](NodeId node) { return same_site(site, node); }};
+// A read of all replicas misses nothing, however few they are. A write needs the disks that were demanded.
+Quorum RangeTable::quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const {
+  std::function<bool(NodeId)> near;
+  if (range.has_sites() && !CAIRN_PLANTED("site-waits-for-others"))
+    near = [this, site](NodeId node) { return same_site(site, node); };
+  return reading ? Quorum(range.replicas, count, near) : Quorum::at_least(range.replicas, count, near);
 }
 
 Quorum RangeTable::quorum(const ConvergentRange& range, Consistency level, bool reading) const {
@@ -144,9 +150,9 @@ Quorum RangeTable::quorum(const ConvergentRange& range, Consistency level, bool 
     case Consistency::kThree: return {range.replicas, 3};
     case Consistency::kTwo: return {range.replicas, 2};
     case Consistency::kOne: return {range.replicas, 1};
-    case Consistency::kLocal: return quorum_in(self, range, Quorum::kMajority);
-    case Consistency::kSession: return reading ? Quorum() : quorum_in(self, range, chosen.write_quorum);
-    default: return quorum_in(self, range, reading ? chosen.read_quorum : chosen.write_quorum);
+    case Consistency::kLocal: return quorum_in(self, range, Quorum::kMajority, reading);
+    case Consistency::kSession: return reading ? Quorum() : quorum_in(self, range, chosen.write_quorum, false);
+    default: return quorum_in(self, range, reading ? chosen.read_quorum : chosen.write_quorum, reading);
   }
 }
 
@@ -154,6 +160,11 @@ Quorum::Nodes RangeTable::reached(const ConvergentRange& range) const {
   Quorum::Nodes nodes = 0;
   for (const NodeId node : range.replicas.all) nodes |= exchange_.reaches(node) ? bit_of(range.replicas, node) : 0;
   return nodes;
+}
+
+Duration RangeTable::silent_for(NodeId node) const {
+  const auto silent = silent_since_.find(node);
+  return silent == silent_since_.end() ? 0 : host_.now() - silent->second;
 }
 
 std::vector<NodeId> RangeTable::stand_ins(const ConvergentRange& range) const {
@@ -200,8 +211,8 @@ NodeId RangeTable::choose_origin(const ConvergentRange& range) const {
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && host_.now() < range.hint_until_;
-    const std::tuple rank(!range.has_sites() || quorum_in(node, range, count).met_by(heard), host_.has_room_on(node),
-                          hinted, near);
+    const std::tuple rank(!range.has_sites() || quorum_in(node, range, count, false).met_by(heard),
+                          host_.has_room_on(node), hinted, near);
     if (best.value != 0 && rank <= best_rank) continue;
     best = node;
     best_rank = rank;

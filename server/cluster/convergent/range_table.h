@@ -18,10 +18,11 @@ struct ConvergentRange {
   RangeId id;
   KeyspaceId keyspace;
   consensus::ReplicaSet replicas;
-  std::optional<Replication> chosen;  // none: this node has not read the row of the keyspace yet
-  std::unique_ptr<LocalCopy> copy;    // null: none here
-  bool retired = false;               // it has left the range, and is about to be destroyed
-  Marks purged_before;                // what was read earlier may hold keys whose deletion is purged
+  std::vector<std::pair<NodeId, ReplicaId>> members;  // of `replicas.present`
+  std::optional<Replication> chosen;                  // none: this node has not read the row of the keyspace yet
+  std::unique_ptr<LocalCopy> copy;                    // null: none here
+  bool retired = false;                               // it has left the range, and is about to be destroyed
+  Marks purged_before;                                // what was read earlier may hold keys whose deletion is purged
 
   bool has_sites() const { return consensus::protocol_of(keyspace) == consensus::Protocol::kSites; }
   bool takes_minority_writes() const;  // by the choices of its keyspace
@@ -61,6 +62,7 @@ class RangeTable {
 
   consensus::Quorum quorum(const ConvergentRange& range, Consistency level, bool reading) const;
   consensus::Quorum::Nodes reached(const ConvergentRange& range) const;
+  Duration silent_for(NodeId node) const;  // 0: it is reached
   bool same_site(NodeId a, NodeId b) const;
   // Nodes with other replicas of the keyspace, that can keep hints.
   std::vector<NodeId> stand_ins(const ConvergentRange& range) const;
@@ -70,7 +72,7 @@ class RangeTable {
  private:
   void follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const;
   bool takes_commands(NodeId node) const;
-  consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count) const;
+  consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
   NodeId choose_origin(const ConvergentRange& range) const;
 
   ConvergentHost& host_;
@@ -82,8 +84,12 @@ class RangeTable {
   std::map<NodeId, Instant> silent_since_;
 };
 
-// Merges rows of another node into the replica here. `done`: they all are durable, and so many have changed it.
+struct MergedRows {
+  size_t changed = 0;
+  std::string richer;  // keys of which the replica here had more, each as bytes
+};
+// Merges rows of another node into the replica here. `done`: they all are durable.
 void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
-               std::move_only_function<void(bool ok, size_t changed)> done);
+               std::move_only_function<void(bool ok, const MergedRows& merged)> done);
 
 }  // namespace cairn::server

@@ -1,8 +1,10 @@
 #include "server/cluster/convergent/versioned_row.h"
 
+#include <algorithm>
 #include <ranges>
 
 #include "base/codec.h"
+#include "consensus/convergent/expiry.h"
 
 namespace cairn::server {
 namespace {
@@ -33,16 +35,10 @@ std::optional<ValueType> type_of(const Versioned& state) {
   return std::nullopt;
 }
 
-uint64_t expiry_of(const Versioned& state) {
-  for (const Part& part : std::views::reverse(state.parts)) {
-    if (part.kind == Part::Kind::kExpiry) return part.number;
-  }
-  return 0;
-}
-
 std::string encode_row(const Versioned& state) {
   const auto type = type_of(state);
-  std::string row = row_head(type.value_or(ValueType::kString), type ? expiry_of(state) : kDeletedAtMs);
+  const uint64_t expire_ms = type ? consensus::Expiries(state).deadline_of(state.parts) : kDeletedAtMs;
+  std::string row = row_head(type.value_or(ValueType::kString), expire_ms);
   state.encode(row);
   return row;
 }
@@ -57,6 +53,31 @@ std::optional<Versioned> decode_row(std::string_view row) {
 uint64_t dead_since_ms(std::string_view row) {
   MetaRow meta;
   return decode_meta_row(row, meta) ? meta.expire_ms : 0;
+}
+
+uint64_t purgeable_from_ms(std::string_view row) {
+  const uint64_t dead = dead_since_ms(row);
+  return dead == 0 ? 0 : std::max(dead, Stamp::ms_of(decode_row(row).value_or(Versioned()).newest()));
+}
+
+std::string emptied_row(std::string_view row) {
+  auto state = decode_row(row);
+  if (!state || state->parts.empty()) return std::string(row);
+  consensus::Expiries(*state).settle(*state, dead_since_ms(row), true);
+  state->parts.clear();
+  return encode_row(*state);
+}
+
+std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint64_t since_ms) {
+  auto mine = decode_row(own);
+  const auto other = decode_row(theirs);
+  if (!mine || !other) return {};
+  std::erase_if(mine->parts, [&](const Part& part) {
+    const uint64_t written_ms = part.written_ms != 0 ? part.written_ms : Stamp::ms_of(part.dot.time);
+    return written_ms < since_ms && !std::ranges::binary_search(other->parts, part.dot, {}, &Part::dot);
+  });
+  const Versioned both = merge(*mine, *other);
+  return both.parts == other->parts ? std::string() : encode_row(both);
 }
 
 std::string replaced_row(Stamp stamp, std::string_view text) {

@@ -32,7 +32,7 @@ TEST_CASE("a leader that stamps an entry every half a millisecond loses no time"
   CHECK(clock.time_ms(1000, now) == 110'000);
 }
 
-TEST_CASE("time in a range never goes back") {
+TEST_CASE("time in a range does not go back for a stamp that is a little older") {
   RangeClock clock;
   clock.followed(1000, 10 * kSecond);
   clock.followed(900, 11 * kSecond);

@@ -1,0 +1,68 @@
+#include "consensus/convergent/expiry.h"
+
+#include <algorithm>
+
+namespace cairn::consensus {
+
+Expiries::Expiries(const Versioned& state) {
+  for (const Part& part : state.parts) {
+    if (part.is_value()) continue;
+    const bool timed = part.written_ms != 0;
+    const bool of_set = timed && part.dot.is_twin();
+    for (Expiry& older : expiries_) {
+      if (part.written_ms >= older.deadline_ms) continue;
+      older.holds_for_others = false;
+      older.holds_for_texts = older.holds_for_texts && of_set;
+    }
+    const bool holds = part.number != 0;
+    expiries_.push_back({part.dot, part.number, timed, of_set, holds, holds});
+  }
+}
+
+bool Expiries::Expiry::takes(const Part& value) const {
+  if (value.kind != Part::Kind::kText) return holds_for_others && (value.dot < dot || value.written_ms < deadline_ms);
+  return holds_for_texts && (!timed || (of_set ? value.dot.twin() == dot : value.dot < dot));
+}
+
+uint64_t Expiries::deadline_of(const Part& value) const {
+  uint64_t first = 0;
+  for (const Expiry& expiry : expiries_) {
+    if (expiry.takes(value) && (first == 0 || expiry.deadline_ms < first)) first = expiry.deadline_ms;
+  }
+  return first;
+}
+
+uint64_t Expiries::deadline_of(std::span<const Part> parts) const {
+  uint64_t last = 0;
+  for (const Part& part : parts) {
+    if (!part.is_value()) continue;
+    const uint64_t deadline = deadline_of(part);
+    if (deadline == 0) return 0;
+    last = std::max(last, deadline);
+  }
+  return last;
+}
+
+bool Expiries::has_taken(const Part& value, uint64_t now_ms) const {
+  const uint64_t deadline = deadline_of(value);
+  return deadline != 0 && deadline <= now_ms;
+}
+
+void Expiries::settle(Versioned& state, uint64_t now_ms, bool closes) const {
+  std::vector<Stamp> over;
+  for (const Expiry& expiry : expiries_) {
+    const bool due = expiry.deadline_ms <= now_ms;
+    if (expiry.deadline_ms != 0 && (due || !expiry.holds_for_texts)) over.push_back(expiry.dot);
+    if (!closes || !due) continue;
+    if (expiry.holds_for_texts && !expiry.of_set) state.deleted = std::max(state.deleted, expiry.dot);
+    if (expiry.holds_for_others)
+      state.expired = std::max({state.expired, expiry.dot, Stamp{Stamp::time_at(expiry.deadline_ms), 0}});
+  }
+  if (over.empty()) return;
+  std::erase_if(state.parts, [&](const Part& part) {
+    return state.voids(part) ||
+           (part.is_value() ? has_taken(part, now_ms) : std::ranges::binary_search(over, part.dot));
+  });
+}
+
+}  // namespace cairn::consensus

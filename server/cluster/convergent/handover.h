@@ -1,0 +1,59 @@
+// A replica that was replaced while its node was cut off may have writes that no other one has. It hands them to the
+// present replicas before it is destroyed (docs/convergent.md#a-replica-that-was-replaced).
+//
+// Its rows also hold values whose deletion the others have purged meanwhile. So it reads each key from all of them, and
+// leaves out what they lack unless that was written since it has owed them writes.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/cluster/convergent/anti_entropy.h"
+#include "server/cluster/convergent/hints.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop.
+class Handover {
+ public:
+  Handover(ConvergentHost& host, Exchange& exchange, RangeTable& ranges, const Hints& hints,
+           const AntiEntropy& anti_entropy)
+      : host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), anti_entropy_(anti_entropy) {}
+
+  bool keeps(RangeId id);  // the replica here has left its range, and must not be destroyed yet
+  void forget(RangeId range) { walks_.erase(range); }
+  void tick();
+
+ private:
+  struct Walk {
+    std::string after;  // row
+    Instant next_at = 0;
+    bool done = false;
+  };
+  struct Page {
+    RangeId range;
+    uint64_t epoch = 0, since_ms = 0;
+    std::vector<NodeId> receivers;
+    Joint all;
+  };
+  using PagePointer = std::shared_ptr<Page>;
+
+  void clear_debts(ConvergentRange& range);
+  static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
+  void walk_on(ConvergentRange& range, uint64_t since_ms);
+  void compare(const PagePointer& page, const std::string& key, const std::string& row);
+  void send(const PagePointer& page, const std::string& key, const std::string& row);
+
+  ConvergentHost& host_;
+  Exchange& exchange_;
+  RangeTable& ranges_;
+  const Hints& hints_;
+  const AntiEntropy& anti_entropy_;
+  std::map<RangeId, std::shared_ptr<Walk>> walks_;  // of the replicas that are kept
+};
+
+}  // namespace cairn::server
