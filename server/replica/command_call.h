@@ -36,6 +36,7 @@ struct ReplyTarget {
   // demanded stays.
   ReplyTarget through_callback(uint64_t callback) const { return {Kind::kCallback, {}, callback, 0, 0, consistency}; }
   uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
+  uint64_t writer() const { return kind == Kind::kStep ? sequence : session(); }  // of a step: whose write it stores
 };
 
 // Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.
