@@ -13,6 +13,7 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kNameBytesMax = 64;
+constexpr uint32_t kKeyspaceNumberMax = 65535;
 constexpr size_t kFenceOrdersMax = 64;  // under way
 constexpr std::string_view kCursorsName = "cursors";
 
@@ -154,7 +155,12 @@ class KeyspaceGrant {
 
   Result<void> choose_number(ClusterRecord& cluster) {
     const uint32_t lowest = directory_.whole() ? kDatabases : 1;
-    if (wanted_.number == 0) wanted_.number = std::max(lowest, cluster.last_number + 1);
+    if (wanted_.number == 0) {
+      // Once the highest number was given out, those of deleted keyspaces are used again.
+      wanted_.number = cluster.last_number < kKeyspaceNumberMax ? std::max(lowest, cluster.last_number + 1) : lowest;
+      const auto number = [](const auto& keyspace) { return keyspace.second.number; };
+      while (std::ranges::count(directory_.keyspaces(), wanted_.number, number) != 0) ++wanted_.number;
+    }
     if (wanted_.number < lowest) return objection("the numbers below {} are the databases of default", lowest);
     for (const auto& [id, record] : directory_.keyspaces()) {
       if (record.number == wanted_.number)
