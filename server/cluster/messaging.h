@@ -58,9 +58,9 @@ class Messaging final : public Peers {
     std::set<NodeId> missing;
     Task done;
   };
-  // Messages for the home of their channels in another range. One command is under way at a time, for their order.
+  // Messages for one home slot in another range. One command is under way at a time, whichever range has the slot by
+  // then: a message that was overtaken would count as repeated.
   struct Homeward {
-    uint16_t slot = 0;  // one of the home
     std::string pending;
     bool under_way = false;
   };
@@ -86,7 +86,7 @@ class Messaging final : public Peers {
   std::map<NodeId, Peer> peers_;
   std::map<uint64_t, Confirmation> confirmations_;
   uint64_t last_number_ = 0;  // of a confirmation or a message
-  std::map<RangeId, Homeward> homeward_;
+  std::map<uint16_t, Homeward> homeward_;
   size_t homeward_bytes_ = 0;
   std::unordered_map<uint64_t, uint64_t> seen_, seen_before_;  // sender -> number of its last message
   Instant seen_since_ = 0;

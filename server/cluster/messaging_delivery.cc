@@ -45,11 +45,11 @@ void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
 
 void Messaging::send_message(RangeId range, Notice message) {
   const RangeId home = shard_.ranges_.map().find({{}, home_slot(message)});
-  if (home != range && home.value != 0) {
+  const bool was_sent_here = message.sender != 0;  // to the range that had the slot when it ran
+  if (home != range && home.value != 0 && !was_sent_here) {
     if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return shard_.metrics_.messages_dropped.add_owned();
     stamp(message, 0);
-    homeward_[home].slot = home_slot(message);
-    std::string& pending = homeward_[home].pending;
+    std::string& pending = homeward_[home_slot(message)].pending;
     homeward_bytes_ -= pending.size();
     message.encode(pending);
     homeward_bytes_ += pending.size();
@@ -64,13 +64,15 @@ void Messaging::send_message(RangeId range, Notice message) {
 
 void Messaging::send_homewards() {
   std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
-  for (auto& [home, way] : homeward_) {
+  for (auto& [slot, way] : homeward_) {
     if (way.under_way || way.pending.empty()) continue;
+    const RangeId home = shard_.ranges_.map().find({{}, slot});
+    if (home.value == 0) continue;
     way.under_way = true;
     const std::string messages = std::exchange(way.pending, {});
     homeward_bytes_ -= messages.size();
     const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
-    shard_.router_.ask({&kPublishCommand, argv, {{}, way.slot}, 2, {}}, home,
+    shard_.router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, home,
                        [this, &under_way = way.under_way](std::string_view reply) {
                          under_way = false;
                          if (reply.starts_with('-')) shard_.metrics_.messages_dropped.add_owned();
