@@ -49,6 +49,7 @@ CommandRouter::CommandRouter(Shard& shard, const NodeState& node)
       large_commands_(node.options.large_commands_bytes,
                       [this](uint64_t session, size_t bytes) { room_granted(session, bytes); }) {
   hub_.output_ready = shard_.env_.session_output;
+  hub_.keyspaces.known = false;
   hub_.peers = &shard_.messaging_;
   hub_.shared = &shard_.shared_rows_;
   hub_.cluster_client_met = [this](std::string_view host, std::string_view library) {

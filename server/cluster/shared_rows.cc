@@ -37,7 +37,9 @@ void SharedRows::follow_directory() {
   }
   std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
   // A snapshot empties the directory for a moment.
-  if (node_.directory_loaded) shard_.router_.hub().keyspaces = std::move(choices);
+  if (!node_.directory_loaded || !node_.directory.cluster()) return;
+  SessionHub& hub = shard_.router_.hub();
+  if (!std::exchange(hub.keyspaces, std::move(choices)).known) shard_.run_later([&hub] { hub.resume_postponed(); });
 }
 
 void SharedRows::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {

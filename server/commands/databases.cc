@@ -122,17 +122,17 @@ Answered note_written(EvalContext& ctx) {
   return std::nullopt;
 }
 
-bool is_fenced(const EvalContext& ctx, std::string_view key) {
-  return ctx.database == 0 && ctx.rows.range != nullptr &&
-         std::ranges::any_of(ctx.rows.range->fenced,
-                             [&](const std::string& prefix) { return key.starts_with(prefix); });
-}
-
 EvalStatus refuse_fenced(EvalContext& ctx) {
   ctx.reply.error(kFenced);
   return EvalStatus::kRefused;
 }
 }  // namespace
+
+bool is_fenced(const EvalContext& ctx, std::string_view key) {
+  return ctx.database == 0 && ctx.rows.range != nullptr &&
+         std::ranges::any_of(ctx.rows.range->fenced,
+                             [&](const std::string& prefix) { return key.starts_with(prefix); });
+}
 
 Answered enter_database(EvalContext& ctx, uint8_t database) {
   const auto all = DatabaseIds::read(ctx.rows);

@@ -17,6 +17,15 @@ void for_each_naming_option(MovableKeys movable, Argv argv, Fn fn) {
 }
 }  // namespace
 
+std::vector<std::string_view> pattern_heads(const CommandSpec& spec, Argv argv) {
+  std::vector<std::string_view> heads;
+  if (!reads_by_pattern(spec)) return heads;
+  for_each_naming_option(spec.movable_keys, argv, [&](bool stores, Argv name) {
+    if (!stores && name[0].contains('*')) heads.push_back(name[0].substr(0, name[0].find('*')));
+  });
+  return heads;
+}
+
 bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place) {
   bool stay = true;
   for_each_naming_option(spec.movable_keys, argv, [&](bool stores, Argv name) {

@@ -33,6 +33,8 @@ inline KeyPositions key_positions(const SubcommandSpec& sub) {
 Argv find_movable_keys(MovableKeys movable, Argv argv);
 // It may read keys that it does not name. The queues of keys cannot order it among the commands of its connection.
 inline bool reads_by_pattern(const CommandSpec& spec) { return spec.movable_keys.kind == MovableKeys::Kind::kSort; }
+// What the keys begin with that each pattern of a SORT can name. Other commands have none.
+std::vector<std::string_view> pattern_heads(const CommandSpec& spec, Argv argv);
 // Whether a hash tag confines the keys that the patterns of a SORT can name.
 bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place);
 

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/codec.h"
 #include "base/types.h"
 
 namespace cairn::server {
@@ -25,6 +26,7 @@ struct KeyspaceChoices {
   };
   std::map<uint32_t, KeyspaceId> by_number;  // without `default`
   std::vector<Rule> rules;                   // by prefix, so a longer one comes behind the one that it refines
+  bool known = true;                         // false: the node has started, and has not read them yet
 
   KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
     KeyspaceId keyspace = selected.keyspace;
@@ -32,6 +34,14 @@ struct KeyspaceChoices {
       if (rule.from == keyspace && selected.database == 0 && key.starts_with(rule.prefix)) keyspace = rule.to;
     }
     return keyspace;
+  }
+  // The prefixes whose keys belong to `keyspace` after that SELECT, each behind its length.
+  std::string prefixes_of(const Selection& selected, KeyspaceId keyspace) const {
+    std::string prefixes;
+    for (const Rule& rule : rules) {
+      if (rule.to == keyspace && keyspace_of(selected, rule.prefix) == keyspace) put_bytes(prefixes, rule.prefix);
+    }
+    return prefixes;
   }
 };
 

@@ -170,7 +170,7 @@ bool Session::step() {
       refuse_waiting(*spec, kClientClosed);
     } else if (spec != nullptr &&
                (spec->categories & kAclScripting || spec->session == SessionCommand::kContainer ||
-                spec->session == SessionCommand::kSelect) &&
+                spec->session == SessionCommand::kSelect || !hub_.keyspaces.known) &&
                (libraries = libraries_for(*spec, words())) != SharedValues::Currency::kCurrent) {
       postponed_ = libraries == SharedValues::Currency::kAsking;
       if (postponed_) return false;

@@ -220,6 +220,7 @@ class Session : private ReplyObserver {
     return is_default(keyspace) ? sink_.whole() : (keyspace.value & kWholeKeyspace) != 0;
   }
   bool together(KeyPlace a, KeyPlace b) const;
+  bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
   void refuse_apart(const CommandSpec& spec, Argv argv);
   bool concerns_databases(const CommandSpec& spec, Argv argv);
   void execute_swap(const CommandSpec& spec, Argv argv);
@@ -233,8 +234,9 @@ class Session : private ReplyObserver {
   };
 
   // session_scripts.cc
-  Result<const CommandSpec*> resolve_script(const CommandSpec& spec, Argv argv, bool whole, uint8_t options,
-                                            std::string& header, std::vector<std::string_view>& words);
+  Result<const CommandSpec*> resolve_script(const CommandSpec& spec, Argv argv, const Selection& selected,
+                                            KeyspaceId keyspace, uint8_t options, std::string& header,
+                                            std::vector<std::string_view>& words);
   void execute_script(const CommandSpec& spec, Argv argv);
   bool send_script_on(std::string_view reply);
   std::string queued_script(const QueuedCommand& command, KeyPlace place);

@@ -2,6 +2,7 @@
 #include <array>
 
 #include "consensus/protocol.h"
+#include "server/commands/messages/publish.h"
 #include "server/session/own_commands.h"
 #include "server/session/session.h"
 
@@ -51,6 +52,7 @@ std::optional<Consistency> Session::prefixed_level(Argv argv) const {
 }
 
 ReplySlot Session::slot_for(const CommandSpec& spec, uint64_t sequence) {
+  if (&spec == &kPublishCommand) return {client_.id, sequence, Consistency::kDefault};  // a message has no copies
   const bool writes = (spec.flags & kWrite) != 0;
   const Consistency level = with_.value_or(writes ? client_.writes : client_.reads);
   if (writes && level == Consistency::kOne) written_.add_early();

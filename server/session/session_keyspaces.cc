@@ -1,4 +1,5 @@
 // Where the keys of a command are, and the commands that choose keyspaces and databases.
+#include <algorithm>
 #include <array>
 
 #include "server/commands/databases.h"
@@ -40,9 +41,18 @@ std::optional<KeyPlace> Session::place_of_keys(const CommandSpec& spec, Argv arg
     }
   });
   // Where malformed arguments name no key, any range can answer the error.
-  if (!place) return client_.transaction.place().value_or(place_of({}));
-  one = one && (!reads_by_pattern(spec) || patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
+  if (!place) return client_.transaction.open() ? client_.transaction.place().value_or(place_of({})) : place_of({});
+  if (reads_by_pattern(spec)) {
+    one = one && patterns_stay_in_keyspace(spec, argv, place->keyspace) &&
+          (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
+  }
   return one ? place : std::nullopt;
+}
+
+// The range refuses those keys of a pattern that a longer prefix takes away.
+bool Session::patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
+  return std::ranges::all_of(pattern_heads(spec, argv),
+                             [&](std::string_view head) { return place_of(head).keyspace == keyspace; });
 }
 
 void Session::refuse_apart(const CommandSpec& spec, Argv argv) {
@@ -52,6 +62,7 @@ void Session::refuse_apart(const CommandSpec& spec, Argv argv) {
     if (!place) place = place_of(key);
     by_slot = by_slot && place_of(key).keyspace == place->keyspace && !is_ordered(place->keyspace);
   });
+  by_slot = by_slot && (!place || patterns_stay_in_keyspace(spec, argv, place->keyspace));
   answer_error(by_slot ? kSeveralSlots : kKeysApart);
 }
 

@@ -41,9 +41,10 @@ std::string_view check_key_count(Argv argv, bool function) {
 }  // namespace
 
 // `words` point into `argv`, `header` and the hub.
-Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv argv, bool whole, uint8_t options,
-                                                   std::string& header, std::vector<std::string_view>& words) {
-  const bool function = spec.name.starts_with("FCALL");
+Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv argv, const Selection& selected,
+                                                   KeyspaceId keyspace, uint8_t options, std::string& header,
+                                                   std::vector<std::string_view>& words) {
+  const bool function = spec.name.starts_with("FCALL"), whole = is_whole(keyspace);
   const std::string_view bad_count = check_key_count(argv, function);
   // Redis looks for a function, and at the length of a SHA-1, before it looks at the number.
   if (!bad_count.empty() && !function && (!spec.name.starts_with("EVALSHA") || argv[1].size() == 40))
@@ -58,10 +59,12 @@ Result<const CommandSpec*> Session::resolve_script(const CommandSpec& spec, Argv
 
   if (only_reads || no_writes) options |= ScriptCall::kOnlyReads;
   if (whole) options |= ScriptCall::kAnySlot;
+  const bool confined = keyspace != selected.keyspace;
+  if (confined) options |= ScriptCall::kConfined;
   const CommandSpec* carrier = (options & ScriptCall::kOnlyReads) != 0 ? &kScriptReadingCommand
                                : (found.flags & lua::kAllowOom) != 0   ? &kScriptDeletingCommand
                                                                        : &kScriptCommand;
-  header = ScriptCall{options, found.program}.header();
+  header = ScriptCall{options, found.program, confined ? hub_.keyspaces.prefixes_of(selected, keyspace) : ""}.header();
   words.reserve(argv.size() + 1);
   words = {carrier->name, header, found.program.text};
   words.insert(words.end(), argv.begin() + 2, argv.end());
@@ -75,7 +78,8 @@ void Session::execute_script(const CommandSpec& spec, Argv argv) {
   std::string header;
   std::vector<std::string_view> words;
   const Account account{&spec, nullptr, argv, nullptr};
-  const auto carrier = resolve_script(spec, argv, whole, unplaced ? ScriptCall::kUnplaced : 0, header, words);
+  const auto carrier = resolve_script(spec, argv, selection(), place ? place->keyspace : selection().keyspace,
+                                      unplaced ? ScriptCall::kUnplaced : 0, header, words);
   if (!carrier) {
     if (options_.stats != nullptr) options_.stats->of(spec).failed.add();
     return answer_error(carrier.error().message);
@@ -114,7 +118,7 @@ std::string Session::queued_script(const QueuedCommand& command, KeyPlace place)
   std::vector<std::string_view> argv, words;
   (void)read_words(command.words, argv);
   std::string header, out;
-  const auto carrier = resolve_script(*command.spec, argv, is_whole(place.keyspace), 0, header, words);
+  const auto carrier = resolve_script(*command.spec, argv, command.selected, place.keyspace, 0, header, words);
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};
@@ -124,11 +128,17 @@ std::string Session::queued_script(const QueuedCommand& command, KeyPlace place)
 }
 
 // FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
-// refuses a number.
+// refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
+// key.
 SharedValues::Currency Session::libraries_for(const CommandSpec& spec, Argv argv) {
   const bool unknown = spec.session == SessionCommand::kSelect && argv.size() == 2 && sink_.level() >= kOrdersLevel &&
                        !find_selection(sink_, argv[1]);
-  const bool needs = unknown || spec.name.starts_with("FCALL") || spec.name == "FUNCTION";
+  const bool one_key = spec.place == CommandPlace::kRange && spec.first_key == spec.last_key &&
+                       (spec.flags & kMovableKeys) == 0 && !client_.transaction.open();
+  const bool by_rules =
+      spec.place != CommandPlace::kConnection ? !one_key : spec.first_key != 0 || spec.name == "CAIRN.CONSISTENCY";
+  const bool lacks_rules = !hub_.keyspaces.known && by_rules && sink_.level() >= kOrdersLevel;
+  const bool needs = unknown || lacks_rules || spec.name.starts_with("FCALL") || spec.name == "FUNCTION";
   if (!needs || spec.level > sink_.level() || !acceptable(spec, argv)) return SharedValues::Currency::kCurrent;
   return hub_.shared == nullptr ? SharedValues::Currency::kCurrent : hub_.shared->currency();  // null: it loads
 }

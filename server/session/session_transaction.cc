@@ -78,7 +78,7 @@ void Session::queue_command(const CommandSpec& spec, const SubcommandSpec* subco
     if (!join_transaction(spec, argv, place)) return client_.transaction.fail();
     client_.transaction.use_place(place, first_key(spec, argv));
   }
-  client_.transaction.queue(spec, subcommand, argv, of_databases);
+  client_.transaction.queue(spec, subcommand, argv, of_databases, selection());
   answer_status("QUEUED");
 }
 
@@ -123,14 +123,17 @@ void Session::execute_exec() {
     append_words(watched, words);
   }
   KeyPlace place = transaction.place().value_or(place_of({}));
+  const auto is_script = [](const QueuedCommand& command) { return command.spec->place == CommandPlace::kScript; };
+  const auto first_script = std::ranges::find_if(transaction.commands(), is_script);
+  if (!transaction.place() && first_script != transaction.commands().end())
+    place.keyspace = first_script->selected.keyspace;
   place.database = client_.selected.database;
   std::vector<std::string_view> argv{{}, watched};
   uint32_t flags = 0;
   std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
-    const bool script = command.spec->place == CommandPlace::kScript;
-    argv.push_back(script ? scripts.emplace_back(queued_script(command, place)) : command.words);
+    argv.push_back(is_script(command) ? scripts.emplace_back(queued_script(command, place)) : command.words);
     flags |= command.spec->flags;
   }
   if (argv.size() == 2 && watched.empty()) return answer_exec(transaction.commands());

@@ -19,6 +19,7 @@ struct QueuedCommand {
   const SubcommandSpec* subcommand = nullptr;
   std::string words;  // as append_words() writes them
   bool of_databases = false;
+  Selection selected = {};  // when it runs
 
   bool in_range() const { return of_databases || spec->place != CommandPlace::kConnection; }  // the leader runs it
   bool own() const { return !in_range() || spec->session == SessionCommand::kSelect; }  // the connection answers it
@@ -55,8 +56,8 @@ class Transaction {
     place_ = place;
     key_ = is_ordered(place.keyspace) ? key : "";
   }
-  void queue(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, bool of_databases) {
-    commands_.push_back({&spec, subcommand, {}, of_databases});
+  void queue(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, bool of_databases, Selection in) {
+    commands_.push_back({&spec, subcommand, {}, of_databases, in});
     append_words(commands_.back().words, argv);
     bytes_ += commands_.back().words.size() + sizeof(QueuedCommand);
   }

@@ -17,7 +17,7 @@ struct TabletStoreOptions {
   uint64_t block_cache_bytes = 64u << 20;
   uint64_t hot_row_bytes = 4u << 20;  // for single rows that are read often; 0: none are kept
   uint32_t block_bytes = 2u << 10;    // raw size at which a block is closed
-  uint64_t scan_steps_max = 20'000;             // of a page on the loop: some milliseconds
+  uint64_t scan_steps_max = 20'000;   // of a page on the loop: some milliseconds
   uint32_t filter_bits_per_key = 10;
   Compression compression = kDefaultCompression;  // of tablets that are not told otherwise
   StrategyKind strategy = kDefaultStrategy;       // of tablets that are not told otherwise

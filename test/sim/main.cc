@@ -99,7 +99,8 @@ constexpr int kViolationExit = 10;
 constexpr rlimit kSecondsOfLife{120, 120};
 
 // One worker process: its share of the seeds, results as lines on `out`.
-void work(const char* name, const Arguments& a, unsigned worker, double deadline, FILE* out, sim::crossing::Coverage* crossing) {
+void work(const char* name, const Arguments& a, unsigned worker, double deadline, FILE* out,
+          sim::crossing::Coverage* crossing) {
   for (uint64_t seed = a.first + worker; seed <= a.last; seed += a.jobs) {
     if (deadline > 0 && now_s() > deadline) break;
     // A process of its own: an assertion that fails costs this seed only, and the memory of a life goes with it.

@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cmath>
 
+#include "server/commands/databases.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/field_expiries.h"
 #include "server/commands/hash/hash_access.h"
@@ -119,7 +120,12 @@ class Sort {
       field = tail.substr(arrow + 2);
       tail = tail.substr(0, arrow);
     }
-    const auto text = read_value(std::string(pattern.substr(0, star)).append(element).append(tail), field);
+    const std::string name = std::string(pattern.substr(0, star)).append(element).append(tail);
+    if (is_fenced(call_.ctx, name)) {
+      call_.refuse("ERR a pattern of SORT names a key of another keyspace; nothing was changed");
+      return std::nullopt;
+    }
+    const auto text = read_value(name, field);
     // The command does not hold these keys, so they may change between two fetches. Pinned rows do not.
     if (!call_.ok()) call_.expect(WorkBudget::kBackground);
     return text && call_.hold(text->size()) ? std::optional<std::string>(*text) : std::nullopt;

@@ -28,7 +28,14 @@ std::string ScriptCall::header() const {
   put_u8(out, options);
   put_bytes(out, program.sha);
   put_bytes(out, program.function);
-  return out;
+  return out += prefixes;
+}
+
+bool ScriptCall::may_use(std::string_view key) const {
+  for (Decoder in(prefixes); in.ok() && !in.at_end();) {
+    if (key.starts_with(in.bytes())) return in.ok();
+  }
+  return (options & kConfined) == 0;
 }
 
 std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
@@ -38,6 +45,7 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   Decoder in(argv[1]);
   ScriptCall call{in.u8(), {argv[2], in.bytes(), in.bytes()}};
   if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
+  call.prefixes = in.rest();
   call.keys = rest.first(static_cast<size_t>(keys));
   call.arguments = rest.subspan(call.keys.size());
   return call;

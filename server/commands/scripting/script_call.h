@@ -17,13 +17,17 @@ inline constexpr Duration kScriptTimeMax = 60 * kSecond;
 struct ScriptCall {
   enum Option : uint8_t {
     kOnlyReads = 1,
-    kAnySlot = 2,   // the range has all keys
-    kUnplaced = 4,  // it names no key: the first one that it uses decides the slot
-    kFailed = 8,    // the text is an error to answer; for a place in a transaction
+    kAnySlot = 2,    // the range has all keys
+    kUnplaced = 4,   // it names no key: the first one that it uses decides the slot
+    kFailed = 8,     // the text is an error to answer; for a place in a transaction
+    kConfined = 16,  // its client has selected another keyspace: it may use only keys with one of `prefixes`
   };
   uint8_t options = 0;
   lua::Program program;
+  std::string_view prefixes = {};  // each behind its length
   Argv keys = {}, arguments = {};
+
+  bool may_use(std::string_view key) const;
 
   // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
   std::string header() const;

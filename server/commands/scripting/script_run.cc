@@ -60,7 +60,7 @@ class ScriptRun final : private lua::Host {
 
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
-      return evaluate_keyless(ctx, spec, argv, has(ScriptCall::kAnySlot));
+      return evaluate_keyless(ctx, spec, argv, has(ScriptCall::kAnySlot) && !in_foreign_keyspace());
     const Answered answered = admit(ctx, spec, argv);
     return answered ? *answered : spec.evaluate(ctx, argv);
   }
@@ -81,6 +81,9 @@ class ScriptRun final : private lua::Host {
   uint64_t random() override { return ctx_.rows.random(); }
 
   bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
+
+  // Its transaction runs in a keyspace that has no keys of the selected one.
+  bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
 
   // Arity and flags of the command or of its subcommand.
   static std::optional<std::pair<int, uint32_t>> find_in_table(const CommandSpec* spec, Argv argv) {
@@ -111,14 +114,17 @@ class ScriptRun final : private lua::Host {
   bool use_keys(const CommandSpec& spec, Argv argv, uint16_t& slot) {
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
     const SubcommandSpec* sub = spec.name == "MEMORY" ? find_subcommand(spec.name, argv[1]) : nullptr;
-    bool first = true, free = true, elsewhere = false;
+    bool first = true, free = true, elsewhere = false, foreign = false;
     const bool ordered = is_ordered(ctx_.keyspace);
     for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
+      foreign = foreign || !call_.may_use(key) || is_fenced(ctx_, key);
       elsewhere = elsewhere || (ordered ? call_.keys.empty() || key != call_.keys[0] : own != ctx_.slot);
       if (has(ScriptCall::kAnySlot) || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
+    for (const std::string_view head : pattern_heads(spec, argv)) foreign = foreign || !call_.may_use(head);
+    if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
     elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in(spec, argv, {ctx_.keyspace, ctx_.slot}));
     if (has(ScriptCall::kAnySlot) || !elsewhere) {
       placed_ = placed_ || !first;

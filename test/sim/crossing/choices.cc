@@ -116,7 +116,11 @@ Coverage::Tally Coverage::tally(Dimension one, Dimension other, FILE* each_pair,
       if (missing) example = fmt::format(", such as {} with {}", first.values[a].name, second.values[b].name);
       if (each_pair == nullptr) continue;
       fmt::print(each_pair, "pair {} {}, {} {}: {}{}\n", first.name, first.values[a].name, second.name,
-                 second.values[b].name, missing ? "missing" : ran ? "ran" : "refused: ", ran ? "" : refusal);
+                 second.values[b].name,
+                 missing ? "missing"
+                 : ran   ? "ran"
+                         : "refused: ",
+                 ran ? "" : refusal);
     }
   }
   return sum;

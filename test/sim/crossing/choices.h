@@ -78,7 +78,9 @@ class Choices {
   void set(Dimension dimension, std::string_view name) { chosen_.at(dimension) = space_->index(dimension, name); }
   size_t index(Dimension dimension) const { return chosen_.at(dimension); }
   std::string_view name(Dimension dimension) const { return space_->axis(dimension).values[index(dimension)].name; }
-  bool is(Dimension dimension, std::string_view name) const { return index(dimension) == space_->index(dimension, name); }
+  bool is(Dimension dimension, std::string_view name) const {
+    return index(dimension) == space_->index(dimension, name);
+  }
   std::string text() const;
 
  private:

@@ -35,7 +35,7 @@ class Cluster {
   void observe(Observer& observer) { observers_.push_back(&observer); }
   void forget(Observer& observer) { std::erase(observers_, &observer); }
 
-  bool run_until(const Condition& done, Duration limit);  // asks after every event
+  bool run_until(const Condition& done, Duration limit);   // asks after every event
   bool poll_until(const Condition& done, Duration limit);  // asks every half millisecond
   void run_for(Duration time);
   void start(SimMachine& machine);
@@ -48,9 +48,9 @@ class Cluster {
   void audit_rows();
 
   SimMachine& any_running(Random& random);
-  SimMachine* machine_of(NodeId node);      // null: it does not run
-  SimMachine* leader_of(RangeId range);     // null: none, as in a convergent range
-  const server::Directory& directory();     // of the leader of group 0, or else of some node
+  SimMachine* machine_of(NodeId node);                           // null: it does not run
+  SimMachine* leader_of(RangeId range);                          // null: none, as in a convergent range
+  const server::Directory& directory();                          // of the leader of group 0, or else of some node
   server::Replica* replica(SimMachine& machine, RangeId range);  // null: it has none
   // The reply to a request of an operator. It stays empty until that has come.
   std::shared_ptr<std::string> ask(const server::Request& request);

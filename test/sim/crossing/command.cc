@@ -64,8 +64,8 @@ bool alike(const Reply& a, const Reply& b, Likeness likeness) {
     };
     return sorted(a) == sorted(b);
   }
-  const bool near =
-      likeness == Likeness::kButForTimes && std::min(a.number, b.number) >= 0 && std::abs(a.number - b.number) <= kTimesDiffer;
+  const bool near = likeness == Likeness::kButForTimes && std::min(a.number, b.number) >= 0 &&
+                    std::abs(a.number - b.number) <= kTimesDiffer;
   return (a.number == b.number || near) && a.text == b.text &&
          std::ranges::equal(a.items, b.items, [&](const Reply& x, const Reply& y) { return alike(x, y, likeness); });
 }
@@ -109,15 +109,16 @@ std::string to_text(const Reply& reply) {
 
 Command::Command(Words words) : words_(std::move(words)), spec_(server::find_command(words_.front())) {
   CAIRN_ASSERT(spec_ != nullptr);
-  if (server::has_subcommands(*spec_) && words_.size() > 1) subcommand_ = server::find_subcommand(spec_->name, words_[1]);
+  if (server::has_subcommands(*spec_) && words_.size() > 1)
+    subcommand_ = server::find_subcommand(spec_->name, words_[1]);
 }
 
 Words Command::keys() const {
   Words keys;
   if (spec_->place == server::CommandPlace::kHome) return keys;
   const std::vector<std::string_view> argv(words_.begin(), words_.end());
-  server::for_each_key(subcommand_ != nullptr ? server::key_positions(*subcommand_) : server::key_positions(*spec_), argv,
-                       [&](std::string_view key) { keys.emplace_back(key); });
+  server::for_each_key(subcommand_ != nullptr ? server::key_positions(*subcommand_) : server::key_positions(*spec_),
+                       argv, [&](std::string_view key) { keys.emplace_back(key); });
   return keys;
 }
 

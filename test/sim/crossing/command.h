@@ -42,8 +42,8 @@ class Command {
   const server::CommandSpec& spec() const { return *spec_; }
   Words keys() const;
   bool writes() const;
-  bool of_node() const;           // the node of the connection answers it by itself
-  bool on_all_keys() const;       // SCAN, FLUSHDB, SWAPDB and their kin
+  bool of_node() const;      // the node of the connection answers it by itself
+  bool on_all_keys() const;  // SCAN, FLUSHDB, SWAPDB and their kin
   bool has_random_effect() const;
 
   // Whether `got` says what `plain` says, as far as the command leaves nothing to chance.

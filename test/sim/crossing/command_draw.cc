@@ -16,10 +16,9 @@ const std::string kScript =
     "local replies, at = {}, 2 for i = 1, tonumber(ARGV[1]) do end "
     "while at <= #ARGV do local n = tonumber(ARGV[at]) "
     "replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + n)) at = at + n + 1 end return replies";
-const std::string kLibrary =
-    "#!lua name=crossing\nlocal function run(KEYS, ARGV) " + kScript +
-    " end redis.register_function('run', run) "
-    "redis.register_function{function_name = 'look', callback = run, flags = {'no-writes'}}";
+const std::string kLibrary = "#!lua name=crossing\nlocal function run(KEYS, ARGV) " + kScript +
+                             " end redis.register_function('run', run) "
+                             "redis.register_function{function_name = 'look', callback = run, flags = {'no-writes'}}";
 const std::string kScriptSha = [] {
   server::ScriptCache cache;
   return std::string((*cache.load(kScript))->sha);
@@ -112,7 +111,8 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
 struct FixedArguments {
   std::string_view container, name, first, second;
 };
-constexpr auto kFixed = std::to_array<FixedArguments>({{"CLIENT", "KILL", "ID", "999999"}, {"CLIENT", "REPLY", "ON", ""}});
+constexpr auto kFixed =
+    std::to_array<FixedArguments>({{"CLIENT", "KILL", "ID", "999999"}, {"CLIENT", "REPLY", "ON", ""}});
 
 // How a key of each family gets its elements, and loses one.
 struct Family {
@@ -193,7 +193,8 @@ void CommandDraw::add_once(const ArgumentDoc& argument, bool with_token, Words& 
   if (argument.type == "oneof") {
     // The clock would choose the id of "*".
     const ArgumentDoc* inner = nullptr;
-    while (inner == nullptr || inner->token == "*") inner = &argument.arguments[random_.below(argument.arguments.size())];
+    while (inner == nullptr || inner->token == "*")
+      inner = &argument.arguments[random_.below(argument.arguments.size())];
     add(*inner, words);
   } else if (argument.type == "block") {
     for (const ArgumentDoc& inner : argument.arguments) add(inner, words);
@@ -229,7 +230,8 @@ Command CommandDraw::draw(const CommandSpec& spec, const std::string& only_key) 
   }
   std::string_view grammar = spec.arguments;
   if (server::has_subcommands(spec)) {
-    const auto all = std::ranges::equal_range(server::subcommand_table(), spec.name, {}, &server::SubcommandSpec::container);
+    const auto all =
+        std::ranges::equal_range(server::subcommand_table(), spec.name, {}, &server::SubcommandSpec::container);
     const server::SubcommandSpec& subcommand = all[static_cast<ptrdiff_t>(random_.below(all.size()))];
     words.emplace_back(subcommand.name);
     grammar = subcommand.arguments;
@@ -242,7 +244,9 @@ Command CommandDraw::draw(const CommandSpec& spec, const std::string& only_key) 
   }
   const bool of_node = Command(words).of_node();
   const bool one_key = spec.first_key == spec.last_key && (spec.flags & server::kMovableKeys) == 0;
-  repetitions_ = of_node || waits_ ? 1 : one_key && random_.chance(0.08) ? random_.between(20, 150) : random_.between(1, 3);
+  repetitions_ = of_node || waits_                 ? 1
+                 : one_key && random_.chance(0.08) ? random_.between(20, 150)
+                                                   : random_.between(1, 3);
   const auto [parsed, is_new] = grammars_.try_emplace(grammar);
   if (is_new) parsed->second = server::parse_arguments(grammar);
   for (const ArgumentDoc& argument : parsed->second) add(argument, words);
@@ -261,7 +265,8 @@ Command CommandDraw::with_stranger(const Commands& beside) {
   const std::string stranger(kStranger);
   std::string own = key("string1");
   for (const Command& command : beside) {
-    if (const Words keys = command.keys(); !keys.empty() && keys.front().starts_with(setting_.key_prefix)) own = keys.front();
+    if (const Words keys = command.keys(); !keys.empty() && keys.front().starts_with(setting_.key_prefix))
+      own = keys.front();
   }
   const std::string pattern = stranger.substr(0, stranger.size() - 1) + "*";  // kMembers has the last letter
   const std::array<Words, 7> all{{{"SET", stranger, expand(pick("1|$long"))},
@@ -290,7 +295,9 @@ Commands CommandDraw::fill(std::string_view group, const std::string& key, bool 
   Words add{std::string(family->add), key}, remove{std::string(family->remove), key};
   for (uint64_t i = 0; i < count; ++i) {
     const bool hole = holes && i > 1 && i + 1 < count;
-    const std::string name = hole && family->remove == "LREM" ? "hole" : i < first.size() ? first.at(i) : fmt::format("m{}", i);
+    const std::string name = hole && family->remove == "LREM" ? "hole"
+                             : i < first.size()               ? first.at(i)
+                                                              : fmt::format("m{}", i);
     if (stream) commands.emplace_back(Words{"XADD", key, std::to_string(i + 1), "field", name});
     add_element(*family, i, name, add);
     if (hole) remove.push_back(stream ? std::to_string(i + 1) : name);

@@ -16,16 +16,14 @@ Connection::Connection(Cluster& cluster, SimMachine& machine) : cluster_(cluster
 Connection::Connection(Cluster& cluster, SimMachine& machine, const std::vector<Words>& early)
     : Connection(cluster, machine) {
   server::LoadingSink sink(machine_.clock(), {}, {}, [] { return std::pair<uint64_t, uint64_t>(0, 1); });
-  server::LoadingSession loading(1, sink, {});
+  // The daemon gives it the id of the session that follows. A new node begins with 1.
+  server::SessionOptions options;
+  options.peer_address = "early:1";
+  server::LoadingSession loading(1, sink, options);
   for (const Words& command : early) loading.on_input(command_bytes(unanswered_.emplace_back(command)));
-  const server::LoadingSession::Rest rest = loading.take();
   cluster_.start(machine_);
   open();
-  session_->on_input(rest.settings);
-  (void)session_->output().take();
-  session_->on_output_sent();
-  take(rest.output);
-  session_->on_input(rest.input);
+  server::LoadingSession::go_on(loading.take(), *session_);
   output_ready(machine_, session_->id());
 }
 

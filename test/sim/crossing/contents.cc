@@ -19,7 +19,8 @@ std::string first_difference(Connection& subject, Connection& plain, const std::
   const std::vector<Reply> got = subject.ask_all(reads), expected = plain.ask_all(reads);
   for (size_t i = 0; i < reads.size(); ++i) {
     if (!Command(reads[i]).agree(got[i], expected[i]))
-      return fmt::format("afterwards {} answers {}; on the plain path: {}", to_text(reads[i]), to_text(got[i]), to_text(expected[i]));
+      return fmt::format("afterwards {} answers {}; on the plain path: {}", to_text(reads[i]), to_text(got[i]),
+                         to_text(expected[i]));
   }
   return {};
 }
@@ -47,8 +48,8 @@ std::string difference_in(Stage& stage, uint32_t number, uint32_t plain_number, 
   got.erase(std::string(kStranger));
   expected.erase(std::string(kStranger));
   if (got != expected) {
-    return fmt::format("afterwards {} has the keys {}; on the plain path: {}", number, to_text({got.begin(), got.end()}),
-                       to_text({expected.begin(), expected.end()}));
+    return fmt::format("afterwards {} has the keys {}; on the plain path: {}", number,
+                       to_text({got.begin(), got.end()}), to_text({expected.begin(), expected.end()}));
   }
   // Keys that have expired go by themselves. A convergent range counts them until they are purged.
   const auto counted = [&] { return std::cmp_equal(subject->require({"DBSIZE"}).number, listed); };
@@ -65,7 +66,8 @@ std::string difference_of_contents(Stage& stage, uint32_t selected, const std::s
   if (difference.empty() && stage.has_databases())
     difference = difference_in(stage, Stage::kSpareDatabase, Stage::kSpareDatabase, keys);
   if (difference.empty() && (keys == nullptr || keys->contains(std::string(kStranger))))
-    difference = difference_of_keys(*stage.connect(selected), *stage.connect_plain(stage.plain_number()), {std::string(kStranger)});
+    difference = difference_of_keys(*stage.connect(selected), *stage.connect_plain(stage.plain_number()),
+                                    {std::string(kStranger)});
   return difference;
 }
 

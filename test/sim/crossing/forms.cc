@@ -71,7 +71,8 @@ const Form& form_named(std::string_view name) { return *std::ranges::find(kForms
 Outcome perform(Connection& connection, const Form& form, const Commands& commands, const Manner& manner) {
   Outcome outcome{{}, connection.ask_all(form.wrap(commands, manner))};
   if (form.unit != Form::Unit::kAtomic) return {outcome.sent, outcome.sent};
-  if (form.selects && !outcome.sent.back().items.empty()) outcome.sent.push_back(Reply(outcome.sent.back().items.back()));
+  if (form.selects && !outcome.sent.back().items.empty())
+    outcome.sent.push_back(Reply(outcome.sent.back().items.back()));
   const Reply& last = outcome.sent.back();
   if (last.type == '*' && last.items.size() != commands.size())
     throw Violation(std::to_string(commands.size()) + " commands are answered with " + to_text(last));

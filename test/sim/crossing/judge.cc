@@ -41,12 +41,12 @@ bool Judge::is_failure(const Commands& unit, const Reply& reply) {
 
 void Judge::compare(const Command& command, const Reply& got, const Reply& plain, bool wrote) const {
   const Words keys = command.keys();
-  const bool in_range = std::ranges::any_of(keys, [&](const std::string& key) {
-    return key != kStranger && stage_.range_of(key) == stage_.range_of(key_);
-  });
+  const bool in_range = std::ranges::any_of(
+      keys, [&](const std::string& key) { return key != kStranger && stage_.range_of(key) == stage_.range_of(key_); });
   if (wrote && in_range && command.writes() && !std::ranges::count(keys, kStranger) && !got.error()) {
     if (allowance_.no_ok)
-      throw Violation(fmt::format("{} gets {} while a replica is down that it needs", to_text(command.words()), to_text(got)));
+      throw Violation(
+          fmt::format("{} gets {} while a replica is down that it needs", to_text(command.words()), to_text(got)));
     if (copies_ < allowance_.copies)
       throw Violation(fmt::format("{} is answered with {} copies", to_text(command.words()), copies_));
   }
@@ -54,7 +54,8 @@ void Judge::compare(const Command& command, const Reply& got, const Reply& plain
   if (allowance_.anything || (allowance_.stale_reads && !command.writes()) || (allowance_.doubt && message) ||
       (allowance_.other_keys && command.on_all_keys() && !command.writes()) || command.agree(got, plain))
     return;
-  throw Violation(fmt::format("{} answers {}; on the plain path: {}", to_text(command.words()), to_text(got), to_text(plain)));
+  throw Violation(
+      fmt::format("{} answers {}; on the plain path: {}", to_text(command.words()), to_text(got), to_text(plain)));
 }
 
 // The leader counts as one.
@@ -139,7 +140,8 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
   if (ran.empty()) return true;
   const Outcome plain = repeat(*line.plain, form, ran, manner, wrote);
   if (plain.each.empty())
-    throw Violation(fmt::format("{} gets {}; on the plain path: {}", text_of(ran), to_text(last), to_text(plain.sent.back())));
+    throw Violation(
+        fmt::format("{} gets {}; on the plain path: {}", text_of(ran), to_text(last), to_text(plain.sent.back())));
   for (size_t i = 0; i < ran.size(); ++i) compare(ran[i], replies[i], plain.each[i], wrote);
   return true;
 }
@@ -151,7 +153,8 @@ void Judge::compare_contents(uint32_t selected, bool all_keys) {
   if (!difference.empty() && doubt_) {
     bool wrote = false;
     repeat(*stage_.connect_plain(stage_.plain_number()), *doubt_->form, doubt_->unit, doubt_->manner, wrote);
-    difference = difference_of_contents(stage_, selected, keys);
+    const std::string otherwise = difference_of_contents(stage_, selected, keys);
+    difference = otherwise.empty() ? "" : difference + "; or, if the command in doubt has run, " + otherwise;
   }
   if (!difference.empty()) throw Violation(difference);
   // Not all that a command changes can be read.

@@ -60,7 +60,7 @@ class Judge {
   const std::string key_;
   Allowance allowance_;
   std::set<std::string> used_;
-  size_t copies_ = 0;           // of the unit that was answered last
+  size_t copies_ = 0;  // of the unit that was answered last
   bool failed_ = false;
   bool sure_ = true;            // the plain cluster has run exactly what the subject has, but for `doubt_`
   std::optional<Doubt> doubt_;  // it has run wholly, or not at all

@@ -54,7 +54,8 @@ std::string Listeners::difference(const Meanwhile& meanwhile) const {
       std::ranges::sort(messages);
     }
     if (meanwhile.has(Meanwhile::kKills) ? !std::ranges::includes(messages, came) : messages != came)
-      return fmt::format("a subscriber gets as {}: {}; on the plain path: {}", channel, to_text(came), to_text(messages));
+      return fmt::format("a subscriber gets as {}: {}; on the plain path: {}", channel, to_text(came),
+                         to_text(messages));
   }
   return {};
 }

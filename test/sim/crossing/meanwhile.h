@@ -14,8 +14,8 @@ namespace cairn::sim::crossing {
 // What an event knows of its trial.
 struct Scene {
   Stage& stage;
-  std::string key;             // the commands use it most
-  SimMachine* door = nullptr;  // they go there
+  std::string key;               // the commands use it most
+  SimMachine* door = nullptr;    // they go there
   bool may_lose_writes = false;  // the trial demands less than a majority
   bool flushes = false;          // the commands may delete or move any key
 };
@@ -28,10 +28,10 @@ struct Happening {
 
 struct Meanwhile {
   enum Trait : uint8_t {
-    kKills = 1,       // outcomes may be unknown, and messages may be lost
-    kReshapes = 2,    // leaders and replicas change
-    kAddsKeys = 4,    // to the keyspace of the commands, until it is finished; their names have kEventKey
-    kLacksCopy = 8,   // a replica of Scene::key is down all the time
+    kKills = 1,      // outcomes may be unknown, and messages may be lost
+    kReshapes = 2,   // leaders and replicas change
+    kAddsKeys = 4,   // to the keyspace of the commands, until it is finished; their names have kEventKey
+    kLacksCopy = 8,  // a replica of Scene::key is down all the time
   };
   std::string_view name;
   // It may wait. None: the event cannot take place now.

@@ -30,7 +30,9 @@ SimMachine* machine_where(const Scene& scene, const std::function<bool(SimMachin
 
 NodeId node_where(const Scene& scene, RangeId range, bool has_copy, const SimMachine* other_than = nullptr) {
   Cluster& cluster = scene.stage.subject();
-  const auto fits = [&](SimMachine& m) { return (cluster.replica(m, range) != nullptr) == has_copy && &m != other_than; };
+  const auto fits = [&](SimMachine& m) {
+    return (cluster.replica(m, range) != nullptr) == has_copy && &m != other_than;
+  };
   return machine_where(scene, fits)->node()->identity().node;
 }
 
@@ -38,13 +40,12 @@ std::optional<Happening> order(const Scene& scene, const server::Request& reques
   Cluster& cluster = scene.stage.subject();
   if (!cluster.would_grant(request)) return std::nullopt;
   const auto reply = std::make_shared<std::shared_ptr<std::string>>();
-  return Happening{
-      [&cluster, request, reply] { *reply = cluster.ask(request); },
-      [&cluster, request, reply] {
-        if ((*reply)->empty() || !cluster.directory().ordered().empty()) return false;
-        return request.kind != OperatorWish::kTransfer || (*reply)->starts_with('-') ||
-               cluster.leader_of(request.range) == cluster.machine_of(request.node);
-      }};
+  return Happening{[&cluster, request, reply] { *reply = cluster.ask(request); },
+                   [&cluster, request, reply] {
+                     if ((*reply)->empty() || !cluster.directory().ordered().empty()) return false;
+                     return request.kind != OperatorWish::kTransfer || (*reply)->starts_with('-') ||
+                            cluster.leader_of(request.range) == cluster.machine_of(request.node);
+                   }};
 }
 
 std::optional<server::Request> split_of(const Scene& scene, const sharding::RangeDescriptor& row) {
@@ -137,7 +138,7 @@ std::optional<Happening> restart_nodes(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
   Random& random = scene.stage.random();
   SimMachine* leader = cluster.leader_of(row_of(scene).id);
-  std::vector<SimMachine*> victims{scene.may_lose_writes                    ? dispensable_machine(scene)
+  std::vector<SimMachine*> victims{scene.may_lose_writes                     ? dispensable_machine(scene)
                                    : leader != nullptr && random.chance(0.7) ? leader
                                                                              : &cluster.any_running(random)};
   if (victims.front() == nullptr) return std::nullopt;

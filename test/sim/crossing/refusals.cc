@@ -31,14 +31,15 @@ bool has_keys_apart(const Attempt& attempt) {
   for (const Command& command : attempt.unit) {
     for (std::string& key : command.keys()) keys.insert(std::move(key));
   }
-  return keys.size() > 1 || any_command(attempt, [](const Command& command) { return server::reads_by_pattern(command.spec()); });
+  return keys.size() > 1 ||
+         any_command(attempt, [](const Command& command) { return server::reads_by_pattern(command.spec()); });
 }
 
 // The table of docs/convergent.md.
 bool is_no_merge(const Attempt& attempt) {
-  static const std::set<std::string_view> merges{"SETEX", "PSETEX",  "INCR",    "INCRBY",   "DECR",    "DECRBY", "HSET",
-                                                 "HMSET", "HDEL",    "HINCRBY", "SADD",     "SREM",    "DEL",    "UNLINK",
-                                                 "FLUSHDB", "FLUSHALL", "PERSIST", "MGET", "EXISTS", "TOUCH"};
+  static const std::set<std::string_view> merges{
+      "SETEX", "PSETEX", "INCR", "INCRBY", "DECR",    "DECRBY",   "HSET",    "HMSET", "HDEL",   "HINCRBY",
+      "SADD",  "SREM",   "DEL",  "UNLINK", "FLUSHDB", "FLUSHALL", "PERSIST", "MGET",  "EXISTS", "TOUCH"};
   if (!attempt.stage.convergent()) return false;
   return attempt.atomic || any_command(attempt, [](const Command& command) {
            const server::CommandSpec& spec = command.spec();
@@ -66,6 +67,7 @@ bool concerns_other_keyspace(const Attempt& attempt) {
 bool has_whole_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::on_all_keys); }
 bool has_node_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::of_node); }
 bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
+bool has_stranger_rule(const Attempt& attempt) { return attempt.stage.stranger_has_rule(); }
 bool asked_for_map(const Attempt& attempt) {
   return attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY");
 }
@@ -79,7 +81,9 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"CROSSSLOT ", &has_keys_apart},
     {"keys that do not hash to the same slot", &has_keys_apart},
     {"in an ordered keyspace a script has one key", &has_keys_apart},
-    {"a rule gives", &has_keys_apart},
+    {"a key of another keyspace", &has_keys_apart},
+    {"database 0 cannot be swapped", &has_stranger_rule},
+    {"SWAPDB is not allowed in cluster mode", &lacks_databases},
     {"cannot be expressed as a merge", &is_no_merge},
     {"ERR the consistenc", &concerns_other_keyspace},
     {"concerns all ranges", &has_whole_command},

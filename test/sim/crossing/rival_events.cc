@@ -22,7 +22,8 @@ std::vector<Reply> receive_all(Connection& rival, const std::vector<Words>& sent
   std::vector<Reply> replies;
   for (const Words& command : sent) {
     replies.push_back(rival.receive());
-    if (replies.back().error()) throw Violation(to_text(command) + " of another client gets " + to_text(replies.back()));
+    if (replies.back().error())
+      throw Violation(to_text(command) + " of another client gets " + to_text(replies.back()));
   }
   return replies;
 }

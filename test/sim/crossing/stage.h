@@ -27,7 +27,7 @@ class Stage {
 
   // Where the keys of the commands are.
   KeyspaceId keyspace() const { return keyspace_; }
-  uint32_t number() const { return number_; }        // for SELECT
+  uint32_t number() const { return number_; }  // for SELECT
   uint32_t plain_number() const { return has_databases() ? number_ : 0; }
   bool by_rule() const { return life_.is(kPlace, "prefix rule"); }
   bool whole() const { return life_.is(kSharding, "whole"); }

@@ -72,8 +72,9 @@ Allowance Trial::allowance() const {
   return {
       .doubt = kills || loads,
       .downtime = meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites),
-      .stale_reads = level("ONE") && !stage_.convergent() && (!choices_.is(kMeanwhile, "nothing") || loads || stranger ||
-                                                              stage_.ordered() || form_.unit == Form::Unit::kPipeline),
+      .stale_reads = level("ONE") && !stage_.convergent() &&
+                     (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
+                      form_.unit == Form::Unit::kPipeline),
       .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
                     choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
       .lost_watch = !choices_.is(kMeanwhile, "nothing") || loads,
@@ -178,7 +179,8 @@ bool Trial::enter(Line& line, uint32_t selected, bool loading) {
     }
     commands = std::move(again);
   } else {
-    line.subject = std::make_unique<Connection>(cluster, door_->running() ? *door_ : cluster.any_running(stage_.random()));
+    line.subject =
+        std::make_unique<Connection>(cluster, door_->running() ? *door_ : cluster.any_running(stage_.random()));
   }
   commands.push_back({"ECHO", "entered"});
   const std::vector<Reply> replies = line.subject->ask_all(commands);
@@ -229,7 +231,8 @@ bool Trial::run_round(Line& line, Commands commands, bool first) {
     next += std::ssize(unit);
     for (const Command& command : unit) note(command.spec());
     const Manner manner = manner_for(unit);
-    if (choices_.is(kLevel, "ONE") && choices_.is(kMeanwhile, "nothing")) stage_.subject().catch_up(stage_.range_of(key_));
+    if (choices_.is(kLevel, "ONE") && choices_.is(kMeanwhile, "nothing"))
+      stage_.subject().catch_up(stage_.range_of(key_));
     const bool runs = !form_.watches || watch(line, unit, manner);
     if (judge_.saw_failure() || (runs && !judge_.run(line, form_, unit, manner))) return false;
   }
@@ -254,7 +257,7 @@ void Trial::run_rounds(Commands first, const Happening& happening, BlockedClient
     const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == kRoundsMax || (round > 0 && over());
     if (last) cluster.run_for(2 * kMillisecond);
     if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
-    for (const Reply& push : last && round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
+    for (const Reply& push : last&& round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
       if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks)
         throw Violation("in spite of NOLOOP a writer gets " + to_text(push));
     }

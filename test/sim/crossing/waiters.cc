@@ -11,7 +11,8 @@ void BlockedClients::add(const server::CommandSpec& spec, const std::string& key
   stage_.subject().run_for(10 * kMillisecond);
   if (line.subject->has_reply()) {  // its arguments are wrong, or it is refused
     const Reply got = line.subject->receive();
-    if (!judge_.is_refused({command}, got, false)) judge_.compare(command, got, line.plain->ask(command.words()), false);
+    if (!judge_.is_refused({command}, got, false))
+      judge_.compare(command, got, line.plain->ask(command.words()), false);
     return;
   }
   line.plain->send({command.words()});
