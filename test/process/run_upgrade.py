@@ -52,7 +52,8 @@ class ConvergentRows:
     @staticmethod
     def run(node, number, commands):
         with node.client_connection() as client:
-            expect(client("SELECT", number) == "OK", "SELECT")
+            reply = client("SELECT", number)
+            expect(reply == b"OK", "SELECT %d: %r" % (number, reply))
             return [client(*command) for command in commands]
 
     def write(self):
@@ -64,7 +65,7 @@ class ConvergentRows:
                 replies = None if node.client in self.down else self.run(node, self.numbers[turn % 2], commands)
             except (OSError, Failure):
                 continue
-            if replies and replies[:3] == ["OK", 1, 1] and isinstance(replies[3], int):
+            if replies and replies[:3] == [b"OK", 1, 1] and isinstance(replies[3], int):
                 self.answered.append(turn)
 
     def check_old(self, node):
