@@ -84,7 +84,7 @@ void Messaging::send_change(NodeId client_node, Notice notice) {
   if (tracked.empty()) return;
   const uint64_t writer = notice.sender;
   for (const auto& [node, listeners] : tracked.begin()->second) {
-    notice.sender = node == client_node ? writer : 0;
+    notice.sender = node == client_node || node.value == writer >> kSessionBits ? writer : 0;
     node == self() ? deliver(notice) : tell(node, notice);
   }
 }

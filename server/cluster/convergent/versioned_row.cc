@@ -63,7 +63,6 @@ uint64_t purgeable_from_ms(std::string_view row) {
 std::string emptied_row(std::string_view row) {
   auto state = decode_row(row);
   if (!state || state->parts.empty()) return std::string(row);
-  consensus::Expiries(*state).settle(*state, dead_since_ms(row), true);
   state->parts.clear();
   return encode_row(*state);
 }

@@ -30,7 +30,7 @@ struct HeardClocks {
 };
 
 TEST_CASE("a node does not follow a clock that steps alone, and says so") {
-  const int64_t step = GENERATE(kHourMs, -kHourMs);
+  const int64_t step = GENERATE(1, -1) * kHourMs;
   HeardClocks c;
   REQUIRE(c.run(3, {0, 0, 0}, 2) == 0);
   CHECK(c.run(3, {step, 0, 0}, 0) == 0);
@@ -44,7 +44,7 @@ TEST_CASE("a node does not follow a clock that steps alone, and says so") {
 }
 
 TEST_CASE("a single node follows its clock, and so do nodes whose clocks step together") {
-  const int64_t step = GENERATE(kHourMs, -kHourMs);
+  const int64_t step = GENERATE(1, -1) * kHourMs;
   const size_t members = GENERATE(1U, 2U, 5U);
   HeardClocks c;
   REQUIRE(c.run(members, std::vector<int64_t>(members, 0), 2) == 0);

@@ -95,16 +95,19 @@ TEST_CASE("commands on several keys go on when the replica of their origin moves
   UnwellNode& from = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) { return c.is_member(node); });
   UnwellNode& to = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) { return !c.is_member(node); });
   REQUIRE(c.ask(from, {"SET", "{a}1", "v"}) == "+OK\r\n");
-  // The reads find no quorum until the move is over: time passes, and their node learns of it.
-  const RangeId range = c.row().id;
-  c.h.only_heartbeats_to = from.name + ":7379";
+  // The commands wait for a replica that their origin does not reach, until the origin has none itself.
+  const UnwellNode& hidden = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) {
+    return c.is_member(node) && &node != &from && &node != c.leader_of(RangeId{0});
+  });
+  c.h.cut = {{from.name + ":7379", hidden.name + ":7379"}, {hidden.name + ":7379", from.name + ":7379"}};
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.ask(from, {"CAIRN.CONSISTENCY", "ALL", "ALL"}) == "+OK\r\n");
   from.running->session->on_input(request({"MGET", "{a}1", "{a}2"}) + request({"DEL", "{a}1", "{a}2"}));
-  server::Node& other = &from == c.nodes.data() ? *c.nodes[1] : *c.nodes[0];
-  other.admin().request(
-      {.kind = Request::Kind::kMove, .range = range, .node = to->identity().node, .from = from->identity().node}, false,
-      [](const std::string&) {});
-  c.h.run_for(100 * kMillisecond);
-  c.h.only_heartbeats_to.clear();
+  to->admin().request(
+      {.kind = Request::Kind::kMove, .range = c.row().id, .node = to->identity().node, .from = from->identity().node},
+      false, [](const std::string&) {});
+  c.wait([&] { return !c.is_member(from); }, "the move");
+  c.h.cut.clear();
   std::string replies;
   c.wait([&] { return (replies += from.running->take()).contains(':'); }, "the replies");
   CHECK(replies == "*2\r\n" + bulk("v") + "$-1\r\n:1\r\n");
