@@ -140,6 +140,7 @@ bool SimMachine::start() {
   env.data = life.data.get();
   env.log = [this](server::LogLevel, std::string_view text) {
     world_.trace(address_, hash64(text));
+    if (on_log) on_log(text);
     if (world_.verbose)
       std::printf("%10.6f %s: %.*s\n", static_cast<double>(world_.now()) * 1e-9, address_.c_str(),
                   static_cast<int>(text.size()), text.data());

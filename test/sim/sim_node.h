@@ -89,6 +89,7 @@ class SimMachine {
   bool died() const { return died_; }
   std::function<void(SimMachine&)> after_turn;  // invariants
   std::function<void(uint64_t session)> session_output;
+  std::function<void(std::string_view line)> on_log;
   std::function<void(SimMachine&)> before_end;  // the process is about to go: connections break
 
  private:

@@ -28,6 +28,9 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
       invariants_.machine_gone(m);
       for (Observer* observer : observers_) observer->machine_gone(m);
     };
+    machine.on_log = [this](std::string_view text) {
+      if (text.contains(".sst is missing")) death_ = text;  // the node would write the SSTable again, and hide its loss
+    };
     machine.session_output = [this, &machine](uint64_t session) {
       for (Observer* observer : observers_) observer->output_ready(machine, session);
     };

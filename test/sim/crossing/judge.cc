@@ -62,19 +62,18 @@ void Judge::compare(const Command& command, const Reply& got, const Reply& plain
 size_t Judge::copies_beyond(LogIndex index) {
   const RangeId range = stage_.range_of(key_);
   SimMachine* leader = stage_.subject().leader_of(range);
-  if (leader == nullptr) return allowance_.copies;
+  if (leader == nullptr || last_index_of(stage_.subject(), range) == index) return allowance_.copies;
   const auto peers = stage_.subject().replica(*leader, range)->core().status().peers;
   return 1 + static_cast<size_t>(std::ranges::count_if(peers, [&](const auto& peer) { return peer.match > index; }));
 }
 
 Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit, Manner manner, bool& wrote) {
-  Cluster& cluster = stage_.plain();
-  const RangeId range = cluster.directory().range_map().find({});
-  const LogIndex before = last_index_of(cluster, range);
+  const Counter& writes = stage_.plain().machines().front()->node()->shard(0).counters().replica.writes_acked;
+  const uint64_t before = writes.get();
   manner.level = {};
   manner.number = stage_.plain_number();
   Outcome outcome = perform(plain, form, unit, manner);
-  wrote = last_index_of(cluster, range) != before;
+  wrote = writes.get() != before;
   return outcome;
 }
 

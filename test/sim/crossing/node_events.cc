@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/databases.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
 
@@ -80,7 +81,8 @@ Happening on_each_replica(const Scene& scene, const std::function<void(storage::
 bool is_dispensable(const Scene& scene, SimMachine& machine) {
   Stage& stage = scene.stage;
   return std::ranges::none_of(machine.node()->replicas(), [&](const auto& entry) {
-    const bool used = entry.second->keyspace() == stage.keyspace() || entry.first == stage.stranger_range();
+    const bool used = entry.second->keyspace() == stage.keyspace() || entry.first == stage.stranger_range() ||
+                      entry.second->shape().number == Stage::kNeighbour || server::has_databases(entry.second->shape());
     return used && stage.subject().leader_of(entry.first) == &machine;
   });
 }

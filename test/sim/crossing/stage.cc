@@ -163,6 +163,12 @@ std::unique_ptr<Connection> Stage::connect(SimMachine& machine, uint32_t selecte
   return connection;
 }
 
+std::unique_ptr<Connection> Stage::connect(uint32_t selected) {
+  for (;;) {
+    if (SimMachine& machine = subject_.any_running(random_); &machine != avoided_) return connect(machine, selected);
+  }
+}
+
 std::unique_ptr<Connection> Stage::connect_plain(uint32_t selected) {
   auto connection = std::make_unique<Connection>(plain(), *plain_.machines().front());
   connection->require({"HELLO", "3"});

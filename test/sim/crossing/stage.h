@@ -40,7 +40,8 @@ class Stage {
 
   // A connection with nothing special about it.
   std::unique_ptr<Connection> connect(SimMachine& machine, uint32_t selected);
-  std::unique_ptr<Connection> connect(uint32_t selected) { return connect(subject_.any_running(random_), selected); }
+  std::unique_ptr<Connection> connect(uint32_t selected);  // to any node but the one that is to be avoided
+  void avoid(const SimMachine* machine) { avoided_ = machine; }
   std::unique_ptr<Connection> connect_plain(uint32_t selected);
   void wipe();  // deletes all keys of both
   KeyspaceId create(server::KeyspaceRecord record);
@@ -57,6 +58,7 @@ class Stage {
   CommandDraw commands_;
   Cluster subject_, plain_;
   KeyspaceId keyspace_;
+  const SimMachine* avoided_ = nullptr;
   bool stranger_has_rule_ = false;
 };
 

@@ -263,6 +263,7 @@ void Trial::run_rounds(Commands first, const Happening& happening, BlockedClient
     }
     if (goes_on && form_.blocks && (last || round == fed_after)) {
       Line feeder{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
+      feeder.subject->require({"CAIRN.CONSISTENCY", "DEFAULT", std::string(choices_.name(kLevel))});
       goes_on = blocked.feed(feeder, allowance().no_ok);
     }
     if (last || !goes_on) break;
@@ -275,6 +276,8 @@ void Trial::run_rounds(Commands first, const Happening& happening, BlockedClient
 
 void Trial::run() {
   Cluster& cluster = stage_.subject();
+  door_ = choose_door();
+  stage_.avoid(choices_.is(kDoor, "loading node") ? door_ : nullptr);
   Line usual{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
   const auto blocking = [](const server::CommandSpec* spec) { return (spec->flags & server::kBlocking) != 0; };
   Specs waiting;
@@ -285,7 +288,6 @@ void Trial::run() {
   }
   Commands first = draw_round();
   prepare_rows(usual, first);
-  door_ = choose_door();
 
   std::optional<Listeners> listeners;
   std::optional<Happening> happening;
