@@ -16,10 +16,11 @@ bool is_verdict(std::string_view reply, Verdict verdict) { return reply.starts_w
 }  // namespace
 
 void BlockedClients::add(const ClientId& client, const CommandCall& call, const Wait& wait, RangeId range) {
+  last_arrival_us_ = std::max(last_arrival_us_ + 1, host_.wall_us());  // the clock counts milliseconds
   Blocked& blocked = blocked_[client.session];
   blocked.ticket = {.client = client,
                     .command = last_attempt_ + 1,
-                    .arrival_us = host_.wall_us(),
+                    .arrival_us = last_arrival_us_,
                     .unserved_to = host_.last_applied(range).first.value};
   blocked.words.assign(call.argv.begin(), call.argv.end());
   blocked.call = {&kAttemptCommand, {}, call.place, call.proto, call.target};

@@ -55,6 +55,7 @@ class BlockedClients {
   std::map<RangeId, uint64_t> terms_;  // the latest in which each range is known to have had a leader
   Instant armed_ = kNever;
   uint64_t last_attempt_ = 0;
+  uint64_t last_arrival_us_ = 0;
   bool stopped_ = false;
 };
 

@@ -7,6 +7,7 @@ import random
 import shutil
 import socket
 import threading
+import time
 
 from cluster import Cluster, Runner, expect, info, wait_for
 from differential import start_redis
@@ -114,12 +115,19 @@ def copies(workspace):
     expect(client.read() == 2, "the node has caught up")
 
 
+def block_in_own_millisecond(port, command):
+    """A leader that dies within 250 ms has told nobody its place. The next one goes by the nodes' clocks: here, by one."""
+    client, now = block(port, command), time.time_ns() // 10 ** 6
+    wait_for(lambda: time.time_ns() // 10 ** 6 > now, "the next millisecond", pause=0.001)
+    return client
+
+
 def leader_changes(workspace):
     cluster = start(workspace)
     for number, end in enumerate(("kill", "terminate"), 1):
         leader = cluster.leader_of("a")
         others = [node.client for node in cluster.nodes if node is not leader]
-        clients = [block(others[i % 2], "BLPOP a 0") for i in range(6)]
+        clients = [block_in_own_millisecond(others[i % 2], "BLPOP a 0") for i in range(6)]
         reader, own = block(others[0], "XREAD BLOCK 0 STREAMS s $"), block(leader.client, "BLPOP a 0")
         getattr(leader, end)()
         expect(end == "kill" or own.read() is None, "a node that stops answers its blocked clients")
