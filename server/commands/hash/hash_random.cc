@@ -72,21 +72,24 @@ class Drawer {
     page.start_included = true;
     page.rows_max = place + 1;
     page.value_bytes_max = 0;
-    bool found = false;
-    RowView::PageEnd unused;
-    const RowState state = ctx_.rows.page(
-        page,
-        [&, place](std::string_view row_key, std::string_view) mutable {
-          const std::string_view rest = row_key.substr(prefix_.size());
-          if (rest.size() < 4 || get_big_u32(rest.data()) >= end) return false;
-          if (place-- > 0) return true;
-          name = rest.substr(4);
-          found = true;
-          return false;
-        },
-        unused);
-    if (state == RowState::kNeedsRows) return State::kMissing;
-    return found ? State::kFound : State::kNone;
+    std::optional<State> state;
+    const auto see = [&](std::string_view row_key, std::string_view) {
+      const std::string_view rest = row_key.substr(prefix_.size());
+      if (rest.size() < 4 || get_big_u32(rest.data()) >= end) {
+        state = State::kNone;
+      } else if (place-- == 0) {
+        name = rest.substr(4);
+        state = State::kFound;
+      }
+      return !state;
+    };
+    // A page shows fewer rows than it has where deletions are pending.
+    for (RowView::PageEnd reached;; page.rows_max *= 2) {
+      if (ctx_.rows.page(page, std::ref(see), reached) == RowState::kNeedsRows) return State::kMissing;
+      if (state || reached.complete) return state.value_or(State::kNone);
+      page.start_after = std::exchange(reached, {}).reached;
+      page.start_included = false;
+    }
   }
 
   EvalContext& ctx_;
