@@ -195,8 +195,9 @@ bool Convergent::execute(const CommandCall& call, RangeId range) {
   Parts& p = *parts_;
   if (is_for_one_replica(*call.spec)) return false;
   if (call.spec->place == CommandPlace::kEverywhere) {
-    std::make_shared<RangeFlush>(p.host, p.ranges, p.coordinator, range, call.target)
-        ->start(p.exchange, p.anti_entropy);
+    std::make_shared<RangeFlush>(p.host, p.exchange, p.ranges, p.coordinator, p.anti_entropy, range, call,
+                                 p.host.now() + p.node.options.wait_for_leader)
+        ->start();
   } else if (call.target.consistency == Consistency::kSession && call.target.kind == ReplyTarget::Kind::kPeer) {
     p.host.deliver(call.target, fmt::format("-{}\r\n", kSessionEnded));
   } else if (const std::string refusal = merge_refusal(*call.spec, call.argv); !refusal.empty()) {

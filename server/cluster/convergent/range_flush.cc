@@ -6,18 +6,21 @@
 
 namespace cairn::server {
 
-void RangeFlush::start(const Exchange& exchange, AntiEntropy& anti_entropy) {
+void RangeFlush::start() {
+  if (const ConvergentRange* here = ranges_.find(range_); here == nullptr || !here->coordinates()) {
+    std::vector<std::string_view> argv;
+    return host_.redispatch(command_.call(argv), range_);
+  }
   const ConvergentRange& range = *ranges_.find(range_);
   const consensus::ReplicaSet replicas = range.replicas;
-  const auto fetched = std::make_shared<consensus::Quorum::Nodes>(bit_of(replicas, exchange.self()));
+  const auto fetched = std::make_shared<consensus::Quorum::Nodes>(bit_of(replicas, exchange_.self()));
   const auto all = std::make_shared<Joint>(
-      [self = shared_from_this(), fetched, quorum = ranges_.quorum(range, target_.consistency, true)](bool /*ok*/) {
-        quorum.met_by(*fetched) ? self->delete_from({}) : self->end(false);
-      });
+      [self = shared_from_this(), fetched, quorum = ranges_.quorum(range, command_.target().consistency, true)](
+          bool /*ok*/) { quorum.met_by(*fetched) ? self->delete_from({}) : self->end(false); });
   for (const NodeId node : replicas.all) {
-    if (node == exchange.self()) continue;
+    if (node == exchange_.self()) continue;
     all->begin();
-    anti_entropy.fetch_all(range_, node, [all, fetched, bit = bit_of(replicas, node)](bool ok, bool filled) {
+    anti_entropy_.fetch_all(range_, node, [all, fetched, bit = bit_of(replicas, node)](bool ok, bool filled) {
       if (ok && filled) *fetched |= bit;
       all->end(true);
     });
@@ -43,14 +46,17 @@ void RangeFlush::delete_page(const KeyRows& rows, std::string next) {
   for (const auto& [key, row] : rows) {
     if (dead_since_ms(row) == kDeletedAtMs) continue;
     all->begin();
-    coordinator_.start({&spec, std::array<std::string_view, 2>{spec.name, key}, {}, 2, target_}, range_,
+    coordinator_.start({&spec, std::array<std::string_view, 2>{spec.name, key}, {}, 2, command_.target()}, range_,
                        [all](std::string_view reply) { all->end(!reply.starts_with('-')); });
   }
   all->end(true);
 }
 
+// A move lets some steps fail. To begin again does no harm.
 void RangeFlush::end(bool ok) {
-  host_.deliver(target_,
+  constexpr Duration kPause = 20 * kMillisecond;
+  if (!ok && host_.now() < deadline_) return host_.run_after(kPause, [self = shared_from_this()] { self->start(); });
+  host_.deliver(command_.target(),
                 ok ? "+OK\r\n"
                    : "-INDETERMINATE too few replicas have answered, and only some keys may be deleted; repeat "
                      "the command\r\n");

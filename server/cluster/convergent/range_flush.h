@@ -13,10 +13,17 @@ namespace cairn::server {
 // Thread safety: on the range loop. It lives until it has answered.
 class RangeFlush : public std::enable_shared_from_this<RangeFlush> {
  public:
-  RangeFlush(ConvergentHost& host, RangeTable& ranges, Coordinator& coordinator, RangeId range,
-             const ReplyTarget& target)
-      : host_(host), ranges_(ranges), coordinator_(coordinator), range_(range), target_(target) {}
-  void start(const Exchange& exchange, AntiEntropy& anti_entropy);
+  RangeFlush(ConvergentHost& host, const Exchange& exchange, RangeTable& ranges, Coordinator& coordinator,
+             AntiEntropy& anti_entropy, RangeId range, const CommandCall& call, Instant deadline)
+      : host_(host),
+        exchange_(exchange),
+        ranges_(ranges),
+        coordinator_(coordinator),
+        anti_entropy_(anti_entropy),
+        range_(range),
+        command_(call),
+        deadline_(deadline) {}
+  void start();
 
  private:
   void delete_from(std::string after);
@@ -24,10 +31,13 @@ class RangeFlush : public std::enable_shared_from_this<RangeFlush> {
   void end(bool ok);
 
   ConvergentHost& host_;
+  const Exchange& exchange_;
   RangeTable& ranges_;
   Coordinator& coordinator_;
+  AntiEntropy& anti_entropy_;
   const RangeId range_;
-  const ReplyTarget target_;
+  const OwnedCommand command_;
+  const Instant deadline_;
 };
 
 }  // namespace cairn::server
