@@ -84,6 +84,9 @@ void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
     blocked.unsure = blocked.takes;
     ++blocked.losses;
     blocked.verdict.clear();
+  } else if (is_verdict(reply, Verdict::kUnknown) && !blocked.unsure) {
+    // No answer was lost, so the other attempts tell what the leader cannot. The next one says so.
+    ++blocked.losses;
   } else if (reply == kReshaped) {
     if (!withdrawn) blocked.verdict.clear();
   } else if (is_verdict(reply, Verdict::kAgain)) {

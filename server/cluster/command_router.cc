@@ -406,12 +406,14 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     forwarding_.add_unrouted(where.session, call);
     return false;
   }
-  if ((spec.flags & kBlocking) != 0 && range_at(call).value != 0 && block(call, range_at(call))) {
+  const bool may_block = (spec.flags & kBlocking) != 0;
+  if (may_block && range_at(call).value != 0 && block(call, range_at(call))) {
     passes_by({});
     return false;
   }
   Replica* replica =
       is_ordered(place.keyspace) ? shard_.ranges_.at(place, ordering_key(call)) : shard_.ranges_.at(place);
+  if (may_block && range_at(call).value == 0) replica = nullptr;  // it would answer as if the time was over
   const bool reading = replica != nullptr && follower_reads_.busy(where.session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(where.session, replica->range())) {
     shard_.metrics_.commands_local.add_owned();
