@@ -135,8 +135,9 @@ SharedValues::Currency Session::libraries_for(const CommandSpec& spec, Argv argv
                        !find_selection(sink_, argv[1]);
   const bool one_key = spec.place == CommandPlace::kRange && spec.first_key == spec.last_key &&
                        (spec.flags & kMovableKeys) == 0 && !client_.transaction.open();
-  const bool by_rules =
-      spec.place != CommandPlace::kConnection ? !one_key : spec.first_key != 0 || spec.name == "CAIRN.CONSISTENCY";
+  const bool by_rules = spec.place != CommandPlace::kConnection
+                            ? !one_key
+                            : spec.first_key != 0 || (spec.flags & kWrite) != 0 || spec.name == "CAIRN.CONSISTENCY";
   const bool lacks_rules = !hub_.keyspaces.known && by_rules && sink_.level() >= kOrdersLevel;
   const bool needs = unknown || lacks_rules || spec.name.starts_with("FCALL") || spec.name == "FUNCTION";
   if (!needs || spec.level > sink_.level() || !acceptable(spec, argv)) return SharedValues::Currency::kCurrent;

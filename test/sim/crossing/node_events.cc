@@ -181,9 +181,12 @@ std::optional<Happening> delete_keyspace(const Scene& scene) {
   const std::shared_ptr<Connection> tenant = stage.connect(stage.subject().directory().keyspace(id).number);
   tenant->require({"SET", std::string(kEventKey), "1"});
   tenant->send({{"BLPOP", std::string(kEventKey) + "list", "0"}});
-  auto happening = order(scene, {.kind = OperatorWish::kDeleteKeyspace, .text = record.encode()});
+  const server::Request request{.kind = OperatorWish::kDeleteKeyspace, .text = record.encode()};
+  auto happening = order(scene, request);
   if (!happening) throw Violation("a keyspace cannot be deleted");
-  happening->finish = [tenant] {
+  happening->finish = [&stage, tenant, request] {
+    // The request may have died with a node.
+    if (stage.subject().directory().keyspace_named("doomed")) stage.subject().have_granted(request);
     const Reply reply = tenant->receive();
     if (!reply.error() && !tenant->broken()) throw Violation("BLPOP in a deleted keyspace answers " + to_text(reply));
   };

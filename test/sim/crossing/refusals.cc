@@ -24,6 +24,9 @@ bool leaves_its_slot(const Attempt& attempt) {
 
 bool has_keys_apart(const Attempt& attempt) {
   const Stage& stage = attempt.stage;
+  // In a transaction a shard channel counts as a key.
+  if (attempt.atomic && any_command(attempt, [](const Command& command) { return command.spec().name == "SPUBLISH"; }))
+    return true;
   if (leaves_its_slot(attempt)) return !stage.whole() || stage.by_rule() || stage.stranger_has_rule();
   if (attempt.atomic && !stage.has_databases() && any_command(attempt, &Command::on_all_keys)) return true;
   if (!stage.ordered()) return false;

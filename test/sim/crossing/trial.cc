@@ -69,9 +69,12 @@ Allowance Trial::allowance() const {
   const bool other_origin = meanwhile_->has(Meanwhile::kReshapes) || loads;
   const bool quorums_meet = !level("ONE") && !level("SESSION") && !(sites && (usual || level("LOCAL")));
   const bool stranger = choices_.is(kEnding, "foreign key");
+  // On the plain node the first command in database 1 writes their map, whatever else it does.
+  const bool maps_databases = choices_.is(kPlace, "database") && choices_.is(kRows, "none");
   return {
       .doubt = kills || loads,
-      .downtime = meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites),
+      .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
+                  (sites && other_origin && (level("LOCAL") || level("SESSION"))),
       .stale_reads = level("ONE") && !stage_.convergent() &&
                      (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
                       form_.unit == Form::Unit::kPipeline),
@@ -80,9 +83,9 @@ Allowance Trial::allowance() const {
       .lost_watch = !choices_.is(kMeanwhile, "nothing") || loads,
       .anything = (stage_.convergent() && !quorums_meet && other_origin) || (stranger && flushes()),
       .no_ok = all && meanwhile_->has(Meanwhile::kLacksCopy),
-      .copies = stage_.convergent() || other_origin || may_lose_writes() ? 0U
-                : all                                                    ? 3U
-                                                                         : 2U,
+      .copies = stage_.convergent() || other_origin || may_lose_writes() || maps_databases ? 0U
+                : all                                                                      ? 3U
+                                                                                           : 2U,
   };
 }
 
