@@ -92,7 +92,8 @@ TEST_CASE("a replica that was replaced while cut off hands its writes over, and 
 
 TEST_CASE("commands on several keys go on when the replica of their origin moves away") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
-  UnwellNode& from = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) { return c.is_member(node); });
+  UnwellNode& from = *std::ranges::find_if(
+      c.nodes, [&](const UnwellNode& node) { return c.is_member(node) && &node != c.leader_of(RangeId{0}); });
   UnwellNode& to = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) { return !c.is_member(node); });
   REQUIRE(c.ask(from, {"SET", "{a}1", "v"}) == "+OK\r\n");
   // The commands wait for a replica that their origin does not reach, until the origin has none itself.
@@ -106,7 +107,8 @@ TEST_CASE("commands on several keys go on when the replica of their origin moves
   to->admin().request(
       {.kind = Request::Kind::kMove, .range = c.row().id, .node = to->identity().node, .from = from->identity().node},
       false, [](const std::string&) {});
-  c.wait([&] { return !c.is_member(from); }, "the move");
+  const RangeId range = c.row().id;
+  c.wait([&] { return !from->replicas().contains(range); }, "the move", 3 * kSecond);
   c.h.cut.clear();
   std::string replies;
   c.wait([&] { return (replies += from.running->take()).contains(':'); }, "the replies");
@@ -187,6 +189,12 @@ TEST_CASE("every read of one key answers as in a keyspace with a leader") {
 TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   UnwellNode& node = c.nodes[0];
+  // A session that begins after the join has the number of its node in its id.
+  server::CommandRouter& router = node->shard(0).router();
+  router.remove_session(node.running->session->id());
+  node.running->session = std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});
+  router.add_session(*node.running->session);
+  c.ask(node, {"SELECT", "1"});
   c.ask(node, {"HELLO", "3"});
   REQUIRE(c.ask(node, {"CLIENT", "TRACKING", "ON", "NOLOOP"}).ends_with("+OK\r\n"));
   c.h.run_for(kSecond);
