@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/plant.h"
+
 namespace cairn::consensus {
 
 Expiries::Expiries(const Versioned& state) {
@@ -20,6 +22,7 @@ Expiries::Expiries(const Versioned& state) {
 }
 
 bool Expiries::Expiry::takes(const Part& value) const {
+  if (CAIRN_PLANTED("purge-takes-new-counter") && value.is_count()) return holds_for_others;
   if (value.kind != Part::Kind::kText) return holds_for_others && (value.dot < dot || value.written_ms < deadline_ms);
   return holds_for_texts && (!timed || (of_set ? value.dot.twin() == dot : value.dot < dot));
 }
