@@ -183,11 +183,7 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
 
 // The reply waits for the commit of the open batch.
 void Replica::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
-  if ((call.spec->flags & kReadOnly) == 0) {
-    gate_.add_write(call, reply.buffer().substr(reply_start), order);
-  } else {  // it has deleted what had expired, and stays a read for its client
-    gate_.add({call, std::string_view(reply.buffer()).substr(reply_start), order, 0}, evaluator_.batch_number());
-  }
+  gate_.add_write(call, reply.buffer().substr(reply_start), order);
   reply.rollback(reply_start);
   if (open_bytes() >= options_.batch_bytes_max) propose_batch();
 }

@@ -36,7 +36,12 @@ void ReplyGate::note_in_memory(NodeId follower, LogIndex index) {
 void ReplyGate::add_write(const CommandCall& call, std::string text, uint64_t order) {
   note_level(call.target);
   if (open_.empty()) open_.reserve(last_replies_);
-  open_.emplace_back(call.target, std::move(text), order).number = commands_.add(call);
+  Reply& reply = open_.emplace_back(call.target, std::move(text), order);
+  reply.number = commands_.add(call);
+  if ((call.spec->flags & kReadOnly) == 0) return;
+  // It has deleted what had expired, and stays a read for its client.
+  reply.writes = false;
+  reply.retry = std::make_unique<OwnedCommand>(call);
 }
 
 void ReplyGate::add(Reply reply, uint64_t batch) {
@@ -115,7 +120,7 @@ void ReplyGate::pass(Batch batch) {
 
 void ReplyGate::leave(Reply& reply) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
-  if (!reply.retry) host_.metrics().writes_acked.add_owned();
+  if (!reply.retry || reply.number != 0) host_.metrics().writes_acked.add_owned();
   host_.deliver(reply.target, reply.text);
 }
 

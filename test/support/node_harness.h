@@ -52,8 +52,8 @@ struct HarnessNode {
 
 class NodeHarness {
  public:
+  storage::MemoryFileSystem fs;  // outlives the jobs that are left in the machine
   storage::test::Machine machine;
-  storage::MemoryFileSystem fs;
   storage::InlineDurableWriter writer;
   std::map<std::string, HarnessNode> nodes;  // by peer address
   // Of nodes with a disk or a clock of their own, by data_dir.

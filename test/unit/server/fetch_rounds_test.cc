@@ -16,14 +16,17 @@ struct ThinnedStream : test::QuietRange {
     h.run_for(kSecond);
     for_ids("for i = 2, 11999 do redis.call('XDEL', KEYS[1], '0-' .. i)");
   }
-  // Each turn takes a millisecond.
+  // Each fetch takes a millisecond.
   std::string in_moving_time(const Commands& commands) {
     send(session, commands);
     (void)replies(session, commands.size() - 1, 0);
-    for (int turn = 0; turn < 300 && session.output().empty(); ++turn) {
-      h.machine.clock.advance(kMillisecond);
-      h.step();
-    }
+    const Counter& fetches = leader().node->shard(0).counters().replica.row_fetches;
+    uint64_t seen = 0;
+    const auto answered = [&] {
+      if (std::exchange(seen, fetches.get()) != fetches.get()) h.machine.clock.advance(kMillisecond);
+      return !session.output().empty();
+    };
+    h.run_until(answered, 300 * kMillisecond);
     return take(session);
   }
 

@@ -125,7 +125,7 @@ TEST_CASE("what finds no leader in time is answered, what was sent to one that i
   host.delivered.clear();
   host.leader = {2};
   add(forwarding, "a", 2);
-  const std::string_view write[] = {"SET", "a", "1"};
+  const std::string_view write[] = {"SET", "b", "1"};
   forwarding.add(7, kRange, {find_command("SET"), write, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 3}});
   CHECK(host.frames.size() == 2);
   host.leader = {};
