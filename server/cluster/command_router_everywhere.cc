@@ -206,6 +206,7 @@ void CommandRouter::range_answered(const std::shared_ptr<Everywhere>& all, std::
   if (reply.starts_with('-') && (all->error.empty() || all->error == kReshaped)) all->error = reply;
   if (--all->left > 0) return;
   const ReplyTarget& target = all->command.target();
+  if (!all->error.empty() && deleted(all->keyspaces.back())) all->error = kKeyspaceDeleted;  // nothing is left in doubt
   if (all->error == kReshaped) {
     if (now() < all->deadline && wanted(target.id))
       return shard_.run_after(kReshapePause, [this, all] { ask_all_ranges(all); });

@@ -1,5 +1,7 @@
 #include "test/sim/network.h"
 
+#include <algorithm>
+
 #include "base/assert.h"
 #include "server/cluster/peer_frames.h"
 #include "server/net/peer_wire.h"
@@ -192,7 +194,11 @@ void Network::deliver(const Connection& connection, SimTransport* receiver, Chan
   world_.at(at, [this, &connection, generation = connection.generation, receiver, channel, from,
                  to = connection.to_node, frame = std::move(frame)]() mutable {
     if (connection.generation != generation) return;  // the connection is gone, perhaps with the receiver
-    // The handshake's checks.
+    // The handshake's checks. The sender of a command learns that a process which is starting has not taken it.
+    if (receiver->process_->alive && receiver->self_.node.value == 0 && !tolerates_loss(frame)) {
+      const auto address = [](const auto& entry) { return &entry.second; };
+      return break_connection(std::ranges::find(connections_, &connection, address)->first, false);
+    }
     if (receiver->events_ == nullptr || receiver->self_.node != to || receiver->process_->alive == false) return;
     world_.trace("frame", hash64(frame), frame.size());
     receiver->loop_.post([receiver, from, channel, bytes = SharedBytes(std::move(frame))]() mutable {

@@ -34,6 +34,8 @@ bool Judge::is_refused(const Commands& unit, const Reply& reply, bool atomic) co
 bool Judge::is_failure(const Commands& unit, const Reply& reply) {
   const bool down = reply.error() && reply.text.starts_with("CLUSTERDOWN");
   if (!down && !reply.in_doubt()) return false;
+  // docs/ranges.md lets a merge break a flush.
+  if (trial_.is(kMeanwhile, "merge") && reply.text.contains("ranges have split or merged")) return failed_ = true;
   const bool overtaken = reply.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
     throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(reply)));

@@ -113,7 +113,13 @@ std::optional<Happening> merge_ranges(const Scene& scene) {
 
 std::optional<Happening> move_replica(const Scene& scene) {
   const RangeId range = row_of(scene).id;
-  const NodeId to = node_where(scene, range, false), from = node_where(scene, range, true);
+  Cluster& cluster = scene.stage.subject();
+  const NodeId to = node_where(scene, range, false);
+  NodeId from = node_where(scene, range, true);
+  // Each site keeps a replica.
+  while (consensus::protocol_of(scene.stage.keyspace()) == consensus::Protocol::kSites &&
+         cluster.machine_of(from)->options().zone != cluster.machine_of(to)->options().zone)
+    from = node_where(scene, range, true);
   return order(scene, {.kind = OperatorWish::kMove, .range = range, .node = to, .from = from});
 }
 

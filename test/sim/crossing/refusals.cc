@@ -27,8 +27,8 @@ bool has_keys_apart(const Attempt& attempt) {
   // In a transaction a shard channel counts as a key.
   if (attempt.atomic && any_command(attempt, [](const Command& command) { return command.spec().name == "SPUBLISH"; }))
     return true;
-  if (leaves_its_slot(attempt)) return !stage.whole() || stage.by_rule() || stage.stranger_has_rule();
   if (attempt.atomic && !stage.has_databases() && any_command(attempt, &Command::on_all_keys)) return true;
+  if (leaves_its_slot(attempt)) return !stage.whole() || stage.by_rule() || stage.stranger_has_rule();
   if (!stage.ordered()) return false;
   std::set<std::string> keys;
   for (const Command& command : attempt.unit) {

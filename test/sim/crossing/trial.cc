@@ -75,7 +75,7 @@ Allowance Trial::allowance() const {
       .doubt = kills || loads,
       .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
-      .stale_reads = level("ONE") && !stage_.convergent() &&
+      .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
                      (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
                       form_.unit == Form::Unit::kPipeline),
       .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||

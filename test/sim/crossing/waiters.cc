@@ -35,7 +35,8 @@ bool BlockedClients::feed(Waiter& waiter, Line& feeder, bool no_ok) {
   Connection& blocked = *waiter.line.subject;
   if (!judge_.run(feeder, {Command(food)})) {
     if (!no_ok || !blocked.has_reply()) return false;
-    judge_.compare(waiter.command, blocked.receive(), {}, true);
+    if (const Reply got = blocked.receive(); !got.error() && !got.in_doubt() && waiter.command.writes())
+      throw Violation(to_text(waiter.command.words()) + " is served while a replica is down that it needs");
     return false;
   }
   const Reply got = blocked.receive();
