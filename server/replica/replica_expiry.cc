@@ -1,4 +1,6 @@
 // The leader deletes keys that have expired, whether or not somebody asks for them.
+#include <algorithm>
+
 #include "server/commands/expire_due.h"
 #include "server/replica/internal_commands.h"
 #include "server/replica/replica.h"
@@ -14,7 +16,9 @@ bool Replica::expire_due(size_t keys_max) {
   const bool more = due_keys_.empty() && tablet_.take_due(turn_ms_, keys_max, due_keys_);
   const bool goes_back = clock_.stays_ahead(host_.wall_ms(), host_.time_is_confirmed(), host_.now());
   // The keys that are due go first, or they would live again. A write tells the followers.
-  if (goes_back && due_keys_.empty() && !more && host_.level() >= kCrossingsLevel && can_store()) {
+  const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
+  if (goes_back && due_keys_.empty() && !tablet_.take_due(turn_ms_, 0, due_keys_) &&
+      std::ranges::none_of(queues_.all(), expires) && host_.level() >= kCrossingsLevel && can_store()) {
     clock_.go_back(turn_ms_ = host_.wall_ms(), host_.now());
     write([](RowView& rows) { rows.remove(kProbeRow); }, {ReplyTarget::Kind::kCallback, {}, 0, 0});
   }

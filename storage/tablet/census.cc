@@ -299,11 +299,16 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
   taken_ms_ = std::max(taken_ms_, now_ms);
   asked_ = reads_.store().env().clock->now();
   if (due_.needs_fill(now_ms + kFillAheadMs)) scan();
+  if (rows_max == 0) return untaken_from_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
   return due_.take(now_ms, rows_max, keys);
 }
 
 uint64_t TabletCensus::awaited_from_ms(Duration patience) const {
   if (reads_.store().env().clock->now() >= asked_ + patience) return DueRows::kForEver;
+  return untaken_from_ms();
+}
+
+uint64_t TabletCensus::untaken_from_ms() const {
   return std::min(due_.untaken_from_ms(), filling_ ? fill_from_ms_ : DueRows::kForEver);
 }
 

@@ -64,6 +64,7 @@ class TabletCensus {
   void dropped(uint64_t bytes) { hidden_bytes_ -= std::min(hidden_bytes_, bytes); }  // by a compaction
 
  private:
+  uint64_t untaken_from_ms() const;  // also of the rows that a scan is still to find
   struct Waiter {
     RowSum sum;       // as of the call, with what was found out since
     uint64_t newest;  // lookup that concerns it

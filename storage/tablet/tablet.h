@@ -95,8 +95,8 @@ class Tablet {
   // The exact number as of the call; `done` on the loop, after the call. Reads only what was not looked up yet, but for
   // a tablet whose rows were never counted, which it goes through.
   virtual void count(std::move_only_function<void(Result<RowSum>)> done) = 0;
-  // Brings the keys of at most `rows_max` rows that have expired by `now_ms`, each once; true: there may be more.
-  // Whoever leads deletes them if they still have expired: a row may have been written again. Call it often.
+  // Brings the keys of at most `rows_max` rows that have expired by `now_ms`, each once; true: there may be more (with
+  // 0 also those that a scan has yet to find). Whoever leads deletes them if they still have expired. Call it often.
   virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) = 0;
 
   // A key with about half of the bytes of its SSTables below it. It need not be a row's. Empty: there is no SSTable.
