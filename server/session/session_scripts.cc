@@ -134,7 +134,7 @@ SharedValues::Currency Session::libraries_for(const CommandSpec& spec, Argv argv
   const bool unknown = spec.session == SessionCommand::kSelect && argv.size() == 2 && sink_.level() >= kOrdersLevel &&
                        !find_selection(sink_, argv[1]);
   const bool one_key = spec.place == CommandPlace::kRange && spec.first_key == spec.last_key &&
-                       (spec.flags & kMovableKeys) == 0 && !client_.transaction.open();
+                       (spec.flags & kMovableKeys) == 0 && !client_.transaction.open() && !with_;
   const bool by_rules = spec.place != CommandPlace::kConnection
                             ? !one_key
                             : spec.first_key != 0 || (spec.flags & kWrite) != 0 || spec.name == "CAIRN.CONSISTENCY";

@@ -8,7 +8,7 @@ if(NOT CAIRN_FUZZ)
   file(GLOB crossing CONFIGURE_DEPENDS crossing/*.cc)
   add_library(cairn_crossing OBJECT ${crossing})
   target_compile_definitions(cairn_crossing PRIVATE CAIRN_WITHOUT_PLANTS=1)
-  target_compile_options(cairn_crossing PRIVATE -Og)  # its time goes into the nodes
+  target_compile_options(cairn_crossing PRIVATE -O1)  # most of its time goes into the nodes
   target_link_libraries(cairn_crossing PRIVATE cairn_server_core)
   cairn_unity(cairn_crossing)
   set(parts $<TARGET_OBJECTS:cairn_sim_parts> $<TARGET_OBJECTS:cairn_crossing>)

@@ -36,6 +36,10 @@ bool Judge::is_failure(const Commands& unit, const Reply& reply) {
   if (!down && !reply.in_doubt()) return false;
   // docs/ranges.md lets a merge break a flush.
   if (trial_.is(kMeanwhile, "merge") && reply.text.contains("ranges have split or merged")) return failed_ = true;
+  // FLUSHALL also writes to the keyspace that is being deleted.
+  const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };
+  if (trial_.is(kMeanwhile, "keyspace deletion") && !down && std::ranges::any_of(unit, flushes_all))
+    return failed_ = true;
   const bool overtaken = reply.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
     throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(reply)));
