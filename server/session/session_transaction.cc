@@ -125,7 +125,7 @@ void Session::execute_exec() {
   KeyPlace place = transaction.place().value_or(place_of({}));
   const auto is_script = [](const QueuedCommand& command) { return command.spec->place == CommandPlace::kScript; };
   const auto first_script = std::ranges::find_if(transaction.commands(), is_script);
-  if (!transaction.place() && first_script != transaction.commands().end())
+  if (!transaction.place() && first_script != transaction.commands().end() && !CAIRN_PLANTED("exec-ignores-select"))
     place.keyspace = first_script->selected.keyspace;
   place.database = client_.selected.database;
   std::vector<std::string_view> argv{{}, watched};
