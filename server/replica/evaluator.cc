@@ -97,6 +97,9 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   // A script may write another string each time that it runs. In the background it writes its chunks itself.
   if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
   const bool chunks = !wanted_chunks_.empty();
+  // So does any command that wants other chunks than the last time: it might never be content.
+  if (chunks && state != nullptr && !committed_.misses() && !std::ranges::all_of(state->chunked, &LongString::used))
+    work.expect(WorkBudget::kBackground);
   if (status == EvalStatus::kDone && !chunks) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
     if (databases.mapped) epochs_.changed(databases.changed, evaluation_);

@@ -103,7 +103,7 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   if (from.has_more_rows() && call.expect(WorkBudget::kRow * from.count)) {
     std::string source;
     sharding::append_key_prefix(source, from_keyspace, sharding::key_slot(argv[1]), argv[1]);
-    const uint64_t version = ctx.rows.next_version();
+    const uint64_t version = ctx.rows.next_owner(to.key_prefix());
     const auto copy = [&](sharding::RowKind kind) {
       copy_rows(call, sharding::version_prefix(source, kind, from.version),
                 sharding::version_prefix(to.key_prefix(), kind, version));

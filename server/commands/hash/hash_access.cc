@@ -170,9 +170,7 @@ Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added
     put_inline(key, fields, expire_ms);
     return std::nullopt;
   }
-  const bool long_values =
-      std::any_of(fields.begin(), fields.end(), [&](const Field& f) { return is_long_value(ctx, {}, f.value); });
-  MetaRow hash = new_exploded_hash(ctx, key, expire_ms, long_values);
+  MetaRow hash = new_exploded_hash(ctx, key, expire_ms);
   for (const Field& field : fields) put_element(ctx, key, hash, field.name, field.value);
   hash.count = fields.size();
   put_exploded_meta(key, hash);

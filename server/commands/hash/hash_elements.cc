@@ -53,11 +53,11 @@ Answered element_text(EvalContext& ctx, std::string_view key_prefix, uint64_t ow
   return go_on(ctx, read_chunks(ctx, prefix, value.length, text));
 }
 
-MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms, bool long_values) {
+MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms) {
   MetaRow hash;
   hash.encoding = Encoding::kExplodedHash;
   hash.expire_ms = expire_ms;
-  hash.version = long_values ? ctx.rows.next_owner(key.key_prefix()) : ctx.rows.next_version();
+  hash.version = ctx.rows.next_owner(key.key_prefix());  // a later command of its transaction may add a long value
   mark_key(ctx, key.key_prefix());
   return hash;
 }

@@ -18,8 +18,8 @@ Answered find_element(EvalContext& ctx, KeyAccess& key, std::string_view name, s
 Answered element_text(EvalContext& ctx, std::string_view key_prefix, uint64_t owner, const ElementValue& value,
                       std::string_view& text);
 
-// The meta row of a hash that is going to be exploded. `long_values`: some value will be in chunks.
-MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms, bool long_values);
+// The meta row of a hash that is going to be exploded.
+MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms);
 // Whether put_element() writes it in chunks.
 bool is_long_value(const EvalContext& ctx, const MetaRow& hash, std::string_view value);
 // Writes the element row of a field; `hash` takes note of a long value. What the field held before keeps its chunk

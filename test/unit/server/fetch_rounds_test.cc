@@ -54,5 +54,20 @@ TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the time ends") 
   CHECK(metrics.row_fetches.get() < before + 10);
 }
 
+TEST_CASE("a transaction that makes a large hash and then gives it a long value ends") {
+  test::QuietRange range([](size_t, NodeOptions& options) {
+    options.whole = true;
+    options.replica.whole_bytes_max = 100;
+  });
+  Session& session = range.client(range.leader());
+  const std::string exploding(70, 'x'), chunked(700, 'y');
+  const std::string source = GENERATE("h", "other");
+  range.send(session,
+             {{"MULTI"}, {"HSET", source, "a", exploding}, {"RENAME", source, "h"}, {"HSET", "h", "b", chunked}});
+  (void)range.replies(session, 4, 0);
+  CHECK(range.ask(session, {"EXEC"}) == "*3\r\n:1\r\n+OK\r\n:1\r\n");
+  CHECK(range.ask(session, {"HSTRLEN", "h", "b"}) == ":700\r\n");
+}
+
 }  // namespace
 }  // namespace cairn::server
