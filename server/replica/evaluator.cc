@@ -115,7 +115,9 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   }
   result.lookups = {};
   notices.clear();
-  if (!chunks) version_counter_ = counter;  // otherwise a new collection keeps its version
+  // A new collection keeps its version while its chunks are written. After a fetch it gets the same one again, so that
+  // it asks for the same rows.
+  if (!chunks || committed_.misses()) version_counter_ = counter;
   if (status == EvalStatus::kRefused) return result;
   reply.rollback(reply_start);
   result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
