@@ -110,7 +110,7 @@ def prefixes(workspace):
                 ("MGET log:hot:1 other log:1 log:2 log:1", [b"b", b"1", b"a", None, b"a"]), ("RENAME other log:3", "CROSSSLOT"),
                 ("CAIRN.RANGE log: +", [b"log:1"]), ("SELECT 1", b"OK"), ("KEYS *", [b"log:1"]), ("SELECT 2", b"OK"), ("DBSIZE", 2),
                 ("SELECT 0", b"OK"))
-        expect("TRYAGAIN" in client("EVAL", "redis.call('SET', 'log:{other}', 1)", 1, "other"), "a script writes behind the rule")
+        expect("another keyspace" in client("EVAL", "redis.call('SET', 'log:{other}', 1)", 1, "other"), "a script writes behind the rule")
         expect(get(cluster, "/v1/ranges?key=log:1")["keyspace"] == "logs", "the range of a key")
         refused(cluster, "POST", "", {"name": "x", "prefixes": ["lo"]}, 409, "overlaps")
         refused(cluster, "PATCH", "/hot", {"prefixes": ["x"]}, 409, "left out")

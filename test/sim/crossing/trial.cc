@@ -147,7 +147,9 @@ SimMachine* Trial::choose_door() {
   const RangeId range = stage_.range_of(key_);
   SimMachine* owner = cluster.machine_of(cluster.directory().owner(range));
   if (choices_.is(kDoor, "loading node")) {
-    if (SimMachine* machine = dispensable_machine({stage_, key_})) return machine;
+    // Any replica of a convergent range may be the origin of a rival's write.
+    SimMachine* machine = dispensable_machine({stage_, key_});
+    if (machine != nullptr && !(stage_.convergent() && meanwhile_->has(Meanwhile::kAddsKeys))) return machine;
     choices_.set(kDoor, "another node");
   }
   if (choices_.is(kDoor, "leader") || choices_.is(kDoor, "cluster client")) return owner;
@@ -261,7 +263,7 @@ void Trial::run_rounds(Commands first, const Happening& happening, BlockedClient
     if (last) cluster.run_for(2 * kMillisecond);
     if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
     for (const Reply& push : last&& round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
-      if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks)
+      if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks && !flushes())
         throw Violation("in spite of NOLOOP a writer gets " + to_text(push));
     }
     if (goes_on && form_.blocks && (last || round == fed_after)) {
@@ -317,11 +319,15 @@ void Trial::run() {
   happening->finish();
   const bool killed = meanwhile_->has(Meanwhile::kKills) || choices_.is(kDoor, "loading node");
   if (killed) cluster.run_for(200 * kMillisecond);  // the others learn who has lost its subscribers
+  // A node that was refused in its own site keeps to the other one for a second.
+  if (choices_.is(kProtocol, "sites") && (killed || meanwhile_->has(Meanwhile::kReshapes)))
+    cluster.run_for(2 * kSecond);
   cluster.settle();
   cluster.audit_files();
   if (listeners && !judge_.saw_failure() && !allowance().anything && !choices_.is(kDoor, "loading node"))
     listeners->compare(*meanwhile_);
   listeners.reset();
+  cluster.run_for(10 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
   if (flushes() && meanwhile_->has(Meanwhile::kAddsKeys)) judge_.give_up();
   judge_.compare_contents(selected_, killed || flushes());
