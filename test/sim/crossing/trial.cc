@@ -245,7 +245,7 @@ bool Trial::run_round(Line& line, Commands commands, bool first) {
   return judge_.run(line, afterwards);
 }
 
-void Trial::run_rounds(Commands first, const Happening& happening, BlockedClients& blocked) {
+void Trial::run_rounds(const Commands& first, const Happening& happening, BlockedClients& blocked) {
   Cluster& cluster = stage_.subject();
   Random& random = stage_.random();
   Line line;
@@ -258,7 +258,7 @@ void Trial::run_rounds(Commands first, const Happening& happening, BlockedClient
   const auto over = [&] { return *begun && happening.over(); };
   const uint64_t fed_after = random.below(4);
   for (uint64_t round = 0; goes_on; ++round) {
-    goes_on = run_round(line, round == 0 ? std::move(first) : draw_round(), round == 0);
+    goes_on = run_round(line, round == 0 ? first : draw_round(), round == 0);
     const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == kRoundsMax || (round > 0 && over());
     if (last) cluster.run_for(2 * kMillisecond);
     if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
@@ -313,7 +313,7 @@ void Trial::run() {
       happening.emplace();
     }
     judge_.allow(allowance());
-    run_rounds(std::move(first), *happening, blocked);
+    run_rounds(first, *happening, blocked);
   }
   cluster.settle();
   happening->finish();

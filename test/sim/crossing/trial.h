@@ -33,7 +33,7 @@ class Trial {
   bool enter(Line& line, uint32_t selected, bool loading = false);  // false: a node that restarts has not let it in
   bool watch(Line& line, const Commands& unit, const Manner& manner);
   bool run_round(Line& line, Commands commands, bool first);
-  void run_rounds(Commands first, const Happening& happening, BlockedClients& blocked);
+  void run_rounds(const Commands& first, const Happening& happening, BlockedClients& blocked);
   void note(const server::CommandSpec& spec);
 
   Stage& stage_;
