@@ -74,6 +74,7 @@ bool has_stranger_rule(const Attempt& attempt) { return attempt.stage.stranger_h
 bool asked_for_map(const Attempt& attempt) {
   return attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY");
 }
+bool is_pipelined(const Attempt& attempt) { return attempt.trial.is(kForm, "pipelined"); }
 bool always(const Attempt& /*attempt*/) { return true; }
 
 struct Refusal {
@@ -93,7 +94,8 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"cannot be part of a transaction", &has_node_command},
     {"DB index is out of range", &lacks_databases},
     {"MOVED ", &asked_for_map},
-    {"NOSCRIPT ", &always},  // a node forgets its scripts when it restarts
+    {"Script killed by user", &is_pipelined},  // by a SCRIPT KILL behind it
+    {"NOSCRIPT ", &always},                    // a node forgets its scripts when it restarts
 });
 }  // namespace
 

@@ -327,7 +327,7 @@ void Trial::run() {
   if (listeners && !judge_.saw_failure() && !allowance().anything && !choices_.is(kDoor, "loading node"))
     listeners->compare(*meanwhile_);
   listeners.reset();
-  cluster.run_for(10 * kMillisecond);  // the others learn that they have gone
+  if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
   if (flushes() && meanwhile_->has(Meanwhile::kAddsKeys)) judge_.give_up();
   judge_.compare_contents(selected_, killed || flushes());
