@@ -1,1 +1,1 @@
-cairn_library(cairn_consensus DIRS . leader raft multipaxos zab convergent DEPS cairn_base ZOO PLANTED ".*")
+cairn_library(cairn_consensus DIRS . DEPS cairn_base ZOO PLANTED ".*")

@@ -1,17 +1,15 @@
 # The part of the server that has no sockets and no threads: it runs unchanged inside the simulator.
 cairn_library(cairn_server_core
-  DIRS resp commands commands/string commands/bitmap commands/hash commands/generic commands/collection commands/list
-    commands/set commands/sorted_set commands/stream commands/blocking commands/geo commands/hyperloglog commands/dump
-    commands/messages commands/scripting lua session replica cluster cluster/convergent
+  DIRS resp lua commands call session replica cluster
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO
   PLANTED "ack_gate|anti_entropy|anti_entropy_session|convergent|coordinator_writes|hints|local_copy|purge|range_table|cluster_health|command_router|director|forwarding|node_links|follower_(reads|pressure)|blocked_clients|evaluator|evaluator_rows|reply_gate|ranges|replica_(blocking|chunks|evaluate|orders|scripts|waiting)|session_transaction")
 
-file(GLOB shell_sources CONFIGURE_DEPENDS runtime/*.cc net/*.cc http/*.cc observe/*.cc cli/*.cc)
+file(GLOB_RECURSE shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc net/*.cc http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
 if(shell_sources AND NOT CAIRN_FUZZ)
-  set(embedded kSchemasJson=http/schemas.json kConsoleHtml=http/console/index.html kConsoleCss=http/console/console.css
-    kConsoleJs=http/console/console.js kConsoleIcon=http/console/icon.svg
-    kProtocolsHtml=http/console/protocols.html kProtocolsJs=http/console/protocols.js
-    kProtocolsJson=http/console/protocols.json)
+  set(embedded kSchemasJson=admin/schemas.json kConsoleHtml=admin/console/index.html kConsoleCss=admin/console/console.css
+    kConsoleJs=admin/console/console.js kConsoleIcon=admin/console/icon.svg
+    kProtocolsHtml=admin/console/protocols.html kProtocolsJs=admin/console/protocols.js
+    kProtocolsJson=admin/console/protocols.json)
   list(TRANSFORM embedded REPLACE "=" "=${CMAKE_CURRENT_SOURCE_DIR}/")
   list(TRANSFORM embedded REPLACE "^[^=]*=" "" OUTPUT_VARIABLE embedded_files)
   list(JOIN embedded "," embedded)

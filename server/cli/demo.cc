@@ -21,8 +21,8 @@
 #include "config/node_config.h"
 #include "server/cli/http_status.h"
 #include "server/cli/service_environment.h"
-#include "server/cluster/identity.h"
-#include "server/runtime/daemon.h"
+#include "server/cluster/state/identity.h"
+#include "server/daemon/daemon.h"
 #include "storage/io/real_file_system.h"
 
 namespace cairn::server {

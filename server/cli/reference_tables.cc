@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "config/node_config.h"
-#include "server/commands/commands_page.h"
-#include "server/http/admin_api.h"
+#include "server/admin/admin_api.h"
+#include "server/commands/table/commands_page.h"
 
 namespace cairn::server {
 namespace {

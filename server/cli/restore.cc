@@ -2,8 +2,8 @@
 
 #include <cstdio>
 
-#include "server/cluster/copies.h"
-#include "server/runtime/daemon.h"
+#include "server/cluster/duties/copies.h"
+#include "server/daemon/daemon.h"
 #include "storage/io/real_file_system.h"
 
 namespace cairn::server {

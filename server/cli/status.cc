@@ -10,7 +10,7 @@
 #include "server/cli/http_status.h"
 #include "server/cli/service_environment.h"
 #include "server/cli/status_page.h"
-#include "server/runtime/daemon.h"
+#include "server/daemon/daemon.h"
 
 namespace cairn::server {
 namespace {

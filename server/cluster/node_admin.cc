@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "server/cluster/grants.h"
-#include "server/cluster/keyspace_grants.h"
 #include "server/cluster/node.h"
-#include "server/cluster/shard_facts.h"
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/shard/shard_facts.h"
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
 #include "storage/compaction/strategy.h"

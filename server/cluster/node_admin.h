@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/cluster/directory.h"
 #include "server/cluster/footprint.h"
-#include "server/cluster/health_report.h"
-#include "server/cluster/identity.h"
-#include "server/cluster/node_facts.h"
-#include "server/cluster/prefix_search.h"
+#include "server/cluster/router/prefix_search.h"
+#include "server/cluster/state/directory.h"
+#include "server/cluster/state/identity.h"
+#include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/node_facts.h"
 #include "storage/compaction/options.h"
 #include "storage/rows/compression.h"
 #include "storage/tablet/scrub_status.h"

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "base/version.h"
-#include "server/cluster/address.h"
 #include "server/cluster/footprint.h"
 #include "server/cluster/node.h"
+#include "server/cluster/wire/address.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "storage/tablet/tablet.h"

@@ -6,8 +6,8 @@
 #include <string_view>
 
 #include "base/metrics.h"
-#include "server/commands/level.h"
-#include "server/commands/row_view.h"
+#include "server/commands/rows/level.h"
+#include "server/commands/rows/row_view.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server {

@@ -8,10 +8,10 @@
 
 #include "base/ascii.h"
 #include "server/commands/argument_docs.h"
-#include "server/commands/glob.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/refusals.h"
+#include "server/commands/rows/glob.h"
 
 namespace cairn::server {
 namespace {

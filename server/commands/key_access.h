@@ -9,7 +9,7 @@
 
 #include "server/commands/command.h"
 #include "server/commands/messages/events.h"
-#include "server/commands/row_format.h"
+#include "server/commands/rows/row_format.h"
 
 namespace cairn::server {
 

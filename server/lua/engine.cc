@@ -1,8 +1,8 @@
-#include "server/lua/engine.h"
+#include "server/lua/vm/engine.h"
 
 #include "server/lua/interpreter.h"
-#include "server/lua/run_state.h"
-#include "server/lua/shebang.h"
+#include "server/lua/vm/run_state.h"
+#include "server/lua/vm/shebang.h"
 
 namespace cairn::server::lua {
 namespace {

@@ -3,11 +3,11 @@
 #include <algorithm>
 
 #include "base/ascii.h"
-#include "server/lua/compiler.h"
-#include "server/lua/replies.h"
-#include "server/lua/run_state.h"
+#include "server/lua/library/replies.h"
 #include "server/lua/sandbox.h"
-#include "server/lua/shebang.h"
+#include "server/lua/vm/compiler.h"
+#include "server/lua/vm/run_state.h"
+#include "server/lua/vm/shebang.h"
 
 namespace cairn::server::lua {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/lua/libraries.h"
+#include "server/lua/library/libraries.h"
 
 namespace cairn::server::lua {
 

@@ -1,6 +1,6 @@
 #include "server/lua/sandbox.h"
 
-#include "server/lua/read_only.h"
+#include "server/lua/vm/read_only.h"
 
 namespace cairn::server::lua {
 namespace {

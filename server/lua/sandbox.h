@@ -1,7 +1,7 @@
 // The globals that scripts see. All code shares one read-only table of globals, whose contents depend on the scope.
 #pragma once
 
-#include "server/lua/libraries.h"
+#include "server/lua/library/libraries.h"
 
 namespace cairn::server::lua {
 

@@ -9,9 +9,9 @@
 
 #include "base/metrics.h"
 #include "config/settings/clients.h"
+#include "server/net/loading_server.h"
 #include "server/net/readiness.h"
 #include "server/runtime/event_loop.h"
-#include "server/runtime/loading_server.h"
 #include "server/session/session.h"
 
 namespace cairn::server {

@@ -6,8 +6,8 @@
 #include <memory>
 #include <string>
 
-#include "server/cluster/log_level.h"
-#include "server/cluster/transport.h"
+#include "server/call/log_level.h"
+#include "server/cluster/wire/transport.h"
 #include "server/net/peer_secrets.h"
 #include "server/net/peer_wire.h"
 #include "server/net/refusals.h"

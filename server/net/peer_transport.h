@@ -8,13 +8,13 @@
 #include <string>
 
 #include "base/metrics.h"
-#include "server/cluster/log_level.h"
-#include "server/cluster/transport.h"
+#include "server/call/log_level.h"
+#include "server/cluster/wire/transport.h"
+#include "server/net/name_lookup.h"
 #include "server/net/peer_secrets.h"
 #include "server/net/peer_wire.h"
 #include "server/net/refusals.h"
 #include "server/runtime/event_loop.h"
-#include "server/runtime/name_lookup.h"
 
 namespace cairn::server {
 

@@ -14,8 +14,8 @@
 
 #include "base/result.h"
 #include "base/types.h"
-#include "server/cluster/peer_frames.h"
-#include "server/cluster/transport.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/transport.h"
 
 namespace cairn::server {
 

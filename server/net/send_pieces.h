@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <cstdint>
 
-#include "server/session/output_buffer.h"
+#include "server/session/parts/output_buffer.h"
 
 namespace cairn::server {
 

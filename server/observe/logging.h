@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "server/cluster/log_level.h"
+#include "server/call/log_level.h"
 
 namespace cairn::server {
 

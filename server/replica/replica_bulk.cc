@@ -1,5 +1,5 @@
 // Bulk rows on their way into the log (bulk_rows.h). A command has one piece under way at a time.
-#include "server/replica/detached_command.h"
+#include "server/replica/evaluation/detached_command.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 

@@ -4,7 +4,7 @@
 
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
-#include "server/replica/detached_command.h"
+#include "server/replica/evaluation/detached_command.h"
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"

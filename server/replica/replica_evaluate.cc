@@ -4,12 +4,12 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "server/call/row_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/replica.h"
-#include "server/replica/row_steps.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {

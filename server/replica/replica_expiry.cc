@@ -1,8 +1,8 @@
 // The leader deletes keys that have expired, whether or not somebody asks for them.
 #include <algorithm>
 
+#include "server/call/internal_commands.h"
 #include "server/commands/expire_due.h"
-#include "server/replica/internal_commands.h"
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
 #include "storage/tablet/tablet.h"

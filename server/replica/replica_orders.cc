@@ -1,7 +1,7 @@
 // How a range carries out the orders of group 0 (docs/ranges.md). An order enters the range's own log first. So every
 // later leader goes on with it, and none follows an older one.
 #include "base/plant.h"
-#include "server/replica/move_steps.h"
+#include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 

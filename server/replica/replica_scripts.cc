@@ -4,7 +4,7 @@
 #include <ranges>
 
 #include "base/plant.h"
-#include "server/replica/detached_command.h"
+#include "server/replica/evaluation/detached_command.h"
 #include "server/replica/replica.h"
 #include "sharding/slot.h"
 

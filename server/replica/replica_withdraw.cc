@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <ranges>
 
+#include "server/call/command_sink.h"
 #include "server/replica/replica.h"
-#include "server/session/command_sink.h"
 
 namespace cairn::server {
 

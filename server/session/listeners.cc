@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "server/commands/glob.h"
+#include "server/commands/rows/glob.h"
 #include "server/session/session.h"
 
 namespace cairn::server {

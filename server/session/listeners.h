@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "server/commands/command.h"
-#include "server/session/subscriptions.h"
+#include "server/session/parts/subscriptions.h"
 #include "server/session/tracking.h"
 
 namespace cairn::server {

@@ -6,7 +6,7 @@
 #include <limits>
 
 #include "server/commands/command_info.h"
-#include "server/session/wording.h"
+#include "server/session/parts/wording.h"
 
 namespace cairn::server {
 namespace {

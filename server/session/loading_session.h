@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "server/session/command_sink.h"
+#include "server/call/command_sink.h"
 #include "server/session/hub.h"
 #include "server/session/session.h"
 

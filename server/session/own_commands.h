@@ -4,10 +4,10 @@
 #include <span>
 #include <string_view>
 
+#include "server/call/command_sink.h"
 #include "server/commands/command.h"
-#include "server/session/client_state.h"
-#include "server/session/command_sink.h"
 #include "server/session/hub.h"
+#include "server/session/parts/client_state.h"
 
 namespace cairn::server {
 

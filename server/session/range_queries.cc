@@ -1,8 +1,8 @@
 // Subcommands that need the rows of a range: they become commands of their own, which run on the range's leader.
 #include "server/commands/inner_commands.h"
 #include "server/resp/number.h"
+#include "server/session/parts/wording.h"
 #include "server/session/session.h"
-#include "server/session/wording.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -9,7 +9,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/refusals.h"
 #include "server/session/own_commands.h"
-#include "server/session/wording.h"
+#include "server/session/parts/wording.h"
 
 namespace cairn::server {
 namespace {

@@ -9,19 +9,19 @@
 #include <string_view>
 #include <vector>
 
+#include "server/call/command_sink.h"
 #include "server/commands/command.h"
 #include "server/resp/parser.h"
 #include "server/resp/writer.h"
-#include "server/session/client_state.h"
-#include "server/session/command_latency.h"
-#include "server/session/command_sink.h"
-#include "server/session/command_stats.h"
 #include "server/session/hub.h"
-#include "server/session/input_buffer.h"
-#include "server/session/large_commands.h"
-#include "server/session/output_buffer.h"
-#include "server/session/reply_queue.h"
-#include "server/session/reply_times.h"
+#include "server/session/parts/client_state.h"
+#include "server/session/parts/command_latency.h"
+#include "server/session/parts/command_stats.h"
+#include "server/session/parts/input_buffer.h"
+#include "server/session/parts/large_commands.h"
+#include "server/session/parts/output_buffer.h"
+#include "server/session/parts/reply_queue.h"
+#include "server/session/parts/reply_times.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "server/commands/messages/notice.h"
+#include "server/commands/rows/notice.h"
 
 namespace cairn::server {
 

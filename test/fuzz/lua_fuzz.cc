@@ -2,7 +2,7 @@
 // reply or with none, and the next script finds the globals as they were.
 #include <string>
 
-#include "server/lua/engine.h"
+#include "server/lua/vm/engine.h"
 #include "server/resp/reply_parser.h"
 #include "test/fuzz/check.h"
 

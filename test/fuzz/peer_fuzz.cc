@@ -5,15 +5,15 @@
 #include <string_view>
 #include <vector>
 
-#include "server/cluster/convergent/notes.h"
-#include "server/cluster/convergent/versioned_row.h"
-#include "server/cluster/peer_frames.h"
-#include "server/cluster/range_facts.h"
-#include "server/cluster/relay.h"
-#include "server/cluster/requests.h"
-#include "server/cluster/snapshot_frames.h"
+#include "server/cluster/convergent/values/notes.h"
+#include "server/cluster/convergent/values/versioned_row.h"
+#include "server/cluster/forward/relay.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/range_facts.h"
+#include "server/cluster/wire/requests.h"
+#include "server/cluster/wire/snapshot_frames.h"
 #include "server/net/peer_wire.h"
-#include "server/replica/shape_entry.h"
+#include "server/replica/commit/shape_entry.h"
 #include "test/fuzz/check.h"
 
 using namespace cairn;

@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/convergent/versioned_row.h"
-#include "server/commands/row_format.h"
+#include "server/cluster/convergent/values/versioned_row.h"
+#include "server/commands/rows/row_format.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
 #include "test/support/row_audit.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/requests.h"
+#include "server/cluster/wire/requests.h"
 #include "test/sim/client.h"
 
 namespace cairn::sim {

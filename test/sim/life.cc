@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/assert.h"
-#include "server/cluster/peer_frames.h"
+#include "server/cluster/wire/peer_frames.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
 #include "test/sim/checker_adapter.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
-#include "server/cluster/peer_frames.h"
+#include "server/cluster/wire/peer_frames.h"
 #include "server/net/peer_wire.h"
 
 namespace cairn::sim {

@@ -10,7 +10,7 @@
 #include <set>
 #include <string>
 
-#include "server/cluster/transport.h"
+#include "server/cluster/wire/transport.h"
 #include "test/sim/world.h"
 
 namespace cairn::sim {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "server/cluster/keyspace_grants.h"
-#include "server/replica/move_steps.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
 #include "test/sim/keyspace_workload.h"
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/requests.h"
+#include "server/cluster/wire/requests.h"
 #include "test/sim/sim_node.h"
 
 namespace cairn::sim {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "server/cluster/keyspace_record.h"
+#include "server/cluster/state/keyspace_record.h"
 
 namespace cairn::sim {
 

@@ -3,9 +3,9 @@
 
 #include <map>
 
+#include "server/call/peers.h"
 #include "server/commands/scripting/libraries.h"
 #include "server/resp/writer.h"
-#include "server/session/peers.h"
 
 namespace cairn::test {
 

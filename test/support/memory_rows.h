@@ -11,7 +11,7 @@
 
 #include "base/codec.h"
 #include "base/random.h"
-#include "server/commands/row_view.h"
+#include "server/commands/rows/row_view.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
 

@@ -7,11 +7,11 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/keyspace_walk.h"
+#include "server/call/command_sink.h"
+#include "server/cluster/forward/keyspace_walk.h"
 #include "server/commands/command.h"
-#include "server/session/command_sink.h"
+#include "server/session/answers/info_reply.h"
 #include "server/session/hub.h"
-#include "server/session/info_reply.h"
 #include "sharding/key_encoding.h"
 #include "test/support/lone_peers.h"
 #include "test/support/memory_rows.h"

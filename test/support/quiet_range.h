@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/keyspace_record.h"
-#include "server/cluster/requests.h"
+#include "server/cluster/state/keyspace_record.h"
+#include "server/cluster/wire/requests.h"
 #include "server/resp/reply_parser.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet.h"

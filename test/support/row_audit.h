@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "server/commands/row_format.h"
+#include "server/commands/rows/row_format.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::test {

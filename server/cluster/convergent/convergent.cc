@@ -6,18 +6,18 @@
 
 #include "base/checksum.h"
 #include "base/plant.h"
+#include "server/call/row_steps.h"
 #include "server/cluster/convergent/anti_entropy.h"
 #include "server/cluster/convergent/coordinator.h"
 #include "server/cluster/convergent/handover.h"
-#include "server/cluster/convergent/key_commands.h"
 #include "server/cluster/convergent/purge.h"
 #include "server/cluster/convergent/range_flush.h"
-#include "server/cluster/convergent/versioned_row.h"
-#include "server/cluster/node_state.h"
+#include "server/cluster/convergent/values/key_commands.h"
+#include "server/cluster/convergent/values/versioned_row.h"
+#include "server/cluster/state/node_state.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
 #include "server/replica/replica.h"
-#include "server/replica/row_steps.h"
 
 namespace cairn::server {
 namespace {

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "server/cluster/convergent/host.h"
-#include "server/cluster/health_report.h"
-#include "server/cluster/transport.h"
+#include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/transport.h"
 
 namespace cairn::sharding {
 struct RangeDescriptor;

@@ -6,8 +6,8 @@
 #include <cstdlib>
 
 #include "base/checksum.h"
-#include "server/cluster/convergent/key_commands.h"
-#include "server/cluster/node_state.h"
+#include "server/cluster/convergent/values/key_commands.h"
+#include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {

@@ -3,8 +3,8 @@
 
 #include "base/plant.h"
 #include "server/cluster/convergent/coordinator.h"
-#include "server/cluster/convergent/key_commands.h"
-#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/convergent/values/key_commands.h"
+#include "server/cluster/convergent/values/versioned_row.h"
 
 namespace cairn::server {
 

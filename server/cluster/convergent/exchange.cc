@@ -1,6 +1,6 @@
 #include "server/cluster/convergent/exchange.h"
 
-#include "server/cluster/node_state.h"
+#include "server/cluster/state/node_state.h"
 
 namespace cairn::server {
 namespace {

@@ -7,9 +7,9 @@
 
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
-#include "server/cluster/convergent/notes.h"
-#include "server/cluster/convergent/slots.h"
-#include "server/cluster/transport.h"
+#include "server/cluster/convergent/values/notes.h"
+#include "server/cluster/convergent/values/slots.h"
+#include "server/cluster/wire/transport.h"
 
 namespace cairn::server {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
-#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/convergent/values/versioned_row.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "base/plant.h"
-#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/convergent/values/versioned_row.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {

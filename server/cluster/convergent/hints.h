@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "server/cluster/convergent/joint.h"
 #include "server/cluster/convergent/range_table.h"
+#include "server/cluster/convergent/values/joint.h"
 
 namespace cairn::server {
 

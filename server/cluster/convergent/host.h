@@ -7,8 +7,8 @@
 
 #include "base/executor.h"
 #include "base/metrics.h"
-#include "server/cluster/log_level.h"
-#include "server/replica/command_call.h"
+#include "server/call/command_call.h"
+#include "server/call/log_level.h"
 
 namespace cairn::server {
 

@@ -9,10 +9,10 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "base/plant.h"
-#include "server/cluster/convergent/versioned_row.h"
-#include "server/commands/row_class.h"
+#include "server/call/row_steps.h"
+#include "server/cluster/convergent/values/versioned_row.h"
+#include "server/commands/rows/row_class.h"
 #include "server/replica/replica.h"
-#include "server/replica/row_steps.h"
 #include "sharding/slot.h"
 #include "storage/tablet/tablet.h"
 

@@ -13,8 +13,8 @@
 #include "consensus/convergent/merkle_tree.h"
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
-#include "server/cluster/convergent/notes.h"
-#include "server/cluster/convergent/slots.h"
+#include "server/cluster/convergent/values/notes.h"
+#include "server/cluster/convergent/values/slots.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {

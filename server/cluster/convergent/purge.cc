@@ -4,7 +4,7 @@
 
 #include "base/codec.h"
 #include "base/plant.h"
-#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/convergent/values/versioned_row.h"
 
 namespace cairn::server {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "server/cluster/convergent/versioned_row.h"
+#include "server/cluster/convergent/values/versioned_row.h"
 
 namespace cairn::server {
 

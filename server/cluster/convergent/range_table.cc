@@ -6,9 +6,9 @@
 
 #include "base/codec.h"
 #include "base/plant.h"
-#include "server/cluster/convergent/joint.h"
-#include "server/cluster/convergent/versioned_row.h"
-#include "server/cluster/node_state.h"
+#include "server/cluster/convergent/values/joint.h"
+#include "server/cluster/convergent/values/versioned_row.h"
+#include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
 

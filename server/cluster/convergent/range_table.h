@@ -10,7 +10,7 @@
 #include "consensus/convergent/replica_set.h"
 #include "server/cluster/convergent/exchange.h"
 #include "server/cluster/convergent/local_copy.h"
-#include "server/cluster/keyspace_record.h"
+#include "server/cluster/state/keyspace_record.h"
 
 namespace cairn::server {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "server/commands/command.h"
-#include "server/commands/row_format.h"
+#include "server/commands/rows/row_format.h"
 
 namespace cairn::server {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/commands/glob.h"
+#include "server/commands/rows/glob.h"
 
 namespace cairn::server {
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/commands/messages/notice.h"
+#include "server/commands/rows/notice.h"
 
 namespace cairn::server {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/commands/command.h"
-#include "server/commands/messages/notice.h"
+#include "server/commands/rows/notice.h"
 
 namespace cairn::server {
 

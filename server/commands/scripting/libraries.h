@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/lua/engine.h"
+#include "server/lua/vm/engine.h"
 
 namespace cairn::server {
 

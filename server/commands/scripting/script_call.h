@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "server/commands/command.h"
-#include "server/lua/engine.h"
+#include "server/lua/vm/engine.h"
 
 namespace cairn::server {
 

@@ -3,9 +3,9 @@
 
 #include <set>
 
-#include "server/http/admin_api.h"
+#include "server/admin/admin_api.h"
+#include "server/daemon/live_config.h"
 #include "server/http/json_schema.h"
-#include "server/runtime/live_config.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;

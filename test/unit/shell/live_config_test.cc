@@ -6,7 +6,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "server/runtime/live_config.h"
+#include "server/daemon/live_config.h"
 
 using namespace cairn;
 using namespace cairn::server;

@@ -8,7 +8,7 @@
 #include <set>
 #include <sstream>
 
-#include "server/http/admin_api.h"
+#include "server/admin/admin_api.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "test/support/node_harness.h"

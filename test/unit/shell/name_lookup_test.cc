@@ -1,5 +1,5 @@
 // Names that take long to find hold up nobody, and a name that was found stays known.
-#include "server/runtime/name_lookup.h"
+#include "server/net/name_lookup.h"
 
 #include <atomic>
 #include <boost/asio/executor_work_guard.hpp>

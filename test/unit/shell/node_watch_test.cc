@@ -1,4 +1,4 @@
-#include "server/http/node_watch.h"
+#include "server/admin/node_watch.h"
 
 #include <algorithm>
 #include <catch2/catch.hpp>

@@ -1,0 +1,391 @@
+// What /metrics shows. Labels are bounded: nodes, command names, phases; ranges only while there are few.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "base/ascii.h"
+#include "base/version.h"
+#include "server/admin/admin_api.h"
+#include "server/admin/metrics_storage.h"
+#include "server/call/internal_commands.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/shard/shard_facts.h"
+#include "server/net/client_server.h"
+#include "server/net/peer_transport.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kRangesByName = 64;  // with more replicas than these on the node, no metric names a range
+
+void add_node(MetricsText& page, const AdminSources& s) {
+  const NodeAdmin& node = *s.node;
+  page.gauge("cairn_build_info", "Version of this binary.", 1, fmt::format("version=\"{}\"", kVersion));
+  page.gauge("cairn_uptime_seconds", "Time since this process started.", number(node.now() - s.started) * 1e-9);
+  page.gauge("cairn_node_ready", "1 if /readyz answers 200.", node.ready(nullptr) ? 1 : 0);
+  page.gauge("cairn_node_id", "Id of this node.", number(node.identity().node.value));
+  page.gauge("cairn_node_incarnation", "Times this node has been started.", number(node.identity().incarnation.value));
+  size_t reachable = 0;
+  const auto peers = node.peers();
+  for (const PeerView& peer : peers) reachable += peer.reachable ? 1 : 0;
+  page.gauge("cairn_nodes", "Members of the cluster, by whether this node reaches them.", number(reachable),
+             "state=\"reachable\"");
+  page.gauge("cairn_nodes", "", number(peers.size() - reachable), "state=\"unreachable\"");
+}
+
+void add_cluster(MetricsText& page, const NodeAdmin& node) {
+  const HealthSummary& health = node.health();
+  for (const auto& [state, count] :
+       {std::pair("leaderless", health.leaderless), std::pair("refusing_writes", health.refusing),
+        std::pair("short_of_copies", health.short_of_copies), std::pair("at_risk", health.at_risk)}) {
+    page.gauge("cairn_cluster_ranges",
+               "Ranges of the whole cluster that are unwell, as their leaders report them; at_risk: the loss of one "
+               "node may end their writes.",
+               number(count), fmt::format("state=\"{}\"", state));
+  }
+  for (const PeerView& peer : node.peers()) {
+    const bool self = peer.record.id == node.identity().node;
+    const auto ahead = self ? 0 : node.report_of(peer.record.id).clock_ahead_ms;
+    if (!ahead) continue;
+    page.gauge("cairn_clock_ahead_seconds", "How far the clock of another node is ahead of the one here.",
+               static_cast<double>(*ahead) / 1000, fmt::format("node=\"{}\"", peer.record.id.value));
+  }
+}
+
+void add_clients(MetricsText& page, const AdminSources& s) {
+  const auto& client = s.clients->metrics();
+  page.gauge("cairn_resp_connections", "Client connections.", number(s.clients->connections()));
+  page.counter("cairn_resp_accepted_connections_total", "Client connections accepted.", client.accepted);
+  page.counter("cairn_resp_rejected_connections_total", "Client connections refused: client.max.", client.rejected);
+  page.counter("cairn_resp_received_bytes_total", "Bytes from clients.", client.bytes_in);
+  page.counter("cairn_resp_sent_bytes_total", "Bytes to clients.", client.bytes_out);
+}
+
+void add_sessions(MetricsText& page, const ShardFacts& shard) {
+  const ClientLimitMetrics& closed = shard.closed_clients;
+  for (const auto& [reason, count] :
+       {std::pair("query_buffer", &closed.query_buffer), std::pair("output_buffer", &closed.output_buffer),
+        std::pair("idle", &closed.idle), std::pair("login", &closed.login), std::pair("killed", &closed.killed)}) {
+    page.counter("cairn_resp_closed_connections_total", "Client connections closed by this node, by reason.", *count,
+                 fmt::format("reason=\"{}\"", reason));
+  }
+  page.gauge("cairn_resp_postponed_connections", "Client connections that wait for the end of a CLIENT PAUSE.",
+             number(shard.paused_clients));
+  page.gauge("cairn_resp_slow_commands", "Commands in the slow log.", number(shard.slow_commands));
+  page.counter("cairn_resp_commands_total", "Commands that reached a range.", shard.own.commands);
+  page.counter("cairn_resp_commands_local_total", "Commands that a replica on this node ran without forwarding.",
+               shard.own.commands_local);
+  const auto& forwarding = shard.forwarding;
+  page.counter("cairn_resp_forwarded_total", "Commands sent to another node.", forwarding.forwarded);
+  page.counter("cairn_resp_forward_refused_total", "Forwarded commands that came back: not the leader.",
+               forwarding.refused);
+  page.counter("cairn_resp_forward_expired_total", "Commands that found no leader in time.", forwarding.expired);
+  page.counter("cairn_resp_forward_lost_total", "Forwarded writes whose outcome is unknown.", forwarding.lost);
+  const auto& follower_reads = shard.follower_reads;
+  page.counter("cairn_follower_reads_total", "Reads that a replica here answered while it followed.",
+               follower_reads.served);
+  page.counter("cairn_follower_reads_rounds_total", "Times that a leader was asked for followers' reads here.",
+               follower_reads.rounds);
+  page.counter("cairn_follower_reads_passed_on_total", "Reads that a follower here left to the leader after all.",
+               follower_reads.passed_on);
+}
+
+void add_convergent(MetricsText& page, const ShardFacts& shard) {
+  const ConvergentMetrics& m = shard.convergent;
+  page.counter("cairn_peer_frames_total", "Frames sent to other nodes for replication and for commands.",
+               shard.own.frames);
+  page.counter("cairn_convergent_commands_total", "Commands on keys of convergent ranges whose origin was here.",
+               m.reads, "kind=\"read\"");
+  page.counter("cairn_convergent_commands_total", "", m.writes, "kind=\"write\"");
+  page.counter("cairn_convergent_rounds_total", "Times that such a command has waited for other replicas.", m.rounds);
+  page.counter("cairn_convergent_unavailable_total", "Such commands that found no quorum.", m.unavailable);
+  page.counter("cairn_convergent_read_repairs_total", "Commands that found replicas to differ.", m.read_repairs);
+  page.counter("cairn_convergent_speculative_reads_total", "Slow reads that asked more replicas.", m.speculative_reads);
+  page.counter("cairn_convergent_restamps_total", "Writes that met a newer stamp and were sent again.", m.restamps);
+  for (const auto& [event, count] :
+       {std::pair("noted", &m.hints_noted), std::pair("dropped", &m.hints_dropped),
+        std::pair("stored", &m.hints_stored), std::pair("delivered", &m.hints_delivered)}) {
+    page.counter("cairn_convergent_hints_total", "Hints for replicas that have missed a write.", *count,
+                 fmt::format("event=\"{}\"", event));
+  }
+  page.gauge("cairn_convergent_hint_bytes", "Hints that wait here.", number(shard.hint_bytes));
+  page.counter("cairn_convergent_rows_repaired_total", "Rows that anti-entropy has changed here.", m.rows_repaired);
+  page.counter("cairn_convergent_rows_purged_total", "Rows of deleted or expired keys removed here.", m.rows_purged);
+}
+
+void add_commands(MetricsText& page, const CommandStats& stats) {
+  const auto table = command_table();
+  for (size_t i = 0; i < table.size(); ++i) {
+    const CommandStats::Entry& entry = stats.by_command[i];
+    if (entry.calls.get() == 0 && entry.rejected.get() == 0) continue;
+    const std::string labels = fmt::format("command=\"{}\"", ascii_lower(table[i].name));
+    page.counter("cairn_resp_calls_total", "Commands of clients of this node, by name.", entry.calls, labels);
+    page.counter("cairn_resp_rejected_calls_total",
+                 "Commands refused for wrong arity or missing authentication, by name.", entry.rejected, labels);
+    page.counter("cairn_resp_failed_calls_total", "Commands answered with an error, by name.", entry.failed, labels);
+  }
+  page.counter("cairn_resp_unknown_commands_total", "Commands that do not exist.", stats.unknown);
+  for (size_t family = 0; family < CommandFamilies::count(); ++family) {
+    const HistogramView view = stats.times[family].view();
+    const bool usual = CommandFamilies::group(family) == "string";  // there from the start, for dashboards
+    if (view.total() == 0 && !usual) continue;
+    page.histogram("cairn_resp_command_duration_seconds",
+                   "Time from the arrival of a command until the kernel has its reply, by family.", view,
+                   fmt::format("family=\"{}\",access=\"{}\"", CommandFamilies::group(family),
+                               CommandFamilies::writes(family) ? "write" : "read"));
+  }
+}
+
+void add_log(MetricsText& page, const ShardFacts& shard) {
+  const auto& log = shard.log;
+  page.counter("cairn_log_syncs_total", "Durable writes of the log.", log.syncs);
+  page.counter("cairn_log_written_bytes_total", "Bytes written to the log.", log.bytes_written);
+  page.counter("cairn_log_segments_created_total", "Log segments made.", log.segments_created);
+  page.counter("cairn_log_segments_recycled_total", "Log segments used again.", log.segments_recycled);
+  page.histogram("cairn_log_sync_duration_seconds", "Time of one durable write of the log.", log.sync_duration.view());
+  page.counter("cairn_log_writes_acked_total", "Acknowledged commands with effects.", shard.own.replica.writes_acked);
+}
+
+void add_consensus(MetricsText& page, const ShardFacts& shard) {
+  const auto& replica = shard.own.replica;
+  page.counter("cairn_consensus_proposals_total", "Entries proposed.", replica.entries_proposed);
+  page.counter("cairn_consensus_applied_total", "Entries applied.", replica.entries_applied);
+  page.counter("cairn_consensus_leader_changes_total", "Times a replica here became leader.", replica.leader_changes);
+  page.counter("cairn_consensus_indeterminate_total", "Commands answered with INDETERMINATE.", replica.indeterminate);
+  page.counter("cairn_consensus_reads_total", "Replies that needed a proof of leadership.", replica.reads_by_lease,
+               "by=\"lease\"");
+  page.counter("cairn_consensus_reads_total", "", replica.reads_by_index, "by=\"round\"");
+  page.histogram("cairn_consensus_commit_duration_seconds", "Time from the proposal of a log entry to its commit.",
+                 replica.commit_duration.view());
+  page.histogram("cairn_consensus_apply_duration_seconds",
+                 "Time to apply newly committed entries and to release their replies.", replica.apply_duration.view());
+  page.counter("cairn_evaluations_total", "Commands evaluated.", replica.evaluations);
+  const auto lookups = [&](const char* name, const char* help, auto member) {
+    page.counter(name, help, replica.lookups.*member, "by=\"leader\"");
+    page.counter(name, "", shard.follower_reads.lookups.*member, "by=\"follower\"");
+  };
+  lookups("cairn_keyspace_hits_total", "Keys that reading commands have found.", &KeyLookupMetrics::hits);
+  lookups("cairn_keyspace_misses_total", "Keys that reading commands have not found.", &KeyLookupMetrics::misses);
+  page.counter("cairn_keys_expired_total", "Keys that had expired and were deleted.", replica.lookups.expired);
+  page.counter("cairn_row_fetches_total", "Evaluations that had to wait for rows from disk.", replica.row_fetches);
+  page.counter("cairn_chunk_bytes_total", "Bytes of long strings proposed in chunks.", replica.chunk_bytes);
+  page.counter("cairn_writes_held_total", "Writes that had to wait because flushes lagged.", replica.writes_held);
+  page.counter("cairn_writes_behind_total",
+               "Writes that had to wait because too much was proposed and not committed yet.", replica.writes_behind);
+  page.counter("cairn_messages_total", "Messages that this node has sent to their subscribers.", shard.own.messages);
+  page.counter("cairn_messages_dropped_total", "Times that messages could not reach the home of their channel.",
+               shard.own.messages_dropped);
+  page.counter("cairn_notice_gaps_total", "Times that messages or invalidations from another node may have been lost.",
+               shard.own.notice_gaps);
+  page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", shard.own.handovers);
+  const auto& snapshots = shard.snapshots;
+  page.counter("cairn_replica_repairs_total", "Damaged replicas that a snapshot from their leader has mended.",
+               shard.own.repairs);
+  page.counter("cairn_consensus_snapshots_total", "Snapshots by direction and result.", snapshots.sent,
+               "direction=\"out\",result=\"ok\"");
+  page.counter("cairn_consensus_snapshots_total", "", snapshots.failed, "direction=\"out\",result=\"failed\"");
+  page.counter("cairn_consensus_snapshots_total", "", snapshots.received, "direction=\"in\",result=\"ok\"");
+  page.counter("cairn_consensus_snapshot_bytes_total", "Bytes of snapshots.", snapshots.bytes_sent,
+               "direction=\"out\"");
+  page.counter("cairn_consensus_snapshot_bytes_total", "", snapshots.bytes_received, "direction=\"in\"");
+  page.counter("cairn_consensus_snapshots_damaged_total", "Snapshots refused because their files were damaged.",
+               snapshots.damaged_out, "direction=\"out\"");
+  page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
+}
+
+void add_shards(MetricsText& page, const NodeAdmin& node) {
+  const std::vector<ShardFacts> shards = node.shards();
+  for (const ShardFacts& shard : shards) {
+    if (shards.size() > 1) page.set_common_label(fmt::format("shard=\"{}\"", shard.number));
+    add_sessions(page, shard);
+    add_convergent(page, shard);
+    add_log(page, shard);
+    add_consensus(page, shard);
+    add_store_metrics(page, shard, node.keyspace().strategy);
+  }
+  page.set_common_label("");
+}
+
+// What the replicas here say, in one pass.
+struct ReplicaFacts {
+  size_t leaders = 0, leaderless = 0, damaged = 0;
+  std::map<storage::TabletCondition, size_t> conditions;
+  std::map<NodeId, uint64_t> lag;                             // of followers, the largest over the ranges led here
+  std::map<RangeId, std::pair<uint64_t, uint64_t>> by_range;  // lag of its farthest follower (0 if not led), bytes
+};
+
+ReplicaFacts look_at_ranges(const NodeAdmin& node) {
+  ReplicaFacts facts;
+  for (const PeerView& peer : node.peers()) {
+    if (peer.record.id != node.identity().node) facts.lag[peer.record.id] = 0;
+  }
+  for (const RangeId id : node.local_ranges()) {
+    const auto [status, stats, accepts_commands] = *node.replica(id);
+    uint64_t farthest = 0;
+    for (const auto& peer : status.peers) {
+      const uint64_t lag = status.last_index > peer.match ? status.last_index.value - peer.match.value : 0;
+      facts.lag[peer.member.node] = std::max(facts.lag[peer.member.node], lag);
+      farthest = std::max(farthest, lag);
+    }
+    const bool leads = status.role == consensus::Role::kLeader;
+    const bool damaged = status.suspect || stats.corrupt;
+    facts.leaders += leads ? 1 : 0;
+    facts.damaged += damaged ? 1 : 0;
+    facts.leaderless += !damaged && status.leader.value == 0 ? 1 : 0;
+    ++facts.conditions[stats.health.condition];
+    facts.by_range[id] = {farthest, stats.sstable_bytes + stats.memtable_bytes};
+  }
+  return facts;
+}
+
+void add_ranges(MetricsText& page, const NodeAdmin& node) {
+  const ReplicaFacts facts = look_at_ranges(node);
+  const size_t all = node.local_ranges().size();
+  const std::string protocol = fmt::format("protocol=\"{}\"", node.keyspace().consensus);
+  page.gauge("cairn_consensus_groups", "Replicas on this node by role.", number(facts.leaders),
+             protocol + ",role=\"leader\"");
+  page.gauge("cairn_consensus_groups", "", number(all - facts.leaders), protocol + ",role=\"follower\"");
+  const size_t under_replicated = node.health().led_short_of_copies;
+  const size_t unwell = std::min(all, facts.leaderless + facts.damaged + under_replicated);
+  for (const auto& [state, count] :
+       {std::pair("healthy", all - unwell), std::pair("leaderless", facts.leaderless),
+        std::pair("damaged", facts.damaged), std::pair("under_replicated", under_replicated)}) {
+    page.gauge("cairn_ranges",
+               "Ranges with a replica here by state; under_replicated: led here, and a copy is lost or missing.",
+               number(count), fmt::format("state=\"{}\"", state));
+  }
+  using enum storage::TabletCondition;
+  for (const auto condition : {kOk, kRetrying, kReadOnly, kFailed}) {
+    const auto found = facts.conditions.find(condition);
+    page.gauge("cairn_lsm_tablets", "Replicas here by how their background work fares.",
+               number(found == facts.conditions.end() ? 0 : found->second),
+               fmt::format("condition=\"{}\"", storage::to_string(condition)));
+  }
+  for (const auto& [id, lag] : facts.lag) {
+    page.gauge("cairn_consensus_follower_lag_entries",
+               "Log entries that a node's replicas lack, the largest over the ranges led here.", number(lag),
+               fmt::format("node=\"{}\"", id.value));
+  }
+  if (all > kRangesByName) return;
+  for (const auto& [id, range] : facts.by_range) {
+    const std::string labels = fmt::format("range=\"{}\"", id.value);
+    page.gauge("cairn_range_follower_lag_entries",
+               "Log entries that the farthest follower lacks; 0 where this node does not lead.", number(range.first),
+               labels);
+    page.gauge("cairn_range_size_bytes", "Bytes in the SSTables and memtables of this node's replica.",
+               number(range.second), labels);
+  }
+}
+
+void add_peers(MetricsText& page, const AdminSources& s) {
+  for (const auto& [name, net] : {std::pair("data", s.data_net), std::pair("link", s.link_net)}) {
+    const std::string labels = fmt::format("transport=\"{}\"", name);
+    const auto& metrics = net->metrics();
+    page.counter("cairn_peer_frames_sent_total", "Frames to other nodes.", metrics.frames_sent, labels);
+    page.counter("cairn_peer_frames_received_total", "Frames from other nodes.", metrics.frames_received, labels);
+    page.counter("cairn_peer_sent_bytes_total", "Bytes to other nodes.", metrics.bytes_sent, labels);
+    page.counter("cairn_peer_disconnects_total", "Peer connections lost.", metrics.disconnects, labels);
+    page.counter("cairn_peer_dropped_frames_total", "Frames that could not be queued.", metrics.dropped, labels);
+  }
+}
+
+void add_loops(MetricsText& page, const AdminSources& s) {
+  page.counter("cairn_loop_turns_total", "Batches of events the range loop has run.", s.loop->turns());
+  for (const auto& [name, loop] : s.loops) {
+    const LoopProfile::View view = loop->profile().view();
+    for (size_t phase = 0; phase < LoopProfile::kPhases; ++phase) {
+      page.counter("cairn_loop_seconds_total", "Where the time of the event loops goes.", number(view.ns[phase]) * 1e-9,
+                   fmt::format("loop=\"{}\",phase=\"{}\"", name, LoopProfile::kPhaseNames[phase]));
+    }
+    page.histogram("cairn_loop_turn_duration_seconds", "Busy time of one turn of an event loop.", view.turns,
+                   fmt::format("loop=\"{}\"", name));
+  }
+}
+
+void add_admin(MetricsText& page, const AdminSources& s) {
+  if (s.http != nullptr) {
+    page.gauge("cairn_admin_connections", "Connections of the admin API.", number(s.http->open.get()));
+    page.counter("cairn_admin_accepted_connections_total", "Connections that the admin API accepted.",
+                 s.http->accepted);
+    page.counter("cairn_admin_evicted_connections_total", "Admin connections closed to make room for new ones.",
+                 s.http->evicted);
+    page.counter("cairn_admin_requests_total", "Requests to the admin API.", s.http->requests);
+    page.counter("cairn_admin_bad_requests_total", "Malformed requests to the admin API.", s.http->bad_requests);
+    page.counter("cairn_admin_timeouts_total", "Admin requests that the node did not answer in time.",
+                 s.http->timeouts);
+  }
+  if (s.guard == nullptr) return;
+  for (const auto& [reason, count] :
+       {std::pair("host", &s.guard->wrong_host), std::pair("origin", &s.guard->wrong_origin),
+        std::pair("token", &s.guard->wrong_token)}) {
+    page.counter("cairn_admin_refused_total", "Admin requests refused, by reason.", *count,
+                 fmt::format("reason=\"{}\"", reason));
+  }
+}
+
+// What takes disk and memory, part by part: the parts of the memory add up to what is resident.
+void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& host) {
+  for (const auto& [kind, bytes] :
+       {std::pair("sstables", used.tables), std::pair("unfinished_sstables", used.unfinished),
+        std::pair("log", used.log), std::pair("reserve", used.reserve)}) {
+    page.gauge("cairn_disk_bytes", "Bytes on disk by kind.", number(bytes), fmt::format("kind=\"{}\"", kind));
+  }
+  page.gauge("cairn_log_live_bytes", "Bytes of the log on disk that are still needed.", number(used.log_live));
+  const uint64_t known = used.memory() + host.allocator.free();
+  for (const auto& [subsystem, bytes] :
+       {std::pair("memtables", used.memtables), std::pair("block_cache", used.block_cache),
+        std::pair("log_entries", used.log_entries), std::pair("connections", used.connections),
+        std::pair("allocator_free", host.allocator.free()),
+        std::pair("other", host.process.rss_bytes - std::min(host.process.rss_bytes, known))}) {
+    page.gauge("cairn_memory_bytes",
+               "Memory by subsystem; allocator_free: kept for reuse; other: code, stacks, indexes and filters of "
+               "SSTables, and the rest.",
+               number(bytes), fmt::format("subsystem=\"{}\"", subsystem));
+  }
+}
+
+void add_host(MetricsText& page, const HostFacts& host) {
+  page.gauge("cairn_disk_free_bytes", "Free bytes on the file system of data_dir.", number(host.disk_free_bytes));
+  page.gauge("cairn_disk_size_bytes", "Size of the file system of data_dir.", number(host.disk_size_bytes));
+  page.gauge("cairn_process_resident_memory_bytes", "Resident memory.", number(host.process.rss_bytes));
+  page.counter("cairn_process_cpu_seconds_total", "CPU time used.",
+               host.process.cpu_user_s + host.process.cpu_system_s);
+  page.gauge("cairn_process_open_fds", "Open file descriptors.", number(host.process.open_files));
+}
+
+}  // namespace
+
+HostFacts host_facts(const std::string& data_dir) {
+  HostFacts facts;
+  facts.process = process_facts();
+  facts.allocator = allocator_facts();
+  std::error_code error;
+  const auto space = std::filesystem::space(data_dir, error);
+  if (!error) {
+    facts.disk_free_bytes = space.available;
+    facts.disk_size_bytes = space.capacity;
+  }
+  return facts;
+}
+
+std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFormat format) {
+  MetricsText page(format);
+  add_node(page, s);
+  add_cluster(page, *s.node);
+  add_clients(page, s);
+  add_commands(page, *s.stats);
+  add_shards(page, *s.node);
+  add_ranges(page, *s.node);
+  const Footprint used = s.node->footprint();
+  add_storage_metrics(page, *s.node, used);
+  add_peers(page, s);
+  add_loops(page, s);
+  add_admin(page, s);
+  add_footprint(page, used, host);
+  add_host(page, host);
+  return page.take();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,191 @@
+// The cluster in one document, and its nodes.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "base/version.h"
+#include "server/admin/admin_api.h"
+#include "server/admin/node_watch.h"
+#include "server/call/internal_commands.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/wire/range_facts.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+json message(std::string_view name, bool error, std::string_view text, std::string_view hint) {
+  return {{"name", name}, {"severity", error ? "error" : "warning"}, {"text", text}, {"hint", hint}};
+}
+
+struct LocalCounts {
+  size_t leading = 0, leaderless = 0, damaged = 0;
+};
+
+LocalCounts count_replicas(const NodeAdmin& node) {
+  LocalCounts counts;
+  for (const RangeId id : node.local_ranges()) {
+    const RangeStatus status = *node.replica(id);
+    counts.leading += status.consensus.role == consensus::Role::kLeader ? 1 : 0;
+    counts.leaderless += status.consensus.leader.value == 0 ? 1 : 0;
+    counts.damaged += status.consensus.suspect || status.tablet.corrupt ? 1 : 0;
+  }
+  return counts;
+}
+
+json messages_of(const NodeAdmin& node, const std::string& not_ready) {
+  json list = json::array();
+  for (const HealthMessage& m : node.health().messages) {
+    list.push_back(message(m.name, m.error, m.text, m.hint));
+  }
+  if (!not_ready.empty()) {
+    list.push_back(message("not_ready", false, not_ready, "It passes by itself once enough nodes are up."));
+  }
+  if (!node.has_memory()) {
+    list.push_back(message("flushes_lag", false, "writes wait for memtables to be flushed",
+                           "The disk is slower than the writes; it passes when they ebb."));
+  }
+  return list;
+}
+
+json decisive_json(const HealthSummary& health) {
+  json list = json::array();
+  for (const auto& [node, ranges] : health.decisive) list.push_back({{"node", node.value}, {"ranges", ranges}});
+  return list;
+}
+
+void cluster(const AdminSources& s, const AdminDone& done) {
+  const NodeAdmin& node = *s.node;
+  std::string why;
+  const bool ready = node.cluster_ready(&why);
+  const auto peers = node.peers();
+  const auto reachable = static_cast<size_t>(
+      std::count_if(peers.begin(), peers.end(), [](const PeerView& peer) { return peer.reachable; }));
+  const LocalCounts counts = count_replicas(node);
+  const HealthSummary& health = node.health();
+  const json messages = messages_of(node, ready ? "" : why);
+  done(json_reply({{"id", to_hex(node.identity().cluster)},
+                   {"version", kVersion},
+                   {"node", node.identity().node.value},
+                   {"ready", ready},
+                   {"status", messages.empty()   ? "ok"
+                              : health.failing() ? "failing"
+                                                 : "degraded"},
+                   {"messages", messages},
+                   {"epoch", node.directory().slot_map().version},
+                   {"nodes", {{"total", peers.size()}, {"reachable", reachable}}},
+                   {"ranges",
+                    {{"total", node.directory().ranges().size()},
+                     {"local", node.local_ranges().size()},
+                     {"led_here", counts.leading},
+                     {"leaderless", counts.leaderless},
+                     {"damaged", counts.damaged}}},
+                   {"copies",
+                    {{"ranges", health.ranges},
+                     {"leaderless", health.leaderless},
+                     {"refusing_writes", health.refusing},
+                     {"short_of_copies", health.short_of_copies},
+                     {"decisive_nodes", decisive_json(health)}}},
+                   {"keyspaces", keyspaces_json(node)},
+                   {"can_lose_one_more_node", ready && health.survives_a_loss()}}));
+}
+
+json facts_json(const NodeFacts& facts) {
+  return {{"version", facts.version},
+          {"uptime_s", facts.uptime_s},
+          {"commands_per_s", facts.commands_per_s},
+          {"memory_bytes", facts.memory_bytes},
+          {"disk_bytes", facts.disk_bytes},
+          {"disk_free_bytes", facts.disk_free_bytes},
+          {"disk_size_bytes", facts.disk_size_bytes}};
+}
+
+json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& peer) {
+  const bool self = peer.record.id == node.identity().node;
+  const auto down = watch.down_since_ms(peer.record.id);
+  const PeerReportFacts report = node.report_of(peer.record.id);
+  const std::optional<NodeFacts> facts = self ? watch.own() : report.facts;
+  size_t owned = 0, held = 0;
+  uint64_t bytes = 0;
+  for (const auto& [id, range] : node.directory().ranges()) {
+    owned += node.directory().owner(id) == peer.record.id ? 1 : 0;
+    if (std::ranges::none_of(range.members, [&](const auto& member) { return member.first == peer.record.id; }))
+      continue;
+    ++held;
+    if (const RangeFacts* told = node.range_facts(id)) bytes += told->bytes;
+  }
+  return {{"id", peer.record.id.value},
+          {"client_addr", peer.record.addresses.client},
+          {"peer_addr", peer.record.addresses.peer},
+          {"admin_addr", peer.record.addresses.admin},
+          {"incarnation", peer.incarnation.value},
+          {"state", peer.reachable ? "reachable" : "unreachable"},
+          {"down_since", peer.reachable || !down ? json(nullptr) : json(*down / 1000)},
+          {"facts", facts && !facts->version.empty() ? facts_json(*facts) : json(nullptr)},
+          {"self", self},
+          {"disk_full", !report.has_room},
+          {"ranges_owned", owned},
+          {"membership", to_string(peer.record.membership)},
+          {"zone", peer.record.zone},
+          {"bytes_held", bytes},
+          {"ranges_held", held}};
+}
+
+void nodes(const AdminSources& s, const NodeWatch& watch, const AdminDone& done) {
+  json list = json::array();
+  for (const auto& peer : s.node->peers()) list.push_back(node_json(*s.node, watch, peer));
+  done(json_reply(list));
+}
+
+void node_by_id(const AdminSources& s, const NodeWatch& watch, uint64_t id, const AdminDone& done) {
+  for (const auto& peer : s.node->peers()) {
+    if (peer.record.id.value == id) return done(json_reply(node_json(*s.node, watch, peer)));
+  }
+  done(Problem{.status = 404, .detail = fmt::format("no node {}", id), .hint = "/v1/nodes lists them.", .field = "id"}
+           .reply());
+}
+
+}  // namespace
+
+void add_cluster_routes(RouteTable& table, const AdminSources& s) {
+  const auto watch = std::make_shared<NodeWatch>(s);
+  watch->start();
+  table.push_back({.method = "GET",
+                   .path = "/v1/cluster",
+                   .id = "getCluster",
+                   .summary = "Is the cluster well, and if not, why",
+                   .access = Access::kToken,
+                   .runs_on = RunsOn::kRangeLoop,
+                   .parameters = {},
+                   .body = {},
+                   .answers = {{200, kJson, "Cluster", "As far as this node sees"}},
+                   .run = [&s](const CallPointer&, const AdminDone& done) { cluster(s, done); }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/nodes",
+       .id = "listNodes",
+       .summary = "The nodes, and whether this one reaches them",
+       .access = Access::kToken,
+       .runs_on = RunsOn::kRangeLoop,
+       .parameters = {},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Node"}})", "All members"}},
+       .run = [&s, watch](const CallPointer&, const AdminDone& done) { nodes(s, *watch, done); }});
+  table.push_back({.method = "GET",
+                   .path = "/v1/nodes/{id}",
+                   .id = "getNode",
+                   .summary = "One node",
+                   .access = Access::kToken,
+                   .runs_on = RunsOn::kRangeLoop,
+                   .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "node id", .example = "1"}},
+                   .body = {},
+                   .answers = {{200, kJson, "Node", "The node"}, {404, kProblemJson, "Problem", "No such node"}},
+                   .run = [&s, watch](const CallPointer& call, const AdminDone& done) {
+                     node_by_id(s, *watch, call->number("id").value_or(0), done);
+                   }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,118 @@
+// CAIRN.RANGE over HTTP.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "config/node_config.h"
+#include "server/admin/admin_api.h"
+#include "server/admin/replica_calls.h"
+#include "server/cluster/node_admin.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr uint64_t kUsualKeys = 100, kKeysOfPageMax = 10'000;
+
+bool is_chosen(const RouteCall& call, std::string_view name) {
+  return call.text(name) != nullptr && *call.text(name) == "true";
+}
+
+std::string text_of(const RouteCall& call, std::string_view name) {
+  return call.text(name) != nullptr ? *call.text(name) : "";
+}
+
+// JSON has no strings but those of UTF-8.
+void put_bytes_as(json& object, const std::string& name, std::string_view bytes) {
+  const json text = bytes;
+  const auto dump = [&](json::error_handler_t bad_bytes) { return text.dump(-1, ' ', false, bad_bytes); };
+  if (dump(json::error_handler_t::ignore) == dump(json::error_handler_t::replace)) {
+    object[name] = text;
+  } else {
+    object[name + "_escaped"] = percent_encode(bytes);
+  }
+}
+
+std::string link_to(const RouteCall& call, std::string_view bound, const std::string& key) {
+  std::string link = fmt::format("</v1/keyspaces/{}/keys?{}={}", *call.text("name"), bound, percent_encode(key));
+  for (const auto& [name, value] : call.parameters) {
+    if (name != "name" && name != bound) link += fmt::format("&{}={}", name, percent_encode(value));
+  }
+  return link + ">; rel=\"next\"";
+}
+
+AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>& reply) {
+  if (!reply) return Problem{.status = 503, .detail = reply.error().message}.reply();
+  const size_t step = is_chosen(call, "values") ? 2 : 1;
+  json list = json::array();
+  std::string last;
+  for (size_t at = 0; at + step <= reply->size(); at += step) {
+    json& item = list.emplace_back(json::object());
+    last = (*reply)[at].value_or("");
+    put_bytes_as(item, "key", last);
+    if (step == 1) continue;
+    if (const std::optional<std::string_view>& value = (*reply)[at + 1]) {
+      put_bytes_as(item, "value", *value);
+    } else {
+      item["value"] = nullptr;
+    }
+  }
+  AdminReply answer = json_reply(list);
+  const bool reverse = is_chosen(call, "reverse");
+  if (list.size() == call.number("limit").value_or(kUsualKeys) && !(reverse && last.empty()))
+    answer.headers.emplace_back("Link", reverse ? link_to(call, "end", last) : link_to(call, "start", last + '\0'));
+  return answer;
+}
+
+void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  if (s.node->has_password() && (s.config == nullptr || s.config->admin_token.empty())) {
+    return done(Problem{.status = 403,
+                        .detail = "clients need a password, and this API needs none",
+                        .hint = "Set admin.token, and send it as the bearer token."}
+                    .reply());
+  }
+  const auto id = s.node->directory().keyspace_named(*call->text("name"));
+  if (!id) return done(no_keyspace("name").reply());
+  if (!is_ordered(*id))
+    return done(Problem{.status = 409, .detail = "its sharding is not range, so its keys have no order"}.reply());
+  std::vector<std::string> words{"CAIRN.RANGE", text_of(*call, "start"), text_of(*call, "end"), "LIMIT",
+                                 std::to_string(call->number("limit").value_or(kUsualKeys))};
+  if (is_chosen(*call, "reverse")) words.emplace_back("REV");
+  if (is_chosen(*call, "values")) words.emplace_back("WITHVALUES");
+  s.node->walk(*id, words,
+               [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
+}
+
+}  // namespace
+
+void add_key_routes(RouteTable& table, const AdminSources& sources) {
+  const auto choice = [](std::string_view name, std::string_view help) {
+    return Parameter{
+        .name = name, .kind = ParameterKind::kChoice, .help = help, .example = "true", .choices = "true|false"};
+  };
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/keyspaces/{name}/keys",
+       .id = "listKeys",
+       .summary = "Keys of an ordered keyspace, in their order",
+       .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"},
+                      {.name = "start", .kind = ParameterKind::kBytes, .help = "the lowest key", .example = "a"},
+                      {.name = "end", .kind = ParameterKind::kBytes, .help = "only keys below it", .example = "b"},
+                      {.name = "limit",
+                       .kind = ParameterKind::kNumber,
+                       .help = "keys of one page, 100 without it; the header Link names the next page",
+                       .example = "100",
+                       .low = 1,
+                       .high = kKeysOfPageMax},
+                      choice("reverse", "true: the highest key first"),
+                      choice("values", "true: with the values of strings")},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Key"}})", "One page"},
+                   {403, kProblemJson, "Problem", "Clients need a password, and the API has no token"},
+                   {404, kProblemJson, "Problem", "No such keyspace"},
+                   {409, kProblemJson, "Problem", "The keyspace is not ordered"}},
+       .run = [&sources](const CallPointer& call, const AdminDone& done) { list_keys(sources, call, done); }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,315 @@
+// Keyspaces: how they are listed, created, changed and deleted.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/admin/admin_api.h"
+#include "server/admin/replica_calls.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/replication_rules.h"
+#include "server/cluster/wire/requests.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+// The leader of group 0 searches to the end. This search only brings the refusal of a rule early.
+constexpr Duration kFirstSearchMax = 3 * kSecond;
+
+json facts_json(std::string_view name, const KeyspaceFacts& facts) {
+  const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
+  json active = json::array(), pending = json::array();
+  for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
+  const Replication& replication = facts.chosen.replication;
+  const AckGate gate = replication.gate.value_or(AckGate());
+  const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
+  const Duration limit = gate.limit(gate.mode);
+  return {{"name", name},
+          {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
+          {"prefixes", active},
+          {"pending_prefixes", pending},
+          {"consensus", facts.consensus},
+          {"sharding", to_string(facts.sharding)},
+          {"replication_factor", facts.replication_factor},
+          {"ranges", facts.ranges},
+          {"rebalancing", sharding::to_string(facts.rebalancing)},
+          {"durability", durability_name(replication)},
+          {"durability_followers", chosen(gate.mode == Durability::kSemiSync ? gate.followers : 0)},
+          {"durability_limit_ms", chosen(limit != kNever ? limit / kMillisecond : 0)},
+          {"read_quorum", chosen(replication.read_quorum)},
+          {"write_quorum", chosen(replication.write_quorum)},
+          {"sloppy_quorum", replication.sloppy},
+          {"siblings", replication.siblings},
+          {"compaction", {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}}},
+          {"compression",
+           {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
+}
+
+AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsigned status = 200) {
+  if (name == "system") return json_reply(facts_json(name, node.system_keyspace()));
+  const auto id = node.directory().keyspace_named(name);
+  return id ? json_reply(facts_json(name, node.keyspace(*id)), status) : no_keyspace("name").reply();
+}
+
+AdminReply conflict(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
+  return Problem{.status = 409, .detail = std::move(detail), .hint = std::move(hint), .field = std::move(field)}
+      .reply();
+}
+
+// The schema allows no other name.
+template <class Choice, class Names>
+Choice choice_named(const Names& names, const json& name) {
+  return static_cast<Choice>(std::ranges::find(names, name.get<std::string>()) - names.begin());
+}
+
+void take_replication(const json& body, Replication& chosen) {
+  const auto take = [&](const char* field, uint32_t& number) {
+    if (body.contains(field)) number = body.at(field).is_null() ? 0 : body.at(field).get<uint32_t>();
+  };
+  if (body.contains("consensus"))
+    chosen.protocol = choice_named<consensus::Protocol>(consensus::kProtocolNames, body.at("consensus"));
+  take("read_quorum", chosen.read_quorum);
+  take("write_quorum", chosen.write_quorum);
+  chosen.sloppy = body.value("sloppy_quorum", chosen.sloppy);
+  chosen.siblings = body.value("siblings", chosen.siblings);
+  if (body.value("durability", "") == "always") chosen.gate.reset();
+  AckGate gate = chosen.gate.value_or(AckGate());
+  const bool named = body.value("durability", "always") != "always";
+  if (named) gate.mode = choice_named<Durability>(kDurabilityNames, body.at("durability"));
+  take("durability_followers", gate.followers);
+  take("durability_limit_ms", gate.limit_ms);
+  if (named || chosen.gate || gate != AckGate()) chosen.gate = gate;
+}
+
+void take_choices(const json& body, KeyspaceRecord& record) {
+  take_replication(body, record.replication);
+  if (body.contains("compaction")) {
+    const json& strategy = body.at("compaction").at("strategy");
+    record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
+  }
+  if (body.contains("compression")) {
+    const json& algorithm = body.at("compression");
+    record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
+  }
+  if (body.contains("rebalancing"))
+    record.rebalancing = sharding::parse_rebalancing(body.at("rebalancing").get<std::string>());
+  record.replication_factor = body.value("replication_factor", record.replication_factor);
+  record.rules.clear();
+  for (const json& prefix : body.value("prefixes", json::array())) record.rules.push_back({prefix.get<std::string>()});
+}
+
+// One request to group 0, from the search for the keys of its new rules to the answer.
+class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
+ public:
+  KeyspaceCall(const AdminSources& sources, Request::Kind kind, KeyspaceRecord record, AdminDone done)
+      : s_(sources),
+        record_(std::move(record)),
+        request_{.kind = kind, .text = record_.encode()},
+        done_(std::move(done)) {}
+
+  void start() {
+    // A leader of an older version would not read these choices.
+    if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
+      return done_(conflict(replication_objection(record_, s_.node->directory()), "consensus"));
+    // What this node would refuse, the leader may grant: it knows more.
+    if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
+      for (const auto& [id, record] : change->keyspaces) {
+        for (const PrefixRule& rule : record.value_or(KeyspaceRecord()).rules) search(rule);
+      }
+    }
+    if (searches_ == 0) return send();
+    s_.range_executor->run_after(kFirstSearchMax, [self = shared_from_this()] { self->send(); });
+  }
+
+ private:
+  void search(const PrefixRule& rule) {
+    if (rule.active()) return;
+    ++searches_;
+    s_.node->find_key_with_prefix(rule.from, rule.prefix, [self = shared_from_this(), rule](const auto& found) {
+      if (found && *found && !std::exchange(self->over_, true)) return self->refuse(rule, **found);
+      if (--self->searches_ == 0) self->send();
+    });
+  }
+
+  void refuse(const PrefixRule& rule, const std::string& key) const {
+    const std::string& giver = s_.node->directory().keyspace(rule.from).name;
+    done_(conflict(fmt::format("keyspace {} holds keys with the prefix {}, such as {}",
+                               giver.empty() ? "default" : giver, sharding::quoted(rule.prefix), sharding::quoted(key)),
+                   "prefixes", "A rule moves no keys. Delete them, or choose the keyspace with SELECT."));
+  }
+
+  void send() {
+    if (std::exchange(over_, true)) return;
+    s_.node->request(request_, false, [self = shared_from_this()](const std::string& reply) {
+      if (!reply.starts_with('+')) return self->done_(refusal_of(reply, "/v1/keyspaces"));
+      self->s_.node->await_rules([self] { self->answer(); });
+    });
+  }
+
+  void answer() const {
+    if (request_.kind == Request::Kind::kDeleteKeyspace) return done_(json_reply({{"deleted", record_.name}}));
+    const auto id = s_.node->directory().keyspace_named(record_.name);
+    if (!id) return done_(refusal_of("-it is granted, but this node does not show the keyspace yet", "/v1/keyspaces"));
+    const std::vector<PrefixRule>& rules = s_.node->directory().keyspace(*id).rules;
+    for (const PrefixRule& asked : record_.rules) {
+      if (std::ranges::find(rules, asked.prefix, &PrefixRule::prefix) != rules.end()) continue;
+      return done_(
+          conflict(fmt::format("the old keyspace holds a key with the prefix {}", sharding::quoted(asked.prefix)),
+                   "prefixes", "All else was done: the keyspace exists, without this rule."));
+    }
+    done_(keyspace_reply(*s_.node, record_.name, request_.kind == Request::Kind::kCreateKeyspace ? 201 : 200));
+  }
+
+  const AdminSources& s_;
+  const KeyspaceRecord record_;
+  const Request request_;
+  const AdminDone done_;
+  size_t searches_ = 0;
+  bool over_ = false;  // the searches count no longer
+};
+
+void create_keyspace(const AdminSources& s, const json& body, const AdminDone& done) {
+  KeyspaceRecord record;
+  record.name = body.at("name").get<std::string>();
+  if (record.name.empty()) return done(Problem{.status = 400, .detail = "the name is empty", .field = "name"}.reply());
+  record.number = body.value("number", 0U);
+  record.ranges = body.value("ranges", 0U);
+  for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange}) {
+    if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
+  }
+  take_choices(body, record);
+  std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), done)->start();
+}
+
+// Builds of the first level change its row too, so it is written without a request.
+void change_default(const AdminSources& s, const json& body, const AdminDone& done) {
+  const Directory& directory = s.node->directory();
+  for (const char* field : {"rebalancing", "replication_factor"}) {
+    if (!body.contains(field) || directory.level() >= kOrdersLevel) continue;
+    return done(conflict(fmt::format("the cluster is below level {}", kOrdersLevel), field,
+                         "The level rises when all nodes have run this version for cluster.upgrade_delay."));
+  }
+  KeyspaceRecord record = directory.keyspace();
+  take_choices(body, record);
+  if (!record.rules.empty()) return done(conflict("default has the keys that no rule takes", "prefixes"));
+  if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
+    return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
+  if (const std::string why = directory.cluster() ? replication_objection(record, directory) : ""; !why.empty())
+    return done(conflict(why, "durability"));
+  s.node->change_keyspace(record, [&s, done](const std::string& error) {
+    if (error.empty()) return done(keyspace_reply(*s.node, "default"));
+    done(Problem{.status = 503,
+                 .detail = "the system range did not take it: " + error.substr(1),
+                 .hint = "GET /v1/keyspaces/default tells what holds; the request may be repeated."}
+             .reply());
+  });
+}
+
+void change_keyspace(const AdminSources& s, const std::string& name, const json& body, const AdminDone& done) {
+  if (name == "system") {
+    return done(conflict("the system's keyspace has no choices", "name",
+                         "Its range follows storage.compaction_strategy and storage.compression of each node."));
+  }
+  const auto id = s.node->directory().keyspace_named(name);
+  if (!id) return done(no_keyspace("name").reply());
+  if (body.empty()) {
+    return done(Problem{
+        .status = 400,
+        .detail = "nothing is chosen",
+        .hint = "Name compaction, compression, rebalancing, replication_factor, prefixes, durability or a quorum.",
+        .field = "compaction"}
+                    .reply());
+  }
+  if (is_default(*id)) return change_default(s, body, done);
+  KeyspaceRecord record = s.node->directory().keyspace(*id);
+  take_choices(body, record);
+  for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
+    if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
+    return done(conflict(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
+                         "A rule stays as long as its keyspace. Name the present prefixes and the new ones."));
+  }
+  std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), done)->start();
+}
+
+void delete_keyspace(const AdminSources& s, const std::string& name, const AdminDone& done) {
+  if (name == "system" || name == "default") return done(conflict("the keyspace " + name + " stays", "name"));
+  const KeyspaceRecord record{.strategy = {}, .name = name};
+  std::make_shared<KeyspaceCall>(s, Request::Kind::kDeleteKeyspace, record, done)->start();
+}
+
+}  // namespace
+
+json keyspaces_json(const NodeAdmin& node) {
+  std::vector<KeyspaceId> ids;
+  for (const auto& [id, record] : node.directory().keyspaces()) ids.push_back(id);
+  std::ranges::sort(ids, {}, [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); });
+  json list = json::array();
+  for (const KeyspaceId id : ids)
+    list.push_back(facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name, node.keyspace(id)));
+  return list;
+}
+
+void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
+  const AdminSources& s = sources;
+  const Parameter name{.name = "name", .help = "name of the keyspace", .example = "default"};
+  const Answer unknown{404, kProblemJson, "Problem", "No such keyspace"};
+  const Answer refused{409, kProblemJson, "Problem", "It cannot be, and why"};
+  table.push_back({.method = "GET",
+                   .path = "/v1/keyspaces",
+                   .id = "listKeyspaces",
+                   .summary = "The keyspaces and how they are kept",
+                   .parameters = {},
+                   .body = {},
+                   .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Keyspace"}})",
+                                "The users' keyspaces and the system's own"}},
+                   .run = [&s](const CallPointer&, const AdminDone& done) {
+                     json list = keyspaces_json(*s.node);
+                     list.push_back(facts_json("system", s.node->system_keyspace()));
+                     done(json_reply(list));
+                   }});
+  table.push_back(
+      {.method = "POST",
+       .path = "/v1/keyspaces",
+       .id = "createKeyspace",
+       .summary = "Creates a keyspace",
+       .parameters = {},
+       .body = "NewKeyspace",
+       .answers = {{201, kJson, "Keyspace", "The keyspace, with its number; every node serves it"}, refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { create_keyspace(s, call->body, done); }});
+  table.push_back({.method = "GET",
+                   .path = "/v1/keyspaces/{name}",
+                   .id = "getKeyspace",
+                   .summary = "One keyspace",
+                   .parameters = {name},
+                   .body = {},
+                   .answers = {{200, kJson, "Keyspace", "The keyspace"}, unknown},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     done(keyspace_reply(*s.node, *call->text("name")));
+                   }});
+  table.push_back(
+      {.method = "PATCH",
+       .path = "/v1/keyspaces/{name}",
+       .id = "patchKeyspace",
+       .summary = "Chooses how a keyspace is compacted, compressed and placed, on all nodes at once and for good",
+       .parameters = {name},
+       .body = "KeyspaceChange",
+       .answers = {{200, kJson, "Keyspace", "The keyspace as it is now; this node follows it already"},
+                   unknown,
+                   refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) {
+         change_keyspace(s, *call->text("name"), call->body, done);
+       }});
+  table.push_back(
+      {.method = "DELETE",
+       .path = "/v1/keyspaces/{name}",
+       .id = "deleteKeyspace",
+       .summary = "Deletes a keyspace with all its keys",
+       .parameters = {name},
+       .body = {},
+       .answers = {{200, kJson, "Deleted", "It is gone; the nodes remove its files"}, unknown, refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { delete_keyspace(s, *call->text("name"), done); }});
+}
+
+}  // namespace cairn::server

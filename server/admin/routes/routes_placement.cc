@@ -1,0 +1,132 @@
+// What operators ask of ranges and nodes, and what the planner has decided.
+#include <ranges>
+
+#include "server/admin/admin_api.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/wire/requests.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+// `reply`: see grants.h.
+AdminReply answer_of(std::string_view reply, bool dry_run) {
+  reply = reply.substr(0, reply.find('\r'));
+  if (reply.starts_with('+'))
+    return json_reply({{"dry_run", dry_run}, {"effect", reply.substr(1)}}, dry_run ? 200 : 202);
+  return refusal_of(reply, "/v1/ranges, /v1/nodes or /v1/jobs");
+}
+
+struct Operation {
+  Request::Kind kind;
+  std::string_view path, id, summary;
+  std::vector<Parameter> parameters = {};
+};
+
+Route route_of(const AdminSources& s, Operation operation) {
+  const bool of_range = operation.path.starts_with("/v1/ranges");
+  operation.parameters.push_back(
+      {.name = "id", .kind = ParameterKind::kNumber, .help = of_range ? "range id" : "node id", .example = "1"});
+  operation.parameters.push_back({.name = "dry_run",
+                                  .kind = ParameterKind::kChoice,
+                                  .help = "true: says what would happen, and changes nothing",
+                                  .example = "true",
+                                  .choices = "true|false"});
+  const auto run = [&s, kind = operation.kind, of_range](const CallPointer& call, const AdminDone& done) {
+    const uint64_t id = call->number("id").value_or(0);
+    const Request request{.kind = kind,
+                          .range = {of_range ? id : 0},
+                          .node = {of_range ? call->number("to").value_or(0) : id},
+                          .from = {call->number("from").value_or(0)},
+                          .slot = call->number("slot").value_or(0),
+                          .text = call->text("key") != nullptr ? *call->text("key") : ""};
+    const bool dry_run = call->text("dry_run") != nullptr && *call->text("dry_run") == "true";
+    s.node->request(request, dry_run, [done, dry_run](const std::string& reply) { done(answer_of(reply, dry_run)); });
+  };
+  return {.method = "POST",
+          .path = operation.path,
+          .id = operation.id,
+          .summary = operation.summary,
+          .access = Access::kToken,
+          .runs_on = RunsOn::kRangeLoop,
+          .parameters = std::move(operation.parameters),
+          .body = {},
+          .answers = {{200, kJson, "Grant", "What would happen"},
+                      {202, kJson, "Grant", "What happens now; /v1/jobs shows how far it is"},
+                      {404, kProblemJson, "Problem", "No such range or node"},
+                      {409, kProblemJson, "Problem", "It cannot be, and why"}},
+          .run = run};
+}
+
+json decisions_json(const Directory& directory) {
+  json list = json::array();
+  for (const auto& [range, decision] : std::views::reverse(directory.decisions())) {
+    list.push_back({{"at_ms", decision.time_ms},
+                    {"range", range.value},
+                    {"by", decision.by_operator ? "operator" : "planner"},
+                    {"text", decision.text}});
+  }
+  return list;
+}
+
+}  // namespace
+
+AdminReply refusal_of(std::string_view reply, std::string_view lists) {
+  reply = reply.substr(0, reply.find('\r'));
+  const std::string hint = "See " + std::string(lists) + ".";
+  if (reply.starts_with(kNoSuchThing))
+    return Problem{.status = 404, .detail = std::string(reply.substr(kNoSuchThing.size())), .hint = hint}.reply();
+  if (!reply.starts_with(kCannotBe))
+    return Problem{.status = 503, .detail = std::string(reply.substr(1)), .hint = hint}.reply();
+  return Problem{.status = 409, .detail = std::string(reply.substr(kCannotBe.size())), .hint = "Nothing was changed."}
+      .reply();
+}
+
+void add_placement_routes(RouteTable& table, const AdminSources& sources) {
+  using Kind = Request::Kind;
+  const Parameter from{.name = "from",
+                       .kind = ParameterKind::kNumber,
+                       .help = "node that loses its copy",
+                       .example = "1",
+                       .required = true};
+  const Parameter to{
+      .name = "to", .kind = ParameterKind::kNumber, .help = "node that gets it", .example = "2", .required = true};
+  const Parameter slot{.name = "slot",
+                       .kind = ParameterKind::kNumber,
+                       .help = "first slot of the new range; default: the middle",
+                       .example = "512",
+                       .low = 1,
+                       .high = sharding::kSlots - 1};
+  const Parameter key{.name = "key",
+                      .kind = ParameterKind::kBytes,
+                      .help = "the same in an ordered keyspace: first key of the new range",
+                      .example = "m"};
+  for (Operation& operation : std::vector<Operation>{
+           {Kind::kSplit, "/v1/ranges/{id}/split", "splitRange", "Makes two ranges of one", {slot, key}},
+           {Kind::kMerge, "/v1/ranges/{id}/merge", "mergeRange", "Makes one range of this one and its right neighbour"},
+           {Kind::kMove, "/v1/ranges/{id}/move", "moveRange", "Moves one copy of a range to another node", {from, to}},
+           {Kind::kTransfer, "/v1/ranges/{id}/transfer", "transferRange", "Lets another node lead a range", {to}},
+           {Kind::kDrain, "/v1/nodes/{id}/drain", "drainNode", "Takes the leaderships from a node until it is resumed"},
+           {Kind::kResume, "/v1/nodes/{id}/resume", "resumeNode", "Ends a drain, or takes a decommission back"},
+           {Kind::kDecommission, "/v1/nodes/{id}/decommission", "decommissionNode",
+            "Moves all copies away from a node, running or dead, and removes it for good"}}) {
+    table.push_back(route_of(sources, std::move(operation)));
+  }
+  table.push_back({.method = "GET",
+                   .path = "/v1/balancer/decisions",
+                   .id = "listDecisions",
+                   .summary = "What was decided about ranges lately, and why",
+                   .access = Access::kToken,
+                   .runs_on = RunsOn::kRangeLoop,
+                   .parameters = {},
+                   .body = {},
+                   .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Decision"}})",
+                                "The newest one first; at most 200"}},
+                   .run = [&sources](const CallPointer&, const AdminDone& done) {
+                     done(json_reply(decisions_json(sources.node->directory())));
+                   }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,176 @@
+// The commands that nodes send to each other, by name.
+#include <initializer_list>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "server/call/row_steps.h"
+#include "server/commands/databases.h"
+#include "server/commands/generic/ordered_page.h"
+#include "server/commands/generic/scan.h"
+#include "server/commands/inner_commands.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/commands/transaction.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+EvalStatus run_probe(EvalContext& context, Argv argv) {
+  context.rows.put(kProbeRow, argv.size() > 1 ? argv[1] : std::string_view());
+  context.reply.ok();
+  return EvalStatus::kDone;
+}
+EvalStatus run_put_row(EvalContext& context, Argv argv) {
+  context.rows.put(argv[1], argv[2]);
+  context.reply.ok();
+  return EvalStatus::kDone;
+}
+EvalStatus run_swap_row(EvalContext& context, Argv argv) {
+  const RowResult present = context.rows.get(argv[1]);
+  if (present.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+  if (std::to_string(hash64(present.value)) != argv[2]) {
+    context.reply.integer(0);
+    return EvalStatus::kDone;
+  }
+  context.rows.put(argv[1], argv[3]);
+  context.reply.ok();
+  return EvalStatus::kDone;
+}
+EvalStatus run_flush(EvalContext& context, Argv /*argv*/) {
+  context.rows.clear_all();
+  context.reply.ok();
+  return EvalStatus::kDone;
+}
+EvalStatus run_step(EvalContext& context, Argv argv) {
+  if (!context.rows.steps->run(get_fixed<uint64_t>(argv[2].data()), context.rows)) return EvalStatus::kNeedsRows;
+  return answer_ok(context);
+}
+constexpr CommandSpec step_command(std::string_view name, uint32_t flags) {
+  CommandSpec spec = internal_command(name, 3, flags, &run_step, true);
+  spec.last_key = 1;
+  return spec;
+}
+
+}  // namespace
+
+// Those without a function are answered by Replica::execute.
+const CommandSpec kCountKeysCommand = internal_command(
+    "\x01"
+    "COUNT",
+    1, kReadOnly, nullptr);
+const CommandSpec kRangeStatusCommand = internal_command("\x01STATUS", 1, kReadOnly, nullptr);
+const CommandSpec kReadIndexCommand = internal_command("\x01READINDEX", 1, kReadOnly, nullptr);
+const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite, &run_probe);
+const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite, &run_put_row);
+const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite, &run_swap_row, true);
+const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
+const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite, &run_flush);
+const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
+const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
+const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
+
+bool goes_by_slot(const CommandSpec& spec) {
+  if (spec.place == CommandPlace::kEverywhere || spec.evaluate == nullptr) return false;
+  return &spec != &kProbeCommand && &spec != &kPutRowCommand && &spec != &kSwapRowCommand &&
+         &spec != &kFlushGenerationCommand;
+}
+
+const CommandSpec* find_internal_command(std::string_view name) {
+  for (const CommandSpec* spec :
+       {&kCountKeysCommand,    &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,
+        &kPutRowCommand,       &kScanRangeCommand,       &kWatchCommand,           &kExecCommand,
+        &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
+        &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
+        &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand,
+        &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand}) {
+    if (spec->name == name) return spec;
+  }
+  return find_queued_command(name);
+}
+
+const CommandSpec* find_any_command(std::string_view name) {
+  return is_internal(name) ? find_internal_command(name) : find_command(name);
+}
+
+std::string ReadIndex::encode() const {
+  std::string out;
+  put_varint(out, index.value);
+  put_varint(out, time_ms);
+  return out;
+}
+
+std::optional<ReadIndex> ReadIndex::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  ReadIndex read;
+  read.index = in.number<LogIndexTag>();
+  read.time_ms = in.varint();
+  if (!in.ok() || !in.at_end()) return std::nullopt;
+  return read;
+}
+
+std::string RangeStatus::encode() const {
+  std::string out;
+  put_u8(out, 1);
+  put_u8(out, static_cast<uint8_t>(consensus.role));
+  put_u8(out, leading ? 1 : 0);
+  put_u8(out, consensus.suspect ? 1 : 0);
+  put_varint(out, consensus.term.value);
+  put_varint(out, consensus.leader.value);
+  put_varint(out, consensus.commit.value);
+  put_varint(out, tablet.applied.index.value);
+  put_varint(out, consensus.first_index.value);
+  put_varint(out, consensus.last_index.value);
+  put_bytes(out, consensus.configuration.encode());
+  put_varint(out, consensus.peers.size());
+  for (const auto& peer : consensus.peers) {
+    put_varint(out, peer.member.node.value);
+    put_varint(out, peer.match.value);
+    put_u8(out, peer.snapshotting ? 1 : 0);
+  }
+  put_varint(out, tablet.flushed.index.value);
+  put_varint(out, tablet.sstables);
+  put_varint(out, tablet.sstable_bytes);
+  put_varint(out, tablet.memtable_bytes);
+  put_u8(out, tablet.corrupt ? 1 : 0);
+  put_bytes(out, tablet.corruption);
+  return out;
+}
+
+std::optional<RangeStatus> RangeStatus::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  RangeStatus s;
+  if (in.u8() != 1) return std::nullopt;
+  const uint8_t role = in.u8();
+  if (role > static_cast<uint8_t>(consensus::Role::kLeader)) return std::nullopt;
+  s.consensus.role = static_cast<consensus::Role>(role);
+  s.leading = in.u8() != 0;
+  s.consensus.suspect = in.u8() != 0;
+  s.consensus.term = in.number<TermTag>();
+  s.consensus.leader = in.number<NodeIdTag>();
+  s.consensus.commit = in.number<LogIndexTag>();
+  s.tablet.applied.index = in.number<LogIndexTag>();
+  s.consensus.applied = s.tablet.applied.index;
+  s.consensus.first_index = in.number<LogIndexTag>();
+  s.consensus.last_index = in.number<LogIndexTag>();
+  auto configuration = consensus::Configuration::decode(in.bytes());
+  if (!configuration) return std::nullopt;
+  s.consensus.configuration = std::move(*configuration);
+  const uint64_t peers = in.varint();
+  for (uint64_t i = 0; i < peers && in.ok(); ++i) {
+    consensus::PeerStatus peer;
+    peer.member.node = in.number<NodeIdTag>();
+    peer.match = in.number<LogIndexTag>();
+    peer.snapshotting = in.u8() != 0;
+    s.consensus.peers.push_back(peer);
+  }
+  s.tablet.flushed.index = in.number<LogIndexTag>();
+  s.tablet.sstables = in.varint();
+  s.tablet.sstable_bytes = in.varint();
+  s.tablet.memtable_bytes = in.varint();
+  s.tablet.corrupt = in.u8() != 0;
+  s.tablet.corruption = in.bytes();
+  if (!in.ok()) return std::nullopt;
+  return s;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,72 @@
+// Rows that live for one command. The evaluators of the ordinary keyspaces run on them, so a convergent keyspace has
+// their replies and their errors.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "base/random.h"
+#include "server/commands/rows/row_view.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+
+// Thread safety: none.
+class ScratchRows final : public RowView {
+ public:
+  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
+  ScratchRows(uint64_t now_ms, uint64_t seed) : now_ms_(now_ms), random_(seed) {}
+
+  RowResult get(std::string_view row_key) override {
+    const auto found = rows_.find(row_key);
+    return found == rows_.end() ? RowResult() : RowResult{RowState::kFound, found->second};
+  }
+  RowState scan(std::string_view prefix, const Visit& visit) override {
+    PageEnd end;
+    return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
+  }
+  // No command on a string, hash or set goes backwards.
+  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override {
+    uint64_t rows = 0, bytes = 0;
+    for (auto at = rows_.lower_bound(std::max(page.prefix, page.start_after));
+         at != rows_.end() && page.reaches(at->first) && !page.full(rows, bytes); ++at) {
+      if (page.before(at->first) || !page.skipped_to(at->first).empty()) continue;
+      ++rows;
+      bytes += at->first.size() + page.cut(at->second).size();
+      end.reached = at->first;
+      if (!visit(at->first, page.cut(at->second))) return RowState::kFound;
+    }
+    end.complete = !page.full(rows, bytes);
+    return RowState::kFound;
+  }
+  void put(std::string_view row_key, std::string_view value) override {
+    rows_[std::string(row_key)] = keep(std::string(value));
+  }
+  void remove(std::string_view row_key) override { rows_.erase(std::string(row_key)); }
+  void remove_prefix(std::string_view prefix) override {
+    std::erase_if(rows_, [&](const auto& row) { return row.first.starts_with(prefix); });
+  }
+  void clear_all() override { rows_.clear(); }
+  // Never called: whole_bytes_max() has no bound, and there are no transactions.
+  ChunksWritten write_chunks(std::string_view /*key_prefix*/, uint64_t /*owner*/, std::string_view /*head*/,
+                             std::string_view /*tail*/) override {
+    return {kChunksToCome, 1};
+  }
+  Moment watch(std::string_view /*key_prefix*/) override { return {}; }
+  bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) override { return true; }
+
+  uint64_t next_owner(std::string_view /*key_prefix*/) override { return next_version(); }
+  uint64_t next_version() override { return ++version_; }
+  Effects written() const override { return {}; }
+  uint64_t now_ms() const override { return now_ms_; }
+  uint64_t random() override { return random_.next(); }
+
+ private:
+  std::map<std::string, std::string_view, std::less<>> rows_;
+  uint64_t now_ms_;
+  SeededRandom random_;
+  uint64_t version_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,52 @@
+// Asks the planner what to do while this node leads group 0, and does it. Answers the requests of operators.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <utility>
+
+#include "server/call/command_call.h"
+#include "server/cluster/planner/planner.h"
+
+namespace cairn::server {
+
+class Node;
+
+class PlannerDriver {
+ public:
+  explicit PlannerDriver(Node& node) : node_(node) {}
+  void tick();
+  void request(std::string_view encoded, const ReplyTarget& target);
+
+  // Nothing is planned until they are written. Requires: this node leads group 0, and is not writing().
+  void write(SystemRows step, std::function<void(bool written)> done = {});
+  bool writing() const { return writing_; }
+
+  // On any node; without `group0`. Valid until the end of the task.
+  PlannerFacts facts() const;
+
+ private:
+  void watch_silence();
+  void check_rule();
+  void go_on();
+  void go_on_later();
+  void serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
+
+  Node& node_;
+  Planner planner_;
+  bool writing_ = false;
+  bool later_ = false;
+  bool checking_ = false;  // the keys of a rule
+  struct Checked {
+    Term term;
+    KeyspaceId keyspace;
+    PrefixRule rule;
+    bool found = false;
+  };
+  std::optional<Checked> checked_;
+  std::deque<std::pair<Request, ReplyTarget>> requests_;
+  std::map<NodeId, Instant> heard_at_;  // by this node or one that it reaches
+};
+
+}  // namespace cairn::server

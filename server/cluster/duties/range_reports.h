@@ -1,0 +1,48 @@
+// Measures the ranges that this node leads, tells the other nodes what has changed, and keeps what they tell.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "server/cluster/wire/range_facts.h"
+
+namespace cairn::server {
+
+class Node;
+class Replica;
+
+// Thread safety: on the range loop.
+class RangeReports {
+ public:
+  explicit RangeReports(Node& node) : node_(node) {}
+
+  void tick(Instant now);
+  void on_frame(NodeId from, std::string_view frame);
+  void met() { tell_all_at_ = 0; }  // a node was out of reach, or has restarted
+
+  const FactsByRange& facts() const { return facts_; }
+  const std::map<NodeId, std::string>& zones() const { return zones_; }
+  uint64_t version() const { return version_; }  // rises with every change of both
+
+ private:
+  struct Measured {
+    Instant at = 0;
+    uint64_t commands = 0;
+    Instant hot_since = kNever;
+    Term term;
+    RangeFacts told;
+  };
+  void measure(Replica& replica, Instant now, FactsByRange& news);
+  bool healthy(const Replica& replica) const;
+  void take(NodeId from, RangeFactsFrame frame);
+
+  Node& node_;
+  std::map<RangeId, Measured> measured_;
+  Instant tell_all_at_ = 0;
+  FactsByRange facts_;
+  std::map<NodeId, std::string> zones_;
+  uint64_t version_ = 0;
+};
+
+}  // namespace cairn::server

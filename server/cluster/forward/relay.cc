@@ -1,0 +1,143 @@
+#include "server/cluster/forward/relay.h"
+
+#include <algorithm>
+
+#include "base/codec.h"
+#include "server/cluster/shard/shard.h"
+
+namespace cairn::server {
+namespace {
+// The nodes notice the end of a node one after the other. Only later is a node that others hear one that is cut off.
+constexpr Duration kCutOffAfter = kSecond;
+constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above it nothing more is passed on to it
+
+bool is_answer(std::string_view frame) {
+  const auto kind = static_cast<FrameKind>(frame_kind(frame));
+  return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece;
+}
+
+bool may_be_passed_on(std::string_view frame) {
+  switch (static_cast<FrameKind>(frame_kind(frame))) {
+    case FrameKind::kForward:
+    case FrameKind::kForwardReply:
+    case FrameKind::kForwardPiece:
+    case FrameKind::kWithdraw:
+    case FrameKind::kNotices:
+    case FrameKind::kUnderstands: return true;
+    default: return false;
+  }
+}
+}  // namespace
+
+std::string RelayFrame::encode(const PeerIdentity& origin, NodeId to, std::string_view inner) {
+  std::string out;
+  out.reserve(inner.size() + 32);
+  put_u8(out, static_cast<uint8_t>(FrameKind::kRelay));
+  put_varint(out, origin.node.value);
+  put_varint(out, origin.incarnation.value);
+  put_varint(out, to.value);
+  out += inner;
+  return out;
+}
+
+std::optional<RelayFrame> RelayFrame::decode(const SharedBytes& frame) {
+  Decoder in(frame.view());
+  if (in.u8() != static_cast<uint8_t>(FrameKind::kRelay)) return std::nullopt;
+  RelayFrame relay;
+  relay.origin.node = in.number<NodeIdTag>();
+  relay.origin.incarnation = in.number<IncarnationTag>();
+  relay.to = in.number<NodeIdTag>();
+  if (!in.ok()) return std::nullopt;
+  const std::string_view inner = in.rest();
+  relay.inner = frame.slice(frame.size() - inner.size(), inner.size());
+  if (relay.origin.node.value == 0 || relay.to.value == 0 || !may_be_passed_on(inner)) return std::nullopt;
+  return relay;
+}
+
+std::string RelayLostFrame::encode() const {
+  std::string out;
+  put_u8(out, static_cast<uint8_t>(FrameKind::kRelayLost));
+  put_varint(out, to.value);
+  return out;
+}
+
+std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (in.u8() != static_cast<uint8_t>(FrameKind::kRelayLost)) return std::nullopt;
+  RelayLostFrame lost{in.number<NodeIdTag>()};
+  if (!in.ok() || !in.at_end() || lost.to.value == 0) return std::nullopt;
+  return lost;
+}
+
+NodeId Relay::hop_to(NodeId to) const {
+  if (node_.peer(to).reachable) return to;
+  const auto since = unreached_since_.find(to);
+  if (since == unreached_since_.end() || shard_.now() < since->second + kCutOffAfter) return {};
+  for (const auto& [id, report] : node_.liveness) {
+    if (id == to || !report.liveness.reachable || !shard_.router_.understands(id, UnderstandsFrame::kRelays)) continue;
+    if (std::find(report.reachable.begin(), report.reachable.end(), to) != report.reachable.end()) return id;
+  }
+  return {};
+}
+
+NodeId Relay::hop_back(NodeId to) const {
+  const auto through = back_through_.find(to);
+  return through != back_through_.end() && node_.peer(through->second).reachable ? through->second : to;
+}
+
+void Relay::send(NodeId to, NodeId hop, std::string frame, bool large) {
+  if (hop == to) return shard_.send_data(to, std::move(frame), large);
+  const PeerIdentity self{node_.identity.node, node_.identity.incarnation};
+  shard_.send_data(hop, RelayFrame::encode(self, to, frame), large);
+}
+
+void Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
+  if (const auto lost = RelayLostFrame::decode(frame.view())) {
+    shard_.router_.relay_lost(lost->to, from.node);
+    return;
+  }
+  const auto relay = RelayFrame::decode(frame);
+  if (!relay) return;
+  if (relay->to == node_.identity.node) {
+    if (relay->origin.node == node_.identity.node) return;
+    back_through_[relay->origin.node] = from.node;
+    shard_.router_.on_frame(relay->origin, relay->inner);
+    return;
+  }
+  // One hop only. The sender is the origin: nobody speaks for others.
+  if (relay->origin.node != from.node) return;
+  const bool notices =
+      frame_kind(relay->inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
+  const bool large = frame.size() > kLargeFrameBytes && !notices;
+  const bool answer = is_answer(relay->inner.view());
+  const uint64_t queued = shard_.env_.data->queued_bytes(relay->to, large ? Channel::kLarge : Channel::kData);
+  // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
+  if (queued > kQueueMax || (!answer && !node_.peer(relay->to).reachable)) {
+    if (notices) return;  // their receiver notices the gap
+    // Who has sent the command has to know.
+    const NodeId sender = answer ? relay->to : from.node, other = answer ? from.node : relay->to;
+    return shard_.send_data(sender, RelayLostFrame{other}.encode(), false);
+  }
+  passed_[relay->to].insert(from.node);
+  shard_.send_data(relay->to, std::string(frame.view()), large);
+}
+
+void Relay::reachable(NodeId peer, bool reachable) {
+  if (reachable) {
+    unreached_since_.erase(peer);
+  } else {
+    unreached_since_.try_emplace(peer, shard_.now());
+  }
+}
+
+void Relay::peer_lost(NodeId peer) {
+  const auto passed = passed_.find(peer);
+  if (passed == passed_.end()) return;
+  const std::set<NodeId> origins = std::move(passed->second);
+  passed_.erase(passed);
+  for (const NodeId origin : origins) {
+    if (origin != peer) shard_.send_data(origin, RelayLostFrame{peer}.encode(), false);
+  }
+}
+
+}  // namespace cairn::server

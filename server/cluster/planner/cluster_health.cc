@@ -1,0 +1,315 @@
+#include "server/cluster/planner/cluster_health.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <iterator>
+
+#include "consensus/quorum.h"
+
+namespace cairn::server {
+namespace {
+// How many copies of a range it takes, at the level that clients get unasked.
+struct Needed {
+  size_t to_answer, to_write, to_elect;
+};
+Needed needed_of(const Replication& chosen, size_t copies) {
+  const auto quorum = [&](size_t size) { return size == 0 ? consensus::majority(copies) : std::min(size, copies); };
+  if (chosen.protocol == consensus::Protocol::kSites) return {1, 1, 0};
+  if (chosen.protocol == consensus::Protocol::kQuorum) {
+    return {quorum(chosen.read_quorum), std::max(quorum(chosen.read_quorum), quorum(chosen.write_quorum)), 0};
+  }
+  const size_t accepting = consensus::QuorumRule{chosen.write_quorum, false}.of(copies);
+  const bool all = chosen.gate && chosen.gate->mode == Durability::kAll;
+  return {accepting, all ? copies : accepting, consensus::QuorumRule{chosen.write_quorum, true}.of(copies)};
+}
+
+using ViewedNode = HealthView::Node;
+using Copy = HealthReport::Copy;
+
+constexpr Duration kHeardElsewhere = 2 * kSecond;  // then a leader that hears a node is believed
+constexpr size_t kNamesMax = 3;
+
+struct Claim {
+  const HealthReport::Group* group = nullptr;
+  const ViewedNode* leader = nullptr;
+};
+
+class Summary {
+ public:
+  explicit Summary(const HealthView& view) : view_(view), claims_(view.ranges.size()) {
+    for (const ViewedNode& node : view.nodes) {
+      if (reports(node)) take_claims(node);
+    }
+    for (size_t i = 0; i < view.ranges.size(); ++i) judge(view.ranges[i], claims_[i]);
+  }
+
+  HealthSummary take() {
+    out_.ranges = view_.ranges.size();
+    tell_ranges();
+    tell_nodes();
+    tell_next_failure();
+    tell_clocks();
+    return std::move(out_);
+  }
+
+ private:
+  // Its newest report holds.
+  bool reports(const ViewedNode& node) const {
+    return node.report != nullptr && view_.now <= node.reported_at + kReportGood;
+  }
+  const ViewedNode* find(NodeId id) const {
+    const auto found = std::ranges::find(view_.nodes, id, &ViewedNode::id);
+    return found == view_.nodes.end() ? nullptr : &*found;
+  }
+  bool reachable(NodeId id) const {
+    const ViewedNode* node = find(id);
+    return node != nullptr && (id == view_.self || node->reachable);
+  }
+
+  void take_claims(const ViewedNode& node) {
+    for (const HealthReport::Group& group : node.report->led) {
+      for (const RangeId range : group.ranges) {
+        const auto at = std::ranges::lower_bound(view_.ranges, range, {}, &HealthView::Range::id);
+        if (at == view_.ranges.end() || at->id != range) continue;
+        Claim& claim = claims_[static_cast<size_t>(at - view_.ranges.begin())];
+        if (claim.leader == nullptr || claim.leader->reported_at < node.reported_at) claim = {&group, &node};
+      }
+    }
+  }
+
+  bool is_led(const HealthView::Range& range, const Claim& claim) const {
+    if (claim.leader != nullptr || view_.now < view_.settled_at) return true;
+    if (range.leader.value != 0) return reachable(range.leader);
+    const ViewedNode* hint = find(range.hint);
+    return hint != nullptr && reachable(hint->id) && !reports(*hint);  // of a build that sends no reports
+  }
+
+  // kLost: it votes, but takes no writes. kWeak: it takes them, and is not to be relied on.
+  enum class Fitness : uint8_t { kAway, kLost, kWeak, kWhole };
+  static Fitness fitness(CopyState state) {
+    switch (state) {
+      case CopyState::kWhole: return Fitness::kWhole;
+      case CopyState::kUnreachable: return Fitness::kAway;
+      case CopyState::kLagging:
+      case CopyState::kDamaged:
+      case CopyState::kReadOnly: return Fitness::kWeak;
+      default: return Fitness::kLost;
+    }
+  }
+
+  Fitness fitness(RangeId range, const Copy& copy, const Claim& claim) const {
+    const ViewedNode* node = find(copy.node);
+    if (node == nullptr) return Fitness::kAway;
+    if (!reachable(copy.node)) {
+      // Its leader may hear it though this node does not.
+      const ViewedNode* leader = claim.leader;
+      if (leader == nullptr || leader == node || leader->id == view_.self || !leader->reachable) return Fitness::kAway;
+      if (leader->reported_at < node->changed_at + kHeardElsewhere) return Fitness::kAway;
+    }
+    Fitness fit = fitness(copy.state);
+    // The leader's report is older than the node's return: nobody has looked at this copy since.
+    const bool unseen = claim.leader != nullptr && claim.leader != node && claim.leader->reported_at < node->changed_at;
+    if (unseen) fit = std::min(fit, Fitness::kWeak);
+    if (!reports(*node)) return fit;
+    if (!node->report->has_room) fit = std::min(fit, Fitness::kLost);
+    for (const HealthReport::Unwell& part : node->report->unwell) {
+      if (std::ranges::binary_search(part.ranges, range)) fit = std::min(fit, fitness(part.state));
+    }
+    return fit;
+  }
+
+  void judge(const HealthView::Range& range, const Claim& claim) {
+    std::vector<Copy> copies;
+    if (claim.group != nullptr) {
+      copies = claim.group->copies;
+    } else {
+      for (const NodeId member : range.members) copies.push_back({member, CopyState::kWhole});
+    }
+    std::vector<NodeId> whole;
+    size_t weak = 0, heard = 0;
+    for (const Copy& copy : copies) {
+      const Fitness fit = fitness(range.id, copy, claim);
+      if (fit == Fitness::kWhole) whole.push_back(copy.node);
+      weak += fit == Fitness::kWeak ? 1 : 0;
+      heard += fit != Fitness::kAway ? 1 : 0;
+    }
+    const Needed needed = needed_of(range.replication, copies.size());
+    const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
+    if (whole.size() < std::max(copies.size(), wanted)) {
+      ++out_.short_of_copies;
+      out_.led_short_of_copies += claim.leader != nullptr && claim.leader->id == view_.self ? 1 : 0;
+    }
+    never_made_ += copies.size() < wanted && view_.now >= view_.settled_at ? 1 : 0;
+    if (copies.size() < wanted) most_wanted_ = std::max(most_wanted_, wanted);
+    if (heard < needed.to_answer || !is_led(range, claim)) {
+      ++out_.leaderless;
+    } else if (whole.size() + weak < needed.to_write) {
+      ++out_.refusing;
+    } else if (whole.size() <= std::max(needed.to_write, needed.to_elect)) {
+      ++out_.at_risk;
+      for (const NodeId node : whole) ++out_.decisive[node];
+    }
+  }
+
+  // ---- messages ----
+
+  void tell(const char* name, std::string text, std::string hint, bool error = false) {
+    out_.messages.push_back({name, error, std::move(text), std::move(hint)});
+  }
+  static std::string name_of(const ViewedNode& node) {
+    return fmt::format("node {} ({})", node.id.value, node.address);
+  }
+  static std::string names_of(const std::vector<const ViewedNode*>& nodes) {
+    std::string text;
+    for (size_t i = 0; i < nodes.size() && i < kNamesMax; ++i) {
+      const bool last = i + 1 == nodes.size();
+      text += (i == 0 ? "" : last ? " and " : ", ") + name_of(*nodes[i]);
+    }
+    if (nodes.size() > kNamesMax) text += fmt::format(" and {} more", nodes.size() - kNamesMax);
+    return text;
+  }
+  template <class Predicate>
+  std::vector<const ViewedNode*> nodes_that(Predicate predicate) const {
+    std::vector<const ViewedNode*> found;
+    for (const ViewedNode& node : view_.nodes) {
+      if (predicate(node)) found.push_back(&node);
+    }
+    return found;
+  }
+  static std::string ranges_text(size_t count) { return fmt::format("{} range{}", count, count == 1 ? "" : "s"); }
+  std::string of_ranges(size_t count) const {
+    return fmt::format("{} of {} ranges {}", count, out_.ranges, count == 1 ? "has" : "have");
+  }
+
+  void tell_ranges() {
+    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id); });
+    const auto full = nodes_that([&](const ViewedNode& node) { return reports(node) && !node.report->has_room; });
+    std::string hint;
+    if (!silent.empty()) hint = "Start " + names_of(silent) + " again, or look at the network.";
+    if (out_.leaderless > 0) {
+      tell("no_leader", fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
+           hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
+    }
+    if (out_.refusing > 0) {
+      if (!full.empty()) hint += (hint.empty() ? "" : " ") + ("Make room on the disk of " + names_of(full) + ".");
+      tell(
+          "writes_refused",
+          fmt::format("{} too few copies that can take a write: their keys can only be read", of_ranges(out_.refusing)),
+          hint.empty() ? "/v1/ranges shows their copies." : hint, true);
+    }
+  }
+
+  void tell_nodes() {
+    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.stands_still; });
+    if (!silent.empty()) {
+      tell("node_unreachable", fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do"),
+           "Start it again, or look at the network between it and this node. If it is lost for good, decommission it.");
+    }
+    for (const ViewedNode& node : view_.nodes) {
+      if (!reports(node) || !reachable(node.id)) continue;
+      if (!node.report->has_room) {
+        tell("disk_full", name_of(node) + " has no disk space left: it takes no writes",
+             "Make room on the file system of its data_dir; it takes its part again by itself.");
+      }
+      for (const auto& part : node.report->unwell) {
+        const bool damaged = part.state == CopyState::kDamaged;
+        tell(damaged ? "replica_damaged" : "replica_read_only",
+             fmt::format("the copies of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
+                         damaged ? "are damaged" : "cannot be written to its disk"),
+             damaged ? "/v1/ranges?state=damaged on that node names them and the damage. Their leaders make them whole "
+                       "by themselves, if other nodes have copies; the log of that node says where there is none."
+                     : "GET /v1/storage/levels on that node says why. It is tried again by itself.");
+      }
+    }
+    tell_slow_nodes();
+    tell_lags();
+    if (never_made_ > 0) {
+      tell("copies_missing",
+           fmt::format("{} fewer copies than the {} that are wanted", of_ranges(never_made_), most_wanted_),
+           "Until they are made, the loss of one node can stop these ranges, and the loss of its disk their data.");
+    }
+  }
+
+  // A disk is slow only beside others that are not: otherwise it is the load.
+  void tell_slow_nodes() {
+    const auto heard = nodes_that([&](const ViewedNode& node) { return reports(node) && reachable(node.id); });
+    const auto fine = static_cast<size_t>(
+        std::ranges::count(heard, DiskPace::kFine, [](const ViewedNode* node) { return node->report->disk; }));
+    for (const ViewedNode& node : view_.nodes) {
+      const bool is_there = reachable(node.id) || node.stands_still;
+      const DiskPace pace = is_there && reports(node) ? node.report->disk : DiskPace::kFine;
+      if (pace == DiskPace::kHung || (pace == DiskPace::kSlow && 2 * fine >= heard.size())) {
+        tell("disk_slow",
+             fmt::format("the disk of {} {}", name_of(node),
+                         pace == DiskPace::kHung ? "hangs" : "is much slower than the others"),
+             "Look at that disk and at what else uses it. Other nodes lead its ranges until it is well again.");
+      } else if (node.stands_still) {
+        tell("node_stands_still", name_of(node) + " runs, but its disk or its range loop has stood still for seconds",
+             "Look at its disk, and restart it if that is well. Other nodes lead its ranges meanwhile.");
+      }
+    }
+  }
+
+  void tell_lags() {
+    std::map<NodeId, HealthReport::Lag> worst;
+    for (const ViewedNode& node : view_.nodes) {
+      if (!reports(node)) continue;
+      for (const HealthReport::Lag& lag : node.report->lags) {
+        HealthReport::Lag& known = worst[lag.node];
+        known = {lag.node, std::max(known.entries, lag.entries), std::max(known.ms, lag.ms)};
+      }
+    }
+    for (const auto& [id, lag] : worst) {
+      const ViewedNode* node = find(id);
+      if (node == nullptr || !reachable(id)) continue;
+      tell("replica_lags",
+           fmt::format("copies on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
+                       lag.entries),
+           "Its disk or network is too slow, or it receives snapshots: /v1/jobs on that node.");
+    }
+  }
+
+  // Only where something is amiss: a cluster that is small by choice has no message about that.
+  void tell_next_failure() {
+    if (out_.short_of_copies == 0 || out_.decisive.empty()) return;
+    const auto worst = std::ranges::max_element(out_.decisive, {}, [](const auto& entry) { return entry.second; });
+    const ViewedNode* node = find(worst->first);
+    if (node == nullptr) return;
+    tell("next_failure", fmt::format("if {} fails too, {} take no writes", name_of(*node), ranges_text(worst->second)),
+         "Do not stop it before the rest is mended.");
+  }
+
+  // Against the clock in the middle, so that one wrong clock is told as one by every node.
+  void tell_clocks() {
+    std::vector<std::pair<int64_t, const ViewedNode*>> clocks;
+    for (const ViewedNode& node : view_.nodes) {
+      if (node.id == view_.self) clocks.emplace_back(0, &node);
+      if (node.id != view_.self && node.clock_ms && node.reachable) clocks.emplace_back(*node.clock_ms, &node);
+    }
+    if (clocks.size() < 2) return;
+    std::ranges::sort(clocks);
+    const int64_t middle = clocks[(clocks.size() - 1) / 2].first;
+    for (const auto& [ms, node] : clocks) {
+      if (std::abs(ms - middle) <= kClockTolerance) continue;
+      tell("clock_differs",
+           fmt::format("the clock of {} is {:.1f} s {} {}", name_of(*node), std::abs(ms - middle) / 1000.0,
+                       ms > middle ? "ahead of" : "behind",
+                       clocks.size() == 2 ? "that of the other node" : "the others"),
+           "Keep the clocks of all nodes in step (NTP). A node does not follow a clock that most others contradict.");
+    }
+  }
+
+  const HealthView& view_;
+  std::vector<Claim> claims_;  // of view_.ranges, in their order
+  size_t most_wanted_ = 0;     // of one of the following
+  size_t never_made_ = 0;      // ranges with fewer copies than wanted
+  HealthSummary out_;
+};
+
+}  // namespace
+
+HealthSummary summarize(const HealthView& view) { return Summary(view).take(); }
+
+}  // namespace cairn::server

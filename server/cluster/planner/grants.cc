@@ -1,0 +1,279 @@
+#include "server/cluster/planner/grants.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "consensus/quorum_rule.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/planner/range_edits.h"
+#include "sharding/range_orders.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kHindrancesMax = 10;
+
+template <class... Args>
+Error refusal(fmt::format_string<Args...> format, Args&&... args) {
+  return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
+}
+
+bool has_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+  const auto reached =
+      std::ranges::count_if(row.members, [&](const auto& member) { return facts.reaches(member.first); });
+  return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
+}
+
+// Empty: it can take a replica now.
+std::string why_no_destination(const NodeRecord& node, const PlannerFacts& facts) {
+  if (node.membership != Membership::kUp)
+    return fmt::format("node {} is {}", node.id.value, to_string(node.membership));
+  if (!facts.reaches(node.id)) return fmt::format("node {} does not answer", node.id.value);
+  if (!facts.node(node.id).has_room) return fmt::format("the disk of node {} is full", node.id.value);
+  return {};
+}
+
+class Grant {
+ public:
+  Grant(const Request& request, const PlannerFacts& facts)
+      : request_(request), facts_(facts), directory_(*facts.directory), edits_(facts, true) {}
+
+  Result<DirectoryChange> decide() {
+    if (directory_.level() < kOrdersLevel || directory_.ranges().empty()) {
+      return refusal(
+          "the cluster is below level {} or has no ranges yet; docs/operations.md tells when the level rises",
+          kOrdersLevel);
+    }
+    switch (request_.kind) {
+      case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
+      case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;
+      case Request::Kind::kMove: CAIRN_TRY_VOID(move()); break;
+      case Request::Kind::kTransfer: CAIRN_TRY_VOID(transfer()); break;
+      case Request::Kind::kDrain: CAIRN_TRY_VOID(drain()); break;
+      case Request::Kind::kResume: CAIRN_TRY_VOID(resume()); break;
+      case Request::Kind::kDecommission: CAIRN_TRY_VOID(decommission()); break;
+      case Request::Kind::kCreateKeyspace:
+      case Request::Kind::kChangeKeyspace:
+      case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
+      case Request::Kind::kSurvivors:
+      case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
+    }
+    return std::move(edits_.change);
+  }
+
+ private:
+  Result<NodeRecord> member(NodeId id) const {
+    const auto found = directory_.nodes().find(id);
+    if (found == directory_.nodes().end()) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};
+    return found->second;
+  }
+
+  // `whole`: all its copies must be well.
+  Result<sharding::RangeDescriptor> free_range(RangeId id, bool whole) const {
+    if (id == kSystemRange) return refusal("range 0 holds the records of the cluster, and every node has it");
+    const sharding::RangeDescriptor* row = directory_.find_range(id);
+    if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
+    if (directory_.ordered().contains(id)) return refusal("range {} is busy: {}", id.value, row->decision.text);
+    const RangeFacts* led = facts_.led(*row);
+    if (led == nullptr || !has_quorums(*row, facts_)) return refusal("no leader of range {} is known", id.value);
+    const auto reached = [&](const auto& member) { return facts_.reaches(member.first); };
+    if (whole && (!led->healthy || !std::ranges::all_of(row->members, reached))) {
+      return refusal("a copy of range {} is silent or behind", id.value);
+    }
+    return *row;
+  }
+
+  Result<sharding::RangeDescriptor> range_to_reshape(RangeId id) const {
+    const sharding::RangeDescriptor* row = directory_.find_range(id);
+    const consensus::Protocol protocol = consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{});
+    if (protocol == consensus::Protocol::kRaft) return free_range(id, true);
+    return refusal("the ranges of a keyspace with the consensus {} keep their bounds", to_string(protocol));
+  }
+
+  Result<void> split() {
+    CAIRN_TRY(const auto row, range_to_reshape(request_.range));
+    if (row.whole) return refusal("a keyspace with the sharding whole has one range");
+    if (directory_.range_map().spans(row.keyspace_id).size() >= sharding::kSlots)
+      return refusal("a keyspace has at most {} ranges", sharding::kSlots);
+    if (is_ordered(row.keyspace_id)) return split_by_key(row);
+    if (!request_.text.empty()) return refusal("range {} splits before a slot, not before a key", row.id.value);
+    if (row.first_slot == row.last_slot) return refusal("range {} has only one slot", row.id.value);
+    const uint64_t slot = request_.slot != 0 ? request_.slot : (row.first_slot + row.last_slot + 1) / 2;
+    if (slot <= row.first_slot || slot > row.last_slot) {
+      return refusal("range {} can split before the slots {} to {}", row.id.value, row.first_slot + 1, row.last_slot);
+    }
+    edits_.split(row, static_cast<uint32_t>(slot), {}, {});
+    return {};
+  }
+
+  Result<void> split_by_key(const sharding::RangeDescriptor& row) {
+    if (request_.slot != 0) return refusal("range {} splits before a key, not before a slot", row.id.value);
+    const std::string& key = request_.text.empty() ? facts_.led(row)->middle : request_.text;
+    if (key.empty()) return refusal("range {} has too little on the disk to find its middle; name a key", row.id.value);
+    if (key.size() > kSplitKeyMax) return refusal("a key to split before has at most {} bytes", kSplitKeyMax);
+    if (!sharding::splits_at(row, 0, key))
+      return refusal("range {} has the {}, and must keep the first", row.id.value, sharding::bounds_text(row));
+    edits_.split(row, 0, key, {});
+    return {};
+  }
+
+  Result<void> merge() {
+    CAIRN_TRY(const auto left, range_to_reshape(request_.range));
+    const auto* next = directory_.range_map().span_behind(left);
+    if (next == nullptr) return refusal("range {} has no right neighbour", left.id.value);
+    CAIRN_TRY(const auto right, free_range(next->range, true));
+    for (const auto& [node, replica] : left.members) {
+      if (right.replica_on(node).value == 0) CAIRN_TRY_VOID(check_destination(node));
+    }
+    edits_.merge(left, right, {});
+    return {};
+  }
+
+  Result<void> check_destination(NodeId id) const {
+    CAIRN_TRY(const NodeRecord node, member(id));
+    const std::string why = why_no_destination(node, facts_);
+    return why.empty() ? Result<void>() : refusal("{}", why);
+  }
+
+  Result<void> move() {
+    CAIRN_TRY(const auto row, free_range(request_.range, false));
+    CAIRN_TRY_VOID(member(request_.from));
+    CAIRN_TRY_VOID(check_destination(request_.node));
+    std::vector<NodeId> nodes = sharding::nodes_of(row.members);
+    if (std::erase(nodes, request_.from) == 0)
+      return refusal("node {} has no copy of range {}", request_.from.value, row.id.value);
+    if (row.replica_on(request_.node).value != 0)
+      return refusal("node {} has a copy of range {} already", request_.node.value, row.id.value);
+    nodes.push_back(request_.node);
+    edits_.move(row, nodes, {});
+    return {};
+  }
+
+  Result<void> transfer() {
+    CAIRN_TRY(const auto row, free_range(request_.range, false));
+    CAIRN_TRY_VOID(check_destination(request_.node));
+    if (row.replica_on(request_.node).value == 0)
+      return refusal("node {} has no copy of range {}", request_.node.value, row.id.value);
+    edits_.prefer(row, request_.node, {});
+    return {};
+  }
+
+  void become(NodeRecord node, Membership membership, std::string event) {
+    edits_.change.events.push_back(std::move(event));
+    if (std::exchange(node.membership, membership) != membership) edits_.change.nodes.push_back(std::move(node));
+  }
+
+  Result<void> drain() {
+    CAIRN_TRY(const NodeRecord node, member(request_.node));
+    if (node.leaves()) return refusal("node {} is {}", node.id.value, to_string(node.membership));
+    size_t owned = 0;
+    for (const auto& [id, row] : directory_.ranges()) {
+      owned += directory_.owner(id) == node.id ? 1 : 0;
+      const auto can_lead = [&](const auto& other) {
+        return other.first != node.id && why_no_destination(directory_.nodes().at(other.first), facts_).empty();
+      };
+      if (row.replica_on(node.id).value != 0 && std::ranges::none_of(row.members, can_lead)) {
+        return refusal("no other node can lead range {}", id.value);
+      }
+    }
+    become(node, Membership::kDrained,
+           fmt::format("node {} hands over {} leaderships and keeps its copies", node.id.value, owned));
+    return {};
+  }
+
+  Result<void> resume() {
+    CAIRN_TRY(const NodeRecord node, member(request_.node));
+    if (node.membership == Membership::kLost) return refusal("node {} is lost for good", node.id.value);
+    become(node, Membership::kUp, fmt::format("node {} takes its share of copies and leaderships", node.id.value));
+    return {};
+  }
+
+  Result<void> decommission() {
+    CAIRN_TRY(NodeRecord node, member(request_.node));
+    size_t staying = 0, held = 0;
+    uint64_t bytes = 0;
+    std::set<std::string> zones;
+    for (const auto& [id, other] : directory_.nodes()) {
+      if (id == node.id || other.leaves() || facts_.is_dead(id)) continue;
+      ++staying;
+      zones.insert(other.zone);
+    }
+    for (const auto& [id, row] : directory_.ranges()) {
+      const bool holds = row.replica_on(node.id).value != 0;
+      // A node without a copy may be the only place for that of another node that leaves.
+      const bool moves =
+          holds || std::ranges::any_of(row.members, [&](const auto& member) {
+            const auto record = directory_.nodes().find(member.first);
+            return record != directory_.nodes().end() && record->second.membership == Membership::kLeaving;
+          });
+      const size_t copies = std::min<size_t>(row.members.size(), directory_.replication_factor(row.keyspace_id));
+      if (moves && !node.leaves() && staying < copies)
+        return refusal("range {} has {} copies, and only {} nodes would be left; add a node first", id.value, copies,
+                       staying);
+      if (!holds) continue;
+      ++held;
+      if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
+      if (node.leaves()) continue;
+      if (!has_quorums(row, facts_))
+        return refusal("most copies of range {} do not answer, so it cannot move", id.value);
+      if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
+        return refusal(
+            "node {} is the last one of zone {}, and only {} zones would be left for {} copies; add a node first",
+            node.id.value, node.zone, zones.size(), copies);
+      }
+    }
+    if (staying == 0) return refusal("node {} is the last one", node.id.value);
+    node.leaves_with = held;
+    become(node, std::max(node.membership, Membership::kLeaving),
+           fmt::format("node {} gives away {} copies with {} bytes, and then leaves the cluster for good",
+                       node.id.value, held, bytes));
+    return {};
+  }
+
+  const Request& request_;
+  const PlannerFacts& facts_;
+  const Directory& directory_;
+  RangeEdits edits_;
+};
+
+}  // namespace
+
+Result<DirectoryChange> grant(const Request& request, const PlannerFacts& facts) {
+  return Grant(request, facts).decide();
+}
+
+std::string reply_of(const Result<DirectoryChange>& granted) {
+  std::string text = granted ? "+" + granted->events.front()
+                             : std::string(granted.error().code == ErrorCode::kNotFound ? kNoSuchThing : kCannotBe) +
+                                   granted.error().message;
+  std::ranges::replace_if(
+      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');  // of a zone
+  return text + "\r\n";
+}
+
+std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
+  std::vector<std::string> found;
+  for (const auto& [id, row] : facts.directory->ranges()) {
+    if (row.replica_on(node).value == 0 || found.size() == kHindrancesMax) continue;
+    if (!has_quorums(row, facts)) {
+      found.push_back(fmt::format("most copies of range {} do not answer", id.value));
+      continue;
+    }
+    std::string reasons;
+    bool placed = row.members.size() > facts.directory->replication_factor(row.keyspace_id);
+    for (const auto& [other, record] : facts.directory->nodes()) {
+      if (std::ranges::find(row.members, other, &sharding::Members::value_type::first) != row.members.end()) continue;
+      const std::string why = why_no_destination(record, facts);
+      placed = placed || why.empty();
+      reasons += (reasons.empty() ? "" : ", ") + why;
+    }
+    if (!placed)
+      found.push_back(
+          fmt::format("range {} has nowhere to go: {}", id.value, reasons.empty() ? "all nodes have a copy" : reasons));
+  }
+  return found;
+}
+
+}  // namespace cairn::server

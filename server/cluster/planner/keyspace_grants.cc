@@ -1,0 +1,320 @@
+#include "server/cluster/planner/keyspace_grants.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+
+#include "server/cluster/planner/range_edits.h"
+#include "server/cluster/state/replication_rules.h"
+#include "server/commands/databases.h"
+#include "sharding/placement.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kNameBytesMax = 64;
+constexpr uint32_t kKeyspaceNumberMax = 65535;
+constexpr size_t kFenceOrdersMax = 64;  // under way
+constexpr std::string_view kCursorsName = "cursors";
+
+template <class... Args>
+Error objection(fmt::format_string<Args...> format, Args&&... args) {
+  return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
+}
+
+bool is_keyspace_name(std::string_view name) {
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
+  return !name.empty() && name.size() <= kNameBytesMax && name.find_first_not_of(kLetters) == std::string_view::npos;
+}
+
+// Gives new ranges to the nodes that have the fewest of their keyspace, and then the fewest of all.
+class NewPlaces {
+ public:
+  explicit NewPlaces(const PlannerFacts& facts) {
+    for (const auto& [id, record] : facts.directory->nodes()) {
+      if (record.leaves()) continue;
+      nodes_[id] = {record.zone, !facts.reaches(id), record.membership != Membership::kUp || !facts.node(id).has_room};
+    }
+    for (const auto& [id, row] : facts.directory->ranges()) {
+      for (auto& [node, share] : nodes_) {
+        share.all += row.replica_on(node).value != 0 ? 1 : 0;
+        share.all_led += row.preferred == node ? 1 : 0;
+      }
+    }
+  }
+  size_t nodes() const { return nodes_.size(); }
+  size_t reached() const {
+    return static_cast<size_t>(std::ranges::count_if(nodes_, [](const auto& node) { return !node.second.silent; }));
+  }
+
+  void place(sharding::RangeDescriptor& range, size_t copies) {
+    std::vector<NodeId> chosen;
+    const auto rank = [&](const auto& node) {
+      const auto in_zone = [&](NodeId id) { return !node.second.zone.empty() && nodes_[id].zone == node.second.zone; };
+      return std::tuple(std::ranges::count(chosen, node.first), node.second.silent, node.second.spared,
+                        std::ranges::count_if(chosen, in_zone), node.second.own, node.second.all);
+    };
+    while (chosen.size() < copies) chosen.push_back(std::ranges::min_element(nodes_, {}, rank)->first);
+    std::ranges::sort(chosen);
+    range.preferred = std::ranges::min(chosen, {}, [&](NodeId id) {
+      return std::tuple(nodes_[id].silent, nodes_[id].spared, nodes_[id].own_led, nodes_[id].all_led);
+    });
+    ++nodes_[range.preferred].own_led;
+    for (const NodeId id : chosen) {
+      ++nodes_[id].own;
+      range.members.emplace_back(id, ReplicaId{range.members.size() + 1});
+    }
+  }
+
+ private:
+  struct Share {
+    std::string zone;
+    bool silent = false, spared = false;  // it gets a copy only if there are too few others
+    size_t own = 0, all = 0, own_led = 0, all_led = 0;
+  };
+  std::map<NodeId, Share> nodes_;
+};
+
+class KeyspaceGrant {
+ public:
+  KeyspaceGrant(const PlannerFacts& facts, KeyspaceRecord wanted)
+      : facts_(facts), directory_(*facts.directory), wanted_(std::move(wanted)), edits_(facts, true) {}
+
+  Result<DirectoryChange> create() {
+    if (!is_keyspace_name(wanted_.name))
+      return objection("a name has 1 to {} letters, digits, hyphens and underscores", kNameBytesMax);
+    if (wanted_.name == "system" || wanted_.name == kCursorsName)
+      return objection("the name {} is reserved", wanted_.name);
+    if (directory_.keyspace_named(wanted_.name)) return objection("a keyspace {} exists already", wanted_.name);
+    if (directory_.keyspaces().size() > kKeyspacesMax)
+      return objection("a cluster has at most {} keyspaces", kKeyspacesMax);
+    ClusterRecord& cluster = edits_.change.cluster.emplace(*directory_.cluster());
+    CAIRN_TRY_VOID(choose_number(cluster));
+    const bool hash = wanted_.sharding == Sharding::kHash, ordered = wanted_.sharding == Sharding::kRange;
+    if (wanted_.ranges > (hash ? kNewRangesMax : 1))
+      return objection("it can begin with at most {} ranges", hash ? kNewRangesMax : 1);
+    if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
+    const consensus::Protocol protocol = wanted_.replication.protocol;
+    if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
+      wanted_.replication_factor = std::max(cluster.replication_factor, static_cast<uint32_t>(count_sites(directory_)));
+    }
+    if (cluster.last_keyspace + 1 == kProtocolUnit) return objection("the cluster has used all ids of keyspaces");
+    const KeyspaceId id{++cluster.last_keyspace | static_cast<uint32_t>(protocol) * kProtocolUnit |
+                        (ordered ? kOrderedKeyspace
+                         : hash  ? 0
+                                 : kWholeKeyspace)};
+    KeyspaceRecord record = wanted_;
+    record.rules.clear();
+    CAIRN_TRY_VOID(choose(id, record));
+    CAIRN_TRY_VOID(add(id, record));
+    if (ordered && !directory_.keyspaces().contains(kCursorKeyspace))
+      CAIRN_TRY_VOID(
+          add(kCursorKeyspace,
+              {.strategy = {}, .name = std::string(kCursorsName), .sharding = Sharding::kWhole, .ranges = 1}));
+    return done(fmt::format("keyspace {} is created with the number {}", record.name, record.number));
+  }
+
+  Result<DirectoryChange> change() {
+    CAIRN_TRY(const KeyspaceId id, existing());
+    KeyspaceRecord record = directory_.keyspace(id);
+    CAIRN_TRY_VOID(choose(id, record));
+    edits_.change.keyspaces[id] = record;
+    return done(fmt::format("keyspace {} is changed", record.name));
+  }
+
+  Result<DirectoryChange> remove() {
+    CAIRN_TRY(const KeyspaceId id, existing());
+    if (id == kCursorKeyspace) return objection("SCAN needs the keyspace {}", kCursorsName);
+    for (const auto& [other, record] : directory_.keyspaces()) {
+      const auto inner = std::ranges::find(record.rules, id, &PrefixRule::from);
+      if (inner != record.rules.end()) {
+        return objection("keyspace {} has its prefix {} from this one; delete that keyspace first", record.name,
+                         sharding::quoted(inner->prefix));
+      }
+    }
+    edits_.change.cluster.emplace(*directory_.cluster()).last_range = edits_.new_id();
+    edits_.change.keyspaces[id] = std::nullopt;
+    for (const auto& span : directory_.range_map().spans(id)) edits_.change.ranges[span.range] = std::nullopt;
+    return done(fmt::format("keyspace {} is deleted with all its keys", wanted_.name));
+  }
+
+ private:
+  static constexpr uint32_t kUsualRanges = 16;
+
+  DirectoryChange done(std::string event) {
+    edits_.change.events.push_back(std::move(event));
+    return std::move(edits_.change);
+  }
+
+  Result<KeyspaceId> existing() const {
+    const auto id = directory_.keyspace_named(wanted_.name);
+    if (!id) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
+    if (is_default(*id)) return objection("the keyspace default has no prefix rules, and it stays");
+    return *id;
+  }
+
+  Result<void> choose_number(ClusterRecord& cluster) {
+    const uint32_t lowest = directory_.whole() ? kDatabases : 1;
+    if (wanted_.number == 0) {
+      // Once the highest number was given out, those of deleted keyspaces are used again.
+      wanted_.number = cluster.last_number < kKeyspaceNumberMax ? std::max(lowest, cluster.last_number + 1) : lowest;
+      const auto number = [](const auto& keyspace) { return keyspace.second.number; };
+      while (std::ranges::count(directory_.keyspaces(), wanted_.number, number) != 0) ++wanted_.number;
+    }
+    if (wanted_.number < lowest) return objection("the numbers below {} are the databases of default", lowest);
+    for (const auto& [id, record] : directory_.keyspaces()) {
+      if (record.number == wanted_.number)
+        return objection("keyspace {} has the number {}", record.name, record.number);
+    }
+    cluster.last_number = std::max(cluster.last_number, wanted_.number);
+    return {};
+  }
+
+  // What may change during the life of a keyspace.
+  Result<void> choose(KeyspaceId id, KeyspaceRecord& record) const {
+    using sharding::Rebalancing;
+    if (record.sharding == Sharding::kWhole && wanted_.rebalancing.value_or(Rebalancing::kFixed) != Rebalancing::kFixed)
+      return objection("a keyspace with the sharding whole has one range");
+    if (record.sharding == Sharding::kRange && wanted_.rebalancing == Rebalancing::kProportional)
+      return objection("the ring of proportional places slots, and an ordered keyspace has none");
+    record.strategy = wanted_.strategy;
+    record.compression = wanted_.compression;
+    record.rebalancing = wanted_.rebalancing;
+    record.replication_factor = wanted_.replication_factor;
+    record.replication.gate = wanted_.replication.gate;
+    record.replication.read_quorum = wanted_.replication.read_quorum;
+    if (!consensus::is_convergent(id) && record.replication.write_quorum != wanted_.replication.write_quorum)
+      return objection("the write_quorum of a keyspace with one leader stays as it was created");
+    record.replication.write_quorum = wanted_.replication.write_quorum;
+    if (const std::string why = replication_objection(record, directory_); !why.empty()) return objection("{}", why);
+    for (const PrefixRule& rule : wanted_.rules) {
+      if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
+      CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
+      record.rules.push_back({rule.prefix, from});
+    }
+    return {};
+  }
+
+  // A new prefix may refine the active rules of other keyspaces, and overlaps with nothing else.
+  Result<KeyspaceId> giver_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
+    if (prefix.empty() || prefix.size() > kPrefixBytesMax)
+      return objection("a prefix has 1 to {} bytes", kPrefixBytesMax);
+    if (id == kCursorKeyspace) return objection("the keyspace {} holds no keys of clients", kCursorsName);
+    std::map<KeyspaceId, KeyspaceRecord> all = directory_.keyspaces();
+    all[id] = own;
+    KeyspaceId giver;
+    size_t longest = 0, count = 0;
+    for (const auto& [other, record] : all) {
+      for (const PrefixRule& rule : record.rules) {
+        ++count;
+        const bool refines = prefix.starts_with(rule.prefix);
+        if (rule.prefix.starts_with(prefix) || (refines && (other == id || !rule.active()))) {
+          return objection("the prefix {} overlaps with the prefix {} of keyspace {}", sharding::quoted(prefix),
+                           sharding::quoted(rule.prefix), record.name);
+        }
+        if (!refines || rule.prefix.size() < longest) continue;
+        longest = rule.prefix.size();
+        giver = other;
+      }
+    }
+    if (count >= kPrefixRulesMax) return objection("a cluster has at most {} prefix rules", kPrefixRulesMax);
+    if (consensus::is_convergent(giver))
+      return objection("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
+    return giver;
+  }
+
+  Result<void> add(KeyspaceId id, const KeyspaceRecord& record) {
+    NewPlaces places(facts_);
+    const size_t asked =
+        record.replication_factor != 0 ? record.replication_factor : directory_.cluster()->replication_factor;
+    const size_t wanted = std::min(asked, places.nodes());
+    if (2 * places.reached() <= wanted)
+      return objection("only {} nodes answer, too few for {} copies", places.reached(), wanted);
+    for (const auto& [first, last] : sharding::equal_slot_ranges(record.ranges)) {
+      sharding::RangeDescriptor range =
+          is_ordered(id) ? sharding::make_ordered_range(edits_.new_id(), record.name, id, {})
+                         : sharding::make_slot_range(edits_.new_id(), record.name, id, first, last, {});
+      range.whole = record.sharding == Sharding::kWhole;
+      range.number = record.number;
+      if (!consensus::is_convergent(id)) range.accept_quorum = record.replication.write_quorum;
+      places.place(range, wanted);
+      edits_.put(std::move(range));
+    }
+    edits_.change.keyspaces[id] = record;
+    return {};
+  }
+
+  const PlannerFacts& facts_;
+  const Directory& directory_;
+  KeyspaceRecord wanted_;
+  RangeEdits edits_;
+};
+
+std::map<KeyspaceId, std::vector<std::string>> fences_of(const Directory& directory) {
+  std::map<KeyspaceId, std::vector<std::string>> fences;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.state != PrefixRule::State::kAsked) fences[rule.from].push_back(rule.prefix);
+    }
+  }
+  for (auto& [id, prefixes] : fences) std::ranges::sort(prefixes);
+  return fences;
+}
+}  // namespace
+
+Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts) {
+  auto wanted = KeyspaceRecord::decode(request.text);
+  if (!wanted) return objection("the leader of the system range cannot read this keyspace");
+  KeyspaceGrant grant(facts, std::move(*wanted));
+  if (request.kind == Request::Kind::kCreateKeyspace) return grant.create();
+  return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
+}
+
+void follow_rules(const Directory& directory, RangeEdits& edits) {
+  auto fences = fences_of(directory);
+  auto under_way = static_cast<size_t>(
+      std::ranges::count_if(directory.ordered(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
+  for (const auto& [id, row] : directory.ranges()) {
+    const std::vector<std::string>& wanted = fences[row.keyspace_id];
+    if (row.fenced == wanted || directory.ordered().contains(id)) continue;
+    if (under_way++ >= kFenceOrdersMax) return;
+    edits.fence(row, wanted);
+  }
+}
+
+bool fences_stand(const Directory& directory, KeyspaceId keyspace) {
+  const std::vector<std::string> wanted = fences_of(directory)[keyspace];
+  return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
+    const sharding::RangeDescriptor& row = *directory.find_range(span.range);
+    return row.fenced == wanted && !row.order.fences;
+  });
+}
+
+std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory) {
+  for (const auto& [id, record] : directory.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.state == PrefixRule::State::kAsked || (!rule.active() && fences_stand(directory, rule.from)))
+        return std::pair(id, rule);
+    }
+  }
+  return std::nullopt;
+}
+
+DirectoryChange conclude_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule, bool found) {
+  KeyspaceRecord record = directory.keyspace(keyspace);
+  const auto known = std::ranges::find(record.rules, rule);
+  if (known == record.rules.end()) return {};
+  DirectoryChange change;
+  known->state = rule.state == PrefixRule::State::kAsked ? PrefixRule::State::kFenced : PrefixRule::State::kActive;
+  const std::string prefix = sharding::quoted(rule.prefix);
+  if (found) {
+    record.rules.erase(known);
+    change.events = {fmt::format("keyspace {} does not get the prefix {}: such a key exists", record.name, prefix)};
+  } else if (known->active()) {
+    change.events = {fmt::format("keyspace {} has the prefix {}", record.name, prefix)};
+  }
+  change.keyspaces[keyspace] = std::move(record);
+  return change;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,30 @@
+// Keyspaces that come, change and go, and their prefix rules (docs/keyspaces.md). Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "base/result.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/wire/requests.h"
+
+namespace cairn::server {
+
+class RangeEdits;
+
+inline constexpr size_t kKeyspacesMax = 256, kPrefixRulesMax = 256, kPrefixBytesMax = 256;
+inline constexpr uint32_t kNewRangesMax = 1024;
+
+// As grant(), for the requests that name a keyspace.
+Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);
+
+// Orders for the ranges whose fences are not those of the rules.
+void follow_rules(const Directory& directory, RangeEdits& edits);
+bool fences_stand(const Directory& directory, KeyspaceId keyspace);  // all its ranges have those of the rules
+// A rule that waits for a search. First: its keyspace.
+std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);
+// `found`: the old keyspace has such a key, so the rule goes. Else it gets its next state.
+DirectoryChange conclude_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule, bool found);
+
+}  // namespace cairn::server

@@ -1,0 +1,83 @@
+#include "server/cluster/planner/range_edits.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+
+using sharding::nodes_of;
+using sharding::RangeDescriptor;
+
+std::string nodes_text(const std::vector<NodeId>& nodes) {
+  std::string text;
+  for (const NodeId node : nodes) text += fmt::format("{}{}", text.empty() ? "" : ", ", node.value);
+  return text;
+}
+
+sharding::Decision RangeEdits::decide(std::string what, const std::string& why) {
+  change.events.push_back(why.empty() ? std::move(what) : what + ": " + why);
+  return {facts_.wall_ms, by_operator_, change.events.back()};
+}
+
+// A merge makes a higher id than those of the rows that it removes.
+RangeId RangeEdits::new_id() {
+  const Directory& directory = *facts_.directory;
+  last_id_ = std::max({last_id_, directory.ranges().rbegin()->first, directory.cluster()->last_range});
+  for (const RangeId range : directory.ordered())
+    last_id_ = std::max(last_id_, directory.find_range(range)->order.other);
+  return last_id_ = last_id_.next();
+}
+
+void RangeEdits::move(const RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why) {
+  RangeDescriptor next = sharding::order_move(row, nodes);
+  const std::string before = nodes_text(nodes_of(row.members)), after = nodes_text(nodes_of(next.order.members));
+  next.decision =
+      decide(before == after ? fmt::format("range {} stays on nodes {}", row.id.value, before)
+                             : fmt::format("range {} moves from nodes {} to {}", row.id.value, before, after),
+             why);
+  put(std::move(next));
+}
+
+void RangeEdits::split(const RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why) {
+  RangeDescriptor next = sharding::order_split(row, slot, new_id(), key);
+  next.decision = decide(fmt::format("range {} gives {} to the new range {}", row.id.value,
+                                     sharding::bounds_text(sharding::after_split(next).second), next.order.other.value),
+                         why);
+  put(std::move(next));
+}
+
+void RangeEdits::fence(const RangeDescriptor& row, const std::vector<std::string>& prefixes) {
+  RangeDescriptor next = sharding::order_fences(row, prefixes);
+  next.decision = {facts_.wall_ms, false, fmt::format("the ranges of {} follow the prefix rules", row.keyspace)};
+  put(std::move(next));
+}
+
+void RangeEdits::merge(const RangeDescriptor& left, const RangeDescriptor& right, const std::string& why) {
+  const std::vector<NodeId> nodes = nodes_of(left.members);
+  RangeDescriptor decided = right;
+  decided.decision =
+      decide(fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, nodes_text(nodes)), why);
+  if (nodes_of(right.members) == nodes) return freeze(left, decided);
+  decided = sharding::order_move(std::move(decided), nodes);
+  decided.order.other = left.id;
+  put(std::move(decided));
+}
+
+void RangeEdits::freeze(const RangeDescriptor& left, const RangeDescriptor& right) {
+  RangeDescriptor frozen = sharding::order_freeze(left, right.id);
+  frozen.decision = right.decision;
+  put(std::move(frozen));
+  put(sharding::order_freeze(right, left.id));
+}
+
+void RangeEdits::prefer(const RangeDescriptor& row, NodeId node, const std::string& why) {
+  RangeDescriptor next = row;
+  next.preferred = node;
+  next.decision = decide(fmt::format("node {} leads range {}", node.value, row.id.value), why);
+  put(std::move(next));
+}
+
+}  // namespace cairn::server

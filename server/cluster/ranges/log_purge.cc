@@ -1,0 +1,33 @@
+#include "server/cluster/ranges/log_purge.h"
+
+#include <algorithm>
+
+#include "server/cluster/shard/shard.h"
+#include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+
+void LogPurge::tick(const std::vector<RangeId>& pinning) {
+  size_t asked = 0;
+  for (const RangeId range : pinning) {
+    Replica* replica = shard_.ranges().find(range);
+    if (replica == nullptr) continue;
+    storage::Tablet& tablet = replica->tablet();
+    if (tablet.writable() && tablet.flushed().index < tablet.applied().index && ++asked > kFlushesAtOnce) break;
+    tablet.flush();
+    replica->compact_log(true);
+  }
+  std::erase_if(flushing_, [&](const auto& flush) {
+    Replica* replica = shard_.ranges().find(flush.first);
+    return replica == nullptr || !replica->writable() || replica->tablet().flushed().index >= flush.second;
+  });
+  while (!waiting_.empty() && flushing_.size() < kFlushesAtOnce) {
+    Replica* replica = shard_.ranges().find(waiting_.extract(waiting_.begin()).value());
+    if (replica == nullptr) continue;
+    flushing_.emplace_back(replica->range(), replica->tablet().applied().index);
+    replica->tablet().flush();
+  }
+}
+
+}  // namespace cairn::server

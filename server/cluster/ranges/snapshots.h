@@ -1,0 +1,174 @@
+// Streams the SSTables of a tablet to a replica that fell behind the leader's log, and installs what is received.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/metrics.h"
+#include "server/cluster/state/node_options.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/snapshot_frames.h"
+#include "storage/io/file_hash.h"
+#include "storage/tablet/checkpoint.h"
+
+namespace cairn::storage {
+class File;
+class SharedLog;
+class TabletStore;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+struct SnapshotMetrics {
+  Counter sent, received, failed, bytes_sent, bytes_received;
+  Counter damaged_out, damaged_in;  // with files that were not what their descriptions say; not sent, not taken over
+};
+
+// A snapshot on its way, for people.
+struct SnapshotTransfer {
+  uint64_t id = 0;
+  bool outgoing = false;
+  bool started = false;  // false: waits for its turn
+  RangeId range;
+  NodeId peer;
+  uint64_t done_bytes = 0, total_bytes = 0;
+};
+
+class Replica;
+
+class SnapshotHost {
+ public:
+  virtual ~SnapshotHost() = default;
+  virtual Replica* find_replica(RangeId range) = 0;
+  virtual void send_bulk(NodeId to, std::string frame) = 0;
+  virtual storage::SharedLog& log() = 0;
+  virtual storage::TabletStore& store() = 0;
+  // Runs `task` once the shared log is durable up to its present end.
+  virtual void when_log_durable(Task task) = 0;
+  virtual uint64_t new_snapshot_id() = 0;  // unique per node, for ever
+  virtual const std::string& snapshots_dir() const = 0;
+  virtual bool resumes_snapshots() const = 0;  // every node can
+  virtual void snapshot_installed(Replica& replica) = 0;
+};
+
+// What recovery needs to redo an installation: DATA/snap/in-ID/META.
+struct SnapshotMeta {
+  RangeId range;
+  storage::AppliedPosition position;
+  std::string configuration;
+  std::string manifest;
+  std::string encode() const;
+  static std::optional<SnapshotMeta> decode(std::string_view bytes);
+};
+std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id);
+
+// Thread safety: on the range loop; file reads and writes run in the background.
+class Snapshots {
+ public:
+  Snapshots(SnapshotHost& host, const ShardEnvironment& env, const NodeOptions& options);
+  ~Snapshots();
+
+  // Leader: `need` came out of the core.
+  void want(Replica& replica, const consensus::NeedSnapshot& need);
+  // Damaged or blank replica: asks for a snapshot, unless one is on its way here.
+  void ask(const Replica& replica, NodeId leader);
+  bool sends(RangeId range, NodeId peer) const;  // or is about to
+  void on_frame(NodeId from, SharedBytes frame);
+  void peer_lost(NodeId peer);
+  void tick(Instant now);  // gives up what makes no progress
+  // False: the node is not there, or has no room. A snapshot for it waits. Unset: all may.
+  std::function<bool(NodeId)> may_receive;
+  const SnapshotMetrics& metrics() const { return metrics_; }
+  std::vector<SnapshotTransfer> transfers() const;
+  size_t active() const { return outgoing_.size() + incoming_.size(); }
+
+ private:
+  struct Outgoing {
+    uint64_t id = 0;
+    RangeId range;
+    NodeId peer;
+    ReplicaId peer_replica;
+    Term term;
+    bool started = false;
+    storage::Checkpoint checkpoint;
+    size_t file = 0;
+    uint64_t offset = 0;
+    std::shared_ptr<storage::FileHash> hash;  // of what was read of the file
+    uint64_t sent = 0, confirmed = 0;
+    bool reading = false;
+    bool broken = false;  // the connection was lost; the receiver is asked where to go on
+    Instant ask_at = 0;
+    Instant progress = 0;  // of the receiver; the checkpoint that comes before may take as long as it likes
+    bool sending() const { return !checkpoint.dir.empty(); }
+  };
+  struct Failure {
+    uint32_t times = 0;  // in a row
+    Instant again_at = 0;
+  };
+  struct Incoming {
+    uint64_t transfer = 0;
+    NodeId from;
+    uint64_t snapshot_id = 0;
+    SnapshotBeginFrame begin;
+    std::string dir;
+    uint64_t received = 0, expected = 0;
+    uint64_t confirmed = 0;          // of them, to the sender
+    std::deque<SharedBytes> chunks;  // to be written, in order
+    bool broken = false;
+    bool writing = false;
+    bool installing = false;
+    std::shared_ptr<std::vector<std::unique_ptr<storage::File>>> files;
+    std::shared_ptr<std::atomic<uint64_t>> steps = std::make_shared<std::atomic<uint64_t>>(0);  // of background work
+    uint64_t steps_seen = 0;
+    Instant progress = 0;
+    Instant told_at = 0;  // the sender, that there is some
+  };
+
+  void asked(NodeId from, const SnapshotRequestFrame& request);
+  void start_queued();
+  void send_more(uint64_t id);
+  bool keeps_pace(uint64_t id, uint64_t bytes);
+  void resume(Outgoing& out, uint64_t bytes);
+  void on_chunk(NodeId from, const SharedBytes& frame);
+  void on_resume(NodeId from, uint64_t transfer);
+  void read_failed(uint64_t id, const Error& error);
+  // Empty `failure`: it was installed.
+  void end_outgoing(uint64_t id, const std::string& failure);
+  // Nobody misses it: it had not begun, or the range is led elsewhere.
+  void drop_outgoing(uint64_t id);
+  Duration patience(const Outgoing& out) const;
+  void let_logs_go(Instant now);
+  void begin_incoming(NodeId from, SnapshotBeginFrame begin);
+  void write_more(uint64_t key);
+  void write_failed(uint64_t key, const Error& error);
+  void received_all(uint64_t key);
+  void end_incoming(uint64_t key, const std::string& failure);
+  void tell_progress(Instant now);
+  std::string why_refused(const SnapshotBeginFrame& begin) const;  // empty: it is taken
+  void reply(const Incoming& incoming, SnapshotReplyFrame::Status status);
+
+  static constexpr size_t kOutgoingMax = 2;
+  static constexpr Duration kStandstill = 10 * kSecond;  // without a sign of progress from the other side
+  static constexpr Duration kResumeWithin = 60 * kSecond;
+  // A receiver that checks files tells nothing meanwhile in older builds.
+  static constexpr Duration kNanosecondsAByte = 100;
+
+  SnapshotHost& host_;
+  const ShardEnvironment& env_;
+  const NodeOptions& options_;
+  std::map<uint64_t, Outgoing> outgoing_;  // by transfer id
+  std::map<uint64_t, Incoming> incoming_;  // by snapshot id
+  std::map<std::pair<RangeId, NodeId>, Failure> failures_;
+  std::map<RangeId, Instant> logs_kept_;  // for replicas that catch up after a snapshot, and until when
+  SnapshotMetrics metrics_;
+  Instant send_at_ = 0;  // the next chunk, by the rate
+  std::shared_ptr<bool> alive_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,96 @@
+// Notices between the nodes: who listens where, and the way of messages to them (docs/decisions/messages.md).
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <unordered_map>
+
+#include "server/call/peers.h"
+#include "server/cluster/wire/transport.h"
+
+namespace cairn::server {
+
+class Shard;
+struct NodeState;
+
+// Each node sends each other one a numbered stream of frames. The receiver notices a gap or silence. It then asks for
+// all listeners again, and has its clients drop their caches. Thread safety: on the range loop.
+class Messaging final : public Peers {
+ public:
+  Messaging(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+
+  // Peers
+  NodeId self() const override;
+  const Audience& audience() const override { return *audience_; }
+  void listen(Topic topic, std::string_view name, uint64_t listeners) override;
+  void tell(NodeId node, const Notice& notice) override;
+  void when_heard(Task done) override;
+  void stamp(Notice& message, uint64_t session) override;
+  void kill_scripts(ReplyDone done) override;
+
+  const std::shared_ptr<Audience>& shared_audience() const { return audience_; }
+  // `done` runs when every member has applied the system range up to `index`, or after `limit`.
+  void when_applied(LogIndex index, Duration limit, Task done);
+
+  // From the leader of a range, here. `client_node`: where the command came from; 0: here. It calls no replica.
+  void send(RangeId range, NodeId client_node, Notices notices);
+  bool congested() const;  // a node takes messages more slowly than they come
+
+  void on_frame(const PeerIdentity& from, std::string_view frame);
+  void met(NodeId node);  // it was out of reach, or it has restarted
+  void tick(Instant now);
+  void send_homewards();  // at the end of a turn; replicas may get work
+  void end_turn();        // then
+
+ private:
+  struct Peer {
+    uint64_t sent = 0;  // frames
+    Instant sent_at = 0;
+    std::string pending;  // notices of the next one
+
+    Incarnation life;
+    uint64_t received = 0;
+    Instant heard_at = 0;
+    bool silent = false;
+  };
+  struct Confirmation {
+    std::set<NodeId> missing;
+    Task done;
+  };
+  // Messages for one home slot in another range. One command is under way at a time, whichever range has the slot by
+  // then: a message that was overtaken would count as repeated.
+  struct Homeward {
+    std::string pending;
+    bool under_way = false;
+  };
+
+  // messaging.cc
+  void flush(NodeId node, Peer& peer);
+  uint64_t queued_for(NodeId node) const;
+  void tell_listeners(NodeId node);
+  void take(NodeId from, Notice notice);
+  void take_listeners(NodeId from, const Notice& notice);
+  void ask_to_confirm(std::set<NodeId> nodes, LogIndex index, Duration limit, Task done);
+  void confirmed(uint64_t number, NodeId by);  // by node 0: the time is over
+
+  // messaging_delivery.cc
+  void send_message(RangeId range, Notice message);
+  void send_change(NodeId client_node, Notice notice);
+  void deliver(Notice notice);
+  bool is_repeated(const Notice& message);
+
+  Shard& shard_;
+  const NodeState& node_;
+  const std::shared_ptr<Audience> audience_ = std::make_shared<Audience>();
+  std::map<NodeId, Peer> peers_;
+  std::map<uint64_t, Confirmation> confirmations_;
+  uint64_t last_number_ = 0;  // of a confirmation or a message
+  std::map<uint16_t, Homeward> homeward_;
+  size_t homeward_bytes_ = 0;
+  std::unordered_map<uint64_t, uint64_t> seen_, seen_before_;  // sender -> number of its last message
+  Instant seen_since_ = 0;
+  std::vector<NodeId> receivers_;  // scratch
+};
+
+}  // namespace cairn::server

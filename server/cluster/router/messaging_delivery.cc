@@ -1,0 +1,150 @@
+// The way of a notice from the leader that has made it to the connections that listen.
+#include <array>
+#include <charconv>
+
+#include "base/checksum.h"
+#include "server/cluster/router/messaging.h"
+#include "server/cluster/shard/shard.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/commands/transaction.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kHomewardBytesMax = 64u << 20;
+}
+
+// The messages of one connection for one home keep their order, so their numbers rise at every node.
+void Messaging::stamp(Notice& message, uint64_t session) {
+  const uint64_t parts[] = {self().value, node_.identity.incarnation.value, session, home_slot(message)};
+  message.sender = hash64({reinterpret_cast<const char*>(parts), sizeof parts}) | 1;
+  message.number = ++last_number_;
+}
+
+void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
+  if (client_node.value == 0) client_node = self();
+  for (Notice& notice : notices) {
+    switch (notice.kind) {
+      case Notice::Kind::kMessage:
+      case Notice::Kind::kShardMessage: send_message(range, std::move(notice)); break;
+      case Notice::Kind::kCommand:
+        if (audience_->count(Topic::kCommands, {}, client_node) == 0) break;
+        client_node == self() ? deliver(std::move(notice)) : tell(client_node, notice);
+        break;
+      case Notice::Kind::kLogLine: {
+        constexpr LogLevel kLevels[] = {LogLevel::kDebug, LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarn};
+        std::ranges::replace_if(
+            notice.data, [](char c) { return static_cast<uint8_t>(c) < ' '; }, ' ');
+        shard_.note(kLevels[notice.number % std::size(kLevels)], "script: " + notice.data);
+        break;
+      }
+      default: send_change(client_node, std::move(notice));
+    }
+  }
+}
+
+void Messaging::send_message(RangeId range, Notice message) {
+  const RangeId home = shard_.ranges_.map().find({{}, home_slot(message)});
+  const bool was_sent_here = message.sender != 0;  // to the range that had the slot when it ran
+  if (home != range && home.value != 0 && !was_sent_here) {
+    if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return shard_.metrics_.messages_dropped.add_owned();
+    stamp(message, 0);
+    std::string& pending = homeward_[home_slot(message)].pending;
+    homeward_bytes_ -= pending.size();
+    message.encode(pending);
+    homeward_bytes_ += pending.size();
+    return;
+  }
+  shard_.metrics_.messages.add_owned();
+  audience_->nodes_of(message.kind, message.name, receivers_);
+  bool here = false;
+  for (const NodeId node : receivers_) node == self() ? void(here = true) : tell(node, message);
+  if (here) deliver(std::move(message));
+}
+
+void Messaging::send_homewards() {
+  std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
+  for (auto& [slot, way] : homeward_) {
+    if (way.under_way || way.pending.empty()) continue;
+    const RangeId home = shard_.ranges_.map().find({{}, slot});
+    if (home.value == 0) continue;
+    way.under_way = true;
+    const std::string messages = std::exchange(way.pending, {});
+    homeward_bytes_ -= messages.size();
+    const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
+    shard_.router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, home,
+                       [this, &under_way = way.under_way](std::string_view reply) {
+                         under_way = false;
+                         if (reply.starts_with('-')) shard_.metrics_.messages_dropped.add_owned();
+                       });
+  }
+}
+
+// Only the writer's node can tell which of its connections `sender` is.
+void Messaging::send_change(NodeId client_node, Notice notice) {
+  const auto& tracked = audience_->names(Topic::kChanges);
+  if (tracked.empty()) return;
+  const uint64_t writer = notice.sender;
+  for (const auto& [node, listeners] : tracked.begin()->second) {
+    notice.sender = node == client_node || node.value == writer >> kSessionBits ? writer : 0;
+    node == self() ? deliver(notice) : tell(node, notice);
+  }
+}
+
+bool Messaging::is_repeated(const Notice& message) {
+  if (message.sender == 0) return false;
+  const auto [last, is_new] = seen_.try_emplace(message.sender);
+  if (const auto earlier = is_new ? seen_before_.find(message.sender) : seen_before_.end();
+      earlier != seen_before_.end())
+    last->second = earlier->second;
+  if (message.number <= last->second) return true;
+  last->second = message.number;
+  return false;
+}
+
+void Messaging::deliver(Notice notice) {
+  Listeners& listeners = shard_.router_.hub().listeners;
+  switch (notice.kind) {
+    case Notice::Kind::kMessage:
+    case Notice::Kind::kShardMessage: {
+      const bool foreign =
+          notice.slot < sharding::kSlots && !shard_.router_.advertised_here({{}, notice.slot}, nullptr);
+      if (!is_repeated(notice)) listeners.post(std::move(notice), foreign);
+      return;
+    }
+    case Notice::Kind::kCommand:
+      if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
+        listeners.show(shard_.router_.wall_us(), static_cast<uint32_t>(notice.number), "lua", words);
+      return;
+    case Notice::Kind::kChanged:
+    case Notice::Kind::kAllChanged:
+    case Notice::Kind::kRedirect:
+    case Notice::Kind::kRedirectedKey:
+    case Notice::Kind::kRedirectedAll:
+    case Notice::Kind::kRedirectBroken: return listeners.post(std::move(notice));
+    default: return;  // of a later version
+  }
+}
+
+void Messaging::kill_scripts(ReplyDone done) {
+  struct Tally {
+    size_t left = 1;
+    int64_t killed = 0;
+    std::string error;
+  };
+  const auto tally = std::make_shared<Tally>();
+  const auto count = [tally, done = std::move(done)](std::string_view reply) {
+    int64_t killed = 0;
+    if (reply.starts_with('-')) tally->error = reply;
+    if (reply.starts_with(':')) std::from_chars(reply.begin() + 1, reply.end(), killed);
+    tally->killed += killed;
+    if (--tally->left > 0) return;
+    done(tally->killed > 0 || tally->error.empty() ? ":" + std::to_string(tally->killed) + "\r\n" : tally->error);
+  };
+  tally->left += node_.directory.ranges().size();
+  for (const auto& [range, bounds] : node_.directory.ranges())
+    shard_.router_.ask_leader(kKillScriptsCommand, range, count);
+  count({});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,124 @@
+#include "server/cluster/router/shared_rows.h"
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/cluster/shard/shard.h"
+#include "server/commands/messages/events.h"
+#include "server/replica/replica.h"
+#include "server/resp/reply_parser.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kSharedLease = kSecond;
+constexpr Duration kSharedLeaseOver = kSharedLease + kSharedLease / 10;  // on every clock
+constexpr Duration kAppliedLook = kMillisecond;
+constexpr int kConflictsMax = 100;
+constexpr std::string_view kSystemUnreachable =
+    "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
+}  // namespace
+
+std::string_view SharedRows::value(Name name) const { return node_.directory.shared(static_cast<char>(name)).bytes; }
+
+const Libraries& SharedRows::libraries() {
+  const Directory::Shared& row = node_.directory.shared(static_cast<char>(Name::kLibraries));
+  if (std::exchange(libraries_hash_, row.hash) != row.hash) libraries_ = Libraries::decode(row.bytes);
+  return libraries_;
+}
+
+void SharedRows::follow_directory() {
+  shard_.messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
+  KeyspaceChoices choices;
+  for (const auto& [id, record] : node_.directory.keyspaces()) {
+    if (record.number != 0) choices.by_number[record.number] = id;
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});
+    }
+  }
+  std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
+  // A snapshot empties the directory for a moment.
+  if (!node_.directory_loaded || !node_.directory.cluster()) return;
+  SessionHub& hub = shard_.router_.hub();
+  if (!std::exchange(hub.keyspaces, std::move(choices)).known) shard_.run_later([&hub] { hub.resume_postponed(); });
+}
+
+void SharedRows::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
+  const Replica* system = shard_.ranges_.find(kSystemRange);
+  const bool applied = index.value == 0 || (system != nullptr && node_.directory_loaded && system->applied() >= index);
+  if (applied) follow_directory();
+  if (applied || waited >= kSharedLease) return done(applied);
+  shard_.run_after(kAppliedLook, [this, index, done = std::move(done), waited]() mutable {
+    when_applied(index, std::move(done), waited + kAppliedLook);
+  });
+}
+
+void SharedRows::catch_up(std::function<void(LogIndex)> done) {
+  shard_.router_.ask_leader(kReadIndexCommand, kSystemRange, [this, done = std::move(done)](std::string_view reply) {
+    ReplyHead head;
+    const bool bulk = read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$';
+    const auto read = bulk ? ReadIndex::decode(head.text) : std::nullopt;
+    if (!read) return done({});
+    when_applied(read->index, [done, index = read->index](bool applied) { done(applied ? index : LogIndex{}); });
+  });
+}
+
+// It asks again before the lease is over, so a busy node never waits.
+SharedValues::Currency SharedRows::currency() {
+  const Instant now = shard_.now();
+  if (failed_) return now < lease_end_ ? Currency::kCurrent : Currency::kUnknown;
+  if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) {
+    catch_up([this, now](LogIndex index) {
+      if (index.value != 0) lease_end_ = now + kSharedLease;
+      shard_.run_later([this, index] {
+        asking_ = false;
+        failed_ = index.value == 0;
+        shard_.router_.hub().resume_postponed();
+        failed_ = false;
+      });
+    });
+  }
+  return now < lease_end_ ? Currency::kCurrent : Currency::kAsking;
+}
+
+void SharedRows::try_change(Name name, Change change, ReplyDone done, int conflicts) {
+  catch_up([=, this](LogIndex index) {
+    if (index.value == 0) return done(kSystemUnreachable);
+    const std::string_view present = value(name);
+    const Result<std::string> next = change(present);
+    if (!next) {
+      std::string text;
+      RespWriter(text, 2).error(next.error().message);
+      return done(text);
+    }
+    if (*next == present) return spread(done);
+    const std::string key(1, static_cast<char>(name)), expected = std::to_string(hash64(present));
+    const std::string_view argv[] = {kSwapRowCommand.name, key, expected, *next};
+    shard_.router_.ask({&kSwapRowCommand, argv, {}, 2, {}}, kSystemRange, [=, this](std::string_view reply) {
+      if (reply.starts_with('-')) return done(reply);
+      if (reply.starts_with('+')) return spread(done);
+      if (conflicts == kConflictsMax)
+        return done("-BUSY too many clients change this at once; nothing was changed\r\n");
+      shard_.run_later([=, this] { try_change(name, change, done, conflicts + 1); });
+    });
+  });
+}
+
+void SharedRows::request(const Request& request, ReplyDone done) {
+  const auto answered = [this, everywhere = request.of_keyspace(), done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-')) return done(reply);
+    if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
+    catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
+  };
+  shard_.router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
+}
+
+// The change is committed.
+void SharedRows::spread(ReplyDone done) {
+  catch_up([this, done = std::move(done)](LogIndex index) {
+    auto answer = [done] { done("+OK\r\n"); };
+    if (index.value == 0) return shard_.run_after(kSharedLeaseOver, answer);
+    shard_.messaging_.when_applied(index, kSharedLeaseOver, answer);
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,274 @@
+#include "server/cluster/state/directory.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint8_t kVersion = 1;
+constexpr char kClusterRow = 'c';
+constexpr char kNodeRow = 'n';
+constexpr char kRangeRow = 'r';
+constexpr char kSlotMapRow = 's';
+constexpr char kKeyspaceRow = 'k';
+constexpr char kLibrariesRow = 'f';
+constexpr char kEventClassesRow = 'e';
+constexpr size_t kDecisionsKept = 200;
+
+std::string numbered(char kind, uint64_t id) {
+  std::string key(1, kind);
+  put_big_u64(key, id);
+  return key;
+}
+}  // namespace
+
+std::string_view to_string(Membership membership) {
+  constexpr std::array<std::string_view, 5> kNames{"up", "drained", "leaving", "lost", "gone"};
+  return kNames.at(static_cast<size_t>(membership));
+}
+
+std::string cluster_row_key() { return std::string(1, kClusterRow); }
+std::string node_row_key(NodeId node) { return numbered(kNodeRow, node.value); }
+std::string range_row_key(RangeId range) { return numbered(kRangeRow, range.value); }
+std::string slot_map_row_key(KeyspaceId keyspace) {
+  return is_default(keyspace) ? std::string(1, kSlotMapRow) : numbered(kSlotMapRow, keyspace.value);
+}
+std::string keyspace_row_key(KeyspaceId keyspace) { return numbered(kKeyspaceRow, keyspace.value); }
+
+std::string ClusterRecord::encode() const {
+  std::string out;
+  put_u8(out, kVersion);
+  put_bytes(out, uuid);
+  put_varint(out, initial_nodes);
+  put_u8(out, whole ? 1 : 0);
+  put_varint(out, ranges);
+  put_varint(out, replication_factor);
+  put_varint(out, level);
+  put_u8(out, static_cast<uint8_t>(rebalancing));
+  if (last_keyspace == 0 && given_up.empty()) return out;
+  put_varint(out, last_keyspace);
+  put_varint(out, last_number);
+  put_varint(out, last_range.value);
+  put_varint(out, given_up.size());
+  for (const NodeId node : given_up) put_varint(out, node.value);
+  put_varint(out, dropped.size());
+  for (const RangeId range : dropped) put_varint(out, range.value);
+  return out;
+}
+std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  if (in.u8() != kVersion) return std::nullopt;
+  ClusterRecord r;
+  r.uuid = in.bytes();
+  r.initial_nodes = static_cast<uint32_t>(in.varint());
+  r.whole = in.u8() != 0;
+  r.ranges = static_cast<uint32_t>(in.varint());
+  r.replication_factor = static_cast<uint32_t>(in.varint());
+  if (!in.at_end()) r.level = static_cast<uint32_t>(in.varint());
+  if (!in.at_end()) r.rebalancing = static_cast<sharding::Rebalancing>(in.u8());
+  if (!in.at_end()) {
+    r.last_keyspace = static_cast<uint32_t>(in.varint());
+    r.last_number = static_cast<uint32_t>(in.varint());
+    r.last_range = in.number<RangeIdTag>();
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.given_up.insert(in.number<NodeIdTag>());
+    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.dropped.insert(in.number<RangeIdTag>());
+  }
+  if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
+  if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
+  return r;
+}
+
+std::string NodeRecord::encode() const {
+  std::string out;
+  put_u8(out, kVersion);
+  put_varint(out, id.value);
+  put_bytes(out, uuid);
+  put_bytes(out, addresses.peer);
+  put_bytes(out, addresses.client);
+  put_bytes(out, addresses.admin);
+  put_u8(out, static_cast<uint8_t>(membership));
+  put_bytes(out, zone);
+  put_varint(out, leaves_with);
+  return out;
+}
+std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  if (in.u8() != kVersion) return std::nullopt;
+  NodeRecord r;
+  r.id = in.number<NodeIdTag>();
+  r.uuid = in.bytes();
+  r.addresses.peer = in.bytes();
+  r.addresses.client = in.bytes();
+  r.addresses.admin = in.bytes();
+  if (!in.at_end()) {
+    r.membership = static_cast<Membership>(in.u8());
+    r.zone = in.bytes();
+    r.leaves_with = in.varint();
+  }
+  if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
+  return r;
+}
+
+void Directory::clear() {
+  Directory empty;
+  empty.own_cluster_ = std::move(own_cluster_);
+  empty.ranges_version_ = ranges_version_ + 1;
+  *this = std::move(empty);
+}
+
+void Directory::set_own_cluster(const std::string& uuid) {
+  if (own_cluster_ == uuid) return;
+  own_cluster_ = uuid;
+  rebuild_nodes();
+}
+
+bool Directory::apply(std::string_view key, std::optional<std::string_view> value) {
+  if (key.empty()) return false;
+  const uint64_t id = key.size() == 9 ? get_big_u64(key.data() + 1) : 0;
+  switch (key.front()) {
+    case kClusterRow: {
+      if (!value) return false;
+      auto record = ClusterRecord::decode(*value);
+      if (!record) return false;
+      cluster_ = std::move(record);
+      rebuild_nodes();
+      return true;
+    }
+    case kNodeRow: {
+      if (!value) {
+        recorded_.erase(NodeId{id});
+        rebuild_nodes();
+        return true;
+      }
+      auto record = NodeRecord::decode(*value);
+      if (!record || record->id.value != id) return false;
+      recorded_[record->id] = std::move(*record);
+      rebuild_nodes();
+      return true;
+    }
+    case kRangeRow: return apply_range(RangeId{id}, value);
+    case kSlotMapRow: return apply_slot_map({static_cast<uint32_t>(id)}, value);
+    case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
+    case kLibrariesRow:
+    case kEventClassesRow:
+      shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
+      return true;
+    default: return false;
+  }
+}
+
+bool Directory::apply_range(RangeId id, std::optional<std::string_view> value) {
+  auto record = value ? sharding::decode_range_descriptor(*value) : std::nullopt;
+  if (value && (!record || record->id != id)) return false;
+  ++ranges_version_;
+  range_map_.reset();
+  ordered_.erase(id);
+  if (!record) {
+    ranges_.erase(id);
+    return true;
+  }
+  if (record->order.kind != sharding::RangeOrder::Kind::kNone) ordered_.insert(id);
+  sharding::RangeDescriptor& known = ranges_[id];
+  const sharding::Decision& decision = record->decision;
+  const auto same = [&](const RangeDecision& seen) { return seen.decision == decision; };  // both halves name it
+  if (decision != known.decision && !decision.text.empty() && std::ranges::none_of(decisions_, same)) {
+    const auto time_of = [](const RangeDecision& seen) { return seen.decision.time_ms; };
+    decisions_.insert(std::ranges::upper_bound(decisions_, decision.time_ms, {}, time_of), {id, decision});
+    if (decisions_.size() > kDecisionsKept) decisions_.pop_front();
+  }
+  known = std::move(*record);
+  return true;
+}
+
+const sharding::RangeDescriptor* Directory::find_range(RangeId range) const {
+  const auto found = ranges_.find(range);
+  return found == ranges_.end() ? nullptr : &found->second;
+}
+
+bool Directory::apply_slot_map(KeyspaceId id, std::optional<std::string_view> value) {
+  auto map = value ? sharding::decode_slot_map(*value) : std::nullopt;
+  if (!map && (value || is_default(id))) return false;
+  if (map && map->version < slot_map(id).version) return true;
+  for (const auto& entry : slot_map(id).owners) owners_.erase(entry.range);
+  slot_maps_.erase(id);
+  if (!map) return true;
+  for (const auto& entry : map->owners) owners_[entry.range] = entry.owner;
+  slot_maps_.emplace(id, std::move(*map));
+  return true;
+}
+
+bool Directory::apply_keyspace(KeyspaceId id, std::optional<std::string_view> value) {
+  auto record = value ? KeyspaceRecord::decode(*value) : KeyspaceRecord{};
+  if (!record || (value && record->name.empty() != is_default(id))) return false;
+  ++ranges_version_;
+  keyspaces_[id] = std::move(*record);
+  if (!value && !is_default(id)) keyspaces_.erase(id);
+  return true;
+}
+
+const sharding::SlotMap& Directory::slot_map(KeyspaceId id) const {
+  static const sharding::SlotMap kNone;
+  const auto found = slot_maps_.find(id);
+  return found == slot_maps_.end() ? kNone : found->second;
+}
+
+const KeyspaceRecord& Directory::keyspace(KeyspaceId id) const {
+  static const KeyspaceRecord kNone;
+  const auto found = keyspaces_.find(id);
+  return found == keyspaces_.end() ? kNone : found->second;
+}
+
+std::optional<KeyspaceId> Directory::keyspace_named(std::string_view name) const {
+  for (const auto& [id, record] : keyspaces_) {
+    if (name == (is_default(id) ? std::string_view("default") : record.name)) return id;
+  }
+  return std::nullopt;
+}
+
+sharding::Rebalancing Directory::rebalancing(KeyspaceId id) const {
+  if (!cluster_ || (is_default(id) ? whole() : keyspace(id).sharding == Sharding::kWhole) ||
+      consensus::protocol_of(id) != consensus::Protocol::kRaft)
+    return sharding::Rebalancing::kFixed;
+  return keyspace(id).rebalancing.value_or(is_default(id) ? cluster_->rebalancing : sharding::Rebalancing::kDynamic);
+}
+
+uint32_t Directory::replication_factor(KeyspaceId id) const {
+  if (keyspace(id).replication_factor != 0) return keyspace(id).replication_factor;
+  return cluster_ ? cluster_->replication_factor : 1;
+}
+
+void Directory::rebuild_nodes() {
+  nodes_ = recorded_;
+  std::erase_if(nodes_, [](const auto& node) { return node.second.membership == Membership::kGone; });
+  if (!foreign()) return;
+  for (auto& [id, node] : nodes_) node.addresses = {};
+}
+
+const sharding::RangeMap& Directory::range_map() const {
+  if (!range_map_) range_map_.emplace(ranges_);
+  return *range_map_;
+}
+
+const Directory::Shared& Directory::shared(char key) const {
+  static const Shared kNothing;
+  const auto found = shared_.find(key);
+  return found == shared_.end() ? kNothing : found->second;
+}
+
+const NodeRecord* Directory::node_by_uuid(std::string_view uuid) const {
+  for (const auto& [id, node] : nodes_) {
+    if (node.uuid == uuid) return &node;
+  }
+  return nullptr;
+}
+
+NodeId Directory::owner(RangeId range) const {
+  const auto found = owners_.find(range);
+  return found == owners_.end() ? NodeId{} : found->second;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,141 @@
+// The system range's content, decoded: members, ranges, advertised slot map. Group 0 is the authority; every node holds
+// a replica of it and keeps this picture of what it has applied.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "server/cluster/state/keyspace_record.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/range_map.h"
+#include "sharding/rebalancing.h"
+#include "sharding/slot_map.h"
+
+namespace cairn::server {
+
+inline constexpr RangeId kSystemRange{0};
+
+struct ClusterRecord {
+  std::string uuid;            // 16 bytes
+  uint32_t initial_nodes = 1;  // members to wait for before the ranges are created
+  bool whole = false;          // `sharding: whole` for the default keyspace
+  uint32_t ranges = 16;        // of the default keyspace at creation
+  uint32_t replication_factor = 3;
+  uint32_t level = kFirstLevel;
+  sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
+  // The highest ones that were given out, also to keyspaces that are deleted.
+  uint32_t last_keyspace = 0, last_number = 0;
+  RangeId last_range = {};  // as of the last deletion or recovery
+  // By recoveries (recovery.h): the nodes, and the ranges whose replicas were of no use any more.
+  std::set<NodeId> given_up = {};
+  std::set<RangeId> dropped = {};
+  std::string encode() const;
+  static std::optional<ClusterRecord> decode(std::string_view bytes);
+};
+
+enum class Membership : uint8_t {
+  kUp,
+  kDrained,  // it leads nothing that another node can lead
+  kLeaving,  // its replicas move away
+  kLost,     // the same, and it never comes back: another node has its address, or it was given up
+  kGone,     // it has left; its id is not used again
+};
+std::string_view to_string(Membership membership);
+
+struct NodeRecord {
+  NodeId id;
+  std::string uuid;  // of its IDENTITY
+  NodeAddresses addresses;
+  Membership membership = Membership::kUp;
+  std::string zone = {};
+  uint64_t leaves_with = 0;  // replicas that it had when it began to leave
+  bool leaves() const { return membership >= Membership::kLeaving; }
+  std::string encode() const;
+  static std::optional<NodeRecord> decode(std::string_view bytes);
+};
+
+// Keys of the system range's rows.
+std::string cluster_row_key();
+std::string node_row_key(NodeId node);
+std::string range_row_key(RangeId range);
+std::string keyspace_row_key(KeyspaceId keyspace = {});
+std::string slot_map_row_key(KeyspaceId keyspace = {});
+
+struct RangeDecision {
+  RangeId range;
+  sharding::Decision decision;
+};
+
+class Directory {
+ public:
+  // Takes over one row; `value` nullopt: removed. False: malformed (ignored; the caller reports it).
+  bool apply(std::string_view key, std::optional<std::string_view> value);
+  void clear();
+
+  // Of this node. The rows of a restored copy name another cluster until its leader has written them anew: the
+  // addresses in them are the original's, and void.
+  void set_own_cluster(const std::string& uuid);
+  bool foreign() const { return cluster_ && !own_cluster_.empty() && cluster_->uuid != own_cluster_; }
+
+  const std::optional<ClusterRecord>& cluster() const { return cluster_; }
+  const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }  // without those that are gone
+  const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
+  const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
+  const sharding::RangeDescriptor* find_range(RangeId range) const;  // null: it has no row
+  uint64_t ranges_version() const { return ranges_version_; }    // rises with every change of ranges() or keyspaces()
+  const std::set<RangeId>& ordered() const { return ordered_; }  // the ranges that have an order
+  const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
+  sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;
+  uint32_t replication_factor(KeyspaceId id = {}) const;
+  // Clients are told that of `default`. In an ordered keyspace the slot of a range is its place among the others.
+  const sharding::SlotMap& slot_map(KeyspaceId id = {}) const;
+  bool whole() const { return cluster_ && cluster_->whole; }
+  uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
+  const std::map<KeyspaceId, KeyspaceRecord>& keyspaces() const { return keyspaces_; }  // `default` among them
+  const KeyspaceRecord& keyspace(KeyspaceId id = {}) const;                             // empty if there is none
+  std::optional<KeyspaceId> keyspace_named(std::string_view name) const;
+  bool deleted(KeyspaceId id) const {
+    return !keyspaces_.contains(id) && id != kCursorKeyspace && cluster_ && serial_of(id) <= cluster_->last_keyspace;
+  }
+
+  // What clients have set for the cluster (SharedValues), by the one letter of its key. Empty: nothing.
+  struct Shared {
+    std::string bytes;
+    uint64_t hash = 0;
+  };
+  const Shared& shared(char key) const;
+  const NodeRecord* node_by_uuid(std::string_view uuid) const;
+  // Of ranges(). Valid until the next row is applied.
+  const sharding::RangeMap& range_map() const;
+  // Advertised owner of a range; 0 = none.
+  NodeId owner(RangeId range) const;
+
+ private:
+  void rebuild_nodes();
+  bool apply_range(RangeId id, std::optional<std::string_view> value);
+  bool apply_slot_map(KeyspaceId id, std::optional<std::string_view> value);
+  bool apply_keyspace(KeyspaceId id, std::optional<std::string_view> value);
+  std::string own_cluster_;
+  std::optional<ClusterRecord> cluster_;
+  std::map<NodeId, NodeRecord> recorded_;  // nodes as their rows have them
+  std::map<NodeId, NodeRecord> nodes_;     // without addresses that are void
+  std::map<RangeId, sharding::RangeDescriptor> ranges_;
+  uint64_t ranges_version_ = 0;
+  std::set<RangeId> ordered_;
+  std::deque<RangeDecision> decisions_;  // by time
+  std::map<KeyspaceId, sharding::SlotMap> slot_maps_;
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_{{KeyspaceId{}, KeyspaceRecord{}}};
+  std::map<char, Shared> shared_;
+  std::map<RangeId, NodeId> owners_;                     // of slot_maps_
+  mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,75 @@
+// The row of a keyspace in the system range (docs/formats/system-range.md).
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "consensus/protocol.h"
+#include "server/replica/commit/ack_gate.h"
+#include "sharding/rebalancing.h"
+
+namespace cairn::storage {
+enum class StrategyKind : uint8_t;
+enum class Compression : uint8_t;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+enum class Sharding : uint8_t { kHash, kWhole, kRange };
+std::string_view to_string(Sharding sharding);
+
+// The keys with this prefix belong to the keyspace that has the rule.
+struct PrefixRule {
+  // It goes on when a search has found no such key in `from`, and is dropped when it has found one.
+  enum class State : uint8_t {
+    kAsked,
+    kFenced,  // the ranges of `from` refuse these keys
+    kActive,
+  };
+  std::string prefix;
+  KeyspaceId from = {};  // had them before
+  State state = State::kAsked;
+  bool active() const { return state == State::kActive; }
+  friend bool operator==(const PrefixRule&, const PrefixRule&) = default;
+};
+
+// How a keyspace is replicated (docs/protocols.md).
+struct Replication {
+  consensus::Protocol protocol = consensus::Protocol::kRaft;
+  std::optional<AckGate> gate = std::nullopt;
+  uint32_t read_quorum = 0, write_quorum = 0;  // 0: a majority
+  bool sloppy = false;
+  bool siblings = false;
+  friend bool operator==(const Replication&, const Replication&) = default;
+};
+// Where none is chosen it is `quorum`, under the name that the first version has answered.
+inline std::string_view durability_name(const Replication& chosen) {
+  return chosen.gate ? to_string(chosen.gate->mode) : "always";
+}
+
+// What the owner of a keyspace has chosen; what it has not, each node's configuration says.
+struct KeyspaceRecord {
+  std::optional<storage::StrategyKind> strategy;
+  std::optional<storage::Compression> compression = std::nullopt;
+  std::optional<sharding::Rebalancing> rebalancing = std::nullopt;
+  uint32_t replication_factor = 0;  // 0: as the cluster was created
+
+  // The row of `default` has none of these.
+  std::string name = {};
+  uint32_t number = 0;  // 0: SELECT cannot choose it
+  Sharding sharding = Sharding::kHash;
+  uint32_t ranges = 0;  // at its creation
+  std::vector<PrefixRule> rules = {};
+
+  Replication replication = {};
+
+  std::string encode() const;
+  static std::optional<KeyspaceRecord> decode(std::string_view bytes);
+  friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,71 @@
+// What a node is started with, and what it is given to live on.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/random.h"
+#include "config/settings/node.h"
+#include "consensus/replicated_log.h"
+#include "server/call/log_level.h"
+#include "server/cluster/wire/node_links.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/replica/evaluation/replica_options.h"
+#include "storage/log/options.h"
+
+namespace cairn::storage {
+class AsyncReader;
+class CachedReader;
+class DurableWriter;
+class FileSystem;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+struct NodeOptions : config::NodeSettings {
+  std::string data_dir;
+  NodeAddresses addresses;                        // to advertise
+  bool bootstrap = false;                         // create a cluster (founding.h); no effect on existing data
+  uint32_t initial_nodes = 1;                     // with bootstrap: the ranges are created once so many have joined
+  std::vector<std::string> join;                  // peer addresses of members
+  Duration follower_staleness = 0;                // reads on followers may be as old as this; 0: linearizable
+  uint64_t large_pending_bytes = 16u << 20;       // proposed and not committed; above it writes above 1 MiB wait
+  uint64_t large_commands_bytes = 32u << 20;      // of all connections' commands above 1 MiB, until they are answered
+  std::map<std::string, std::string> parameters;  // CONFIG GET
+  LinkOptions link;
+  consensus::RaftOptions raft;
+  storage::SharedLogOptions log;
+  ReplicaOptions replica;
+  uint64_t snapshot_window_bytes = 4u << 20;  // sent and not confirmed by the receiver
+  uint64_t snapshot_chunk_bytes = 256u << 10;
+};
+
+struct ShardEnvironment {
+  const Clock* clock = nullptr;
+  Random* random = nullptr;
+  Executor* loop = nullptr;  // everything of the shard runs here
+  BackgroundExecutor* background = nullptr;
+  BackgroundExecutor* long_commands = nullptr;  // their slices take seconds; null: `background`
+  BackgroundExecutor* long_scripts = nullptr;   // likewise
+  storage::FileSystem* fs = nullptr;
+  storage::DurableWriter* writer = nullptr;
+  storage::AsyncReader* reader = nullptr;                // of rows; null: background threads
+  storage::CachedReader* cached_reader = nullptr;        // of what the kernel has in memory; null: system calls
+  Transport* data = nullptr;                             // on `loop`
+  std::function<void(LogLevel, std::string_view)> log;   // any loop
+  std::function<void(const Error&)> fatal;               // data of this process is not to be trusted: stop it
+  std::function<void(uint64_t session)> session_output;  // a session has new output
+};
+
+struct NodeEnvironment {
+  std::vector<ShardEnvironment> shards;  // at least one; the first holds group 0
+  Executor* link_loop = nullptr;         // the loop of the node links
+  Transport* links = nullptr;            // on `link_loop`
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,46 @@
+// What a node knows of itself and of the cluster. The node writes it, and its shards read it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "consensus/replicated_log.h"
+#include "server/call/agreed_time.h"
+#include "server/cluster/state/directory.h"
+#include "server/cluster/state/follower_pressure.h"
+#include "server/cluster/state/identity.h"
+#include "server/cluster/state/leaving_peers.h"
+#include "server/cluster/state/node_options.h"
+#include "server/cluster/wire/node_links.h"
+
+namespace cairn::server {
+
+struct NodeState final : consensus::LivenessView {
+  NodeOptions options;
+  Identity identity;
+  bool first_life = false;  // the data directory was empty when this process started
+  bool draining = false;
+  Directory directory;
+  bool directory_loaded = false;
+  std::map<NodeId, PeerReport> liveness;
+  FollowerPressure follower_pressure;
+  LeavingPeers leaving;
+  AgreedTime time;
+
+  const consensus::PeerLiveness& peer(NodeId node) const override {
+    static const consensus::PeerLiveness kUnknown;
+    const auto found = liveness.find(node);
+    return found == liveness.end() ? kUnknown : found->second.liveness;
+  }
+  bool given_up(NodeId node) const override { return identity.given_up.contains(node); }
+  AckGate gate(KeyspaceId id) const { return directory.keyspace(id).replication.gate.value_or(AckGate()); }
+  // Of a keyspace: its own choice, or else that of the configuration.
+  storage::StrategyKind compaction_strategy(KeyspaceId id = {}) const {
+    return directory.keyspace(id).strategy.value_or(options.store.strategy);
+  }
+  storage::Compression compression(KeyspaceId id = {}) const {
+    return directory.keyspace(id).compression.value_or(options.store.compression);
+  }
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,68 @@
+#include "server/cluster/state/replication_rules.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+namespace cairn::server {
+namespace {
+using consensus::Protocol;
+
+std::string one_leader_objection(const Replication& chosen, uint32_t copies) {
+  if (chosen.sloppy || chosen.siblings || chosen.read_quorum != 0)
+    return "read_quorum, sloppy_quorum and siblings need the consensus quorum or sites";
+  if (chosen.write_quorum != 0 && chosen.protocol != Protocol::kMultiPaxos)
+    return fmt::format("{} commits with a majority, so it takes no write_quorum", to_string(chosen.protocol));
+  if (chosen.write_quorum != 0 && (chosen.write_quorum < 2 || chosen.write_quorum >= copies))
+    return "the write_quorum of multipaxos is at least 2, and below the replication_factor";
+  if (chosen.gate && chosen.gate->mode == Durability::kSemiSync && chosen.gate->followers >= copies)
+    return fmt::format("semi-sync waits for {} followers, and a range has only {}", chosen.gate->followers, copies - 1);
+  return {};
+}
+
+std::string convergent_objection(const KeyspaceRecord& record, uint32_t copies, const Directory& directory) {
+  const Replication& chosen = record.replication;
+  if (record.sharding == Sharding::kRange) return "the consensus quorum and sites need the sharding hash or whole";
+  if (chosen.gate && *chosen.gate != AckGate())
+    return "a durability needs one leader; here write_quorum says how many disks have a write";
+  if (std::max(chosen.read_quorum, chosen.write_quorum) > copies)
+    return fmt::format("read_quorum and write_quorum are at most the replication_factor, {}", copies);
+  if (chosen.protocol != Protocol::kSites) return {};
+  if (chosen.sloppy) return "sloppy_quorum needs the consensus quorum";
+  if (const size_t sites = count_sites(directory); copies < sites)
+    return fmt::format("each of the {} sites needs a copy, and the replication_factor is {}", sites, copies);
+  return {};
+}
+}  // namespace
+
+size_t count_sites(const Directory& directory) {
+  std::set<std::string_view> sites;
+  for (const auto& [id, node] : directory.nodes()) {
+    if (!node.leaves()) sites.insert(node.zone);
+  }
+  return sites.size();
+}
+
+std::string replication_objection(const KeyspaceRecord& record, const Directory& directory) {
+  const Replication& chosen = record.replication;
+  if (chosen == Replication()) return {};
+  if (directory.level() < kProtocolsLevel) {
+    return fmt::format("the cluster is below level {}; docs/operations.md tells when the level rises", kProtocolsLevel);
+  }
+  const auto policy = record.rebalancing.value_or(sharding::Rebalancing::kFixed);
+  if (chosen.protocol != Protocol::kRaft && policy != sharding::Rebalancing::kFixed) {
+    return fmt::format("the ranges of {} keep their bounds, so its rebalancing is fixed", to_string(chosen.protocol));
+  }
+  const uint32_t copies =
+      record.replication_factor != 0 ? record.replication_factor : directory.cluster()->replication_factor;
+  std::string objection = is_convergent(chosen.protocol) ? convergent_objection(record, copies, directory)
+                                                         : one_leader_objection(chosen, copies);
+  const auto nodes = std::ranges::count_if(directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
+  if (objection.empty() && std::cmp_greater(chosen.write_quorum, nodes))
+    return fmt::format("a write_quorum of {} needs as many nodes, and the cluster has {}", chosen.write_quorum, nodes);
+  return objection;
+}
+
+}  // namespace cairn::server

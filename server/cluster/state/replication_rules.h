@@ -1,0 +1,15 @@
+// Which choices of a keyspace go together (docs/protocols.md). Pure.
+#pragma once
+
+#include <string>
+
+#include "server/cluster/state/directory.h"
+
+namespace cairn::server {
+
+size_t count_sites(const Directory& directory);  // of the nodes that stay
+
+// Why the keyspace cannot be replicated as its record says. Empty: it can.
+std::string replication_objection(const KeyspaceRecord& record, const Directory& directory);
+
+}  // namespace cairn::server

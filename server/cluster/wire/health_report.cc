@@ -1,0 +1,147 @@
+#include "server/cluster/wire/health_report.h"
+
+#include <algorithm>
+
+#include "base/codec.h"
+#include "server/cluster/wire/peer_frames.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr uint64_t kRangesMax = 1u << 17;  // of one report
+constexpr size_t kBytesMax = 1u << 20;
+constexpr size_t kVersionMax = 64;
+constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4;
+constexpr unsigned kPaceShift = 3, kPaceMask = 3;
+
+// Runs of equal distances: the ranges of a healthy cluster lie on its nodes in turn.
+void put_ranges(std::string& out, const std::vector<RangeId>& ranges) {
+  std::vector<std::pair<uint64_t, uint64_t>> runs;  // distance, how often
+  uint64_t last = 0;
+  for (const RangeId range : ranges) {
+    const uint64_t distance = range.value - last;
+    last = range.value;
+    if (runs.empty() || runs.back().first != distance) runs.emplace_back(distance, 0);
+    ++runs.back().second;
+  }
+  put_varint(out, runs.size());
+  for (const auto& [distance, times] : runs) {
+    put_varint(out, distance);
+    put_varint(out, times);
+  }
+}
+
+uint64_t get_count(Decoder& in) {
+  const uint64_t n = in.varint();
+  if (n <= in.remaining()) return n;
+  in.fail();
+  return 0;
+}
+
+std::vector<RangeId> get_ranges(Decoder& in, uint64_t& left) {
+  std::vector<RangeId> ranges;
+  uint64_t last = 0;
+  for (uint64_t runs = get_count(in); runs > 0 && in.ok(); --runs) {
+    const uint64_t distance = in.varint(), times = in.varint();
+    const bool ascends = distance > 0 || (ranges.empty() && times == 1);
+    if (!in.ok() || !ascends || times > left || distance > (~uint64_t{0} - last) / std::max<uint64_t>(times, 1)) {
+      in.fail();
+      break;
+    }
+    left -= times;
+    for (uint64_t i = 0; i < times; ++i) ranges.push_back({last += distance});
+  }
+  return ranges;
+}
+
+CopyState get_state(Decoder& in) { return static_cast<CopyState>(std::min(in.u8(), uint8_t{7})); }
+
+void put_facts(std::string& out, const NodeFacts& facts) {
+  put_bytes(out, facts.version);
+  for (const uint64_t number : {facts.uptime_s, facts.commands_per_s, facts.memory_bytes, facts.disk_bytes,
+                                facts.disk_free_bytes, facts.disk_size_bytes}) {
+    put_varint(out, number);
+  }
+  put_varint(out, facts.level);
+}
+
+NodeFacts get_facts(Decoder& in) {
+  NodeFacts facts;
+  facts.version = in.bytes().substr(0, kVersionMax);
+  for (uint64_t* number : {&facts.uptime_s, &facts.commands_per_s, &facts.memory_bytes, &facts.disk_bytes,
+                           &facts.disk_free_bytes, &facts.disk_size_bytes}) {
+    *number = in.varint();
+  }
+  facts.level = in.at_end() ? kFirstLevel : static_cast<uint32_t>(in.varint());
+  return facts;
+}
+
+}  // namespace
+
+std::string HealthReport::encode() const {
+  std::string out;
+  put_u8(out, static_cast<uint8_t>(FrameKind::kHealth));
+  put_u8(out, static_cast<uint8_t>((has_room ? 0 : kNoRoom) | (draining ? kDraining : 0) | (log_full ? kLogFull : 0) |
+                                   static_cast<uint8_t>(disk) << kPaceShift));
+  put_varint(out, wall_ms);
+  put_varint(out, led.size());
+  for (const Group& group : led) {
+    put_varint(out, group.copies.size());
+    for (const Copy& copy : group.copies) {
+      put_varint(out, copy.node.value);
+      put_u8(out, static_cast<uint8_t>(copy.state));
+    }
+    put_ranges(out, group.ranges);
+  }
+  put_varint(out, lags.size());
+  for (const Lag& lag : lags) {
+    put_varint(out, lag.node.value);
+    put_varint(out, lag.entries);
+    put_varint(out, lag.ms);
+  }
+  put_varint(out, unwell.size());
+  for (const Unwell& part : unwell) {
+    put_u8(out, static_cast<uint8_t>(part.state));
+    put_ranges(out, part.ranges);
+  }
+  if (facts) put_facts(out, *facts);
+  return out;
+}
+
+std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
+  if (frame.size() > kBytesMax) return std::nullopt;
+  Decoder in(frame);
+  if (in.u8() != static_cast<uint8_t>(FrameKind::kHealth)) return std::nullopt;
+  HealthReport report;
+  const uint8_t flags = in.u8();
+  report.has_room = (flags & kNoRoom) == 0;
+  report.draining = (flags & kDraining) != 0;
+  report.log_full = (flags & kLogFull) != 0;
+  report.disk = static_cast<DiskPace>(flags >> kPaceShift & kPaceMask);
+  report.wall_ms = in.varint();
+  uint64_t left = kRangesMax;
+  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+    Group& group = report.led.emplace_back();
+    for (uint64_t copies = get_count(in); copies > 0 && in.ok(); --copies) {
+      const auto node = in.number<NodeIdTag>();
+      group.copies.push_back({node, get_state(in)});
+    }
+    group.ranges = get_ranges(in, left);
+  }
+  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+    Lag& lag = report.lags.emplace_back();
+    lag.node = in.number<NodeIdTag>();
+    lag.entries = in.varint();
+    lag.ms = in.varint();
+  }
+  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+    Unwell& part = report.unwell.emplace_back();
+    part.state = get_state(in);
+    part.ranges = get_ranges(in, left);
+  }
+  if (in.ok() && !in.at_end()) report.facts = get_facts(in);
+  if (!in.ok()) return std::nullopt;
+  return report;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,69 @@
+// What a node says to all others about once a second: whether its disk has room, its clock, the ranges that it leads
+// and how their copies are (docs/formats/peer.md).
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/types.h"
+#include "server/cluster/wire/disk_pace.h"
+#include "server/cluster/wire/node_facts.h"
+
+namespace cairn::server {
+
+enum class CopyState : uint8_t {
+  kWhole = 0,
+  kUnreachable = 1,  // its leader does not hear its node
+  kLagging = 2,      // it has lacked an entry for some seconds
+  kSnapshot = 3,     // it waits for a snapshot or receives one
+  kDamaged = 4,
+  kFull = 5,      // its node has no disk space
+  kReadOnly = 6,  // what its memory holds cannot be written to its disk
+  kOther = 7,     // lost in a way that only a later version knows
+};
+
+struct HealthReport {
+  struct Copy {
+    NodeId node;
+    CopyState state = CopyState::kWhole;
+    friend auto operator<=>(const Copy&, const Copy&) = default;
+  };
+  // Ranges whose voters live on the same nodes and fare alike. Thousands of ranges have a few groups.
+  struct Group {
+    std::vector<Copy> copies;  // the leader's among them
+    std::vector<RangeId> ranges;
+    friend bool operator==(const Group&, const Group&) = default;
+  };
+  struct Lag {  // of the copies on one node, the largest over the ranges that the sender leads
+    NodeId node;
+    uint64_t entries = 0;
+    uint64_t ms = 0;  // for how long
+    friend bool operator==(const Lag&, const Lag&) = default;
+  };
+  struct Unwell {  // copies on the sender
+    CopyState state = CopyState::kDamaged;
+    std::vector<RangeId> ranges;
+    friend bool operator==(const Unwell&, const Unwell&) = default;
+  };
+
+  bool has_room = true;
+  bool log_full = false;  // it takes no entries that the others can do without
+  bool draining = false;
+  DiskPace disk = DiskPace::kFine;
+  uint64_t wall_ms = 0;
+  std::vector<Group> led;
+  std::vector<Lag> lags;
+  std::vector<Unwell> unwell;
+  std::optional<NodeFacts> facts;  // nullopt: an earlier version, or the sender does not know them yet
+
+  // Lists of ranges are ascending.
+  std::string encode() const;  // FrameKind::kHealth
+  // Bytes behind the known fields are those of a later version.
+  static std::optional<HealthReport> decode(std::string_view frame);
+  friend bool operator==(const HealthReport&, const HealthReport&) = default;
+};
+
+}  // namespace cairn::server

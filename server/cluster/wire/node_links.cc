@@ -1,0 +1,215 @@
+#include "server/cluster/wire/node_links.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+#include "base/assert.h"
+#include "base/plant.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kGapsRemembered = 30 * kSecond;
+constexpr uint64_t kGapsTolerated = 4;       // times the longest recent one
+constexpr uint64_t kRoundTripsPromised = 4;  // so that a lease lasts over a long way too
+constexpr uint64_t kSmoothing = 8;
+}  // namespace
+
+NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& options, Transport& transport,
+                     std::function<void(const PeerReport&)> report, Instant now, bool first_life)
+    : self_(self),
+      incarnation_(incarnation),
+      options_(options),
+      transport_(transport),
+      report_(std::move(report)),
+      silent_until_(first_life ? now : now + options.promise),
+      tick_at_(now) {
+  CAIRN_ASSERT(options.suspicion >= options.promise);
+}
+
+void NodeLinks::set_peers(const std::vector<NodeId>& peers) {
+  for (auto& [id, peer] : peers_) peer.member = false;
+  for (NodeId id : peers) {
+    if (id != self_) peers_[id].member = true;
+  }
+}
+
+void NodeLinks::report(NodeId node, const Peer& peer) {
+  PeerReport report;
+  report.node = node;
+  report.liveness.incarnation = peer.incarnation;
+  report.liveness.granted = peer.granted;
+  report.liveness.held = peer.held;
+  report.liveness.held_until = peer.held_until;
+  report.liveness.reachable = peer.reachable && !peer.stands_still;
+  report.stands_still = peer.reachable && peer.stands_still;
+  report.reachable = peer.hears;
+  report.write_delay_ps = peer.write_delay_ps;
+  report_(report);
+}
+
+void NodeLinks::withdraw(Peer& peer) { peer.granted = {}; }
+
+// A higher incarnation is a new life: the old one is dead, what it held and what was promised to it ended with it.
+void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
+  if (incarnation <= peer.incarnation) return;
+  peer.incarnation = incarnation;
+  peer.held = {};
+  peer.held_until = 0;
+  peer.names_lengths = false;
+  peer.last_heard = peer.unhealthy_since = 0;
+  peer.stands_still = false;
+  withdraw(peer);
+}
+
+void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view frame) {
+  const auto found = peers_.find(from.node);
+  if (found == peers_.end() || !found->second.member) return;
+  Peer& peer = found->second;
+  if (from.incarnation < peer.incarnation) return;  // a message of a dead life
+  const auto told = [](const Peer& p) {
+    return std::tuple(p.incarnation, p.granted, p.held, p.held_until, p.reachable, p.stands_still, p.write_delay_ps,
+                      p.hears);
+  };
+  const auto before = told(peer);
+  notice_incarnation(peer, from.incarnation);
+  // A longer gap was an outage, and says nothing about the next one.
+  if (now < peer.last_heard + options_.suspicion) peer.gaps.note(now, now - peer.last_heard);
+  peer.last_heard = now;
+  peer.reachable = true;
+  peer.refused = false;
+  const auto heartbeat = HeartbeatFrame::decode(frame);
+  const auto reply = heartbeat ? std::nullopt : HeartbeatReplyFrame::decode(frame);
+  const bool timed = heartbeat ? heartbeat->promise != 0 : reply && reply->promise != 0;
+  if (!timed || options_.short_promise != 0) {
+    peer.names_lengths = peer.names_lengths || timed;
+    if (heartbeat && timed == peer.names_lengths) on_heartbeat(now, peer, from, *heartbeat);
+    if (reply) on_reply(now, peer, *reply);
+  }
+  if (told(peer) != before) report(from.node, peer);
+}
+
+void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, const HeartbeatFrame& frame) {
+  peer.hears = frame.reachable;
+  peer.write_delay_ps = frame.write_delay_ps;
+  if (frame.healthy) {
+    peer.unhealthy_since = 0;
+    peer.stands_still = false;
+  } else if (peer.unhealthy_since == 0) {
+    peer.unhealthy_since = now;
+  }
+  HeartbeatReplyFrame reply;
+  reply.sequence = frame.sequence;
+  reply.sent_at = frame.sent_at;
+  reply.to_incarnation = from.incarnation;
+  reply.promise = std::min(frame.promise, options_.promise);
+  if (now >= silent_until_ && frame.healthy && !relinquished_) {
+    if (peer.granted.value == 0) {
+      peer.last_epoch = peer.last_epoch.next();
+      peer.granted = peer.last_epoch;
+    }
+    peer.promised_until = std::max(peer.promised_until, now + (reply.promise != 0 ? reply.promise : options_.promise));
+    reply.epoch = peer.granted;
+  }
+  transport_.send(from.node, Channel::kLink, reply.encode());
+  transport_.flush();
+}
+
+void NodeLinks::on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame) {
+  if (frame.to_incarnation != incarnation_ || frame.epoch.value == 0) return;
+  if (frame.epoch < peer.held) return;  // an old answer
+  // Counted from when the heartbeat left, shortened by the drift: it ends here before it ends there.
+  const bool named = frame.promise != 0 && !CAIRN_PLANTED("promise-length-ignored");
+  const Duration promise = named ? std::min(frame.promise, options_.promise) : options_.promise;
+  const Instant until = frame.sent_at + promise - promise * options_.drift_ppm / 1'000'000;
+  if (now < frame.sent_at + options_.promise) {
+    peer.round_trip = ((kSmoothing - 1) * peer.round_trip + now - std::min(now, frame.sent_at)) / kSmoothing;
+  }
+  if (frame.epoch > peer.held) {
+    peer.held = frame.epoch;
+    peer.held_until = until;
+  } else {
+    peer.held_until = std::max(peer.held_until, until);
+  }
+}
+
+void NodeLinks::on_disconnected(Instant now, NodeId node, bool refused) {
+  (void)now;
+  const auto found = peers_.find(node);
+  if (found == peers_.end()) return;
+  // A refused reconnect says that no process listens; the promise still has to end by itself.
+  if (refused) found->second.refused = true;
+}
+
+void NodeLinks::RecentGaps::note(Instant now, Duration gap) {
+  if (now >= since + kGapsRemembered) {
+    before = std::exchange(longest, 0);
+    since = now;
+  }
+  longest = std::max(longest, gap);
+}
+
+// A machine that has stalled lately will stall again.
+Duration NodeLinks::patience(const Peer& peer) const {
+  if (!peer.names_lengths) return options_.suspicion;
+  const Duration gap = std::max({peer.gaps.longest, peer.gaps.before, own_pauses_.longest, own_pauses_.before});
+  return std::min(std::max(kGapsTolerated * gap, options_.short_suspicion), options_.suspicion);
+}
+
+// Returns when the judgement may change. The time in which this node stands still itself counts against nobody.
+Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer, bool healthy) {
+  if (!healthy && peer.unhealthy_since != 0) peer.unhealthy_since = now;
+  const bool stops =
+      !peer.stands_still && peer.unhealthy_since != 0 && now >= peer.unhealthy_since + options_.standstill;
+  if (stops) peer.stands_still = true;
+  const Instant lost_at = peer.refused ? now : peer.last_heard + patience(peer);
+  const Instant free_at = std::max(peer.stands_still ? now : lost_at, peer.promised_until + 1);
+  const bool loses = peer.reachable && now >= lost_at, withdraws = peer.granted.value != 0 && now >= free_at;
+  if (loses) peer.reachable = false;
+  if (withdraws) withdraw(peer);
+  if (stops || loses || withdraws) report(id, peer);
+  return peer.reachable ? lost_at : peer.granted.value != 0 ? free_at : kNever;
+}
+
+Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
+  const Duration heartbeat = calm && options_.short_promise != 0 ? options_.calm_heartbeat : options_.heartbeat;
+  // If this loop stood still, peers' heartbeats wait unread in our sockets: that time does not count against them.
+  const Duration late = now > tick_at_ + options_.pause_tolerance ? now - tick_at_ : 0;
+  if (late < options_.suspicion) own_pauses_.note(now, late);
+  tick_at_ = now >= heartbeat_at_ ? now + heartbeat : heartbeat_at_;
+  for (auto& [id, peer] : peers_) {
+    if (peer.reachable) peer.last_heard = std::min(now, peer.last_heard + late);
+    tick_at_ = std::min(tick_at_, judge(now, id, peer, healthy));
+  }
+  if (now >= heartbeat_at_) {
+    heartbeat_at_ = now + heartbeat;
+    if (!relinquished_) send_heartbeats(now, healthy, write_delay_ps, calm);
+  }
+  return tick_at_;
+}
+
+void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
+  HeartbeatFrame heartbeat;
+  heartbeat.sent_at = now;
+  heartbeat.healthy = healthy;
+  heartbeat.write_delay_ps = write_delay_ps;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.member && peer.reachable && !peer.stands_still) heartbeat.reachable.push_back(id);
+  }
+  for (const auto& [id, peer] : peers_) {
+    if (!peer.member) continue;
+    heartbeat.sequence = ++sequence_;
+    heartbeat.to_incarnation = peer.incarnation;
+    if (options_.short_promise != 0) {
+      heartbeat.promise =
+          std::max(calm ? options_.calm_promise : options_.short_promise, kRoundTripsPromised * peer.round_trip);
+      transport_.send(id, Channel::kLink, heartbeat.encode());
+    }
+    heartbeat.promise = 0;
+    if (!peer.names_lengths || !peer.reachable) transport_.send(id, Channel::kLink, heartbeat.encode());
+  }
+  transport_.flush();
+}
+
+void NodeLinks::relinquish() { relinquished_ = true; }
+
+}  // namespace cairn::server

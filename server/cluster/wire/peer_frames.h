@@ -1,0 +1,205 @@
+// What travels inside transport frames (docs/formats/peer.md). Every decode is bounds-checked and total.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/types.h"
+#include "server/commands/consistency.h"
+#include "server/commands/rows/level.h"
+
+namespace cairn::server {
+
+inline constexpr uint64_t kFrameBytesMax = 80u << 20;  // above any entry; larger frames close the connection
+
+enum class FrameKind : uint8_t {
+  kHeartbeat = 1,
+  kHeartbeatReply = 2,
+  kTimedHeartbeat = 3,
+  kTimedHeartbeatReply = 4,
+  kConsensus = 16,
+  kForward = 17,
+  kForwardReply = 18,
+  kForwardPiece = 19,
+  kUnderstands = 20,
+  kWithdraw = 21,
+  kClusterClient = 22,
+  kHealth = 23,
+  kRelay = 24,      // relay.h
+  kRelayLost = 25,  // relay.h
+  kLeaving = 26,
+  kNotices = 27,     // messaging.h
+  kRangeFacts = 28,  // range_facts.h
+  kConvergent = 29,  // server/cluster/convergent/values/notes.h
+  kSnapshotBegin = 32,
+  kSnapshotChunk = 33,
+  kSnapshotReply = 34,
+  kSnapshotRequest = 35,
+  kSnapshotResume = 36,
+  kJoin = 48,
+  kJoinReply = 49,
+  kLife = 50,
+  kLifeReply = 51,
+};
+inline constexpr size_t kRelayHeaderMax = 64;             // what a node that passes a frame on adds
+inline constexpr size_t kForwardArgumentsMax = 1u << 20;  // of a forwarded command
+// First byte of a frame; 0 for an empty one.
+inline uint8_t frame_kind(std::string_view frame) { return frame.empty() ? 0 : static_cast<uint8_t>(frame.front()); }
+
+struct HeartbeatFrame {
+  uint64_t sequence = 0;
+  Instant sent_at = 0;            // sender's clock; only echoed
+  Incarnation to_incarnation;     // of the receiver, as the sender knows it; 0 = unknown
+  bool healthy = true;            // false: the sender's range loop or log stands still; do not renew support
+  std::vector<NodeId> reachable;  // whom the sender hears
+  uint64_t write_delay_ps =
+      0;                 // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
+  Duration promise = 0;  // that the sender asks for; 0: the frame is of the first kind, and names none
+  std::string encode() const;
+  static std::optional<HeartbeatFrame> decode(std::string_view frame);
+};
+struct HeartbeatReplyFrame {
+  uint64_t sequence = 0;
+  Instant sent_at = 0;         // echoed
+  SupportEpoch epoch;          // under which the replier supports the receiver until its promise ends; 0 = not
+  Incarnation to_incarnation;  // the incarnation of the receiver that is supported
+  Duration promise = 0;        // that is given; as in HeartbeatFrame
+  std::string encode() const;
+  static std::optional<HeartbeatReplyFrame> decode(std::string_view frame);
+};
+
+// Header of a consensus message; the encoded message follows.
+struct ConsensusFrame {
+  RangeId range;
+  ReplicaId from;
+  ReplicaId to;
+  SharedBytes message;
+  static void encode_header(std::string& out, RangeId range, ReplicaId from, ReplicaId to);
+  static std::optional<ConsensusFrame> decode(const SharedBytes& frame);
+};
+
+// A command for the leader of a range. The answer may come in any order.
+struct ForwardFrame {
+  uint64_t request = 0;  // of the sending node
+  RangeId range;
+  uint64_t session = 0;  // (sending node, session, range) is one first-in first-out stream
+  uint64_t epoch = 0;    // after a refusal everything of the stream with this epoch or a lower one is refused too
+  uint8_t proto = 2;
+  uint16_t slot = 0;
+  std::vector<std::string_view> argv;               // views into the frame
+  uint8_t database = 0;                             // sent only if it is not 0, or if the next field is
+  Consistency consistency = Consistency::kDefault;  // sent only if it is another one
+  std::string encode() const;
+  static std::optional<ForwardFrame> decode(std::string_view frame);
+};
+struct ForwardReplyFrame {
+  enum class Status : uint8_t { kReply = 0, kRefused = 1 };
+  uint64_t request = 0;
+  Status status = Status::kReply;
+  NodeId leader;           // kRefused: who may know better; 0 = unknown
+  std::string_view reply;  // kReply: RESP bytes
+  std::string encode() const;
+  static std::optional<ForwardReplyFrame> decode(std::string_view frame);
+};
+
+// A reply that is long comes in pieces, in order, to a node that has said it understands them.
+struct ForwardPieceFrame {
+  uint64_t request = 0;
+  uint64_t total = 0;     // bytes of the reply
+  uint64_t offset = 0;    // of these
+  std::string_view data;  // RESP bytes
+  std::string encode() const;
+  static std::optional<ForwardPieceFrame> decode(std::string_view frame);
+};
+// What the sender can read beyond the first frames of version 2. It goes to each node that is reached, and ahead of the
+// commands that are forwarded.
+struct UnderstandsFrame {
+  static constexpr uint64_t kPieces = 1;   // ForwardPieceFrame
+  static constexpr uint64_t kRelays = 2;   // RelayFrame
+  static constexpr uint64_t kLeaving = 4;  // LeavingFrame
+  static constexpr uint64_t kAll = kPieces | kRelays | kLeaving;
+  uint64_t features = 0;  // bits
+  std::string encode() const;
+  static std::optional<UnderstandsFrame> decode(std::string_view frame);
+};
+// The client of a connection of the sender has closed its side, or is gone: what the connection has forwarded before
+// this frame and has to wait for memory, or in the second case for anything, is not run any more.
+struct WithdrawFrame {
+  uint64_t session = 0;
+  bool gone = false;
+  std::string encode() const;
+  static std::optional<WithdrawFrame> decode(std::string_view frame);
+};
+// The sender is being stopped in order.
+struct LeavingFrame {
+  enum class Stage : uint8_t {
+    kDraining = 1,  // it gives away what it leads, and wants nothing new
+    kClosing = 2,   // it leads nothing any more: send it no further command
+    kNoted = 3,     // the answer to kClosing: no command of the sender follows this frame
+  };
+  Stage stage = Stage::kDraining;
+  std::string encode() const;
+  static std::optional<LeavingFrame> decode(std::string_view frame);
+};
+// A client library on a host has asked the sender for the slot map.
+struct ClusterClientFrame {
+  std::string_view host;
+  std::string_view library;
+  uint64_t map = 0;  // the version that it got; 0: not said
+  std::string encode() const;
+  static std::optional<ClusterClientFrame> decode(std::string_view frame);
+};
+
+struct NodeAddresses {
+  std::string peer, client, admin;  // "host:port" to advertise
+  friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
+};
+// Asks to become a member, or to change the addresses of a member.
+struct JoinFrame {
+  std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it
+  std::string cluster;  // 16 bytes; empty: any
+  NodeAddresses addresses;
+  uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
+  std::string encode() const;
+  static std::optional<JoinFrame> decode(std::string_view frame);
+};
+struct JoinReplyFrame {
+  enum class Status : uint8_t { kAccepted = 0, kAskOther = 1, kRefused = 2 };
+  Status status = Status::kRefused;
+  std::string detail;  // kAskOther: peer address of who may lead group 0 (may be empty); kRefused: why
+  std::string cluster;
+  NodeId node;
+  ReplicaId system_replica;
+  std::vector<std::pair<NodeId, std::string>> peers;  // peer addresses of the members
+  std::string encode() const;
+  static std::optional<JoinReplyFrame> decode(std::string_view frame);
+};
+
+// A life of a node is one run of its process. A node that starts again tells its peers of it, and they say whether they
+// have seen a newer one: then its directory is an older copy. Whoever is asked also says who he is.
+struct LifeFrame {
+  std::string uuid;     // of the IDENTITY of who asks
+  std::string cluster;  // 16 bytes
+  NodeId node;
+  Incarnation incarnation;
+  uint64_t life = 0;        // random: tells two runs with one incarnation apart
+  bool takes_part = false;  // false: not yet, so nothing is to be remembered of it
+  std::string address;      // peer address of who asks
+  std::string encode() const;
+  static std::optional<LifeFrame> decode(std::string_view frame);
+};
+struct LifeReplyFrame {
+  Incarnation newer;  // the life that was seen of the asking node, and is not this one; 0: none
+  std::string uuid;   // from here on of who answers
+  std::string cluster;
+  NodeId node;
+  uint64_t life = 0;
+  std::string encode() const;
+  static std::optional<LifeReplyFrame> decode(std::string_view frame);
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,36 @@
+#include "server/commands/rows/row_class.h"
+
+#include "server/commands/rows/row_format.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+
+std::string meta_key_of(KeyspaceId keyspace, std::string_view key) {
+  std::string row_key;
+  sharding::append_meta_key(row_key, keyspace, sharding::key_slot(key), key);
+  return row_key;
+}
+
+storage::RowClass classify_row(std::string_view row_key, std::string_view value) {
+  constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta);
+  constexpr size_t kDatabasePrefix = 5;
+  if (row_key.size() == kDatabasePrefix && value.empty() && row_key.back() == '\x01')
+    return {.counted = true};                                 // FLUSHDB
+  if (row_key.empty() || row_key.back() != kMeta) return {};  // most rows of large collections
+  if (sharding::key_prefix_of(row_key).size() + 1 != row_key.size()) return {};
+  storage::RowClass row;
+  row.counted = true;
+  const bool plain = value.size() >= 2 && value[1] == 0 && value[0] <= static_cast<char>(Encoding::kInlineHash);
+  if (plain) return row;  // most rows: they do not expire, and have no chunks
+  MetaRow meta;
+  if (value.size() < 10 || !decode_meta_row(value, meta)) return row;
+  if (meta.versioned) return {.counted = true, .deleted = meta.expire_ms == kDeletedAtMs};
+  row.expiry_ms = meta.expire_ms;
+  if (meta.first_due.ms != 0 && (row.expiry_ms == 0 || meta.first_due.ms < row.expiry_ms))
+    row.expiry_ms = meta.first_due.ms;
+  if (meta.encoding == Encoding::kChunkedString) row.more_bytes = meta.count;
+  return row;
+}
+
+}  // namespace cairn::server

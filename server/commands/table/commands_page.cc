@@ -1,0 +1,125 @@
+#include "server/commands/table/commands_page.h"
+
+#include <fmt/format.h>
+
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "base/version.h"
+#include "server/commands/argument_docs.h"
+#include "server/commands/command_info.h"
+
+namespace cairn::server {
+namespace {
+
+std::string_view scope(const CommandSpec& spec) {
+  switch (spec.place) {
+    case CommandPlace::kConnection: return spec.session == SessionCommand::kWatch ? "one slot" : "node";
+    case CommandPlace::kScript:
+    case CommandPlace::kRange: return "one slot";
+    case CommandPlace::kScatter: return "any slots";
+    case CommandPlace::kHome:
+    case CommandPlace::kEverywhere:
+    case CommandPlace::kWalk: return "cluster";
+  }
+  return "";
+}
+
+// A row of the table of differences, or nothing. `spec`: of a command or subcommand.
+template <class Spec>
+std::string difference(const std::string& name, const Spec& spec) {
+  if (spec.differs.empty()) return {};
+  const std::string arguments = table_cell(arguments_text(parse_arguments(spec.arguments)));
+  return fmt::format("| {}{}{} | {} |\n", name, arguments.empty() ? "" : " ", arguments, spec.differs);
+}
+
+// Rows of a table that list `names` behind the cells `first`.
+std::string name_rows(const std::string& first, const std::vector<std::string_view>& names) {
+  constexpr size_t kLineMax = 120, kPunctuation = 4;
+  std::string rows, row;
+  for (const std::string_view name : names) {
+    if (row.size() + name.size() + kPunctuation > kLineMax) rows += std::exchange(row, {}) + " |\n";
+    row += row.empty() ? "| " + first + " | " : ", ";
+    row += name;
+  }
+  return row.empty() ? rows : rows + row + " |\n";
+}
+
+// The version of Redis, the numbers of commands and subcommands.
+constexpr std::string_view kIntroduction = R"(# Commands
+
+<!-- `cairnd dump commands` prints this page; a unit test compares. -->
+
+Cairn speaks RESP2 and RESP3 (`HELLO 3`) and announces itself as Redis {}. It has {} commands with {} subcommands.
+They answer as that version does, errors included, but for the [differences](#differences-from-redis) below.
+`test/process/differential.py` compares both. All other commands get `ERR unknown command`.
+
+`COMMAND DOCS name`, or `help name` in redis-cli, shows the arguments and purpose of a command.
+[clients.md](clients.md) has transactions, SCAN, commands on several keys, limits and errors.
+
+| scope | the command |
+| --- | --- |
+| one slot | needs all its keys in one hash slot, and is atomic |
+| any slots | takes any keys. It is atomic for each slot, [not for all together](clients.md#several-keys) |
+| cluster | asks all ranges |
+| node | is answered by the node of the connection |
+)";
+
+constexpr std::string_view kCommandTables = R"(
+## All commands
+
+| family | scope | commands |
+| --- | --- | --- |
+{}
+| command | subcommands |
+| --- | --- |
+{}
+## Differences from Redis
+
+| command | difference |
+| --- | --- |
+{})";
+
+constexpr std::string_view kTimes = R"(
+## Times
+
+SLOWLOG, LATENCY and the sections commandstats and latencystats of INFO show the time of the command itself. It
+includes the wait for data from disk and for another node. It does not include the wait of a write for its commit:
+`total_commit_waits` and `total_commit_wait_usec` in INFO stats and the event `commit` of LATENCY have that.
+Commands of one pipeline that wait together share their time. An EXEC has the time of all its commands, and each of
+them an equal share.
+)";
+
+}  // namespace
+
+std::string table_cell(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    if (c == '|') out += '\\';
+    out += c;
+  }
+  return out;
+}
+
+std::string commands_page() {
+  std::map<std::string, std::vector<std::string_view>> by_family_and_scope;
+  std::string commands, subcommands, differences;
+  for (const CommandSpec& spec : command_table()) {
+    const std::string name(spec.name);
+    by_family_and_scope[fmt::format("{} | {}", spec.group, scope(spec))].push_back(spec.name);
+    differences += difference(name, spec);
+    std::vector<std::string_view> below;
+    for (const SubcommandSpec& sub : subcommand_table()) {
+      if (sub.container != name) continue;
+      below.push_back(sub.name);
+      differences += difference(name + " " + std::string(sub.name), sub);
+    }
+    subcommands += name_rows(name, below);
+  }
+  for (const auto& [cells, names] : by_family_and_scope) commands += name_rows(cells, names);
+  return fmt::format(kIntroduction, kRedisVersion, command_table().size(), subcommand_table().size()) +
+         fmt::format(kCommandTables, commands, subcommands, differences) + std::string(kTimes);
+}
+
+}  // namespace cairn::server

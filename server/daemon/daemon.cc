@@ -1,0 +1,503 @@
+#include "server/daemon/daemon.h"
+
+#include <fmt/format.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <boost/asio/signal_set.hpp>
+#include <cstdio>
+#include <optional>
+#include <thread>
+
+#include "server/admin/admin_api.h"
+#include "server/cluster/duties/early_calls.h"
+#include "server/cluster/node.h"
+#include "server/daemon/live_config.h"
+#include "server/daemon/load_progress.h"
+#include "server/daemon/notify.h"
+#include "server/daemon/process_fields.h"
+#include "server/http/http_server.h"
+#include "server/net/client_server.h"
+#include "server/net/loading_server.h"
+#include "server/net/peer_listener.h"
+#include "server/net/peer_transport.h"
+#include "server/observe/logging.h"
+#include "server/observe/process_facts.h"
+#include "server/runtime/background_pool.h"
+#include "server/runtime/event_loop.h"
+#include "server/runtime/polled_reads.h"
+#include "server/runtime/spare_memory.h"
+#include "server/runtime/thread_priority.h"
+#include "server/runtime/thread_writer.h"
+#include "server/runtime/uring_reader.h"
+#include "server/runtime/uring_writer.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kDrainLimit = 2 * kSecond;
+constexpr Duration kLoopWait = kMillisecond;  // docs/decisions/log-writes.md
+constexpr Duration kFlushLimit = 1500 * kMillisecond;
+constexpr Duration kLoadingPatience = 500 * kMillisecond;
+constexpr Duration kLeaveLimit = 500 * kMillisecond;
+constexpr Duration kFinishLimit = kSecond;  // for clients to take their last replies
+
+int exit_code(const Error& error) {
+  if (error.code == ErrorCode::kInUse) return kExitInUse;
+  if (error.code == ErrorCode::kInvalidArgument) return kExitConfiguration;
+  return kExitRunTime;
+}
+
+[[noreturn]] void die(const Error& error) {
+  log_line(LogLevel::kError, "fatal: " + to_string(error));
+  flush_log();
+  std::fprintf(stderr, "cairnd: %s\n", to_string(error).c_str());
+  std::fflush(stderr);
+  ::_exit(exit_code(error));
+}
+
+uint64_t entropy() {
+  uint64_t seed = 0;
+  if (getrandom(&seed, sizeof seed, 0) != static_cast<ssize_t>(sizeof seed))
+    die({ErrorCode::kIoError, "getrandom failed"});
+  return seed;
+}
+
+NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags) {
+  NodeOptions options;
+  static_cast<config::NodeSettings&>(options) = config.node;
+  options.data_dir = config.data_dir;
+  options.addresses = {config.peer_advertise, config.client_advertise, config.admin_advertise};
+  options.bootstrap = flags.bootstrap;
+  options.initial_nodes = flags.initial_nodes;
+  options.join = flags.join;
+  options.follower_staleness = config.cluster_follower_reads == "bounded" ? config.cluster_follower_staleness : 0;
+  return options;
+}
+
+ClientServer::Options client_options(const config::NodeConfig& config) {
+  ClientServer::Options options;
+  static_cast<config::ConnectionSettings&>(options) = config.connections;
+  options.clients_max = std::min(config.connections.clients_max, descriptors_for_clients());
+  options.limits.parser.command_bytes_max = config.limits_command_bytes;
+  options.limits.parser.value_bytes_max = config.limits_value_max;
+  return options;
+}
+
+// Everything of the process, in the order in which it has to go away again.
+class Daemon {
+ public:
+  Daemon(const config::NodeConfig& config, const config::LoadRequest& loaded_from, const StartFlags& flags)
+      : live_(config, loaded_from, [this](const config::NodeConfig& changed) { apply(changed); }),
+        config_(live_.current()),
+        random_(entropy()),
+        fs_(storage::make_real_file_system()),
+        loop_(clock_),
+        link_loop_(clock_),
+        admin_loop_(clock_),
+        pool_(config.runtime_background_threads, static_cast<double>(config.runtime_background_headroom) / 100),
+        peer_secrets_(config.peer_secret, config.peer_secret_second),
+        data_net_(loop_, peer_secrets_, log_line),
+        link_net_(link_loop_, peer_secrets_, log_line),
+        node_(environment(), node_options(config, flags)),
+        clients_(loop_, shard_.router(), &stats_, client_options(config)),
+        listener_(
+            link_loop_, peer_secrets_,
+            [this](boost::asio::ip::tcp::socket socket, const PeerHello& hello) {
+              hand_over(std::move(socket), hello);
+            },
+            log_line),
+        http_(admin_loop_,
+              [this](AdminRequest request, AdminDone done) {
+                if (!loading_ || answers_while_loading(request.target)) {
+                  return api_.handle(std::move(request), std::move(done));
+                }
+                done(loading_reply());
+              }),
+        api_(sources(), guard_options(config)),
+        facts_({&shard_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
+        signals_(loop_.context(), SIGTERM, SIGINT),
+        early_signals_(admin_loop_.context(), SIGTERM, SIGINT),
+        hang_up_(loop_.context(), SIGHUP) {
+    shard_.router().hub().set_parameters(live_);
+    apply(config_);
+    data_net_.set_events(&shard_);
+    node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
+    listener_.on_other_cluster = [this](const PeerHello& hello) {
+      loop_.post([this, hello] { node_.founding().claimed(hello.cluster, hello.from.node, hello.to); });
+    };
+    node_.on_identity = [this](const Identity& identity) { named(identity); };
+    allow_huge_pages(huge_pages_.wanted());
+    node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
+  }
+
+  int run() {
+    // Addresses first: a second process must not touch the data.
+    const auto listen = [&]() -> Result<void> {
+      CAIRN_TRY_VOID(listener_.listen(config_.peer_listen));
+      CAIRN_TRY_VOID(http_.listen(config_.admin_listen));
+      return clients_.listen(config_.client_listen);
+    };
+    if (const auto done = listen(); !done) return give_up(done.error());
+    if (const auto answers = answer_early(); !answers) return give_up(answers.error());
+    std::thread link_thread([this] {
+      pthread_setname_np(pthread_self(), "cairn-link");
+      if (!prefer_this_thread()) log_line(LogLevel::kInfo, "heartbeats have no priority here: LimitNICE=-5 allows it");
+      link_loop_.run_singly();
+    });
+    std::thread admin_thread([this] {
+      pthread_setname_np(pthread_self(), "cairn-admin");
+      admin_loop_.run([] {});
+    });
+    std::vector<LoadedClient> clients;
+    if (const auto loaded = load(clients); !loaded) {
+      link_loop_.stop();
+      admin_loop_.stop();
+      link_thread.join();
+      admin_thread.join();
+      return give_up(loaded.error());
+    }
+    clients_.serve(std::move(clients));
+    signals_.async_wait([this](const boost::system::error_code& error, int) {
+      if (!error) shut_down();
+    });
+    wait_hang_up();
+    loop_.post([this] { watch_ready(); });
+    loop_.post([this] { feed_watchdog(); });
+    loop_.post([this] { sample(); });
+    log_line(LogLevel::kInfo, fmt::format("clients on {}, peers on {}, admin on {}", config_.client_listen,
+                                          config_.peer_listen, config_.admin_listen));
+    loop_.run([this] {
+      // Commands that waited for replies to leave run while these are sent.
+      clients_.end_turn();
+      do {
+        loop_.lap(LoopProfile::Phase::kReplies);
+        shard_.end_turn();
+        loop_.lap(LoopProfile::Phase::kCommit);
+      } while (clients_.end_turn());
+      loop_.lap(LoopProfile::Phase::kReplies);
+    });
+    link_loop_.post([this] {
+      if (node_.links() != nullptr) node_.links()->stop(true);
+      listener_.close();
+      link_net_.close_all();
+    });
+    link_loop_.stop();
+    admin_loop_.stop();
+    link_thread.join();
+    admin_thread.join();
+    http_.close();
+    data_net_.close_all();
+    long_scripts_.stop();
+    long_commands_.stop();
+    pool_.stop();
+    log_line(LogLevel::kInfo, "stopped");
+    flush_log();
+    return kExitClean;
+  }
+
+ private:
+  static int give_up(const Error& error) {
+    log_line(LogLevel::kError, to_string(error));
+    std::fprintf(stderr, "cairnd: %s\n", to_string(error).c_str());
+    return exit_code(error);
+  }
+
+  // Other nodes may ask who this one is before it has loaded anything.
+  Result<void> answer_early() {
+    CAIRN_TRY(const bool exists, fs_->exists(storage::join_path(config_.data_dir, "IDENTITY")));
+    if (!exists) return {};
+    bool fresh = false;
+    CAIRN_TRY(Identity identity, load_identity(*fs_, config_.data_dir, random_, &fresh));
+    CAIRN_TRY(std::vector<PeerHint> peers, load_peers(*fs_, config_.data_dir));
+    early_calls_.emplace(std::move(identity), std::move(peers), random_.next() | 1);
+    link_net_.set_events(&*early_calls_);
+    return {};
+  }
+
+  // Opens log and tables, which can take minutes. Meanwhile clients and the admin API are told so.
+  Result<void> load(std::vector<LoadedClient>& clients) {
+    early_signals_.async_wait([this](const boost::system::error_code& error, int) {
+      if (error || !loading_) return;  // signals_ gets it too
+      log_line(LogLevel::kInfo, "stopped while the data were loaded");
+      flush_log();
+      ::_exit(kExitClean);  // as after a crash: nothing that was acknowledged is lost
+    });
+    const ClientServer::Options limits = client_options(config_);
+    LoadingServer::Options options;
+    options.clients_max = limits.clients_max;
+    options.keepalive = limits.keepalive;
+    options.patience = std::min(kLoadingPatience, config_.node.wait_for_leader);
+    options.session.limits = limits.limits;
+    options.session.local_address = config_.client_listen;
+    options.requirepass = config_.node.requirepass;
+    options.second_password = config_.sessions.second_password;
+    options.parameters = live_.list();
+    options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
+    options.new_session_id = [this] { return shard_.router().new_session_id(); };
+    LoadingServer server(clock_, std::move(options));
+    CAIRN_TRY_VOID(server.start(clients_.listening()));
+    const Result<void> started = node_.start();
+    clients = server.stop();
+    loading_ = false;
+    if (!started) {
+      for (const LoadedClient& client : clients) ::close(client.fd);
+      return started;
+    }
+    const Duration took = clock_.now() - began_;
+    if (took >= kSecond) log_line(LogLevel::kInfo, fmt::format("the data were loaded in {} ms", took / kMillisecond));
+    return {};
+  }
+
+  static bool answers_while_loading(std::string_view target) {
+    const std::string_view path = target.substr(0, target.find('?'));
+    return path == "/livez" || path == "/" || path == "/console.css" || path == "/console.js" || path == "/favicon.svg";
+  }
+
+  AdminReply loading_reply() const {
+    const Duration since = clock_.now() - began_;
+    AdminReply reply =
+        Problem{.status = 503,
+                .detail = fmt::format("the node is loading its data: {} of {} MiB of the log in {} s",
+                                      progress_.loaded_bytes() >> 20, progress_.total_bytes() >> 20, since / kSecond),
+                .hint = "It serves by itself when it is done. /livez says whether the process runs."}
+            .reply();
+    reply.headers.emplace_back("Retry-After", "1");
+    return reply;
+  }
+
+  NodeEnvironment environment() {
+    if (config_.log_writer == "thread") {
+      writer_ = std::make_unique<ThreadDurableWriter>(loop_);
+    } else if (config_.log_writer == "uring") {
+      writer_ = UringDurableWriter::create(loop_, kLoopWait);
+      if (!writer_) log_line(LogLevel::kInfo, "no io_uring here: the log is written inline");
+    }
+    if (!writer_) writer_ = std::make_unique<storage::InlineDurableWriter>();
+    ShardEnvironment env;
+    env.clock = &clock_;
+    env.random = &random_;
+    env.loop = &loop_;
+    env.background = &pool_;
+    env.long_commands = &long_commands_;
+    env.long_scripts = &long_scripts_;
+    env.fs = fs_.get();
+    env.writer = writer_.get();
+    reader_ = UringReader::create(loop_, thread_reader_);
+    env.reader = reader_.get();
+    if (config_.runtime_polled_reads && usable_processors() >= 2) env.cached_reader = &polled_reads_;
+    env.data = &data_net_;
+    env.log = log_line;
+    env.fatal = [](const Error& error) { die(error); };
+    env.session_output = [this](uint64_t session) { clients_.output_ready(session); };
+    return {.shards = {env}, .link_loop = &link_loop_, .links = &link_net_};
+  }
+
+  AdminSources sources() {
+    AdminSources s;
+    s.node = &node_.admin();
+    s.clients = &clients_;
+    s.data_net = &data_net_;
+    s.link_net = &link_net_;
+    s.loop = &loop_;
+    s.loops = {{"range", &loop_}, {"link", &link_loop_}, {"admin", &admin_loop_}};
+    s.range_executor = &loop_;
+    s.admin_executor = &admin_loop_;
+    s.stats = &stats_;
+    s.config = &config_;
+    s.live.apply_config = [this](const LiveConfig::Changes& changes) { return live_.apply_config(changes); };
+    s.live.slow_log = &shard_.router().hub().slow_log;
+    s.http = &http_.metrics();
+    s.started = clock_.now();
+    return s;
+  }
+
+  static GuardOptions guard_options(const config::NodeConfig& config) {
+    GuardOptions options{config.admin_token, config::items_of(config.admin_hosts)};
+    for (const std::string& address : {config.admin_advertise, config.admin_listen}) {
+      options.hosts.push_back(host_of(address));
+    }
+    return options;
+  }
+
+  void named(const Identity& identity) {
+    const PeerIdentity self{identity.node, identity.incarnation};
+    data_net_.set_identity(identity.cluster, self);
+    link_loop_.post([this, cluster = identity.cluster, self, links = node_.links()] {
+      link_net_.set_events(links);
+      link_net_.set_identity(cluster, self);
+      listener_.set_identity(cluster, self);
+    });
+  }
+
+  // On the link loop: a checked connection goes to the loop of its channel.
+  void hand_over(boost::asio::ip::tcp::socket socket, const PeerHello& hello) {
+    const bool early = loading_ && early_calls_ && hello.channel == kCallChannel;
+    if (early || hello.channel == static_cast<uint8_t>(Channel::kLink)) {
+      link_net_.adopt(std::move(socket), hello);
+      return;
+    }
+    boost::system::error_code error;
+    const auto protocol = socket.local_endpoint(error).protocol();
+    const int fd = socket.release(error);
+    if (error) return;
+    loop_.post([this, fd, protocol, hello] {
+      boost::asio::ip::tcp::socket moved(loop_.context());
+      boost::system::error_code error;
+      moved.assign(protocol, fd, error);
+      if (error) {
+        ::close(fd);
+        return;
+      }
+      data_net_.adopt(std::move(moved), hello);
+    });
+  }
+
+  void watch_ready() {
+    if (node_.ready(nullptr)) {
+      std::printf("READY\n");
+      std::fflush(stdout);
+      log_line(LogLevel::kInfo, "ready");
+      notify_manager("READY=1");
+      return;
+    }
+    loop_.run_after(20 * kMillisecond, [this] { watch_ready(); });
+  }
+
+  // From the range loop: if that hangs, the manager ends this process, and the peers carry on.
+  void feed_watchdog() {
+    const Duration period = watchdog_period();
+    if (period == 0) return;
+    notify_manager("WATCHDOG=1");
+    loop_.run_after(period, [this] { feed_watchdog(); });
+  }
+
+  void shut_down() {
+    if (std::exchange(stopping_, true)) return;
+    notify_manager("STOPPING=1");
+    log_line(LogLevel::kInfo, "stopping: handing over leadership");
+    clients_.stop_accepting();
+    node_.drain(kDrainLimit, [this] {
+      node_.flush_all(kFlushLimit, [this] {
+        clients_.finish(kFinishLimit, [this] {
+          node_.leave(kLeaveLimit, [this] {
+            node_.stop();
+            clients_.close_all();
+            loop_.stop();
+          });
+        });
+      });
+    });
+    signals_.async_wait([](const boost::system::error_code& error, int) {
+      if (!error) ::_exit(kExitRunTime);  // asked twice: at once
+    });
+  }
+
+  // Makes a configuration effective; what needs a restart is the same in it.
+  void apply(const config::NodeConfig& c) {
+    node_.reconfigure(c.node);
+    peer_secrets_.set(c.peer_secret, c.peer_secret_second);
+    shard_.router().hub().set_settings(c.sessions);
+    clients_.set_options(client_options(c));
+    loop_.set_spin(c.runtime_spin);
+    set_log_level(log_level_named(c.log_level).value_or(LogLevel::kInfo));
+  }
+
+  void wait_hang_up() {
+    hang_up_.async_wait([this](const boost::system::error_code& error, int) {
+      if (error) return;
+      reload();
+      wait_hang_up();
+    });
+  }
+
+  void reload() {
+    const auto done = live_.reload();
+    if (!done) return log_line(LogLevel::kError, "configuration not reloaded: " + done.error().message);
+    for (const ConfigChange& change : done->applied) {
+      log_line(LogLevel::kInfo,
+               fmt::format("configuration: {} was '{}', is '{}'", change.key, change.before, change.after));
+    }
+    for (const std::string& key : done->waiting) {
+      log_line(LogLevel::kWarn, fmt::format("configuration: {} is another one in the file; it needs a restart", key));
+    }
+    log_line(LogLevel::kInfo, fmt::format("configuration reloaded, {} changes", done->applied.size()));
+  }
+
+  void sample() {
+    facts_.sample();
+    trim_memory();
+    loop_.run_after(500 * kMillisecond, [this] { sample(); });
+  }
+
+  void trim_memory() {
+    const AllocatorFacts memory = allocator_facts();
+    uint64_t spare = memory.unused;
+    if (huge_pages_.dispensable(memory.allocated)) {  // then the refilled pages can go too
+      spare += std::max(resident_bytes(), memory.resident) - memory.resident;
+    }
+    const bool had_huge_pages = huge_pages_.wanted();
+    const bool spared = spare_memory_.spared(spare, clock_.now());
+    huge_pages_.look(memory.allocated);
+    if (spared) huge_pages_.give_back(memory.allocated);
+    if (huge_pages_.wanted() != had_huge_pages) allow_huge_pages(huge_pages_.wanted());
+    const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
+    if (!spared && !huge_pages_ended) return;
+    pool_.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
+      give_back();
+      return false;
+    });
+  }
+
+  LiveConfig live_;
+  const config::NodeConfig& config_;  // of live_: as it is now
+  RealClock clock_;
+  const Instant began_ = clock_.now();
+  const LoadProgress progress_{config_.data_dir};
+  std::atomic<bool> loading_ = true;
+  SeededRandom random_;
+  std::unique_ptr<storage::FileSystem> fs_;  // tasks that loops and pool forget at their end may still close files
+  EventLoop loop_, link_loop_, admin_loop_;
+  BackgroundPool pool_;
+  BackgroundPool long_commands_{2, 0}, long_scripts_{2, 0};
+  std::unique_ptr<storage::DurableWriter> writer_;
+  storage::BackgroundReader thread_reader_{pool_, loop_};
+  std::unique_ptr<UringReader> reader_;
+  PolledReads polled_reads_{clock_, [this] { return pool_.idle(); }};
+  std::optional<EarlyCalls> early_calls_;
+  PeerSecrets peer_secrets_;
+  PeerTransport data_net_, link_net_;
+  CommandStats stats_;
+  SpareMemory spare_memory_;
+  HugePages huge_pages_;
+  bool stopping_ = false;
+  Node node_;
+  Shard& shard_ = node_.shard(0);  // of loop_
+  ClientServer clients_;
+  PeerListener listener_;
+  HttpServer http_;
+  AdminApi api_;
+  ProcessFields facts_;
+  boost::asio::signal_set signals_, early_signals_, hang_up_;
+};
+
+}  // namespace
+
+int run_daemon(const config::NodeConfig& config, const config::LoadRequest& loaded_from, const StartFlags& flags) {
+  if (const auto logging = start_logging(config.log_file, config.log_level); !logging) {
+    std::fprintf(stderr, "cairnd: %s\n", to_string(logging.error()).c_str());
+    return kExitConfiguration;
+  }
+  raise_descriptor_limit();
+  if (const uint64_t most = descriptors_for_clients(); config.connections.clients_max > most) {
+    log_line(LogLevel::kWarn,
+             fmt::format("client.max is {}, but this process may have {} descriptors: {} clients at most",
+                         config.connections.clients_max, descriptor_limit(), most));
+  }
+  return Daemon(config, loaded_from, flags).run();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,184 @@
+// The global functions, but for the protected calls.
+#include <utility>
+
+#include "server/lua/library/libraries.h"
+#include "server/lua/vm/compiler.h"
+#include "server/lua/vm/read_only.h"
+#include "server/lua/vm/run_state.h"
+
+namespace cairn::server::lua {
+namespace {
+int see_contents(lua_State* state) {
+  look_through(state, 1);
+  return 0;
+}
+
+int prepare_rawset(lua_State* state) {
+  if (lua_gettop(state) >= 3) check_writable(state, 1);
+  return 0;
+}
+
+int prepare_setmetatable(lua_State* state) {
+  if (lua_istable(state, 2) || lua_isnil(state, 2)) check_writable(state, 1);
+  return 0;
+}
+
+int prepare_tostring(lua_State* state) {
+  if (lua_type(state, 1) == LUA_TNUMBER) spend(kStepsPerNumber);
+  return 0;
+}
+
+int base_next(lua_State* state) {
+  spend(kStepsPerCall + kStepsPerElement);
+  luaL_checktype(state, 1, LUA_TTABLE);
+  lua_settop(state, 2);
+  look_through(state, 1);
+  if (lua_next(state, 1)) return 2;
+  lua_pushnil(state);
+  return 1;
+}
+
+int next_in_order(lua_State* state) {
+  spend(kStepsPerCall);
+  const auto index = static_cast<int>(static_cast<unsigned>(luaL_checkinteger(state, 2)) + 1);
+  luaL_checktype(state, 1, LUA_TTABLE);
+  lua_pushinteger(state, index);
+  lua_rawgeti(state, 1, index);
+  return lua_isnil(state, -1) ? 0 : 2;
+}
+
+// pairs and ipairs. The upvalues are the iterator and its first key.
+int start_iteration(lua_State* state) {
+  spend(kStepsPerCall);
+  luaL_checktype(state, 1, LUA_TTABLE);
+  lua_pushvalue(state, lua_upvalueindex(1));
+  lua_pushvalue(state, 1);
+  lua_pushvalue(state, lua_upvalueindex(2));
+  return 3;
+}
+
+// Lua's own overflows when it counts the results (CVE-2025-46817).
+int base_unpack(lua_State* state) {
+  spend(kStepsPerCall);
+  luaL_checktype(state, 1, LUA_TTABLE);
+  const int64_t first = luaL_optint(state, 2, 1);
+  const int64_t last = lua_isnoneornil(state, 3) ? static_cast<int>(lua_objlen(state, 1)) : luaL_checkint(state, 3);
+  if (first > last) return 0;
+  const int64_t count = last - first + 1;
+  if (count > LUAI_MAXCSTACK || !lua_checkstack(state, static_cast<int>(count))) {
+    raise_text(state, "too many results to unpack");
+  }
+  spend(4 * static_cast<uint64_t>(count));
+  for (int64_t i = first; i <= last; ++i) lua_rawgeti(state, 1, static_cast<int>(i));
+  return static_cast<int>(count);
+}
+
+int return_compiled(lua_State* state, std::string_view text, const char* chunk_name) {
+  if (compile(state, text, chunk_name)) return 1;
+  lua_pushnil(state);
+  lua_insert(state, -2);
+  return 2;
+}
+
+int base_loadstring(lua_State* state) {
+  const std::string_view text = check_text(state, 1);
+  const char* name = luaL_optstring(state, 2, text.data());
+  spend_on_copy(lua_objlen(state, 2));
+  return return_compiled(state, text, name);
+}
+
+// All pieces are read first, because no code of the script may run while the collector is stopped. Lua's `load` returns
+// the errors of the reader, so the reading is protected by the upvalue, which is pcall.
+int read_pieces(lua_State* state) {
+  Text text;
+  while (true) {
+    spend(2 * kStepsPerCall);
+    lua_pushvalue(state, 1);
+    lua_call(state, 0, 1);
+    if (!lua_isnil(state, -1) && !lua_isstring(state, -1)) {
+      luaL_where(state, 3);  // behind pcall and load
+      push_text(state, "reader function must return a string");
+      lua_concat(state, 2);
+      raise_top(state);
+    }
+    const std::string_view piece = text_at(state, -1);
+    if (piece.empty()) break;
+    text.append(piece);
+    lua_pop(state, 1);
+  }
+  push_text(state, text);
+  return 1;
+}
+
+int base_load(lua_State* state) {
+  const char* name = luaL_optstring(state, 2, "=(load)");
+  luaL_checktype(state, 1, LUA_TFUNCTION);
+  spend_on_copy(lua_objlen(state, 2));
+  lua_pushvalue(state, lua_upvalueindex(1));
+  lua_pushcfunction(state, read_pieces);
+  lua_pushvalue(state, 1);
+  lua_call(state, 2, 2);
+  if (lua_toboolean(state, -2)) return return_compiled(state, text_at(state, -1), name);
+  lua_pushnil(state);
+  lua_insert(state, -2);
+  return 2;
+}
+
+int base_collectgarbage(lua_State* state) {
+  enum Option : int { kStop, kRestart, kCollect, kCount, kStep, kSetPause, kSetStep };
+  static constexpr const char* kOptions[] = {"stop", "restart",  "collect",    "count",
+                                             "step", "setpause", "setstepmul", nullptr};
+  spend(4 * kStepsPerCall);
+  const int option = luaL_checkoption(state, 1, "collect", kOptions);
+  const int value = luaL_optint(state, 2, 0);
+  double result = 0;
+  if (option == kCollect) collect_garbage(state);
+  if (option == kCount) result = lua_gc(state, LUA_GCCOUNT, 0) + lua_gc(state, LUA_GCCOUNTB, 0) / 1024.0;
+  if (option == kSetPause) result = std::exchange(run_state.collector_pause, value);
+  if (option == kSetStep) result = std::exchange(run_state.collector_step, value);
+  if (option == kStep) {
+    spend(2000);
+    lua_pushboolean(state, lua_gc(state, LUA_GCSTEP, 0));
+  } else {
+    lua_pushnumber(state, result);
+  }
+  return 1;
+}
+}  // namespace
+
+void push_base_library(lua_State* state) {
+  lua_newtable(state);
+  borrow(state, "_G",
+         {{.name = "assert"},
+          {.name = "error"},
+          {.name = "gcinfo"},
+          {.name = "getmetatable", .steps = 15, .prepare = see_contents},
+          {.name = "rawequal"},
+          {.name = "rawget", .prepare = see_contents},
+          {.name = "rawset", .prepare = prepare_rawset},
+          {.name = "select"},
+          {.name = "setmetatable", .steps = 25, .prepare = prepare_setmetatable},
+          {.name = "tonumber", .steps = 30, .steps_per_byte = 2},
+          {.name = "tostring", .steps = 40, .prepare = prepare_tostring},
+          {.name = "type", .steps = 5}});
+  set_functions(state, {{"collectgarbage", base_collectgarbage},
+                        {"loadstring", base_loadstring},
+                        {"next", base_next},
+                        {"unpack", base_unpack}});
+  set_text_field(state, "_VERSION", LUA_VERSION);
+  add_protected_calls(state);
+
+  lua_getfield(state, -1, "pcall");
+  lua_pushcclosure(state, base_load, 1);
+  lua_setfield(state, -2, "load");
+  lua_pushcfunction(state, base_next);
+  lua_pushnil(state);
+  lua_pushcclosure(state, start_iteration, 2);
+  lua_setfield(state, -2, "pairs");
+  lua_pushcfunction(state, next_in_order);
+  lua_pushinteger(state, 0);
+  lua_pushcclosure(state, start_iteration, 2);
+  lua_setfield(state, -2, "ipairs");
+}
+
+}  // namespace cairn::server::lua

@@ -1,0 +1,70 @@
+#include <cmath>
+#include <numbers>
+
+#include "server/lua/library/libraries.h"
+#include "server/lua/vm/run_state.h"
+
+namespace cairn::server::lua {
+namespace {
+// The generator is POSIX's lrand48, so that a seed gives the numbers that it gives in Redis.
+uint64_t rand48_state(uint32_t seed) { return uint64_t{seed} << 16 | 0x330E; }
+
+double next_fraction() {
+  uint64_t value = run_state.random ? *run_state.random : rand48_state(static_cast<uint32_t>(meter.host->random()));
+  value = (value * 0x5DEECE66D + 0xB) & ((uint64_t{1} << 48) - 1);
+  run_state.random = value;
+  return static_cast<double>((value >> 17) % INT32_MAX) / INT32_MAX;
+}
+
+int math_random(lua_State* state) {
+  spend(2 * kStepsPerCall);
+  const double fraction = next_fraction();
+  const int arguments = lua_gettop(state);
+  if (arguments > 2) raise_text(state, "wrong number of arguments");
+  if (arguments == 0) {
+    lua_pushnumber(state, fraction);
+    return 1;
+  }
+  const double low = arguments == 2 ? luaL_checkint(state, 1) : 1;
+  const double high = luaL_checkint(state, arguments);
+  if (low > high) raise_bad_argument(state, arguments, "interval is empty");
+  lua_pushnumber(state, std::floor(fraction * (high - low + 1)) + low);
+  return 1;
+}
+
+int math_randomseed(lua_State* state) {
+  spend(kStepsPerCall);
+  run_state.random = rand48_state(static_cast<uint32_t>(luaL_checkinteger(state, 1)));
+  return 0;
+}
+
+// It takes a round for each bit between the two numbers.
+int prepare_fmod(lua_State* state) {
+  int dividend = 0, divisor = 0;
+  std::frexp(lua_tonumber(state, 1), &dividend);
+  std::frexp(lua_tonumber(state, 2), &divisor);
+  spend(2 * static_cast<uint64_t>(std::abs(dividend - divisor)));
+  return 0;
+}
+}  // namespace
+
+void push_math_library(lua_State* state) {
+  lua_newtable(state);
+  for (const char* name : {"abs", "ceil", "deg", "floor", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt"}) {
+    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .steps_per_argument = 3}});
+  }
+  for (const char* name :
+       {"acos", "asin", "atan", "atan2", "cos", "cosh", "exp", "log", "log10", "pow", "sin", "sinh", "tan", "tanh"}) {
+    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
+  }
+  for (const char* name : {"fmod", "mod"}) {
+    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = prepare_fmod}});
+  }
+  set_functions(state, {{"random", math_random}, {"randomseed", math_randomseed}});
+  lua_pushnumber(state, std::numbers::pi);
+  lua_setfield(state, -2, "pi");
+  lua_pushnumber(state, HUGE_VAL);
+  lua_setfield(state, -2, "huge");
+}
+
+}  // namespace cairn::server::lua

@@ -1,0 +1,207 @@
+#include <openssl/sha.h>
+
+#include <vector>
+
+#include "server/lua/library/libraries.h"
+#include "server/lua/library/replies.h"
+#include "server/lua/vm/run_state.h"
+
+namespace cairn::server::lua {
+namespace {
+constexpr size_t kKeptReplyBytesMax = 64u << 10;
+constexpr uint64_t kStepsPerCommand = 60;  // the host counts the command's own work
+
+// Kept from one command to the next, to save their allocation.
+struct CommandBuffers {
+  std::vector<std::string_view> argv;
+  std::string reply;
+};
+thread_local CommandBuffers command_buffers;
+
+void push_redis_error(lua_State* state, std::string_view message) {
+  push_error_table(state, Text("ERR ").append(message));
+}
+
+// The arguments as a command. Returns the error, or nothing.
+std::string_view read_command(lua_State* state, std::vector<std::string_view>& argv) {
+  const int count = lua_gettop(state);
+  spend(kStepsPerCommand + 4 * static_cast<uint64_t>(count));
+  if (count == 0) return "Please specify at least one argument for this redis lib call";
+  argv.clear();
+  for (int i = 1; i <= count; ++i) {
+    if (lua_type(state, i) == LUA_TNUMBER) {  // Lua's own 14 digits would lose some of it
+      push_text(state, Digits(lua_tonumber(state, i), 17).view());
+      lua_replace(state, i);
+    }
+    if (!lua_isstring(state, i)) return "Lua redis lib command arguments must be strings or integers";
+    spend_on_copy(argv.emplace_back(text_at(state, i)).size());
+  }
+  return {};
+}
+
+// Pushes the reply. False: it is an error.
+bool call_host(lua_State* state) {
+  auto& [argv, reply] = command_buffers;
+  if (const std::string_view error = read_command(state, argv); !error.empty()) {
+    push_redis_error(state, error);
+    return false;
+  }
+  struct Release {
+    std::string& reply;
+    ~Release() { reply.capacity() > kKeptReplyBytesMax ? std::string().swap(reply) : reply.clear(); }
+  } const release{reply};
+  if (!meter.host->call(argv, run_state.proto, reply)) halt(Halt::kByHost);
+  lua_settop(state, 0);
+  push_reply(state, reply);
+  return reply[0] != '-' && reply[0] != '!';
+}
+
+int redis_call(lua_State* state) {
+  if (!call_host(state)) raise_top(state);
+  return 1;
+}
+
+int redis_pcall(lua_State* state) {
+  call_host(state);
+  return 1;
+}
+
+int redis_acl_check_cmd(lua_State* state) {
+  if (const std::string_view error = read_command(state, command_buffers.argv); !error.empty()) {
+    raise_redis_error(state, error);
+  }
+  if (const std::string error = meter.host->check_command(command_buffers.argv); !error.empty()) {
+    raise_redis_error(state, std::string_view(error).substr(error.starts_with("ERR ") ? 4 : 0));
+  }
+  lua_pushboolean(state, 1);
+  return 1;
+}
+
+int redis_sha1hex(lua_State* state) {
+  if (lua_gettop(state) != 1) raise_redis_error(state, "wrong number of arguments");
+  const std::string_view text = text_at(state, 1);
+  spend(300 + text.size() / 2);
+  push_text(state, sha1_hex(text));
+  return 1;
+}
+
+// False: an error was pushed, which the function returns and does not raise.
+bool has_one_string(lua_State* state) {
+  spend(kStepsPerCall);
+  if (lua_gettop(state) == 1 && lua_type(state, 1) == LUA_TSTRING) return true;
+  push_redis_error(state, "wrong number or type of arguments");
+  return false;
+}
+
+int redis_error_reply(lua_State* state) {
+  if (!has_one_string(state)) return 1;
+  const std::string_view line = text_at(state, 1);
+  push_error_table(state, line.substr(line.starts_with('-')));
+  return 1;
+}
+
+int redis_status_reply(lua_State* state) {
+  if (!has_one_string(state)) return 1;
+  lua_createtable(state, 0, 1);
+  lua_pushvalue(state, 1);
+  lua_setfield(state, -2, "ok");
+  return 1;
+}
+
+int redis_log(lua_State* state) {
+  spend(1000);
+  if (lua_gettop(state) < 2) raise_redis_error(state, "redis.log() requires two arguments or more.");
+  if (!lua_isnumber(state, 1)) raise_redis_error(state, "First argument must be a number (log level).");
+  const int64_t level = truncated(lua_tonumber(state, 1));
+  if (level < 0 || level > 3) raise_redis_error(state, "Invalid debug level.");
+  Text line;
+  for (int i = 2; i <= lua_gettop(state); ++i) {
+    spend(kStepsPerElement);
+    if (lua_isstring(state, i)) line.append(i > 2 ? " " : "").append(text_at(state, i));
+  }
+  // Every thread loads a library for itself, and again when it has forgotten it.
+  if (!run_state.loading) meter.host->log(static_cast<int>(level), line);
+  return 0;
+}
+
+int redis_setresp(lua_State* state) {
+  spend(kStepsPerCall);
+  if (lua_gettop(state) != 1) raise_redis_error(state, "redis.setresp() requires one argument.");
+  const int64_t proto = truncated(lua_tonumber(state, 1));
+  if (proto != 2 && proto != 3) raise_redis_error(state, "RESP version must be 2 or 3.");
+  run_state.proto = static_cast<int>(proto);
+  return 0;
+}
+
+// Every write is replicated, whatever the script asks for.
+int redis_set_repl(lua_State* state) {
+  spend(kStepsPerCall);
+  if (lua_gettop(state) != 1) raise_redis_error(state, "redis.set_repl() requires two arguments.");
+  if (const int64_t flags = truncated(lua_tonumber(state, 1)); flags < 0 || flags > 3) {
+    raise_redis_error(state, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+  }
+  return 0;
+}
+
+template <bool kAnswer>
+int answer_always(lua_State* state) {
+  spend(kStepsPerCall);
+  lua_pushboolean(state, kAnswer);
+  return 1;
+}
+
+int redis_debug(lua_State*) {
+  spend(kStepsPerCall);
+  return 0;
+}
+
+void set_constants(lua_State* state, std::initializer_list<std::pair<const char*, int>> constants) {
+  for (const auto& [name, value] : constants) {
+    lua_pushinteger(state, value);
+    lua_setfield(state, -2, name);
+  }
+}
+}  // namespace
+
+std::string sha1_hex(std::string_view text) {
+  unsigned char digest[SHA_DIGEST_LENGTH];
+  SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
+  std::string hex;
+  hex.reserve(2 * sizeof digest);
+  for (const unsigned char byte : digest) {
+    hex += "0123456789abcdef"[byte >> 4];
+    hex += "0123456789abcdef"[byte & 15];
+  }
+  return hex;
+}
+
+void raise_redis_error(lua_State* state, std::string_view message) {
+  push_redis_error(state, message);
+  raise_top(state);
+}
+
+void push_redis_library(lua_State* state, Scope scope) {
+  lua_newtable(state);
+  set_functions(state, {{"log", redis_log}});
+  set_constants(state, {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}});
+  set_constants(state, {{"REDIS_VERSION_NUM", 0x07'00'0F}});
+  set_text_field(state, "REDIS_VERSION", "7.0.15");
+  if (scope == Scope::kLoading) return add_register_function(state);
+
+  set_functions(state, {{"acl_check_cmd", redis_acl_check_cmd},
+                        {"call", redis_call},
+                        {"error_reply", redis_error_reply},
+                        {"pcall", redis_pcall},
+                        {"set_repl", redis_set_repl},
+                        {"setresp", redis_setresp},
+                        {"sha1hex", redis_sha1hex},
+                        {"status_reply", redis_status_reply}});
+  set_constants(state, {{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}});
+  if (scope == Scope::kFunction) return;
+
+  set_functions(
+      state,
+      {{"breakpoint", answer_always<false>}, {"debug", redis_debug}, {"replicate_commands", answer_always<true>}});
+}
+
+}  // namespace cairn::server::lua

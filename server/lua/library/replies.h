@@ -1,0 +1,21 @@
+// Between RESP and the values of Lua.
+#pragma once
+
+#include <string_view>
+
+#include "server/lua/vm/stack.h"
+#include "server/resp/writer.h"
+
+namespace cairn::server::lua {
+
+// Pushes the value of one whole reply.
+void push_reply(lua_State* state, std::string_view reply);
+// Pushes {err = ...} of an error line without its '-'. A single word gets the code ERR.
+void push_error_table(lua_State* state, std::string_view line);
+
+// Pops a script's result and writes it. No code of the script runs meanwhile.
+void write_result(lua_State* state, RespWriter& out);
+// Writes the error that a run ended with: the table of describe_error(), at the top.
+void write_failure(lua_State* state, std::string_view script_name, RespWriter& out);
+
+}  // namespace cairn::server::lua

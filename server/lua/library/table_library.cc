@@ -1,0 +1,125 @@
+// A table with 31 entries can have a length of 2^30, so every loop here spends as it goes.
+#include <algorithm>
+#include <bit>
+
+#include "server/lua/library/libraries.h"
+#include "server/lua/vm/read_only.h"
+
+namespace cairn::server::lua {
+namespace {
+int64_t checked_length(lua_State* state) {
+  spend(kStepsPerCall + kStepsPerElement);
+  luaL_checktype(state, 1, LUA_TTABLE);
+  return static_cast<int>(lua_objlen(state, 1));
+}
+
+void move_element(lua_State* state, int64_t from, int64_t to) {
+  spend(kStepsPerElement);
+  lua_rawgeti(state, 1, static_cast<int>(from));
+  lua_rawseti(state, 1, static_cast<int>(to));
+}
+
+int table_insert(lua_State* state) {
+  const int64_t end = checked_length(state) + 1;
+  const int arguments = lua_gettop(state);
+  if (arguments != 2 && arguments != 3) raise_text(state, "wrong number of arguments to 'insert'");
+  const int64_t position = arguments == 3 ? luaL_checkint(state, 2) : end;
+  check_writable(state, 1);
+  for (int64_t i = end; i > position; --i) move_element(state, i - 1, i);
+  lua_rawseti(state, 1, static_cast<int>(position));
+  return 0;
+}
+
+int table_remove(lua_State* state) {
+  const int64_t last = checked_length(state);
+  const int position = luaL_optint(state, 2, last);
+  if (position < 1 || position > last) return 0;
+  lua_rawgeti(state, 1, position);
+  for (int64_t i = position; i < last; ++i) move_element(state, i + 1, i);
+  lua_pushnil(state);
+  lua_rawseti(state, 1, static_cast<int>(last));
+  return 1;
+}
+
+int table_concat(lua_State* state) {
+  const std::string_view separator = lua_isnoneornil(state, 2) ? "" : check_text(state, 2);
+  const int64_t length = checked_length(state);
+  const int64_t first = luaL_optint(state, 3, 1), last = luaL_optint(state, 4, length);
+  Text text;
+  for (int64_t i = first; i <= last; ++i) {
+    spend(kStepsPerElement);
+    lua_rawgeti(state, 1, static_cast<int>(i));
+    if (!lua_isstring(state, -1)) {
+      luaL_error(state, "invalid value (%s) at index %d in table for 'concat'", luaL_typename(state, -1),
+                 static_cast<int>(i));
+    }
+    if (lua_type(state, -1) == LUA_TNUMBER) {
+      text.append(Digits(lua_tonumber(state, -1), 14).view());
+    } else {
+      text.append(text_at(state, -1));
+    }
+    if (i < last) text.append(separator);
+    lua_pop(state, 1);
+  }
+  push_text(state, text);
+  return 1;
+}
+
+int table_maxn(lua_State* state) {
+  checked_length(state);
+  double highest = 0;
+  for (lua_pushnil(state); lua_next(state, 1); lua_pop(state, 1)) {
+    spend(2 * kStepsPerElement);
+    if (lua_type(state, -2) == LUA_TNUMBER) highest = std::max(highest, lua_tonumber(state, -2));
+  }
+  lua_pushnumber(state, highest);
+  return 1;
+}
+
+int compare_for_sort(lua_State* state) {
+  if (lua_type(state, 1) == LUA_TSTRING) spend_on_copy(lua_objlen(state, 1));
+  spend(kStepsPerCall);
+  lua_pushboolean(state, lua_lessthan(state, 1, 2));
+  return 1;
+}
+
+// Lua's quicksort can be led to take quadratic time. With a function to call, it can be stopped at each comparison.
+int prepare_sort(lua_State* state) {
+  const auto length = static_cast<uint64_t>(std::clamp<int64_t>(checked_length(state), 0, 1 << 22));
+  spend(2 * kStepsPerElement * length * std::bit_width(length));
+  if (!lua_isnoneornil(state, 2)) return 0;
+  lua_settop(state, 1);
+  lua_pushcfunction(state, compare_for_sort);
+  return 0;
+}
+
+int call_visitor(lua_State* state) {
+  spend(4 * kStepsPerCall);
+  lua_pushvalue(state, lua_upvalueindex(1));
+  lua_insert(state, 1);
+  lua_call(state, 2, 1);
+  return 1;
+}
+
+int prepare_foreach(lua_State* state) {
+  look_through(state, 1);
+  if (!lua_isfunction(state, 2)) return 0;
+  lua_settop(state, 2);
+  lua_pushcclosure(state, call_visitor, 1);
+  return 0;
+}
+}  // namespace
+
+void push_table_library(lua_State* state) {
+  lua_newtable(state);
+  borrow(state, LUA_TABLIBNAME,
+         {{.name = "foreach", .prepare = prepare_foreach},
+          {.name = "foreachi", .prepare = prepare_foreach},
+          {.name = "getn"},
+          {.name = "setn"},
+          {.name = "sort", .prepare = prepare_sort}});
+  set_functions(state,
+                {{"concat", table_concat}, {"insert", table_insert}, {"maxn", table_maxn}, {"remove", table_remove}});
+}
+
+}  // namespace cairn::server::lua

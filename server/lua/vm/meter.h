@@ -1,0 +1,71 @@
+// Counts the steps and the memory of the run on this thread, and ends the run when it may have no more.
+//
+// A run ends by a C++ exception that is no error of Lua, so no error handler of the script sees it. Lua catches it at
+// every protected call: whoever makes one passes the status to pass_on_halt().
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "server/lua/vm/engine.h"
+
+struct lua_State;
+
+namespace cairn::server::lua {
+
+enum class Halt : uint8_t { kNone, kByHost, kNoMemory, kLongReply };
+
+struct Meter {
+  Host* host = nullptr;          // null: nothing is limited
+  lua_State* running = nullptr;  // the coroutine, or the main state
+  int instructions_per_hook = 0;
+  uint64_t steps_reported = 0;
+  uint64_t steps_pending = 0;
+  uint64_t allocation_steps_free = 0;
+  size_t used_bytes = 0;  // by this thread's Lua state, garbage included, and by every Text
+  size_t limit_bytes = 0;
+  size_t collect_at_bytes = 0;
+  Halt halt = Halt::kNone;
+  bool halted_in_allocation = false;  // Lua was in the middle of something, so its state is not used again
+};
+inline constinit thread_local Meter meter;
+
+inline constexpr int kInstructionsPerHook = 200;  // at most
+inline constexpr uint64_t kStepsPerReport = 1000;
+inline constexpr size_t kCopiedBytesPerStep = 8;
+
+void start_meter(Host& host, lua_State* state);
+void stop_meter();
+// For the coroutine that runs from now on. Its count starts anew.
+void count_instructions_of(lua_State* state);
+void collect_garbage(lua_State* state);
+
+[[noreturn]] void halt(Halt reason);
+void pass_on_halt(int status);
+void report_steps();
+
+// May end the run.
+inline void spend(uint64_t steps) {
+  meter.steps_pending += steps;
+  if (meter.steps_pending >= kStepsPerReport) report_steps();
+}
+inline void spend_on_copy(size_t bytes) { spend(bytes / kCopiedBytesPerStep); }
+
+// As realloc, but it ends the run instead of failing. Freeing and shrinking always succeed.
+void* reallocate(void* block, size_t old_bytes, size_t new_bytes);
+
+template <class T>
+struct MeteredAllocator {
+  using value_type = T;
+  MeteredAllocator() = default;
+  template <class Other>
+  MeteredAllocator(MeteredAllocator<Other>) {}
+  T* allocate(size_t count) { return static_cast<T*>(reallocate(nullptr, 0, count * sizeof(T))); }
+  void deallocate(T* block, size_t count) { reallocate(block, count * sizeof(T), 0); }
+  friend bool operator==(MeteredAllocator, MeteredAllocator) = default;
+};
+// For all text whose length a script decides.
+using Text = std::basic_string<char, std::char_traits<char>, MeteredAllocator<char>>;
+
+}  // namespace cairn::server::lua

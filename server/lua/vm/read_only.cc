@@ -1,0 +1,76 @@
+#include "server/lua/vm/read_only.h"
+
+namespace cairn::server::lua {
+namespace {
+constexpr std::string_view kReadOnlyMessage = "Attempt to modify a readonly table";
+
+int refuse_assignment(lua_State* state) { raise_text(state, kReadOnlyMessage); }
+
+int refuse_name(lua_State* state) {
+  if (!lua_isstring(state, 2)) {
+    raise_text(state, "Second argument to luaProtectedTableError must be a string or number");
+  }
+  return luaL_error(state, "Script attempted to access nonexistent global variable '%s'", lua_tostring(state, 2));
+}
+
+// False: nothing was pushed.
+bool push_contents(lua_State* state, int index) {
+  if (!lua_istable(state, index) || !lua_getmetatable(state, index)) return false;
+  lua_pop(state, 1);
+  push_slot(state, kContentsSlot);
+  lua_pushvalue(state, index);
+  lua_rawget(state, -2);
+  lua_remove(state, -2);
+  if (lua_istable(state, -1)) return true;
+  lua_pop(state, 1);
+  return false;
+}
+}  // namespace
+
+void make_read_only(lua_State* state) {
+  lua_newtable(state);
+  lua_newtable(state);
+  set_functions(state, {{"__newindex", refuse_assignment}});
+  lua_setmetatable(state, -2);
+  lua_insert(state, -2);
+  set_contents(state, lua_gettop(state) - 1);
+}
+
+void set_contents(lua_State* state, int index) {
+  push_slot(state, kContentsSlot);
+  lua_pushvalue(state, index);
+  lua_pushvalue(state, -3);
+  lua_rawset(state, -3);
+  lua_getmetatable(state, index);
+  lua_pushvalue(state, -3);
+  lua_setfield(state, -2, "__index");
+  lua_pop(state, 3);
+}
+
+void refuse_unknown_names(lua_State* state) {
+  lua_newtable(state);
+  set_functions(state, {{"__index", refuse_name}});
+  lua_newtable(state);
+  set_functions(state, {{"__index", refuse_name}});
+  make_read_only(state);
+  lua_setfield(state, -2, "__metatable");
+  lua_setmetatable(state, -2);
+}
+
+bool is_read_only(lua_State* state, int index) {
+  if (!push_contents(state, index)) return false;
+  lua_pop(state, 1);
+  return true;
+}
+
+void look_through(lua_State* state, int index) {
+  if (push_contents(state, index)) lua_replace(state, index);
+}
+
+void check_writable(lua_State* state, int index) {
+  if (!is_read_only(state, index)) return;
+  push_text(state, kReadOnlyMessage);
+  raise_top(state);
+}
+
+}  // namespace cairn::server::lua

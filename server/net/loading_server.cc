@@ -1,0 +1,164 @@
+#include "server/net/loading_server.h"
+
+#include <pthread.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <utility>
+
+#include "server/net/client_socket.h"
+
+namespace cairn::server {
+
+using boost::asio::ip::tcp;
+using ErrorCodeT = boost::system::error_code;
+
+namespace {
+constexpr int kReadsAtOnce = 16;  // of one connection, before others come
+}  // namespace
+
+struct LoadingServer::Connection {
+  Connection(int descriptor, uint64_t id, CommandSink& sink, const SessionOptions& options)
+      : fd(descriptor), session(id, sink, options) {}
+  int fd;  // -1: closed, or given away
+  LoadingSession session;
+  bool readable = false;  // the kernel may have input
+  bool blocked = false;   // the kernel takes no output
+};
+
+LoadingServer::LoadingServer(const Clock& clock, Options options)
+    : clock_(clock),
+      options_(std::move(options)),
+      sink_(clock, options_.requirepass, options_.parameters, options_.progress, options_.second_password),
+      loop_(clock),
+      acceptor_(loop_.context()),
+      readiness_(loop_.context(), [this](const Readiness::Event& event) { ready(event); }) {
+  // CLIENT KILL ends another connection than the one that it came from.
+  sink_.hub().output_ready = [this](uint64_t id) {
+    loop_.post([this, id] {
+      if (const auto found = connections_.find(id); found != connections_.end()) serve(std::shared_ptr(found->second));
+    });
+  };
+}
+
+LoadingServer::~LoadingServer() {
+  for (const LoadedClient& client : stop()) ::close(client.fd);
+}
+
+Result<void> LoadingServer::start(int listening) {
+  const int fd = ::dup(listening);
+  sockaddr_storage address{};
+  socklen_t length = sizeof address;
+  if (fd < 0 || ::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &length) != 0) {
+    if (fd >= 0) ::close(fd);
+    return Error{ErrorCode::kIoError, "no descriptor for serving clients while the data are loaded"};
+  }
+  ErrorCodeT error;
+  acceptor_.assign(address.ss_family == AF_INET6 ? tcp::v6() : tcp::v4(), fd, error);
+  if (error) return Error{ErrorCode::kIoError, "serving clients while the data are loaded: " + error.message()};
+  CAIRN_TRY_VOID(readiness_.open());
+  accept_next();
+  patient_until_ = clock_.now() + options_.patience;
+  loop_.run_after(options_.patience, [this] {
+    const auto connections = connections_;
+    for (const auto& [id, connection] : connections) serve(connection);
+  });
+  thread_ = std::thread([this] {
+    pthread_setname_np(pthread_self(), "cairn-loading");
+    loop_.run([] {});
+  });
+  return {};
+}
+
+std::vector<LoadedClient> LoadingServer::stop() {
+  if (!thread_.joinable()) return {};
+  // A client that was accepted on the way is added before the end.
+  loop_.post([this] {
+    ErrorCodeT ignored;
+    acceptor_.close(ignored);
+    loop_.post([this] { loop_.stop(); });
+  });
+  thread_.join();
+  std::vector<LoadedClient> clients;
+  for (const auto& [id, connection] : connections_) {
+    if (connection->fd < 0) continue;
+    clients.push_back({std::exchange(connection->fd, -1), id, connection->session.session().peer_address(),
+                       connection->session.take()});
+    sink_.hub().remove(id);
+  }
+  connections_.clear();
+  return clients;
+}
+
+void LoadingServer::accept_next() {
+  acceptor_.async_accept([this](const ErrorCodeT& error, tcp::socket socket) {
+    if (!error) add(std::move(socket));
+    if (!acceptor_.is_open()) return;
+    if (!error) return accept_next();
+    loop_.run_after(50 * kMillisecond, [this] { accept_next(); });  // out of descriptors
+  });
+}
+
+void LoadingServer::add(tcp::socket socket) {
+  if (connections_.size() >= options_.clients_max) return refuse_client(std::move(socket));
+  SessionOptions session = options_.session;
+  const int fd = prepare_client(std::move(socket), options_.keepalive, session);
+  if (fd < 0) return;
+  const uint64_t id = options_.new_session_id();
+  const auto connection = std::make_shared<Connection>(fd, id, sink_, session);
+  if (!readiness_.add(fd, id)) return close(*connection);
+  connections_.emplace(id, connection);
+  sink_.hub().add(connection->session.session());
+}
+
+void LoadingServer::ready(const Readiness::Event& event) {
+  const auto found = connections_.find(event.token);
+  if (found == connections_.end()) return;
+  const std::shared_ptr<Connection> connection = found->second;
+  if (event.gone) return close(*connection);
+  connection->readable = connection->readable || event.readable;
+  if (event.writable) connection->blocked = false;
+  serve(connection);
+}
+
+void LoadingServer::serve(const std::shared_ptr<Connection>& connection) {
+  LoadingSession& session = connection->session;
+  if (connection->fd < 0) return;
+  if (session.session().killed()) return close(*connection);
+  for (int reads = 0;; ++reads) {
+    std::string& output = session.output();
+    while (!output.empty() && !connection->blocked) {
+      const ssize_t sent = ::send(connection->fd, output.data(), output.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+      if (sent < 0 && errno != EAGAIN && errno != EINTR) return close(*connection);
+      if (sent < 0 && errno == EAGAIN) connection->blocked = true;
+      if (sent > 0) output.erase(0, static_cast<size_t>(sent));
+    }
+    if (session.wants_close()) {
+      if (output.empty()) close(*connection);
+      return;
+    }
+    if (!connection->readable || session.paused() || clock_.now() < patient_until_) return;
+    if (reads == kReadsAtOnce) return loop_.post([this, connection] { serve(connection); });
+    std::array<char, 16 * 1024> space;
+    const ssize_t got = ::recv(connection->fd, space.data(), space.size(), MSG_DONTWAIT);
+    if (got == 0 && !output.empty()) return;  // it waits for its replies
+    if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) return close(*connection);
+    if (got < 0) {
+      connection->readable = errno != EAGAIN;
+      continue;
+    }
+    session.on_input({space.data(), static_cast<size_t>(got)});
+  }
+}
+
+void LoadingServer::close(Connection& connection) {
+  if (connection.fd < 0) return;
+  ::close(std::exchange(connection.fd, -1));
+  const uint64_t id = connection.session.session().id();
+  sink_.hub().remove(id);
+  connection.session.session().on_close();
+  connections_.erase(id);
+}
+
+}  // namespace cairn::server

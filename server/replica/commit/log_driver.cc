@@ -1,0 +1,131 @@
+#include "server/replica/commit/log_driver.h"
+
+#include <utility>
+
+#include "server/replica/commit/replica_host.h"
+#include "storage/log/shared_log.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kReplyPause = 10 * kMillisecond;
+
+bool content(const consensus::Output& out) {
+  return out.writes.empty() && out.send_now.empty() && out.send_after.empty() && out.committed.empty() &&
+         out.reads.empty() && out.need_snapshot.empty() && out.events.empty() && !out.status_changed;
+}
+
+storage::LogEntry stored(const consensus::Entry& entry) {
+  return {entry.index, entry.term, static_cast<uint8_t>(entry.type), entry.time_ms, entry.payload};
+}
+}  // namespace
+
+void LogDriver::give(const consensus::Input& input) { core_->step(host_.now(), input, *out_); }
+
+std::optional<consensus::ProposalResult> LogDriver::propose(Instant now, const consensus::Propose& proposal) {
+  out_->proposed.reset();
+  core_->step(now, proposal, *out_);
+  return std::exchange(out_->proposed, std::nullopt);
+}
+
+void LogDriver::write(const consensus::Output& out) {
+  storage::SharedLog& log = host_.log();
+  for (const consensus::LogOp& op : out.writes) {
+    if (const auto* append = std::get_if<consensus::AppendOp>(&op)) {
+      log.append(range_, stored(append->entry));
+    } else if (const auto* slot = std::get_if<consensus::PutSlotOp>(&op)) {
+      log.put_slot(range_, stored(slot->entry));
+    } else if (const auto* hard = std::get_if<consensus::HardStateOp>(&op)) {
+      log.hard_state(range_,
+                     {hard->state.term, hard->state.voted_for, hard->state.voted_incarnation, hard->state.commit});
+    } else if (std::holds_alternative<consensus::SuspectOp>(op)) {
+      log.suspect(range_);
+    } else if (const auto* compact = std::get_if<consensus::CompactOp>(&op)) {
+      log.compact_to(range_, {compact->index, compact->term, compact->configuration});
+    }
+  }
+  if (out.writes.empty()) return;
+  handed_out_.push_back({log.end(), out.writes_up_to});
+  if (handed_out_.size() == 1) owner_.await_log();
+}
+
+void LogDriver::send_durable(consensus::Envelope envelope) {
+  const auto* reply = paces_replies_ ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
+  if (reply == nullptr || !reply->ok) {
+    send_paused();
+    return host_.send(envelope.to, range_, id_, {}, envelope.message);
+  }
+  // The reply to an append that came twice says less than the one before it.
+  const auto* paused = paused_reply_ ? &std::get<consensus::AppendReply>(paused_reply_->message) : nullptr;
+  if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_paused();
+  paused_reply_ = std::make_unique<consensus::Envelope>(std::move(envelope));
+  if (host_.now() >= pause_until_) send_paused();
+}
+
+void LogDriver::send_paused() {
+  if (!paused_reply_) return;
+  const auto envelope = std::move(paused_reply_);
+  pause_until_ = host_.now() + kReplyPause;
+  host_.send(envelope->to, range_, id_, {}, envelope->message);
+}
+
+void LogDriver::carry_out() {
+  if (std::exchange(carrying_out_, true)) return;
+  if (paused_reply_ && host_.now() >= pause_until_) send_paused();
+  while (!content(*out_)) {
+    consensus::Output& out = *out_;
+    out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
+    if (out.status_changed) owner_.core_changed();
+    for (const consensus::Envelope& envelope : out.send_now) {
+      host_.send(envelope.to, range_, id_, {}, envelope.message);
+    }
+    write(out);
+    for (consensus::GatedMessage& gated : out.send_after) {
+      if (gated.gate <= durable_seq_) {
+        send_durable(std::move(gated.envelope));
+      } else {
+        const auto* reply = tells_in_memory_ ? std::get_if<consensus::AppendReply>(&gated.envelope.message) : nullptr;
+        if (reply != nullptr && reply->ok)
+          host_.send(gated.envelope.to, range_, id_, {}, consensus::InMemory{reply->term, reply->match});
+        gated_.push_back(std::move(gated));
+      }
+    }
+    owner_.committed(out.committed);
+    for (const consensus::ReadReady& ready : out.reads) owner_.read_ready(ready);
+    for (const consensus::NeedSnapshot& need : out.need_snapshot) owner_.need_snapshot(need);
+    for (const consensus::Event& event : out.events) owner_.happened(event);
+    out.clear();
+    (void)report_applied();
+  }
+  carrying_out_ = false;
+}
+
+void LogDriver::rest() {
+  if (!carrying_out_ && content(*out_)) outputs_ = {};
+}
+
+bool LogDriver::report_applied() {
+  const LogIndex applied = owner_.applied();
+  if (applied <= applied_reported_) return false;
+  applied_reported_ = applied;
+  give(consensus::Applied{applied});
+  return true;
+}
+
+bool LogDriver::durable(LogPosition position) {
+  WriteSeq reached = durable_seq_;
+  while (!handed_out_.empty() && handed_out_.front().position <= position) {
+    reached = handed_out_.front().seq;
+    handed_out_.pop_front();
+  }
+  if (!handed_out_.empty()) owner_.await_log();
+  if (reached == durable_seq_) return false;
+  durable_seq_ = reached;
+  while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
+    send_durable(std::move(gated_.front().envelope));
+    gated_.pop_front();
+  }
+  give(consensus::StorageDone{reached});
+  return true;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,101 @@
+// What a replica needs of its node.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string_view>
+#include <utility>
+
+#include "base/executor.h"
+#include "base/metrics.h"
+#include "base/result.h"
+#include "base/types.h"
+#include "consensus/replicated_log.h"
+#include "server/call/command_call.h"
+#include "server/commands/command.h"
+
+namespace cairn::storage {
+struct AppliedPosition;
+class SharedLog;
+}  // namespace cairn::storage
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}  // namespace cairn::sharding
+
+namespace cairn::server {
+
+class Replica;
+class RowSteps;
+
+// Counters of all replicas of a node. Single writer: the range loop.
+struct ReplicaMetrics {
+  Counter writes_acked;  // acknowledged commands with effects (cairn_log_writes_acked_total)
+  Counter evaluations;
+  KeyLookupMetrics lookups;
+  Counter entries_proposed;
+  Counter entries_applied;
+  Counter reads_by_lease;
+  Counter reads_by_index;
+  Counter read_indexes;  // given to followers
+  Counter row_fetches;
+  Counter writes_held;    // had to wait because flushes lagged
+  Counter writes_behind;  // had to wait because too much was proposed and not committed
+  Counter chunk_bytes;    // of long strings, proposed in chunks
+  Counter leader_changes;
+  Counter indeterminate;
+  DurationHistogram commit_duration;  // proposal to commit, on the leader
+  DurationHistogram apply_duration;   // of the entries that one step of a core has committed
+  uint64_t waiting_bytes = 0;         // of all commands that wait in replicas; on the range loop only
+};
+
+// All calls on the range loop.
+class ReplicaHost {
+ public:
+  virtual ~ReplicaHost() = default;
+  virtual Instant now() const = 0;
+  virtual uint64_t wall_ms() const = 0;
+  virtual bool time_is_confirmed() const = 0;  // most nodes agree with wall_ms()
+  virtual uint64_t random() = 0;
+  virtual uint32_t level() const = 0;  // of the cluster
+  virtual storage::SharedLog& log() = 0;
+  virtual const consensus::LivenessView& liveness() const = 0;
+  // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
+  virtual void touch(Replica& replica) = 0;
+  virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
+  // Runs the task in a later turn. Not if the node stops first.
+  virtual void run_later(Task task) = 0;
+  // Runs `work` on a background thread, then `done` as run_later() does.
+  virtual void run_in_background(Task work, Task done) = 0;
+  virtual void run_long_script(Task work, Task done) = 0;  // likewise; one that never ends holds up no long command
+  virtual std::shared_ptr<const Audience> audience() const = 0;
+  // In the order of the evaluations. `client_node`: see Outbox. It calls no replica.
+  virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
+  virtual bool takes_messages() const = 0;  // false: PUBLISH is refused
+  virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
+                    const consensus::Message& message) = 0;
+  virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
+  // The next replies come together, and take until `now`; 0: no more of them.
+  virtual void deliver_together(Instant now) { (void)now; }
+  // A command that certainly had no effect here: to whoever leads now. Called in order of arrival.
+  virtual void redispatch(const CommandCall& call, RangeId range) = 0;
+  virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
+  virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
+  virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order
+  // The replica has reached an entry that splits it. The host splits the tablet, and calls Replica::end_reshape().
+  virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
+  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // of an operator, to group 0
+  virtual void event(Replica& replica, const consensus::Event& event) = 0;
+  virtual void replica_failed(Replica& replica, const Error& error) = 0;
+  virtual bool has_room() const = 0;              // false: disk full, new writes are refused
+  virtual bool has_memory_for_large() const = 0;  // false sooner: writes above batch_bytes_max wait, others go on
+  virtual bool has_memory() const = 0;            // false: flushes lag, new writes wait for resume_held()
+  // False: the same, or they wait a moment, to keep the pace of flushes, here and on the followers.
+  virtual bool admits_writes(Replica& replica) = 0;
+  virtual void wrote(Replica& replica, size_t bytes) = 0;  // a write was let through: so many bytes of operations
+  virtual ReplicaMetrics& metrics() = 0;
+  virtual RowSteps& row_steps() = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,256 @@
+#include "server/replica/commit/reply_gate.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <iterator>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/replica/commit/replica_host.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kExpectedRepliesMax = 1024;  // memory that is asked for ahead; one takes about 200 bytes
+constexpr std::string_view kIndeterminate =
+    "-INDETERMINATE the request may have been applied: leadership of its range changed before it was confirmed\r\n";
+constexpr std::string_view kOvertaken =
+    "-CLUSTERDOWN leadership of the range changed, and later writes of the connection may have been applied; the "
+    "command was not applied\r\n";
+}  // namespace
+
+void ReplyGate::set_rule(const AckGate& rule) {
+  rule_ = rule;
+  watchful_ = watchful_ || rule != AckGate();
+  for (auto* batches : {&proposed_, &short_}) {
+    for (Batch& batch : *batches) batch.modes_reached = 0;
+  }
+}
+
+void ReplyGate::note_in_memory(NodeId follower, LogIndex index) {
+  LogIndex& known = in_memory_[follower];
+  known = std::max(known, index);
+}
+
+void ReplyGate::add_write(const CommandCall& call, std::string text, uint64_t order) {
+  note_level(call.target);
+  if (open_.empty()) open_.reserve(last_replies_);
+  Reply& reply = open_.emplace_back(call.target, std::move(text), order);
+  reply.number = commands_.add(call);
+  if ((call.spec->flags & kReadOnly) == 0) return;
+  // It has deleted what had expired, and stays a read for its client.
+  reply.writes = false;
+  reply.retry = std::make_unique<OwnedCommand>(call);
+}
+
+void ReplyGate::add(Reply reply, uint64_t batch) {
+  note_level(reply.target);
+  if (batch == 0) {
+    rounds_[reply.round].push_back(std::move(reply));
+  } else if (proposed_.empty() || batch > proposed_.back().number) {
+    open_.push_back(std::move(reply));
+  } else {
+    CAIRN_ASSERT(batch >= proposed_.front().number);
+    Batch& waited_for = proposed_[batch - proposed_.front().number];
+    waited_for.replies.push_back(std::move(reply));
+    waited_for.modes_reached = 0;
+  }
+}
+
+void ReplyGate::add_committed(Reply reply, LogIndex index) {
+  watchful_ = true;
+  short_.push_back({.index = index, .since = host_.now()});
+  short_.back().replies.push_back(std::move(reply));
+}
+
+void ReplyGate::add_long(Reply reply) {
+  note_level(reply.target);
+  proposed_.back().after_applied.push_back(std::move(reply));
+}
+
+void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now) {
+  last_replies_ = std::min(open_.size(), kExpectedRepliesMax);
+  proposed_.push_back({batch, index, now, std::exchange(open_, {})});
+  commands_.clear();
+}
+
+void ReplyGate::committed() {
+  Batch batch = std::move(proposed_.front());
+  proposed_.pop_front();
+  if (!batch.after_applied.empty())
+    unapplied_.push_back({batch.number, batch.index, 0, std::move(batch.after_applied)});
+  pass(std::move(batch));
+  release_rounds();
+}
+
+void ReplyGate::applied(uint64_t batch) {
+  if (unapplied_.empty() || unapplied_.front().number != batch) return;
+  Batch done = std::move(unapplied_.front());
+  unapplied_.pop_front();
+  if (CAIRN_PLANTED("long-write-skips-gate")) return leave(done.replies.front());
+  done.since = host_.now();  // a large entry is slow on all disks
+  pass(std::move(done));
+}
+
+bool ReplyGate::is_short(const Reply& reply, LogIndex committed) const {
+  return watchful_ && reply.writes && !has_reached(mode_of(reply), committed);
+}
+
+template <class Test>
+void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
+  const auto leaving = std::ranges::stable_partition(batch.replies, std::not_fn(leaves));
+  for (Reply& reply : leaving) {
+    if (!reply.retry) batch.answered.emplace_back(connection_of(reply.target), reply.order);
+    taken.push_back(std::move(reply));
+  }
+  batch.replies.erase(leaving.begin(), leaving.end());
+}
+
+// The batch is committed. Its replies that need more stay behind.
+void ReplyGate::pass(Batch batch) {
+  if (watchful_) {
+    reach_ = rule_.reach(core_, in_memory_);
+    Batch kept{.index = batch.index, .since = batch.since};
+    take_out(batch, kept.replies, [&](const Reply& reply) { return is_short(reply, batch.index); });
+    if (!kept.replies.empty()) short_.push_back(std::move(kept));
+  }
+  for (Reply& reply : batch.replies) leave(reply);
+}
+
+void ReplyGate::leave(Reply& reply) {
+  if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
+  if (!reply.retry || reply.number != 0) host_.metrics().writes_acked.add_owned();
+  host_.deliver(reply.target, reply.text);
+}
+
+void ReplyGate::release_rounds() {
+  while (!rounds_.empty() && rounds_.begin()->first <= done_round_) {
+    std::vector<Reply> replies = std::move(rounds_.begin()->second);
+    rounds_.erase(rounds_.begin());
+    host_.metrics().reads_by_index.add_owned(replies.size());
+    for (Reply& reply : replies) leave(reply);
+  }
+}
+
+void ReplyGate::open() {
+  if (!holds_writes()) return;
+  reach_ = rule_.reach(core_, in_memory_);
+  std::vector<Reply> leaving;
+  const auto look_at = [&](Batch& batch) {
+    const auto modes =
+        static_cast<size_t>(std::ranges::count_if(reach_, [&](LogIndex at) { return at >= batch.index; }));
+    if (std::exchange(batch.modes_reached, modes) == modes) return;
+    const size_t before = leaving.size();
+    take_out(batch, leaving, [&](const Reply& reply) { return has_reached(mode_of(reply), batch.index); });
+    if (leaving.size() > before) answered_index_ = std::max(answered_index_, batch.index);
+    if (has_reached(rule_.mode, batch.index)) passed_batch_ = std::max(passed_batch_, batch.number);
+  };
+  for (Batch& batch : short_) look_at(batch);
+  while (!short_.empty() && short_.front().replies.empty()) short_.pop_front();
+  // Without a lease another leader may exist already, and all these writes would be lost.
+  if (core_.may_serve(host_.now())) {
+    for (Batch& batch : proposed_) look_at(batch);
+  }
+  for (Reply& reply : leaving) leave(reply);
+}
+
+void ReplyGate::expire() {
+  const Instant now = host_.now();
+  std::vector<Reply> late;
+  for (auto* batches : {&short_, &proposed_}) {
+    for (Batch& batch : *batches) {
+      const Duration waited = now - batch.since;
+      if (waited < rule_.limit(Durability::kAll)) continue;
+      take_out(batch, late, [&](const Reply& reply) { return reply.writes && waited >= rule_.limit(mode_of(reply)); });
+    }
+  }
+  for (const Reply& reply : late) {
+    host_.metrics().indeterminate.add_owned();
+    host_.deliver(reply.target, fmt::format("{}{} was not reached; the write may have been applied\r\n",
+                                            kShortOfDurability, to_string(mode_of(reply))));
+  }
+}
+
+bool ReplyGate::awaits_copies() const {
+  const auto needs_more = [&](const Reply& reply) {
+    return mode_of(reply) == Durability::kAll || (reply.writes && mode_of(reply) == Durability::kSemiSync);
+  };
+  const auto has_one = [&](const Batch& batch) {
+    return std::ranges::any_of(batch.replies, needs_more) || std::ranges::any_of(batch.after_applied, needs_more);
+  };
+  return watchful_ && (std::ranges::any_of(proposed_, has_one) || std::ranges::any_of(unapplied_, has_one) ||
+                       std::ranges::any_of(short_, has_one));
+}
+
+// What was proposed may still commit under the next leader: its fate is unknown. Everything else runs elsewhere, unless
+// it would see, or undo, such a write that its connection has sent behind it.
+void ReplyGate::sort_out_uncommitted(Leftovers& left) {
+  std::map<Connection, uint64_t> last_write;
+  const auto note_write = [&](Connection connection, uint64_t order) {
+    if (connection.second != 0) last_write[connection] = std::max(last_write[connection], order);
+  };
+  std::vector<Reply*> reads;
+  const auto sort_out = [&](Reply& reply) {
+    if (reply.retry) return reads.push_back(&reply);
+    note_write(connection_of(reply.target), reply.order);
+    left.unknown.push_back(reply.target);
+  };
+  for (Batch& batch : proposed_) {
+    for (const auto& [connection, order] : batch.answered) note_write(connection, order);
+    std::ranges::for_each(batch.replies, sort_out);
+    std::ranges::for_each(batch.after_applied, sort_out);
+  }
+  for (auto& [round, replies] : rounds_) std::ranges::for_each(replies, sort_out);
+  for (Reply* read : reads) {
+    const auto write = last_write.find(connection_of(read->target));
+    if (write != last_write.end() && write->second > read->order) {
+      left.overtaken.push_back(read->target);
+    } else {
+      left.again.emplace_back(read->order, std::move(*read->retry));
+    }
+  }
+  for (Reply& reply : open_) {
+    if (reply.number != 0) {
+      left.again.emplace_back(reply.order, commands_.take(reply.number, reply.target));
+    } else if (reply.retry) {
+      left.again.emplace_back(reply.order, std::move(*reply.retry));
+    } else {
+      left.unknown.push_back(reply.target);
+    }
+  }
+}
+
+ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
+  Leftovers left;
+  sort_out_uncommitted(left);
+  open_.clear();
+  commands_.clear();
+  proposed_.clear();
+  rounds_.clear();
+  passed_batch_ = 0;
+  answered_index_ = {};
+  // No command runs before these are applied, whoever leads.
+  for (Batch& batch : std::exchange(unapplied_, {})) {
+    take_out(batch, left.done, [&](const Reply& reply) { return !is_short(reply, batch.index); });
+    if (!batch.replies.empty()) short_.push_back({0, batch.index, host_.now(), std::move(batch.replies)});
+  }
+  if (same_term) return left;
+  for (const Batch& batch : std::exchange(short_, {})) {
+    for (const Reply& reply : batch.replies) left.unknown.push_back(reply.target);
+  }
+  in_memory_.clear();
+  reach_ = {};
+  return left;
+}
+
+void ReplyGate::answer(Leftovers& left) {
+  for (Reply& reply : left.done) leave(reply);
+  for (const ReplyTarget& target : left.unknown) {
+    host_.metrics().indeterminate.add_owned();
+    host_.deliver(target, kIndeterminate);
+  }
+  for (const ReplyTarget& target : left.overtaken) host_.deliver(target, kOvertaken);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,139 @@
+// The one way out for replies that the leader of a range cannot give at once. Each is kept until its batch, its read
+// round and its durability (ack_gate.h) are reached.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/lazy_queue.h"
+#include "server/call/command_call.h"
+#include "server/replica/commit/ack_gate.h"
+#include "server/replica/commit/batch_commands.h"
+
+namespace cairn::server {
+
+class ReplicaHost;
+
+// Whoever receives a reply may send the next command at once, which may even end the leadership. Thread safety: on the
+// range loop.
+class ReplyGate {
+ public:
+  struct Reply {
+    // Of a command that has written.
+    Reply(const ReplyTarget& to, std::string bytes, uint64_t place)
+        : target(to), text(std::move(bytes)), order(place), writes(true) {}
+    // Of one that may run again.
+    Reply(const CommandCall& call, std::string_view bytes, uint64_t place, uint64_t read_round)
+        : target(call.target),
+          text(bytes),
+          order(place),
+          round(read_round),
+          retry(std::make_unique<OwnedCommand>(call)) {}
+
+    ReplyTarget target;
+    std::string text;
+    uint64_t order = 0;   // of arrival
+    uint64_t round = 0;   // also waits for this read round; 0: none
+    bool writes = false;  // it needs the durability of a write
+    // To run elsewhere if leadership is lost: its number among the commands of the open batch, or the command.
+    uint32_t number = 0;
+    std::unique_ptr<OwnedCommand> retry;
+  };
+  // What is left of the replies at the end of a leadership.
+  struct Leftovers {
+    std::vector<std::pair<uint64_t, OwnedCommand>> again;  // they had no effect; with their order of arrival
+    std::vector<Reply> done;
+    std::vector<ReplyTarget> unknown;    // their writes may still commit, or may never get their copies
+    std::vector<ReplyTarget> overtaken;  // they had no effect, but would now run behind later writes of their client
+  };
+
+  // Both outlive the gate.
+  ReplyGate(ReplicaHost& host, const consensus::ReplicatedLog& core) : host_(host), core_(core) {}
+
+  void set_rule(const AckGate& rule);
+  const AckGate& rule() const { return rule_; }
+  // Some reply has had to wait for something else than its commit. Then open() and expire() have work.
+  bool watchful() const { return watchful_; }
+  void note_in_memory(NodeId follower, LogIndex index);
+
+  // The effects of the command are in the open batch.
+  void add_write(const CommandCall& call, std::string text, uint64_t order);
+  // `batch` is open or proposed; 0: the reply waits only for its round.
+  void add(Reply reply, uint64_t batch);
+  // The reply tells of a write that is committed at `index` or before. It leaves with open().
+  void add_committed(Reply reply, LogIndex index);
+  // The effects of the batch that was just proposed are not in the overlay, so its reply also waits for applied().
+  void add_long(Reply reply);
+  // True: a reply that has seen this uncommitted batch need not wait for it.
+  bool may_show(uint64_t batch, Consistency level) const {
+    return batch <= passed_batch_ && is_weak(rule_.mode_for(level, false));
+  }
+
+  // Each batch goes through these in turn.
+  void proposed(uint64_t batch, LogIndex index, Instant now);
+  void committed();  // the oldest proposed one
+  void applied(uint64_t batch);
+
+  uint64_t done_round() const { return done_round_; }
+  void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
+  void release_rounds();
+
+  void open();    // lets out what has reached its durability
+  void expire();  // answers the writes that have not reached it in time
+  bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
+  bool awaits_copies() const;                                  // some write needs more than its commit
+  LogIndex answered_index() const { return answered_index_; }  // of the newest entry with a reply before its commit
+  size_t rounds() const { return rounds_.size(); }
+
+  // `same_term`: the core goes on leading, so committed writes stay until they have their copies.
+  Leftovers end_leadership(bool same_term);
+  void answer(Leftovers& left);  // all but those that run again
+
+ private:
+  using Connection = std::pair<NodeId, uint64_t>;
+  struct Batch {
+    uint64_t number = 0;
+    LogIndex index = {};
+    Instant since = 0;  // the time for its durability counts from then
+    std::vector<Reply> replies = {};
+    std::vector<Reply> after_applied = {};
+    std::vector<std::pair<Connection, uint64_t>> answered = {};  // writes that have left, with their order
+    size_t modes_reached = 0;                                    // at the last look
+  };
+
+  static Connection connection_of(const ReplyTarget& target) { return {target.node, target.session()}; }
+  void note_level(const ReplyTarget& target) { watchful_ = watchful_ || target.consistency != Consistency::kDefault; }
+  Durability mode_of(const Reply& reply) const { return rule_.mode_for(reply.target.consistency, reply.writes); }
+  bool has_reached(Durability mode, LogIndex index) const { return reach_.at(static_cast<size_t>(mode)) >= index; }
+  bool is_short(const Reply& reply, LogIndex committed) const;
+  template <class Test>
+  static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
+  void pass(Batch batch);
+  void leave(Reply& reply);
+  void sort_out_uncommitted(Leftovers& left);
+
+  ReplicaHost& host_;
+  const consensus::ReplicatedLog& core_;
+  AckGate rule_;
+  bool watchful_ = false;
+  AckGate::Reach reach_ = {};  // at the last look; a core that no longer leads cannot tell
+  std::map<NodeId, LogIndex> in_memory_;
+  uint64_t passed_batch_ = 0;  // the newest one that has the durability of the keyspace
+  LogIndex answered_index_;
+  uint64_t done_round_ = 0;
+
+  std::vector<Reply> open_;  // of the open batch
+  BatchCommands commands_;   // of these
+  size_t last_replies_ = 0;  // of the batch before: about as many will come
+  LazyQueue<Batch> proposed_;
+  LazyQueue<Batch> unapplied_;                     // committed
+  LazyQueue<Batch> short_;                         // committed, and short of copies
+  std::map<uint64_t, std::vector<Reply>> rounds_;  // these wait for nothing else
+};
+
+}  // namespace cairn::server

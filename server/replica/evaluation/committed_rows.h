@@ -1,0 +1,110 @@
+// The committed rows that one evaluation after another reads: from memory, else as they were fetched from disk for it.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/commands/rows/row_view.h"
+#include "storage/tablet/fetch.h"
+
+namespace cairn::storage {
+class Tablet;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+using PageRows = std::vector<std::pair<std::string, std::string>>;
+
+// Of rows that are not in memory, for one command.
+inline constexpr uint64_t kFetchedBytesMax = 512u << 20;
+
+// What fetches have brought for one command.
+class FetchedRows {
+ public:
+  // `asked`: the rows and pages of the request that `result` answers, in its order.
+  void add(std::vector<std::string> rows, const std::vector<storage::RowPage>& pages, storage::FetchResult result);
+  void clear() {
+    rows_.clear();
+    pages_.clear();
+    bytes_ = 0;
+  }
+  void forget(std::string_view key) { rows_.erase(std::string(key)); }
+  // More than one command may hold: pages may lack rows, and it is refused.
+  bool too_large() const { return bytes_ >= kFetchedBytesMax; }
+  // Null: not fetched. Null inside: the row is absent.
+  const std::optional<std::string>* row(std::string_view key) const;
+  const PageRows* page(const storage::RowPage& page) const;
+
+ private:
+  std::map<std::string, std::optional<std::string>, std::less<>> rows_;
+  std::map<std::string, PageRows, std::less<>> pages_;  // by name, equal for pages that ask for the same rows
+  uint64_t bytes_ = 0;
+};
+
+// Not thread safe: on the loop of the tablet, which outlives it.
+class CommittedRows {
+ public:
+  explicit CommittedRows(storage::Tablet& tablet) : tablet_(tablet) {}
+
+  // An evaluation; `fetched` (may be null) outlives it. What get() gave is valid until end().
+  void begin(const FetchedRows* fetched) {
+    fetched_ = fetched;
+    if (misses()) (void)take_missing();  // of one that did without them
+  }
+  void end() {
+    fetched_ = nullptr;
+    pins_.clear();
+  }
+  RowResult get(std::string_view row_key);
+  // The rows of a page: in `memory`, or as they were fetched. Null: to be fetched.
+  const PageRows* page(const storage::RowPage& page, PageRows& memory);
+  // Visits the rows of a page, in memory without copying them. kNeedsRows: to be fetched; what was visited is void
+  // then.
+  RowState visit(const storage::RowPage& page,
+                 const std::function<bool(std::string_view key, std::string_view value)>& visit, RowView::PageEnd& end);
+  const FetchedRows* fetched() const { return fetched_; }
+  bool misses() const { return !missing_.rows.empty() || !missing_.prefixes.empty(); }
+
+  // What the evaluations since the last call have missed.
+  storage::FetchRequest take_missing() {
+    large_missing_ = 0;
+    return std::exchange(missing_, {});
+  }
+
+ private:
+  void miss(const storage::RowPage& page);
+  bool scan_memory(const storage::RowPage& page,
+                   const std::function<bool(std::string_view key, std::string_view value)>& visit);
+
+  storage::Tablet& tablet_;
+  const FetchedRows* fetched_ = nullptr;
+  storage::FetchRequest missing_;
+  size_t large_missing_ = 0;  // of its pages, those that may be large
+  std::vector<std::shared_ptr<const void>> pins_;
+};
+
+// Runs `scan(see)`, which visits the rows of the page or returns false, and notes in `end` how far they go.
+template <class Visit, class Scan>
+bool visit_to_end(const storage::RowPage& page, const Visit& visit, RowView::PageEnd& end, Scan scan) {
+  uint64_t rows = 0, bytes = 0;
+  const auto see = [&](std::string_view key, std::string_view value) {
+    ++rows;
+    bytes += key.size() + value.size();
+    if (page.full(rows, bytes)) end.reached = key;
+    return visit(key, value);
+  };
+  const bool visited = scan(std::ref(see));
+  end.complete = visited && !page.full(rows, bytes);
+  return visited;
+}
+
+// How far `rows`, all that is committed of the page, go.
+RowView::PageEnd page_end(const storage::RowPage& page, const PageRows& rows);
+
+}  // namespace cairn::server

@@ -1,0 +1,119 @@
+// A command with many arguments or many rows, evaluated on a background thread: others go on meanwhile.
+//
+// Everything that was written to its keys before is applied, and it reads pinned rows. If it writes, nobody else uses
+// its keys until it is done. Its effects become one entry of the log, after its bulk rows.
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "base/random.h"
+#include "server/call/command_call.h"
+#include "server/replica/evaluation/bulk_rows.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "server/replica/evaluation/overlay.h"
+#include "server/replica/evaluation/replica_options.h"
+#include "sharding/range_descriptor.h"
+
+namespace cairn::server {
+
+// Thread safety: one thread at a time, but for cancel() and time_passed().
+class DetachedCommand final : private RowView {
+ public:
+  // What the leader knows.
+  struct Facts {
+    uint64_t now_ms = 0;
+    uint64_t version_counter = 0;
+    uint64_t seed = 0;
+    std::shared_ptr<const Audience> audience;
+    sharding::RangeDescriptor range;
+    uint32_t level = kBuildLevel;
+  };
+
+  DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
+                  std::shared_ptr<storage::PinnedRows> rows);
+
+  // The first call evaluates. Every call makes the next piece of bulk rows.
+  void step();
+  void cancel() { cancelled_ = true; }  // nobody will ask for the result
+
+  void time_passed(Duration since_start) {
+    passed_us_ = since_start / kMicrosecond;
+  }  // a script may wait for the clock
+
+  const storage::PinnedRows& pinned() const { return *pinned_; }  // with an error, there is no result
+  bool leader_wanted() const { return leader_wanted_; }           // the leader has to evaluate it as any other command
+  const storage::WriteBatch& piece() const { return piece_; }     // empty: only effects() are left
+  const Prefixes& bulk_prefixes() const { return bulk_.prefixes(); }
+  std::string& reply() { return reply_; }
+  const KeyLookups& lookups() const { return lookups_; }
+  KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // by its scripts
+  Notices take_notices() { return std::exchange(notices, {}); }
+  const DatabaseUse& database_use() const { return databases; }
+  uint64_t last_version() const { return last_version_; }
+  storage::WriteBatch& effects() { return effects_; }  // behind a header
+
+ private:
+  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
+
+  void evaluate();
+  bool stopped() const;
+  Overlay& own_rows();
+
+  RowResult get(std::string_view row_key) override;
+  RowState scan(std::string_view prefix, const Visit& visit) override;
+  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override;
+  bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
+  bool has_marks() const override { return last_version_ >= kMarkedVersions; }
+  void put(std::string_view row_key, std::string_view value) override { effects_.put(row_key, value); }
+  void remove(std::string_view row_key) override { effects_.remove(row_key); }
+  void remove_prefix(std::string_view prefix) override { effects_.remove_prefix(prefix); }
+  void clear_all() override { leader_wanted_ = true; }
+  bool writes_bulk() const override;
+  void copy_bulk(std::string_view from, std::string_view to) override { transfer(from, to, true); }
+  void move_bulk(std::string_view from, std::string_view to) override { transfer(from, to, false); }
+  void transfer(std::string_view from, std::string_view to, bool keep_source);
+  uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
+  ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                             std::string_view tail) override;
+  uint64_t next_owner(std::string_view) override { return next_version(); }
+  Effects written() const override { return {effects_.bytes().size(), effects_.count()}; }
+  Moment watch(std::string_view) override;
+  // An EXEC has checked its watched keys on the loop, and has held them since.
+  bool changed_since(std::string_view, const Moment&) override { return false; }
+  uint64_t next_version() override { return ++last_version_; }
+  uint64_t now_ms() const override { return facts_.now_ms; }
+  uint64_t random() override { return random_.next(); }
+  bool use_key(std::string_view key) override {
+    if (!used_keys_.contains(key)) used_keys_.emplace(key);
+    return true;
+  }
+  bool script_may_go_on() override { return !stopped(); }
+  uint64_t script_time_us() override {
+    return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
+  }
+  bool runs_scripts() const { return (command_.spec()->flags & kRunsScripts) != 0; }
+
+  const OwnedCommand command_;
+  const Facts facts_;
+  const ReplicaOptions options_;
+  const std::shared_ptr<storage::PinnedRows> pinned_;
+  SeededRandom random_;
+  uint64_t last_version_;
+  std::atomic<bool> cancelled_ = false;
+  std::atomic<uint64_t> passed_us_ = 0;
+  uint64_t script_us_ = 0;
+  KeyNames used_keys_;
+  bool evaluated_ = false;
+  bool leader_wanted_ = false;
+  std::string reply_;
+  KeyLookups lookups_;
+  storage::WriteBatch effects_, piece_;
+  BulkRows bulk_;
+  Overlay own_;  // of effects_, up to this byte
+  size_t own_end_ = kBatchHeader;
+};
+
+}  // namespace cairn::server

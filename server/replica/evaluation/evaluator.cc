@@ -1,0 +1,201 @@
+#include "server/replica/evaluation/evaluator.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/codec.h"
+#include "base/plant.h"
+#include "server/commands/blocking/attempt.h"
+#include "server/commands/databases.h"
+#include "server/commands/messages/audience.h"
+#include "server/commands/transaction.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
+// What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
+// evaluation gets beyond the one before.
+constexpr uint32_t kRoundsInMovingTime = 3;
+constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself, in the background, if it can
+
+WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
+  if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
+  const bool may_be_long = is_exec(spec) || (spec.flags & kRunsScripts) != 0 || &spec == &kCountDatabaseCommand;
+  return !is_internal(spec.name) || may_be_long ? WorkBudget(units) : WorkBudget();
+}
+}  // namespace
+
+void Evaluator::begin_leadership(Term term, uint64_t leadership, uint64_t version_counter) {
+  term_ = term;
+  leadership_ = leadership;
+  version_counter_ = version_counter;
+}
+
+void Evaluator::end_leadership() {
+  epochs_.changed(DataEpochs::kAll, ++evaluation_);
+  overlay_.drop();
+  watched_.clear();
+  batch_.reset();
+  proposed_batch_ = 0;
+}
+
+storage::WriteBatch& Evaluator::open_batch() {
+  if (batch_.bytes().empty()) put_u64(batch_.mutable_bytes(), 0);  // for DataEntry::finish()
+  return batch_;
+}
+
+std::string Evaluator::take_batch() {
+  overlay_.strike_overwritten(batch_number_, batch_.mutable_bytes());
+  return batch_.take();
+}
+
+void Evaluator::begin(EvaluationState* state) {
+  state_ = state;
+  overlay_.begin();
+  committed_.begin(state != nullptr ? &state->fetched : nullptr);
+  wanted_chunks_.clear();
+  given_owners_.clear();
+  chunked_bytes_ = seen_batch_ = seed_ = 0;
+  random_.reset();
+  overdue_.reset();
+  used_keys_.clear();
+  scripts_began_.reset();
+  databases = {};
+  notices.clear();
+  events = audience->events();
+  first_page_rows = options_.first_page_rows;
+  if (state == nullptr) return;
+  seed_ = state->seed;
+  for (LongString& text : state->chunked) text.used = false;
+  for (NewOwner& owner : state->owners) owner.used = false;
+}
+
+// Steps do not bound the time: one instruction of Lua may read a long string.
+bool Evaluator::script_may_go_on() {
+  if (!clock_) return true;
+  const Instant now = clock_();
+  if (!scripts_began_) scripts_began_ = now;
+  return now < *scripts_began_ + kScriptTimeOnLoop || work.expect(WorkBudget::kBackground);
+}
+
+Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
+  const auto mark = open_batch().mark();
+  const uint64_t counter = version_counter_;
+  const size_t reply_start = reply.size();
+  now_ms_ = state != nullptr && state->now_ms != 0 ? state->now_ms : now_ms;
+  begin(state);
+  work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
+  Evaluation result;
+  const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
+  committed_.end();
+  drop_kept();
+  state_ = nullptr;
+  result.seen_batch = seen_batch_;
+  result.databases = databases.entered;
+  result.wrote = batch_.count() != mark.count;
+  // A script may write another string each time that it runs. In the background it writes its chunks itself.
+  if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
+  const bool chunks = !wanted_chunks_.empty();
+  // So does any command that wants other chunks than the last time: it might never be content.
+  if (chunks && state != nullptr && !committed_.misses() && !std::ranges::all_of(state->chunked, &LongString::used))
+    work.expect(WorkBudget::kBackground);
+  if (status == EvalStatus::kDone && !chunks) {
+    result.effect_bytes = batch_.bytes().size() - mark.bytes;
+    if (databases.mapped) epochs_.changed(databases.changed, evaluation_);
+    if (!watched_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
+    return result;
+  }
+  batch_.rollback(mark);
+  overlay_.rollback();
+  // What it has seen of its own writes is gone. Nobody would propose a batch that they have left empty.
+  if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, newest_batch());
+  if (state != nullptr) {
+    for (LongString& text : state->chunked) text.used = false;  // no row names it any more
+  }
+  result.lookups = {};
+  notices.clear();
+  // A new collection keeps its version while its chunks are written. After a fetch it gets the same one again, so that
+  // it asks for the same rows.
+  if (!chunks || committed_.misses()) version_counter_ = counter;
+  if (status == EvalStatus::kRefused) return result;
+  reply.rollback(reply_start);
+  result.outcome = chunks && !committed_.misses() ? Evaluation::Outcome::kNeedsChunks : Evaluation::Outcome::kNeedsRows;
+  if (state != nullptr && state->rounds >= kRoundsOnLoop) work.expect(WorkBudget::kBackground);
+  if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
+  if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
+  return result;
+}
+
+bool Evaluator::certainly_lacks(std::string_view row_key) {
+  committed_.begin(nullptr);
+  const bool absent = get(row_key).state == RowState::kAbsent;
+  committed_.end();
+  return absent;
+}
+
+bool Evaluator::use_key(std::string_view key) {
+  put_bytes(used_keys_, key);
+  return may_use_(key);
+}
+
+KeyNames Evaluator::take_used_keys() {
+  KeyNames keys;
+  for (Decoder in(used_keys_); !in.at_end();) keys.emplace(in.bytes());
+  return keys;
+}
+
+storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
+  state.seed = seed_;
+  if (++state.rounds >= kRoundsInMovingTime) state.now_ms = now_ms_;
+  return committed_.take_missing();
+}
+
+uint64_t Evaluator::take_chunks(EvaluationState& state) {
+  state.seed = seed_;
+  uint64_t bytes = 0;
+  for (LongString& text : std::exchange(wanted_chunks_, {})) {
+    text.version = next_version();
+    bytes += text.bytes.size();
+    state.chunked.push_back(std::move(text));
+  }
+  for (NewOwner& owner : std::exchange(given_owners_, {})) state.owners.push_back(std::move(owner));
+  return bytes;
+}
+
+bool Evaluator::write(const std::function<void(RowView&)>& effects) {
+  const uint32_t before = open_batch().count();
+  overlay_.begin();
+  effects(*this);
+  return batch_.count() != before;
+}
+
+void Evaluator::note_detached(std::string_view operations, const DatabaseUse& use) {
+  ++evaluation_;
+  if (!watched_.empty()) note_changes(operations);
+  if (!use.mapped) return;
+  epochs_.changed(use.changed, evaluation_);
+  if (CAIRN_PLANTED("flush-takes-other-database")) return;
+  // Its keys are held until they are applied. Every command reads this row, so it goes into the overlay.
+  std::string_view row;
+  storage::BatchReader reader(operations);
+  for (storage::Op op; reader.next(op);) {
+    if (op.key == kDatabasesRow) row = op.value;
+  }
+  overlay_.write({batch_number_, SIZE_MAX}, kDatabasesRow, row, false);
+}
+
+// The watched keys among those that this evaluation has written.
+void Evaluator::note_changes(std::string_view operations) {
+  storage::BatchReader written(operations);
+  storage::Op op;
+  while (written.next(op)) {
+    if (op.kind == storage::OpKind::kClear) {
+      watched_.all_changed(evaluation_);
+    } else {
+      watched_.changed(sharding::key_prefix_of(op.key), evaluation_);
+    }
+  }
+}
+
+}  // namespace cairn::server

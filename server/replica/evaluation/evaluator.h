@@ -1,0 +1,180 @@
+// Evaluates commands on the leader of a range. A command sees the pending effects over the committed rows, and its own
+// effects join the open batch. The evaluator never waits and knows nothing of consensus.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/random.h"
+#include "server/call/command_call.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "server/replica/evaluation/data_epochs.h"
+#include "server/replica/evaluation/evaluation_state.h"
+#include "server/replica/evaluation/overlay.h"
+#include "server/replica/evaluation/replica_options.h"
+#include "server/replica/evaluation/watch_table.h"
+#include "sharding/range_descriptor.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+
+struct Evaluation {
+  enum class Outcome : uint8_t {
+    kReplied,      // the reply is written; with the other outcomes the command left no reply and no effects
+    kNeedsRows,    // Evaluator::take_missing() names them
+    kNeedsChunks,  // Evaluator::take_chunks() has strings that must be in the log first
+    kTooLong,      // for the loop
+    kOverdue,      // Evaluator::take_overdue() names a hash with too many due fields
+  };
+  Outcome outcome = Outcome::kReplied;
+  size_t effect_bytes = 0;    // added to the open batch
+  uint64_t seen_batch = 0;    // the newest batch whose pending effects the reply depends on; 0: none
+  bool wrote = false;         // also if that was undone
+  DatabaseSet databases = 0;  // that it has entered
+  KeyLookups lookups;
+};
+
+// Batches are numbered from 1, and each becomes one log entry. Thread safety: on the loop of the tablet.
+class Evaluator final : private RowView {
+ public:
+  // `tablet`, `bounds` and `options` outlive the evaluator. `seeds` gives random numbers.
+  Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
+            std::function<uint64_t()> seeds)
+      : bounds_(bounds), options_(options), seeds_(std::move(seeds)), committed_(tablet) {
+    range = &bounds;
+  }
+
+  // Call it before the first command of a leadership. `leadership` tells those of one term apart.
+  void begin_leadership(Term term, uint64_t leadership, uint64_t version_counter);
+  void end_leadership();  // forgets all pending effects and watches
+
+  // `state`: from the command's earlier evaluations; null in the first one. `now_ms` judges expiry.
+  Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
+    ++evaluation_;
+    return run(call, reply, now_ms, state);
+  }
+  // The same for a command that neither writes nor watches. It leaves no trace.
+  Evaluation read(const CommandCall& call, RespWriter& reply, uint64_t now_ms) {
+    return run(call, reply, now_ms, nullptr);
+  }
+  // After an evaluation without a reply. They prepare `state` for the next one.
+  storage::FetchRequest take_missing(EvaluationState& state);
+  uint64_t take_chunks(EvaluationState& state);  // returns the bytes of the strings that it added
+  void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
+
+  KeyNames take_used_keys();  // by its scripts
+  // After an evaluation with a reply.
+  Notices take_notices() { return std::exchange(notices, {}); }
+
+  // Before the first evaluation. `may_use` says whether the script that runs may use a key.
+  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use,
+               std::function<Instant()> clock) {
+    clock_ = std::move(clock);
+    audience = &listening;
+    may_use_ = std::move(may_use);
+  }
+
+  void connect(RowSteps& runner) { steps = &runner; }
+
+  // Effects without a command. False: there were none.
+  bool write(const std::function<void(RowView&)>& effects);
+  // Effects that were evaluated elsewhere go into the log next.
+  void note_detached(std::string_view operations, const DatabaseUse& use);
+  void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
+
+  const storage::WriteBatch& batch() const { return batch_; }
+  // For chunk rows, which no command can see yet: operations added here bypass the overlay.
+  storage::WriteBatch& open_batch();
+  uint64_t batch_number() const { return batch_number_; }
+  std::string take_batch();  // with only the last write of each row
+  // The log has taken a payload. Returns the number of its batch.
+  uint64_t proposed() { return proposed_batch_ = batch_number_++; }
+  // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
+  void applied(BatchPosition position) { overlay_.applied(position); }
+
+  void set_level(uint32_t of_cluster) { level = of_cluster; }
+  bool certainly_lacks(std::string_view row_key);
+  uint64_t version_counter() const { return version_counter_; }
+  // Only effects that stay in a batch count. The end of a leadership changes all databases.
+  const DataEpochs& epochs() const { return epochs_; }
+
+ private:
+  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
+
+  // RowView (evaluator_rows.cc)
+  RowResult get(std::string_view row_key) override;
+  RowState scan(std::string_view prefix, const Visit& visit) override;
+  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override;
+  uint32_t slots_end() const override { return bounds_.last_slot + 1; }
+  void put(std::string_view row_key, std::string_view value) override;
+  void remove(std::string_view row_key) override;
+  void remove_prefix(std::string_view prefix) override;
+  void clear_all() override;
+  // Only exploded collections and long strings get versions. A range without a version never had one of them.
+  bool may_be_exploded(std::string_view) override { return has_given_versions(version_counter_); }
+  bool has_marks() const override { return version_counter_ >= kMarkedVersions; }
+  bool defer_expiry(std::string_view meta_key) override {
+    overdue_ = meta_key;
+    return true;
+  }
+  Effects written() const override { return {batch_.bytes().size() + chunked_bytes_, batch_.count()}; }
+  uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
+  ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                             std::string_view tail) override;
+  uint64_t next_owner(std::string_view key_prefix) override;
+  Moment watch(std::string_view key_prefix) override;
+  bool changed_since(std::string_view key_prefix, const Moment& moment) override;
+  bool database_changed_since(uint8_t database, const Moment& moment) override {
+    return epochs_.changed_since(only_database(database), moment.number);
+  }
+  uint64_t next_version() override { return ++version_counter_; }
+  uint64_t now_ms() const override { return now_ms_; }
+  uint64_t random() override;
+  bool use_key(std::string_view key) override;
+  bool script_may_go_on() override;
+  uint64_t script_time_us() override { return script_us_ = std::max(script_us_ + 1, now_ms_ * 1000); }
+
+  Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
+  void begin(EvaluationState* state);
+  void note_changes(std::string_view operations);
+  BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
+  uint64_t newest_batch() const { return batch_.empty() ? proposed_batch_ : batch_number_; }
+
+  const sharding::RangeDescriptor& bounds_;
+  const ReplicaOptions& options_;
+  const std::function<uint64_t()> seeds_;
+  CommittedRows committed_;
+  Overlay overlay_;
+  WatchTable watched_;
+  storage::WriteBatch batch_;
+  uint64_t batch_number_ = 1;    // of batch_
+  uint64_t proposed_batch_ = 0;  // the newest one of this leadership; 0: none
+  uint64_t version_counter_ = 0;
+  DataEpochs epochs_;  // by the numbers of evaluations
+  Term term_;
+  std::function<bool(std::string_view)> may_use_;
+  uint64_t script_us_ = 0;
+  std::function<Instant()> clock_;
+  std::optional<Instant> scripts_began_;  // in this evaluation
+  uint64_t leadership_ = 0;
+
+  // The present evaluation
+  uint64_t evaluation_ = 1;  // its number
+  uint64_t now_ms_ = 0;
+  EvaluationState* state_ = nullptr;
+  std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not in the log yet
+  std::vector<NewOwner> given_owners_;     // to collections that it makes
+  uint64_t chunked_bytes_ = 0;             // of all long strings that it writes
+  std::optional<std::string> overdue_;
+  uint64_t seed_ = 0;
+  std::optional<SeededRandom> random_;
+  uint64_t seen_batch_ = 0;
+  std::string used_keys_;  // as words
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,126 @@
+// What an evaluation on the leader sees and does: pending effects over committed rows.
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/replica/evaluation/evaluator.h"
+#include "server/replica/evaluation/pending_rows.h"
+
+namespace cairn::server {
+namespace {
+LongString* find_chunked(std::vector<LongString>& chunked, std::string_view key_prefix, uint64_t owner,
+                         std::string_view head, std::string_view tail) {
+  const auto found = std::find_if(chunked.begin(), chunked.end(), [&](const LongString& text) {
+    return !text.used && text.owner == owner && text.bytes.size() == head.size() + tail.size() &&
+           text.key_prefix == key_prefix && text.bytes.starts_with(head) && text.bytes.ends_with(tail);
+  });
+  return found == chunked.end() ? nullptr : &*found;
+}
+
+}  // namespace
+
+RowResult Evaluator::get(std::string_view row_key) {
+  if (CAIRN_PLANTED("fetched-row-survives-clear") && committed_.fetched() != nullptr) {
+    if (const auto* row = committed_.fetched()->row(row_key); row != nullptr && *row) {
+      return {RowState::kFound, **row};
+    }
+  }
+  if (const Overlay::Row* row = overlay_.find(row_key)) {
+    seen_batch_ = std::max(seen_batch_, row->written.batch);
+    if (row->deleted) return {RowState::kAbsent, {}};
+    return {RowState::kFound, row->value};
+  }
+  if (overlay_.clear_batch() != 0) {
+    seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
+    return {RowState::kAbsent, {}};
+  }
+  return committed_.get(row_key);
+}
+
+RowState Evaluator::scan(std::string_view prefix, const Visit& visit) {
+  PageEnd end;
+  storage::RowPage all;
+  all.prefix = prefix;
+  return page(all, visit, end);
+}
+
+// The reply depends only on the pending rows that the visit has reached.
+RowState Evaluator::page(const storage::RowPage& page, const Visit& visit, PageEnd& end) {
+  const bool cleared = overlay_.clear_batch() != 0;
+  if (!cleared && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
+  seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
+  return PendingRows(overlay_.sorted(), page).merge(visit, end, seen_batch_, [&](const Visit& see) {
+    end.complete = cleared;
+    return cleared ? RowState::kFound : committed_.visit(page, see, end);
+  });
+}
+
+// A term has one leader, one process, so what other processes wrote in it cannot be missing here.
+RowView::Moment Evaluator::watch(std::string_view key_prefix) {
+  watched_.watch(key_prefix, evaluation_);
+  return {bounds_.id.value, term_.value, leadership_, evaluation_};
+}
+
+bool Evaluator::changed_since(std::string_view key_prefix, const Moment& moment) {
+  if (CAIRN_PLANTED("watch-ignored")) return false;
+  const bool here = moment.range == bounds_.id.value && moment.term == term_.value && moment.leadership == leadership_;
+  if (here && !watched_.changed_since(key_prefix, moment.number)) return false;
+  seen_batch_ = std::max(seen_batch_, newest_batch());  // the change may be pending
+  return true;
+}
+
+uint64_t Evaluator::random() {
+  if (!random_) {
+    if (seed_ == 0) seed_ = seeds_() | 1;
+    random_.emplace(seed_);
+  }
+  return random_->next();
+}
+
+void Evaluator::put(std::string_view row_key, std::string_view value) {
+  batch_.put(row_key, value);
+  overlay_.write(batch_end(), row_key, value, false);
+}
+void Evaluator::remove(std::string_view row_key) {
+  batch_.remove(row_key);
+  overlay_.write(batch_end(), row_key, {}, true);
+}
+void Evaluator::remove_prefix(std::string_view prefix) { batch_.remove_prefix(prefix); }
+void Evaluator::clear_all() {
+  batch_.clear_all();
+  overlay_.clear_all(batch_end());
+  databases.changed = DataEpochs::kAll;
+  databases.mapped = true;
+}
+
+ChunksWritten Evaluator::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                                      std::string_view tail) {
+  const size_t size = head.size() + tail.size();
+  chunked_bytes_ += size;
+  LongString* known = state_ == nullptr ? nullptr : find_chunked(state_->chunked, key_prefix, owner, head, tail);
+  if (known != nullptr) {
+    known->used = true;
+    return {known->version, options_.chunk_bytes};
+  }
+  LongString text;
+  text.key_prefix = key_prefix;
+  text.owner = owner;
+  text.bytes.reserve(size);
+  text.bytes.append(head);
+  text.bytes.append(tail);
+  wanted_chunks_.push_back(std::move(text));
+  return {kChunksToCome, options_.chunk_bytes};
+}
+
+uint64_t Evaluator::next_owner(std::string_view key_prefix) {
+  if (state_ != nullptr) {
+    for (NewOwner& owner : state_->owners) {
+      if (owner.used || owner.key_prefix != key_prefix) continue;
+      owner.used = true;
+      return owner.version;
+    }
+  }
+  given_owners_.push_back({std::string(key_prefix), next_version()});
+  return given_owners_.back().version;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,63 @@
+// The rows of the overlay that lie in one page, in the page's order.
+#pragma once
+
+#include <algorithm>
+
+#include "server/commands/rows/row_view.h"
+#include "server/replica/evaluation/overlay.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+
+class PendingRows {
+ public:
+  // Both outlive this object. A reverse page names its start.
+  PendingRows(const Overlay::SortedRows& rows, const storage::RowPage& page) : rows_(rows), page_(page) {
+    const bool behind_start =
+        page.reverse == page.start_included && page.start_after >= page.prefix && !page.start_after.empty();
+    const std::string_view start = std::max(page.prefix, page.start_after);
+    at_ = behind_start ? rows.upper_bound(start) : rows.lower_bound(start);
+    advance();
+  }
+
+  // Shows `visit` these rows over the committed ones. `committed(see)` visits those and sets `end`. `seen_batch` rises
+  // to the newest batch that the visit has reached.
+  template <class Visit, class Committed>
+  RowState merge(const Visit& visit, const RowView::PageEnd& end, uint64_t& seen_batch, Committed committed) {
+    bool more = true;
+    const auto show_pending = [&] {
+      const Overlay::Row& row = *next_;
+      advance();
+      seen_batch = std::max(seen_batch, row.written.batch);
+      return more = row.deleted || visit(row.key, page_.cut(row.value));
+    };
+    const auto see = [&](std::string_view key, std::string_view value) {
+      while (next_ != nullptr && page_.in_order(next_->key, key)) {
+        if (!show_pending()) return false;
+      }
+      return more = next_ != nullptr && next_->key == key ? show_pending() : visit(key, value);
+    };
+    if (committed(std::ref(see)) == RowState::kNeedsRows) return RowState::kNeedsRows;
+    while (more && end.complete && next_ != nullptr) show_pending();
+    return RowState::kFound;
+  }
+
+ private:
+  void advance() {
+    while (at_ != (page_.reverse ? rows_.begin() : rows_.end())) {
+      next_ = (page_.reverse ? --at_ : at_++)->newest;
+      if (!page_.reaches(next_->key)) break;
+      const std::string target = page_.skipped_to(next_->key);
+      if (target.empty()) return;
+      if (!page_.reverse) at_ = rows_.lower_bound(target);
+    }
+    next_ = nullptr;
+  }
+
+  const Overlay::SortedRows& rows_;
+  const storage::RowPage& page_;
+  Overlay::SortedRows::const_iterator at_;
+  const Overlay::Row* next_ = nullptr;
+};
+
+}  // namespace cairn::server

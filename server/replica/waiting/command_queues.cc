@@ -1,0 +1,108 @@
+#include "server/replica/waiting/command_queues.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+namespace cairn::server {
+
+void CommandQueues::recount(uint64_t before, uint64_t after) {
+  bytes_ = bytes_ - before + after;
+  shard_bytes_ = shard_bytes_ - before + after;
+}
+
+WaitingCommand* CommandQueues::add(const CommandCall& call) {
+  OwnedCommand command(call);
+  if (bytes_ + command.size() > bytes_max_) return nullptr;
+  WaitingCommand& waiting = commands_[next_id_];
+  waiting.id = next_id_++;
+  waiting.command_bytes = command.size();
+  waiting.command = std::move(command);
+  recount(0, waiting.command_bytes);
+  keys_.add(waiting.id, call);
+  return &waiting;
+}
+
+bool CommandQueues::claim(const WaitingCommand& waiting, const KeyNames& keys) {
+  std::vector<uint64_t> overtaken;
+  const bool first = keys_.claim(waiting.id, keys, overtaken);
+  for (const uint64_t id : overtaken) commands_.at(id).data_epoch = 0;
+  return first && overtaken.empty();
+}
+
+WaitingCommand* CommandQueues::find(uint64_t id) {
+  const auto found = commands_.find(id);
+  return found == commands_.end() ? nullptr : &found->second;
+}
+
+void CommandQueues::set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes) {
+  recount(std::exchange(waiting.chunked_bytes, bytes), bytes);
+}
+
+void CommandQueues::remove(WaitingCommand& waiting) {
+  const uint64_t id = waiting.id;
+  recount(waiting.command_bytes + waiting.chunked_bytes, 0);
+  std::vector<uint64_t> next;
+  keys_.remove(id, next);
+  ready_.insert(ready_.end(), next.begin(), next.end());
+  commands_.erase(id);
+}
+
+CommandQueues::Commands CommandQueues::take_all() {
+  recount(bytes_, 0);
+  keys_.clear();
+  ready_.clear();
+  for_memory_.clear();
+  for_log_.clear();
+  return std::exchange(commands_, {});
+}
+
+WaitingCommand* CommandQueues::take_ready() {
+  WaitingCommand* waiting = find(ready_.front());
+  ready_.pop_front();
+  const bool runs = waiting != nullptr && waiting->waits_for == WaitsFor::kNothing && keys_.is_next(waiting->id);
+  return runs ? waiting : nullptr;
+}
+
+void CommandQueues::hold(WaitingCommand& waiting, WaitsFor reason) {
+  waiting.waits_for = reason;
+  line(reason).push_back(waiting.id);
+}
+
+WaitingCommand* CommandQueues::release(WaitsFor reason) {
+  WaitingCommand* waiting = find(line(reason).front());
+  line(reason).pop_front();
+  if (waiting != nullptr) waiting->waits_for = WaitsFor::kNothing;
+  return waiting;
+}
+
+void CommandQueues::rotate_held(size_t count) {
+  if (count < for_memory_.size()) std::ranges::rotate(for_memory_, for_memory_.begin() + static_cast<ptrdiff_t>(count));
+}
+
+std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) const {
+  const bool any_gone = std::ranges::any_of(clients, [](const auto& client) { return client.second; });
+  if (for_memory_.empty() && !any_gone) return {};
+  std::vector<uint64_t> ids;
+  std::set<std::string_view> held_keys;  // of held commands, and of those behind them
+  for (const auto& [id, waiting] : commands_) {
+    const std::vector<std::string>& keys = keys_.keys(id);
+    const bool held = waiting.waits_for == WaitsFor::kMemory || waiting.waits_for == WaitsFor::kLog ||
+                      std::ranges::any_of(keys, [&](const std::string& key) { return held_keys.contains(key); });
+    if (held) held_keys.insert(keys.begin(), keys.end());
+    const ReplyTarget& target = waiting.command.target();
+    const bool has_written = waiting.waits_for == WaitsFor::kChunks || waiting.proposed;
+    if (has_written || target.kind == ReplyTarget::Kind::kCallback) continue;
+    const auto client = clients.find({target.node, target.session()});
+    if (client != clients.end() && (held || client->second)) ids.push_back(id);
+  }
+  return ids;
+}
+
+void CommandQueues::forget_removed() {
+  const auto removed = [&](uint64_t id) { return !commands_.contains(id); };
+  erase_if(for_memory_, removed);
+  erase_if(for_log_, removed);
+}
+
+}  // namespace cairn::server

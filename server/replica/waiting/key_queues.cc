@@ -1,0 +1,151 @@
+#include "server/replica/waiting/key_queues.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "base/assert.h"
+#include "server/call/internal_commands.h"
+#include "server/commands/databases.h"
+#include "server/commands/keys.h"
+
+namespace cairn::server {
+namespace {
+template <class Fn>
+void for_each_held_key(const CommandCall& call, Fn fn) {
+  for_each_key(*call.spec, call.argv, fn);
+  if (call.spec == &kFlushGenerationCommand || changes_databases(*call.spec, call.argv)) fn(kDatabasesRow);
+}
+}  // namespace
+
+bool KeyQueues::conflicts(const CommandCall& call) const {
+  bool found = ordering_.contains(connection_of(call));
+  for_each_held_key(call, [&](std::string_view key) { found = found || !is_free(key); });
+  return found;
+}
+
+bool KeyQueues::is_free(std::string_view key) const {
+  return !queues_.contains(key) &&
+         std::ranges::none_of(many_, [&](const auto& many) { return many.second->contains(key); });
+}
+
+bool KeyQueues::holds(uint64_t id, std::string_view key) const {
+  const Place& place = places_.at(id);
+  return std::ranges::binary_search(place.keys, key, std::less<>()) || (place.many && place.many->contains(key));
+}
+
+bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken) {
+  Place& place = places_.at(id);
+  const size_t before = place.before;
+  const auto overtake = [&](uint64_t later) {
+    ++places_.at(later).before;
+    overtaken.push_back(later);
+  };
+  std::vector<std::string> added;
+  for (const std::string& key : keys) {
+    if (holds(id, key)) continue;
+    std::list<uint64_t>& queue = queues_[added.emplace_back(key)];
+    const auto at = std::ranges::upper_bound(queue, id);
+    if (at != queue.begin()) {
+      ++place.before;
+    } else if (at != queue.end()) {
+      overtake(*at);
+    }
+    queue.insert(at, id);
+    for (const auto& [other, many] : many_) {
+      if (!many->contains(key)) continue;
+      places_.at(std::min(id, other)).successors.push_back(std::max(id, other));
+      other < id ? void(++place.before) : overtake(other);
+    }
+  }
+  const auto middle = place.keys.insert(place.keys.end(), added.begin(), added.end());
+  std::inplace_merge(place.keys.begin(), middle, place.keys.end());
+  return place.before == before;
+}
+
+void KeyQueues::add(uint64_t id, const CommandCall& call) {
+  size_t count = 0;
+  for_each_held_key(call, [&](std::string_view) { ++count; });
+  Place place;
+  const auto follow = [&](Place& earlier) {
+    earlier.successors.push_back(id);
+    ++place.before;
+  };
+  // Nobody knows which keys a script is going to use, and a message has none.
+  const Connection connection = connection_of(call);
+  if (const auto last = ordering_.find(connection); last != ordering_.end()) follow(places_.at(last->second));
+  if ((call.spec->flags & (kRunsScripts | kSendsMessages)) != 0 && connection.second != 0) {
+    ordering_[connection] = id;
+    place.leads = connection;
+  }
+  if (count > keys_max_) {
+    place.many = std::make_unique<KeySet>(count);
+    const KeySet& many = *place.many;
+    for_each_held_key(call, [&](std::string_view key) { place.many->add(key); });
+    for (auto& [other, earlier] : places_) {
+      if (earlier.many || std::ranges::any_of(earlier.keys, [&](const auto& key) { return many.contains(key); })) {
+        follow(earlier);
+      }
+    }
+    many_.emplace(id, &many);
+  } else {
+    for_each_held_key(call, [&](std::string_view key) { place.keys.emplace_back(key); });
+    std::ranges::sort(place.keys);
+    const auto same = std::ranges::unique(place.keys);
+    place.keys.erase(same.begin(), same.end());
+    for (const std::string& key : place.keys) {
+      std::list<uint64_t>& queue = queues_[key];
+      if (!queue.empty()) ++place.before;
+      queue.push_back(id);
+    }
+    for (const auto& [other, many] : many_) {
+      if (std::ranges::any_of(place.keys, [&](const auto& key) { return many->contains(key); })) {
+        follow(places_.at(other));
+      }
+    }
+  }
+  places_.emplace(id, std::move(place));
+}
+
+bool KeyQueues::is_next(uint64_t id) const {
+  const auto found = places_.find(id);
+  return found != places_.end() && found->second.before == 0;
+}
+
+void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
+  const auto found = places_.find(id);
+  if (found == places_.end()) return;
+  const Place place = std::move(found->second);
+  places_.erase(found);
+  const size_t first = next.size();
+  for (const std::string& key : place.keys) {
+    const auto at = queues_.find(key);
+    CAIRN_ASSERT(at != queues_.end());
+    std::list<uint64_t>& queue = at->second;
+    const bool front = queue.front() == id;
+    // Commands that are given up go from the last one on.
+    queue.erase(front ? queue.begin() : std::prev(std::find(queue.rbegin(), queue.rend(), id).base()));
+    if (queue.empty()) {
+      queues_.erase(at);
+    } else if (front && --places_.at(queue.front()).before == 0) {
+      next.push_back(queue.front());
+    }
+  }
+  many_.erase(id);
+  if (const auto last = place.leads ? ordering_.find(*place.leads) : ordering_.end();
+      last != ordering_.end() && last->second == id)
+    ordering_.erase(last);
+  for (const uint64_t successor : place.successors) {
+    const auto later = places_.find(successor);
+    if (later != places_.end() && --later->second.before == 0) next.push_back(successor);
+  }
+  std::sort(next.begin() + static_cast<std::ptrdiff_t>(first), next.end());
+}
+
+void KeyQueues::clear() {
+  places_.clear();
+  queues_.clear();
+  many_.clear();
+  ordering_.clear();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,52 @@
+#include "server/replica/waiting/receipts.h"
+
+namespace cairn::server {
+namespace {
+size_t memory_of(const Receipt& receipt) { return 2 * sizeof(Receipt) + receipt.reply.size(); }
+}  // namespace
+
+const Receipt* Receipts::find(const ClientId& client) const {
+  if (const auto pending = pending_.find(client); pending != pending_.end()) return &pending->second;
+  const auto found = by_client_.find(client);
+  return found == by_client_.end() ? nullptr : &*found->second;
+}
+
+void Receipts::add(const Ticket& ticket, std::string_view reply, uint64_t batch) {
+  Receipt& receipt = pending_[ticket.client];
+  receipt = {ticket.client, ticket.command,
+             reply.size() <= kReplyMax ? std::string(reply) : verdict_text(Verdict::kUnknown), batch};
+  ticket.client.encode(open_);
+  put_varint(open_, ticket.command);
+  put_bytes(open_, receipt.reply);
+}
+
+void Receipts::forget_pending() {
+  open_.clear();
+  pending_.clear();
+}
+
+void Receipts::applied(LogIndex index, uint64_t time_ms, std::string_view receipts) {
+  for (Decoder in(receipts); !in.at_end();) {
+    Receipt receipt{ClientId::decode(in), in.varint(), std::string(in.bytes()), 0, index, time_ms};
+    if (!in.ok()) return missed_up_to(index);
+    const ClientId client = receipt.client;
+    if (const auto pending = pending_.find(client);
+        pending != pending_.end() && pending->second.command == receipt.command)
+      pending_.erase(pending);
+    if (const auto earlier = by_client_.find(client); earlier != by_client_.end()) forget(earlier->second);
+    bytes_ += memory_of(receipt);
+    by_client_[client] = applied_.insert(applied_.end(), std::move(receipt));
+  }
+  while (!applied_.empty() && (bytes_ > kBytesMax || applied_.front().time_ms + kKeptMs < time_ms)) {
+    missed_up_to(applied_.front().index);
+    forget(applied_.begin());
+  }
+}
+
+void Receipts::forget(std::list<Receipt>::iterator receipt) {
+  bytes_ -= memory_of(*receipt);
+  by_client_.erase(receipt->client);
+  applied_.erase(receipt);
+}
+
+}  // namespace cairn::server

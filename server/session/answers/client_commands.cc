@@ -1,0 +1,264 @@
+// CLIENT: this connection and the others of its node.
+#include <optional>
+
+#include "server/commands/command_info.h"
+#include "server/resp/number.h"
+#include "server/session/own_commands.h"
+#include "server/session/parts/wording.h"
+#include "server/session/session.h"
+
+namespace cairn::server {
+namespace {
+
+bool is_of_type(const Session& session, std::string_view type) {
+  return equals_ignoring_case(type, session.subscribed() ? "PUBSUB" : "NORMAL");
+}
+bool is_client_type(std::string_view type) {
+  return equals_ignoring_case(type, "NORMAL") || equals_ignoring_case(type, "MASTER") ||
+         equals_ignoring_case(type, "REPLICA") || equals_ignoring_case(type, "SLAVE") ||
+         equals_ignoring_case(type, "PUBSUB");
+}
+
+// Which connections CLIENT KILL means. Every connection is of user default.
+struct KillFilter {
+  std::optional<uint64_t> id;
+  std::optional<std::string_view> peer;
+  std::optional<std::string_view> local;
+  std::optional<std::string_view> type;
+  bool skip_me = true;
+
+  bool matches(const Session& session, uint64_t me) const {
+    return (!type || is_of_type(session, *type)) && (!id || session.id() == *id) &&
+           (!peer || session.peer_address() == *peer) && (!local || session.local_address() == *local) &&
+           !(skip_me && session.id() == me);
+  }
+};
+
+// False: an error was written.
+bool parse_kill_filter(Argv options, KillFilter& filter, RespWriter& reply) {
+  const auto fail = [&](std::string_view text) {
+    reply.error(text);
+    return false;
+  };
+  for (size_t i = 0; i < options.size(); i += 2) {
+    if (i + 1 == options.size()) return fail(kSyntaxError);
+    const std::string_view value = options[i + 1];
+    if (equals_ignoring_case(options[i], "ID")) {
+      int64_t id = 0;
+      if (!parse_integer(value, id) || id < 1) return fail("ERR client-id should be greater than 0");
+      filter.id = static_cast<uint64_t>(id);
+    } else if (equals_ignoring_case(options[i], "TYPE")) {
+      if (!is_client_type(value)) return fail(quoted_error("ERR Unknown client type '", value));
+      filter.type = value;
+    } else if (equals_ignoring_case(options[i], "ADDR")) {
+      filter.peer = value;
+    } else if (equals_ignoring_case(options[i], "LADDR")) {
+      filter.local = value;
+    } else if (equals_ignoring_case(options[i], "USER")) {
+      if (value != kDefaultUser) return fail(quoted_error("ERR No such user '", value));
+    } else if (equals_ignoring_case(options[i], "SKIPME") &&
+               (equals_ignoring_case(value, "YES") || equals_ignoring_case(value, "NO"))) {
+      filter.skip_me = equals_ignoring_case(value, "YES");
+    } else {
+      return fail(kSyntaxError);
+    }
+  }
+  return true;
+}
+
+void on_or_off(const OwnCall& call, bool& flag) {
+  const bool on = equals_ignoring_case(call.argv[2], "ON");
+  if (!on && !equals_ignoring_case(call.argv[2], "OFF")) return call.reply.error(kSyntaxError);
+  flag = on;
+  call.reply.ok();
+}
+
+void getname(const OwnCall& call) { call.client.name.empty() ? call.reply.null() : call.reply.bulk(call.client.name); }
+
+void setname(const OwnCall& call) {
+  if (set_client_name(call, call.argv[2])) call.reply.ok();
+}
+
+void unpause(const OwnCall& call) {
+  call.hub.unpause();
+  call.reply.ok();
+}
+
+void setinfo(const OwnCall& call) {
+  const bool name = equals_ignoring_case(call.argv[2], "LIB-NAME");
+  if (!name && !equals_ignoring_case(call.argv[2], "LIB-VER")) {
+    return call.reply.error(quoted_error("ERR Unrecognized option '", call.argv[2]));
+  }
+  if (!printable(call.argv[3])) {
+    return call.reply.error(std::string("ERR ") + (name ? "lib-name" : "lib-ver") +
+                            " cannot contain spaces, newlines or special characters.");
+  }
+  (name ? call.client.library_name : call.client.library_version) = call.argv[3];
+  call.reply.ok();
+}
+
+void list(const OwnCall& call) {
+  const SessionHub& hub = call.hub;
+  std::vector<Session*> listed;
+  if (call.argv.size() == 2) {
+    listed = hub.in_order();
+  } else if (call.argv.size() == 4 && equals_ignoring_case(call.argv[2], "TYPE")) {
+    if (!is_client_type(call.argv[3])) return call.reply.error(quoted_error("ERR Unknown client type '", call.argv[3]));
+    listed = hub.in_order();
+    std::erase_if(listed, [&](const Session* session) { return !is_of_type(*session, call.argv[3]); });
+  } else if (call.argv.size() > 3 && equals_ignoring_case(call.argv[2], "ID")) {
+    for (const std::string_view text : call.argv.subspan(3)) {
+      int64_t id = 0;
+      if (!parse_integer(text, id)) return call.reply.error("ERR Invalid client ID");
+      if (Session* session = id < 1 ? nullptr : hub.find(static_cast<uint64_t>(id))) listed.push_back(session);
+    }
+  } else {
+    return call.reply.error(kSyntaxError);
+  }
+  std::string text;
+  for (const Session* session : listed) text += session->client_line() + '\n';
+  call.reply.verbatim(text);
+}
+
+void kill(const OwnCall& call) {
+  KillFilter filter;
+  const bool by_address = call.argv.size() == 3;  // CLIENT KILL host:port
+  if (by_address) {
+    filter.peer = call.argv[2];
+    filter.skip_me = false;
+  } else if (!parse_kill_filter(call.argv.subspan(2), filter, call.reply)) {
+    return;
+  }
+  SessionHub& hub = call.hub;
+  int64_t killed = 0;
+  for (Session* session : hub.in_order()) {
+    if (!filter.matches(*session, call.client.id)) continue;
+    ++killed;
+    hub.limits.killed.add();
+    if (session == &call.session) {
+      call.client.closing = true;  // behind this reply
+    } else {
+      session->kill();
+      if (hub.output_ready) hub.output_ready(session->id());
+    }
+  }
+  if (!by_address) return call.reply.integer(killed);
+  if (killed == 0) return call.reply.error("ERR No such client");
+  call.reply.ok();
+}
+
+void pause(const OwnCall& call) {
+  PauseMode mode = PauseMode::kAll;
+  if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
+  if (call.argv.size() == 4) {
+    if (equals_ignoring_case(call.argv[3], "WRITE")) {
+      mode = PauseMode::kWrites;
+    } else if (!equals_ignoring_case(call.argv[3], "ALL")) {
+      return call.reply.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
+    }
+  }
+  int64_t ms = 0;
+  if (!parse_integer(call.argv[2], ms) || ms > INT64_MAX / static_cast<int64_t>(2 * kMillisecond)) {
+    return call.reply.error("ERR timeout is not an integer or out of range");
+  }
+  if (ms < 0) return call.reply.error("ERR timeout is negative");
+  const Instant now = call.sink.now();
+  call.hub.pause(mode, now + static_cast<Duration>(ms) * kMillisecond, now);
+  call.reply.ok();
+}
+
+void reply(const OwnCall& call) {
+  if (equals_ignoring_case(call.argv[2], "ON")) return call.reply.ok();
+  if (equals_ignoring_case(call.argv[2], "OFF") || equals_ignoring_case(call.argv[2], "SKIP")) return;
+  call.reply.error(kSyntaxError);
+}
+
+void unblock(const OwnCall& call) {
+  if (call.argv.size() > 4) return call.reply.error(odd_arguments("CLIENT", call.argv[1]));
+  if (call.argv.size() == 4 && !equals_ignoring_case(call.argv[3], "TIMEOUT") &&
+      !equals_ignoring_case(call.argv[3], "ERROR")) {
+    return call.reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  }
+  int64_t id = 0;
+  if (!parse_integer(call.argv[2], id)) return call.reply.error(kNotAnInteger);
+  const bool error = call.argv.size() == 4 && equals_ignoring_case(call.argv[3], "ERROR");
+  call.reply.integer(call.sink.unblock(static_cast<uint64_t>(id), error ? Unblock::kError : Unblock::kTimeout));
+}
+
+constexpr OwnCommand kClientAnswers[] = {
+    {"CLIENT GETNAME", getname},
+    {"CLIENT ID", [](const OwnCall& c) { c.reply.integer(static_cast<int64_t>(c.client.id)); }},
+    {"CLIENT INFO", [](const OwnCall& c) { c.reply.verbatim(c.session.client_line() + "\n"); }},
+    {"CLIENT KILL", kill},
+    {"CLIENT LIST", list},
+    {"CLIENT NO-EVICT", [](const OwnCall& c) { on_or_off(c, c.client.no_evict); }},
+    {"CLIENT NO-TOUCH", [](const OwnCall& c) { on_or_off(c, c.client.no_touch); }},
+    {"CLIENT PAUSE", pause},
+    {"CLIENT REPLY", reply},
+    {"CLIENT SETINFO", setinfo},
+    {"CLIENT SETNAME", setname},
+    {"CLIENT UNBLOCK", unblock},
+    {"CLIENT UNPAUSE", unpause},
+};
+
+}  // namespace
+
+std::span<const OwnCommand> client_answers() { return kClientAnswers; }
+
+std::string Session::client_line() const {
+  const Instant now = sink_.now();
+  const auto seconds = [&](Instant since) { return std::to_string((now - std::min(now, since)) / kSecond); };
+  std::string flags;
+  const Tracking::Mode* tracked = hub_.listeners.tracking.find(client_.id);
+  const auto subscriptions = [&](Topic topic) {
+    return std::to_string(hub_.listeners.subscriptions().of(client_.id, topic).size());
+  };
+  if (client_.monitor) flags += 'O';
+  if (client_.subscribed) flags += 'P';
+  if (client_.transaction.open()) flags += 'x';
+  if (client_.closing) flags += 'c';
+  if (blocked()) flags += 'b';
+  if (tracked != nullptr) flags += 't';
+  if (tracked != nullptr && tracked->redirect_broken) flags += 'R';
+  if (tracked != nullptr && tracked->broadcast) flags += 'B';
+  if (client_.read_only) flags += 'r';
+  if (client_.no_evict) flags += 'e';
+  if (client_.no_touch) flags += 'T';
+  if (flags.empty()) flags = "N";
+  std::string line = "id=" + std::to_string(client_.id) + " addr=" + client_.peer_address +
+                     " laddr=" + client_.local_address + " fd=" + std::to_string(options_.fd) +
+                     " name=" + client_.name + " age=" + seconds(created_) + " idle=" + seconds(last_input_) +
+                     " flags=" + flags + " db=" + std::to_string(client_.selected.number) +
+                     " sub=" + subscriptions(Topic::kChannel) + " psub=" + subscriptions(Topic::kPattern) +
+                     " ssub=" + subscriptions(Topic::kShardChannel) + " multi=";
+  line += client_.transaction.open() ? std::to_string(client_.transaction.commands().size()) : "-1";
+  line += " watch=" + std::to_string(client_.transaction.watched().size());
+  line += " qbuf=" + std::to_string(input_.size());
+  line += " qbuf-free=" + std::to_string(input_.capacity() - input_.size());
+  line += " argv-mem=0 multi-mem=" + std::to_string(client_.transaction.bytes());
+  line += " rbs=" + std::to_string(output_.capacity());
+  line += " rbp=0 obl=" + std::to_string(output_.size());
+  line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(pending_bytes());
+  line += " tot-mem=" + std::to_string(memory_bytes());
+  line += " events=r cmd=" + (last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_));
+  line += " user=default redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
+          " resp=" + std::to_string(client_.proto);
+  line += " lib-name=" + client_.library_name + " lib-ver=" + client_.library_version;
+  return line;
+}
+
+void Session::switch_replies(std::string_view subcommand, Argv argv) {
+  if (subcommand != "REPLY") return;
+  if (equals_ignoring_case(argv[2], "ON")) {
+    client_.replies_off = false;
+    replies_.set_muted(false);
+  } else if (equals_ignoring_case(argv[2], "OFF")) {
+    client_.replies_off = true;
+    replies_.set_muted(true);
+  } else if (equals_ignoring_case(argv[2], "SKIP")) {
+    client_.skip_next = !client_.replies_off;
+    replies_.set_muted(true);
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,93 @@
+// CONFIG: the parameters of this node.
+#include <set>
+
+#include "server/commands/messages/events.h"
+#include "server/commands/rows/glob.h"
+#include "server/session/own_commands.h"
+#include "server/session/parts/wording.h"
+
+namespace cairn::server {
+namespace {
+
+const std::string kEventsParameter = "notify-keyspace-events";  // of the whole cluster
+
+// A name without wildcards is answered as it was asked for; each parameter once, whatever patterns it matches.
+void get(const OwnCall& call) {
+  auto parameters = call.hub.parameters().list();
+  if (call.hub.shared != nullptr)
+    parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
+  std::vector<std::pair<std::string_view, std::string_view>> found;
+  for (const auto& [name, value] : parameters) {
+    for (const std::string_view pattern : call.argv.subspan(2)) {
+      if (!glob_matches(pattern, name, true)) continue;
+      const bool exact = pattern.find_first_of("*?[\\") == std::string_view::npos;
+      found.emplace_back(exact ? pattern : std::string_view(name), value);
+      break;
+    }
+  }
+  call.reply.map(found.size());
+  for (const auto& [name, value] : found) {
+    call.reply.bulk(name);
+    call.reply.bulk(value);
+  }
+}
+
+void set(const OwnCall& call) {
+  if (call.argv.size() % 2 != 0) return call.reply.error(kSyntaxError);
+  Parameters::Changes changes;
+  std::set<std::string> seen;
+  std::optional<uint32_t> events;
+  for (size_t i = 2; i < call.argv.size(); i += 2) {
+    std::string name(call.argv[i]);
+    for (char& c : name) {
+      if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + 32);
+    }
+    if (!seen.insert(name).second) {
+      return call.reply.error(quoted_error("ERR CONFIG SET failed (possibly related to argument '", call.argv[i],
+                                           "') - duplicate parameter"));
+    }
+    if (name != kEventsParameter) {
+      changes.emplace_back(std::move(name), call.argv[i + 1]);
+    } else if (events = parse_event_classes(call.argv[i + 1]); !events) {
+      return call.reply.error("ERR CONFIG SET failed (possibly related to argument '" + name +
+                              "') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+    }
+  }
+  if (events && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
+  const bool old_level = call.sink.level() < kCollectionsLevel;
+  if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter));
+  if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {
+    return call.reply.error("ERR " + done.error().message);
+  }
+  if (!events || old_level) return call.reply.ok();
+  call.answer_later([&shared = *call.hub.shared, text = event_classes_text(*events)](ReplyDone done) {
+    shared.change(
+        SharedValues::Name::kEventClasses, [text](std::string_view) { return Result<std::string>(text); },
+        std::move(done));
+  });
+}
+
+void resetstat(const OwnCall& call) {
+  if (call.stats != nullptr) call.stats->reset();
+  call.reply.ok();
+}
+
+void rewrite(const OwnCall& call) {
+  if (const auto written = call.hub.parameters().rewrite(); !written) {
+    return call.reply.error("ERR " + written.error().message);
+  }
+  call.reply.ok();
+}
+
+constexpr OwnCommand kConfigAnswers[] = {
+    {"CONFIG GET", get},
+    {"CONFIG RESETSTAT", resetstat},
+    {"CONFIG REWRITE", rewrite},
+    {"CONFIG SET", set},
+};
+
+}  // namespace
+
+std::span<const OwnCommand> config_answers() { return kConfigAnswers; }
+
+}  // namespace cairn::server

@@ -1,0 +1,189 @@
+// The commands about a connection itself: who its client is, and what it has chosen.
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "base/version.h"
+#include "server/commands/databases.h"
+#include "server/resp/number.h"
+#include "server/session/own_commands.h"
+#include "server/session/parts/wording.h"
+
+namespace cairn::server {
+namespace {
+
+// Takes the same time wherever the two differ, whatever their lengths.
+bool same_secret(std::string_view a, std::string_view b) {
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> hash_a, hash_b;
+  SHA256(reinterpret_cast<const unsigned char*>(a.data()), a.size(), hash_a.data());
+  SHA256(reinterpret_cast<const unsigned char*>(b.data()), b.size(), hash_b.data());
+  return CRYPTO_memcmp(hash_a.data(), hash_b.data(), hash_a.size()) == 0;
+}
+
+// False: an error was written.
+bool log_in(const OwnCall& call, std::string_view user, std::string_view password) {
+  const std::string_view required = call.sink.requirepass();
+  const std::string_view second = call.hub.settings.second_password;
+  // The comparisons are made for unknown users too, so that the time does not tell which users exist.
+  const bool is_first = same_secret(password, required);
+  const bool is_second = same_secret(password, second) && !second.empty();
+  const bool right = is_first || is_second || required.empty();
+  if (!right || user != kDefaultUser) {
+    call.reply.error("WRONGPASS invalid username-password pair or user is disabled.");
+    return false;
+  }
+  call.client.authenticated = true;
+  return true;
+}
+
+void auth(const OwnCall& call) {
+  if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
+  if (call.argv.size() == 2 && call.sink.requirepass().empty()) {
+    return call.reply.error(
+        "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
+        "configuration is correct?");
+  }
+  if (log_in(call, call.argv.size() == 3 ? call.argv[1] : kDefaultUser, call.argv.back())) call.reply.ok();
+}
+
+void hello(const OwnCall& call) {
+  const Argv argv = call.argv;
+  int64_t proto = call.client.proto;
+  if (argv.size() > 1) {
+    if (!parse_integer(argv[1], proto)) {
+      return call.reply.error("ERR Protocol version is not an integer or out of range");
+    }
+    if (proto < 2 || proto > 3) return call.reply.error("NOPROTO unsupported protocol version");
+  }
+  std::optional<std::pair<std::string_view, std::string_view>> credentials;
+  std::optional<std::string_view> name;
+  for (size_t i = 2; i < argv.size(); ++i) {
+    const size_t more = argv.size() - 1 - i;
+    if (equals_ignoring_case(argv[i], "AUTH") && more >= 2) {
+      credentials = {argv[i + 1], argv[i + 2]};
+      i += 2;
+    } else if (equals_ignoring_case(argv[i], "SETNAME") && more >= 1) {
+      name = argv[++i];
+    } else {
+      return call.reply.error(quoted_error("ERR Syntax error in HELLO option '", argv[i]));
+    }
+  }
+  if (credentials && !log_in(call, credentials->first, credentials->second)) return;
+  if (!call.client.authenticated && !call.sink.requirepass().empty()) {
+    return call.reply.error(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> "
+        "<pass> "
+        "option can be used to authenticate the client and select the RESP protocol version at the same "
+        "time");
+  }
+  if (name && !set_client_name(call, *name)) return;
+  call.client.proto = static_cast<int>(proto);
+  RespWriter map(call.reply.buffer(), call.client.proto);  // the answer is in the protocol just chosen
+  map.map(7);
+  map.bulk("server");
+  map.bulk("redis");  // clients look at this name; ours is INFO's cairn_version
+  map.bulk("version");
+  map.bulk(kRedisVersion);
+  map.bulk("proto");
+  map.integer(call.client.proto);
+  map.bulk("id");
+  map.integer(static_cast<int64_t>(call.client.id));
+  map.bulk("mode");
+  map.bulk(call.sink.whole() ? "standalone" : "cluster");
+  map.bulk("role");
+  map.bulk("master");
+  map.bulk("modules");
+  map.array(0);
+}
+
+void ping(const OwnCall& call) {
+  if (call.argv.size() > 2) return call.reply.error("ERR wrong number of arguments for 'ping' command");
+  if (call.client.subscribed && call.client.proto == 2) {
+    call.reply.array(2);
+    call.reply.bulk("pong");
+    return call.reply.bulk(call.argv.size() == 2 ? call.argv[1] : "");
+  }
+  return call.argv.size() == 2 ? call.reply.bulk(call.argv[1]) : call.reply.status("PONG");
+}
+
+void quit(const OwnCall& call) {
+  call.client.closing = true;
+  call.reply.ok();
+}
+
+void reset(const OwnCall& call) {
+  call.hub.listeners.forget(call.client.id);
+  ClientState fresh;
+  fresh.id = call.client.id;
+  fresh.peer_address = std::move(call.client.peer_address);
+  fresh.local_address = std::move(call.client.local_address);
+  fresh.library_name = std::move(call.client.library_name);
+  fresh.library_version = std::move(call.client.library_version);
+  fresh.authenticated = call.sink.requirepass().empty();
+  call.client = std::move(fresh);
+  call.reply.status("RESET");
+}
+
+void select(const OwnCall& call) {
+  int64_t index = 0;
+  if (!parse_integer(call.argv[1], index) || index > INT32_MAX || index < INT32_MIN) {
+    return call.reply.error(kNotAnInteger);
+  }
+  const std::optional<Selection> selection = find_selection(call.sink, call.argv[1]);
+  if (!selection) return call.reply.error(kNoSuchDatabase);
+  call.client.selected = *selection;
+  call.reply.ok();
+}
+
+// Where there is only one database.
+void swapdb(const OwnCall& call) {
+  if (!call.sink.whole()) return call.reply.error("ERR SWAPDB is not allowed in cluster mode");
+  uint8_t first = 0, second = 0;
+  const std::string_view error = parse_swap(call.argv, 1, first, second);
+  error.empty() ? call.reply.ok() : call.reply.error(error);
+}
+
+void asking(const OwnCall& call) {
+  call.client.cluster_client = true;
+  call.reply.ok();
+}
+
+void readonly(const OwnCall& call) {
+  call.client.cluster_client = call.client.read_only = true;
+  call.reply.ok();
+}
+
+void readwrite(const OwnCall& call) {
+  call.client.read_only = false;
+  call.reply.ok();
+}
+
+void unwatch(const OwnCall& call) {
+  call.client.transaction.unwatch();
+  call.reply.ok();
+}
+
+constexpr OwnCommand kConnectionAnswers[] = {
+    {"ASKING", asking}, {"AUTH", auth},         {"ECHO", [](const OwnCall& c) { c.reply.bulk(c.argv[1]); }},
+    {"HELLO", hello},   {"PING", ping},         {"QUIT", quit},
+    {"RESET", reset},   {"READONLY", readonly}, {"READWRITE", readwrite},
+    {"SELECT", select}, {"SWAPDB", swapdb},     {"UNWATCH", unwatch},
+};
+
+}  // namespace
+
+std::span<const OwnCommand> connection_answers() { return kConnectionAnswers; }
+
+bool set_client_name(const OwnCall& call, std::string_view name) {
+  if (!printable(name)) {
+    call.reply.error("ERR Client names cannot contain spaces, newlines or special characters.");
+    return false;
+  }
+  call.client.name = name;
+  return true;
+}
+
+}  // namespace cairn::server

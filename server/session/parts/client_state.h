@@ -1,0 +1,47 @@
+// What a connection knows of its client: who it is, and what it has chosen.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/types.h"
+#include "server/commands/consistency.h"
+#include "server/session/parts/transaction.h"
+
+namespace cairn::server {
+
+class SessionHub;
+
+// Thread safety: none; part of its session.
+struct ClientState {
+  uint64_t id = 0;
+  std::string peer_address;   // "host:port" of the client
+  std::string local_address;  // "host:port" that it connected to
+
+  int proto = 2;
+  Selection selected;
+  bool authenticated = false;
+  bool closing = false;  // the connection ends behind the replies so far; nothing more is read
+  std::string name;
+  std::string library_name, library_version;
+  bool read_only = false;  // READONLY: followers may answer its reads
+  Consistency reads = Consistency::kDefault, writes = Consistency::kDefault;  // CAIRN.CONSISTENCY
+  bool no_evict = false, no_touch = false;
+  bool replies_off = false;  // CLIENT REPLY OFF
+  bool skip_next = false;    // CLIENT REPLY SKIP was the last command
+  bool subscribed = false, monitor = false;
+  Transaction transaction;
+
+  // See cluster_clients.h.
+  bool cluster_client = false;  // may be told MOVED
+  bool asked_for_map = false;
+  bool plain_client = false;  // named a library that asked for the map, and does not go by it
+
+  std::string_view host() const { return std::string_view(peer_address).substr(0, peer_address.rfind(':')); }
+};
+
+// The client has asked for the slot map.
+void note_map_asked(ClientState& client, SessionHub& hub, Instant now);
+
+}  // namespace cairn::server

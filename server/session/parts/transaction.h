@@ -1,0 +1,80 @@
+// What a connection has collected between MULTI and EXEC, and the keys that it watches.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/key_place.h"
+#include "base/types.h"
+#include "server/call/keyspace_choices.h"
+#include "server/commands/transaction.h"
+
+namespace cairn::server {
+
+struct QueuedCommand {
+  const CommandSpec* spec = nullptr;
+  const SubcommandSpec* subcommand = nullptr;
+  std::string words;  // as append_words() writes them
+  bool of_databases = false;
+  Selection selected = {};  // when it runs
+
+  bool in_range() const { return of_databases || spec->place != CommandPlace::kConnection; }  // the leader runs it
+  bool own() const { return !in_range() || spec->session == SessionCommand::kSelect; }  // the connection answers it
+};
+
+inline constexpr std::string_view kSeveralSlots = "CROSSSLOT Keys in request don't hash to the same slot";
+
+// Thread safety: none; part of its session.
+class Transaction {
+ public:
+  bool open() const { return open_; }
+  bool failed() const { return failed_; }
+  const std::vector<QueuedCommand>& commands() const { return commands_; }
+  using Watched = std::map<std::pair<std::string, uint8_t>, std::string>;  // key, database -> encoded WatchMark
+  const Watched& watched() const { return watched_; }
+  size_t bytes() const { return bytes_; }  // of commands and watched keys
+  // Of all its keys, the watched ones included; none while there are no keys.
+  std::optional<KeyPlace> place() const { return place_; }
+  const std::string& key() const { return key_; }  // in an ordered keyspace
+  // By the last SELECT among its commands.
+  const std::optional<Selection>& selected() const { return selected_; }
+  void select(const Selection& selection) { selected_ = selection; }
+
+  void begin() { open_ = true; }
+  void end() { *this = {}; }  // nothing is watched any more
+  void fail() { failed_ = open_; }
+  void unwatch() {
+    for (const auto& [key, mark] : watched_) bytes_ -= key.first.size() + mark.size();
+    watched_.clear();
+    if (!open_) place_.reset();
+  }
+  void use_place(KeyPlace place, std::string_view key) {
+    if (place_) return;
+    place_ = place;
+    key_ = is_ordered(place.keyspace) ? key : "";
+  }
+  void queue(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, bool of_databases, Selection in) {
+    commands_.push_back({&spec, subcommand, {}, of_databases, in});
+    append_words(commands_.back().words, argv);
+    bytes_ += commands_.back().words.size() + sizeof(QueuedCommand);
+  }
+  // A key that is watched already keeps its earlier mark.
+  void watch(const std::string& key, uint8_t database, std::string_view mark) {
+    if (watched_.emplace(std::pair(key, database), mark).second) bytes_ += key.size() + mark.size();
+  }
+
+ private:
+  bool open_ = false;
+  bool failed_ = false;
+  size_t bytes_ = 0;
+  std::optional<KeyPlace> place_;
+  std::vector<QueuedCommand> commands_;
+  std::string key_;
+  std::optional<Selection> selected_;
+  Watched watched_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,225 @@
+// Keyspaces without one leader on whole nodes, where they meet moves, replacements, caches and clocks.
+#include <catch2/catch.hpp>
+
+#include "consensus/convergent/replica_set.h"
+#include "server/cluster/wire/requests.h"
+#include "test/support/unwell_nodes.h"
+
+namespace cairn::test {
+namespace {
+using consensus::Protocol;
+using server::Request;
+
+// Every client has selected the keyspace, which has one range.
+struct ConvergentNodes : UnwellNodes {
+  ConvergentNodes(size_t count, server::Replication chosen, uint32_t copies,
+                  const std::function<void(server::NodeOptions&)>& change = nullptr)
+      : UnwellNodes(count, static_cast<uint32_t>(count), change) {
+    REQUIRE(create("c", 1, chosen, copies).starts_with('+'));
+    h.run_for(3 * kSecond);
+    for (UnwellNode& node : nodes) REQUIRE(ask(node, {"SELECT", "1"}) == "+OK\r\n");
+  }
+  std::string order(const Request& request) {
+    std::string reply;
+    nodes[0]->admin().request(request, false, [&](std::string text) { reply = std::move(text); });
+    wait([&] { return !reply.empty(); }, "the answer to a request");
+    return reply.starts_with('-') ? reply : "+";
+  }
+  std::string create(const std::string& name, uint32_t number, server::Replication chosen, uint32_t copies) {
+    server::KeyspaceRecord record;
+    record.name = name;
+    record.number = number;
+    record.ranges = 1;
+    record.replication_factor = copies;
+    record.replication = chosen;
+    return order({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
+  }
+  const sharding::RangeDescriptor& row() { return nodes[0]->directory().ranges().rbegin()->second; }
+  bool is_member(const UnwellNode& node) { return row().replica_on(node->identity().node).value != 0; }
+  void cut_off(const UnwellNode& node) {
+    for (const UnwellNode& other : nodes) {
+      h.cut.insert({node.name + ":7379", other.name + ":7379"});
+      h.cut.insert({other.name + ":7379", node.name + ":7379"});
+    }
+  }
+  void restart(UnwellNode& node) {
+    const server::NodeOptions options = node.running->options;
+    stop(node);
+    node.running = &h.start(options);
+  }
+  uint64_t purged() {
+    uint64_t rows = 0;
+    for (UnwellNode& node : nodes) rows += node->shard(0).convergent().metrics().rows_purged.get();
+    return rows;
+  }
+};
+
+TEST_CASE("a replica that was replaced while cut off hands its writes over, and brings back nothing that was deleted") {
+  const bool restarts = GENERATE(false, true);
+  ConvergentNodes c(4, {.protocol = Protocol::kSites}, 2, [](server::NodeOptions& options) {
+    options.zone = options.data_dir < "n3" ? "east" : "west";
+    options.replace_after = 3 * kSecond;
+  });
+  UnwellNode& away = c.is_member(c.nodes[2]) ? c.nodes[2] : c.nodes[3];
+  UnwellNode& home = c.nodes[0];
+  for (const char* key : {"gone", "emptied", "set"})
+    REQUIRE(c.ask(away, {"CAIRN.WITH", "ALL", "SADD", key, "old", "other"}) == ":2\r\n");
+  REQUIRE(c.ask(away, {"CAIRN.WITH", "ALL", "INCR", "count"}) == ":1\r\n");
+  c.h.run_for(kSecond);
+
+  c.cut_off(away);
+  c.wait([&] { return !c.is_member(away); }, "the replacement");
+  REQUIRE(c.ask(home, {"DEL", "gone"}) == ":1\r\n");
+  REQUIRE(c.ask(home, {"DEL", "emptied"}) == ":1\r\n");
+  c.wait([&] { return c.purged() == 4; }, "the purge");
+  REQUIRE(c.ask(away, {"SET", "new", "v"}) == "+OK\r\n");
+  REQUIRE(c.ask(away, {"SADD", "emptied", "new"}) == ":1\r\n");
+  REQUIRE(c.ask(away, {"SREM", "set", "old"}) == ":1\r\n");
+  REQUIRE(c.ask(away, {"INCR", "count"}) == ":2\r\n");
+  c.h.run_for(kSecond);
+  if (restarts) c.restart(away);
+  c.h.cut.clear();
+  c.wait([&] { return away->directory().ranges_version() != 0 && away->ready(nullptr); }, "its return");
+  c.h.run_for(5 * kSecond);
+
+  CHECK(away->replicas().contains(c.row().id) == c.is_member(away));
+  CHECK(c.ask(home, {"GET", "new"}) == bulk("v"));
+  CHECK(c.ask(home, {"GET", "count"}) == bulk("2"));
+  CHECK(c.ask(home, {"SMEMBERS", "emptied"}) == "*1\r\n" + bulk("new"));
+  CHECK(c.ask(home, {"SMEMBERS", "set"}) == "*1\r\n" + bulk("other"));
+  CHECK(c.ask(home, {"EXISTS", "gone"}) == ":0\r\n");
+}
+
+TEST_CASE("commands on several keys go on when the replica of their origin moves away") {
+  ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
+  UnwellNode& from = *std::ranges::find_if(
+      c.nodes, [&](const UnwellNode& node) { return c.is_member(node) && &node != c.leader_of(RangeId{0}); });
+  UnwellNode& to = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) { return !c.is_member(node); });
+  REQUIRE(c.ask(from, {"SET", "{a}1", "v"}) == "+OK\r\n");
+  // The commands wait for a replica that their origin does not reach, until the origin has none itself.
+  const UnwellNode& hidden = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) {
+    return c.is_member(node) && &node != &from && &node != c.leader_of(RangeId{0});
+  });
+  c.h.cut = {{from.name + ":7379", hidden.name + ":7379"}, {hidden.name + ":7379", from.name + ":7379"}};
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.ask(from, {"CAIRN.CONSISTENCY", "ALL", "ALL"}) == "+OK\r\n");
+  from.running->session->on_input(request({"MGET", "{a}1", "{a}2"}) + request({"DEL", "{a}1", "{a}2"}));
+  to->admin().request(
+      {.kind = Request::Kind::kMove, .range = c.row().id, .node = to->identity().node, .from = from->identity().node},
+      false, [](const std::string&) {});
+  const RangeId range = c.row().id;
+  c.wait([&] { return !from->replicas().contains(range); }, "the move", 3 * kSecond);
+  c.h.cut.clear();
+  std::string replies;
+  c.wait([&] { return (replies += from.running->take()).contains(':'); }, "the replies");
+  CHECK(replies == "*2\r\n" + bulk("v") + "$-1\r\n:1\r\n");
+}
+
+TEST_CASE("an expired key is purged, and a counter that begins meanwhile stays") {
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
+  for (UnwellNode& node : c.nodes) {
+    const uint64_t before = c.purged();
+    REQUIRE(c.ask(node, {"SET", "k", "7", "PX", "100"}) == "+OK\r\n");
+    c.wait([&] { return c.purged() > before; }, "the first replica to purge");
+    REQUIRE(c.ask(node, {"INCR", "k"}) == ":1\r\n");
+    c.h.run_for(5 * kSecond);
+    CHECK(c.ask(node, {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("1"));
+  }
+}
+
+TEST_CASE("a write through a node whose clock has stepped ahead deletes nothing, and decides no later conflict") {
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum, .read_quorum = 1, .write_quorum = 1}, 3);
+  REQUIRE(c.ask(c.nodes[0], {"SADD", "set", "a"}) == ":1\r\n");
+  REQUIRE(c.ask(c.nodes[0], {"EXPIRE", "set", "600"}) == ":1\r\n");
+  c.h.run_for(kSecond);
+  c.nodes[1].clock->ahead_ms = 3'600'000;
+  CHECK(c.ask(c.nodes[1], {"SADD", "set", "b"}) == ":1\r\n");
+  CHECK(c.ask(c.nodes[1], {"CAIRN.WITH", "ALL", "SCARD", "set"}) == ":2\r\n");
+  // All clocks are ahead for a while, and the nodes follow them.
+  for (const int64_t ahead_ms : {3'600'000, 0}) {
+    for (UnwellNode& node : c.nodes) node.clock->ahead_ms = ahead_ms;
+    c.h.run_for(2 * kSecond);
+    if (ahead_ms != 0) REQUIRE(c.ask(c.nodes[1], {"SET", "unrelated", "v"}) == "+OK\r\n");
+  }
+  c.cut_off(c.nodes[1]);
+  for (int i = 0; i < 10; ++i) REQUIRE(c.ask(c.nodes[1], {"SET", "k", "earlier"}) == "+OK\r\n");
+  c.h.run_for(kSecond);
+  REQUIRE(c.ask(c.nodes[0], {"SET", "k", "later"}) == "+OK\r\n");
+  c.h.cut.clear();
+  CHECK(c.ask(c.nodes[1], {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("later"));
+}
+
+TEST_CASE("every read of one key answers as in a keyspace with a leader") {
+  ConvergentNodes c(1, {.protocol = Protocol::kQuorum}, 1);
+  UnwellNode& node = c.nodes[0];
+  std::vector<std::vector<std::string>> reads{{"OBJECT", "HELP"}, {"SINTERCARD", "0", "set"}};
+  for (const std::string key : {"text", "set", "hash", "none"}) {
+    reads.insert(reads.end(), {{"OBJECT", "ENCODING", key},
+                               {"MEMORY", "USAGE", key},
+                               {"SORT_RO", key, "DESC", "GET", "#"},
+                               {"SINTERCARD", "1", key},
+                               {"ZUNION", "1", key},
+                               {"LCS", key, key},
+                               {"XINFO", "STREAM", key},
+                               {"XREAD", "STREAMS", key, "0"}});
+    for (const server::CommandSpec& spec : server::command_table()) {
+      const bool reads_first = (spec.flags & server::kReadOnly) != 0 && spec.first_key == 1;
+      if (!reads_first || spec.name.contains("RAND") || spec.name.starts_with("CAIRN")) continue;
+      reads.push_back({std::string(spec.name), key});
+      reads.back().resize(static_cast<size_t>(std::abs(spec.arity)), spec.last_key == 1 ? "1" : key);
+    }
+  }
+  std::map<std::string, std::vector<std::string>> replies;
+  for (const char* number : {"0", "1"}) {
+    c.ask(node, {"SELECT", number});
+    c.ask(node, {"SET", "text", "v"});
+    c.ask(node, {"SADD", "set", "3"});
+    c.ask(node, {"HSET", "hash", "1", "v"});
+    for (const auto& words : reads) replies[number].push_back(c.ask(node, words));
+  }
+  for (size_t i = 0; i < reads.size(); ++i) {
+    INFO(request(reads[i]));
+    CHECK(replies["1"][i] == replies["0"][i]);
+  }
+  CHECK(c.ask(node, {"SUNION", "{a}1", "{a}2"}).contains("cannot be expressed"));
+  CHECK(c.ask(node, {"SORT_RO", "{a}1", "BY", "{a}*"}).contains("cannot be expressed"));
+  CHECK(c.ask(node, {"XREAD", "BLOCK", "0", "STREAMS", "none", "0"}).contains("cannot be expressed"));
+}
+
+TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
+  UnwellNode& node = c.nodes[0];
+  // A session that begins after the join has the number of its node in its id.
+  server::CommandRouter& router = node->shard(0).router();
+  router.remove_session(node.running->session->id());
+  node.running->session = std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});
+  router.add_session(*node.running->session);
+  c.ask(node, {"SELECT", "1"});
+  c.ask(node, {"HELLO", "3"});
+  REQUIRE(c.ask(node, {"CLIENT", "TRACKING", "ON", "NOLOOP"}).ends_with("+OK\r\n"));
+  c.h.run_for(kSecond);
+  node.running->take();
+  c.ask(node, {"GET", "k"});
+  CHECK(c.ask(node, {"SET", "k", "own"}) == "+OK\r\n");
+  c.h.run_for(kSecond);
+  CHECK(node.running->take().empty());
+  c.ask(c.nodes[1], {"SET", "k", "other"});
+  c.h.run_for(kSecond);
+  CHECK(node.running->take().contains("invalidate"));
+}
+
+TEST_CASE("no write is answered by fewer disks than its write_quorum") {
+  ConvergentNodes c(4, {.protocol = Protocol::kQuorum, .write_quorum = 4}, 5);
+  for (const Protocol protocol : {Protocol::kQuorum, Protocol::kMultiPaxos})
+    CHECK(c.create("d", 2, {.protocol = protocol, .write_quorum = 5}, 7).contains("the cluster has 4"));
+  CHECK(c.ask(c.nodes[0], {"SET", "k", "v"}) == "+OK\r\n");
+
+  const consensus::ReplicaSet three{{{1}, {2}, {3}}, {}, {{1}, {2}, {3}}, 1};
+  CHECK_FALSE(consensus::Quorum::at_least(three, 4).can_be_met());
+  const auto small_site = consensus::Quorum::at_least(three, 2, [](NodeId node) { return node.value == 1; });
+  CHECK_FALSE(small_site.met_by(0b001));
+  CHECK(small_site.met_by(0b101));
+}
+
+}  // namespace
+}  // namespace cairn::test

@@ -1,0 +1,434 @@
+// Commands that wait for a leader or go to another node, against a host that a test drives.
+#include "server/cluster/forward/forwarding.h"
+
+#include <catch2/catch.hpp>
+
+#include "server/commands/command.h"
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+struct Host final : ForwardingHost {
+  Instant clock = kSecond;
+  bool here = false;  // this node leads
+  NodeId leader;
+  NodeId hop;                          // 0: the leader is reached directly
+  std::vector<std::string> ran;        // keys, in order
+  std::vector<std::string> delivered;  // "SEQUENCE REPLY"
+  std::vector<std::string> frames;
+  std::vector<bool> larges;
+  std::vector<std::string> withdrawn;  // "NODE SESSION gone|closed"
+  std::function<void(const ReplyTarget&)> on_deliver;
+
+  Instant now() const override { return clock; }
+  bool leads(RangeId) override { return here; }
+  bool execute_here(RangeId, const CommandCall& call, std::string& reply) override {
+    ran.emplace_back(call.argv[1]);
+    reply = "+OK\r\n";
+    return true;
+  }
+  NodeId leader_of(RangeId) override { return leader; }
+  void learn_leader(RangeId, NodeId) override {}
+  NodeId hop_to(NodeId to) override { return hop.value != 0 ? hop : to; }
+  void send_forward(const ForwardWay& way, std::string frame) override {
+    frames.push_back(std::move(frame));
+    larges.push_back(way.large);
+  }
+  void send_withdraw(const ForwardWay& way, uint64_t session, bool gone) override {
+    withdrawn.push_back(std::to_string(way.to.value) + " " + std::to_string(session) + (gone ? " gone" : " closed"));
+  }
+  void deliver(const ReplyTarget& target, std::string_view reply) override {
+    delivered.push_back(std::to_string(target.sequence) + " " +
+                        std::string(reply.substr(0, reply.find_first_of(" \r"))));
+    if (on_deliver) on_deliver(target);
+  }
+  bool route(const CommandCall&, Instant) override { return false; }
+  void pump_later(Duration) override {}
+};
+
+constexpr RangeId kRange{3};
+
+void add(Forwarding& forwarding, const std::string& key, uint64_t sequence) {
+  const std::string_view argv[] = {"GET", key};
+  forwarding.add(7, kRange, {find_command("GET"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, sequence}});
+}
+void add_write(Forwarding& forwarding, const std::string& key, uint64_t sequence) {
+  const std::string_view argv[] = {"DEL", key};
+  forwarding.add(7, kRange, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, sequence}});
+}
+// The answer of node 2 to the command in `frame`.
+void answer(Forwarding& forwarding, const std::string& frame, ForwardReplyFrame reply) {
+  reply.request = ForwardFrame::decode(frame)->request;
+  forwarding.on_reply({2}, reply);
+}
+const ForwardReplyFrame kOkFrame{0, ForwardReplyFrame::Status::kReply, {}, "+ok"};
+const ForwardReplyFrame kRefused{0, ForwardReplyFrame::Status::kRefused, {}, {}};
+
+}  // namespace
+
+TEST_CASE("a reply that brings the next command of its connection keeps the order") {
+  Host host;
+  Forwarding forwarding(host, 5 * kSecond);
+  for (uint64_t i = 0; i < 3; ++i) add(forwarding, std::to_string(i), i);
+  CHECK(forwarding.waiting() == 3);
+  host.on_deliver = [&](const ReplyTarget& target) {
+    if (target.sequence < 5) add(forwarding, std::to_string(target.sequence + 10), target.sequence + 10);
+  };
+  host.here = true;
+  forwarding.pump_all();
+  CHECK(host.ran == std::vector<std::string>{"0", "1", "2", "10", "11", "12"});
+  CHECK(host.delivered.size() == 6);
+  CHECK(forwarding.waiting() == 0);
+  CHECK_FALSE(forwarding.busy(7, kRange));
+}
+
+TEST_CASE("a reply that ends its connection takes along what waits behind it") {
+  Host host;
+  Forwarding forwarding(host, 5 * kSecond);
+  for (uint64_t i = 0; i < 3; ++i) add(forwarding, std::to_string(i), i);
+  host.on_deliver = [&](const ReplyTarget&) { forwarding.session_closed(7); };
+  host.here = true;
+  forwarding.pump_all();
+  CHECK(host.ran == std::vector<std::string>{"0"});
+  CHECK(forwarding.waiting() == 0);
+  CHECK_FALSE(forwarding.busy(7, kRange));
+}
+
+TEST_CASE("a late answer to a former life of the node is for nobody") {
+  Host host;
+  host.leader = {2};
+  Forwarding former(host, 5 * kSecond), now(host, 5 * kSecond);
+  former.begin_life({1});
+  now.begin_life({2});
+  add(former, "a", 1);
+  add(now, "b", 2);
+  REQUIRE(host.frames.size() == 2);
+  answer(now, host.frames[0], kOkFrame);
+  CHECK(host.delivered.empty());
+  answer(now, host.frames[1], kOkFrame);
+  CHECK(host.delivered == std::vector<std::string>{"2 +ok"});
+}
+
+TEST_CASE("what finds no leader in time is answered, what was sent to one that is lost is told apart") {
+  Host host;
+  Forwarding forwarding(host, 5 * kSecond);
+  add(forwarding, "a", 1);
+  host.clock += 5 * kSecond - 1;
+  forwarding.pump_all();
+  CHECK(host.delivered.empty());
+  host.clock += 1;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN"});
+
+  host.delivered.clear();
+  host.leader = {2};
+  add(forwarding, "a", 2);
+  const std::string_view write[] = {"SET", "b", "1"};
+  forwarding.add(7, kRange, {find_command("SET"), write, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 3}});
+  CHECK(host.frames.size() == 2);
+  host.leader = {};
+  forwarding.peer_lost({2});
+  CHECK(host.delivered == std::vector<std::string>{"3 -INDETERMINATE"});
+  CHECK(forwarding.waiting() == 1);  // the read is tried again
+  host.leader = {3};
+  forwarding.pump_all();
+  CHECK(host.frames.size() == 3);
+}
+
+TEST_CASE("what never left for a peer is tried again in order, writes too, until its time is over") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, "a", 1);
+  add(forwarding, "b", 2);
+  REQUIRE(host.frames.size() == 2);
+  forwarding.peer_unsent({3}, false);
+  CHECK(host.frames.size() == 2);
+  forwarding.peer_unsent({2}, false);
+  CHECK(host.delivered.empty());
+  CHECK(host.frames.size() == 2);  // after a pause
+  forwarding.pump_all();
+  REQUIRE(host.frames.size() == 4);
+  const auto first = ForwardFrame::decode(host.frames[2]), second = ForwardFrame::decode(host.frames[3]);
+  REQUIRE((first && second));
+  CHECK((first->argv[1] == "a" && second->argv[1] == "b" && first->epoch == second->epoch));
+
+  // The same, but somebody else leads meanwhile: here.
+  forwarding.peer_unsent({2}, false);
+  host.here = true;
+  forwarding.pump_all();
+  CHECK(host.ran == std::vector<std::string>{"a", "b"});
+  CHECK(forwarding.waiting() == 0);
+
+  host.here = false;
+  host.delivered.clear();
+  add_write(forwarding, "c", 3);
+  host.clock += 5 * kSecond;
+  forwarding.peer_unsent({2}, false);
+  CHECK(host.delivered == std::vector<std::string>{"3 -CLUSTERDOWN"});
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("a large command travels alone, by its own way, and in its turn") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  const std::string large(kLargeFrameBytes + 1, 'x');
+  add(forwarding, "a", 1);
+  add(forwarding, large, 2);
+  add(forwarding, "b", 3);
+  REQUIRE(host.larges == std::vector<bool>{false});
+  ForwardReplyFrame reply;
+  const auto answer = [&](size_t frame) {
+    reply.request = ForwardFrame::decode(host.frames[frame])->request;
+    reply.reply = "+ok";
+    forwarding.on_reply({2}, reply);
+  };
+  answer(0);
+  REQUIRE(host.larges == std::vector<bool>{false, true});
+  forwarding.peer_unsent({2}, false);  // of what goes the other way
+  CHECK(host.larges.size() == 2);
+  forwarding.peer_unsent({2}, true);
+  forwarding.pump_all();
+  REQUIRE(host.larges == std::vector<bool>{false, true, true});
+  answer(2);
+  REQUIRE(host.larges == std::vector<bool>{false, true, true, false});
+  answer(3);
+  CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "3 +ok"});
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("a long command has longer for its answer") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, std::string(16u << 20, 'k'), 1);
+  host.clock += 20 * kSecond;
+  forwarding.pump_all();
+  CHECK(host.delivered.empty());
+  host.clock += 10 * kSecond;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 -INDETERMINATE"});
+}
+
+TEST_CASE("long commands have time as long as their leader answers one after another") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  const std::string key(16u << 20, 'k');
+  // Each from a connection of its own.
+  for (uint64_t session = 1; session <= 30; ++session) {
+    const std::string_view argv[] = {"DEL", key};
+    const ReplyTarget target{ReplyTarget::Kind::kSession, {}, session, session};
+    forwarding.add(session, kRange, {find_command("DEL"), argv, {}, 2, target});
+  }
+  for (uint64_t request = 1; request < 30; ++request) {
+    host.clock += 25 * kSecond;
+    forwarding.pump_all();
+    if (host.delivered.size() != request - 1) break;
+    answer(forwarding, host.frames[request - 1], kOkFrame);
+  }
+  // Not for ever: after 326.8 s (5 minutes and what one has by itself) there is none.
+  CHECK(host.clock == (1 + 14 * 25) * kSecond);
+  CHECK(host.delivered.size() == 30);
+}
+
+TEST_CASE("what every node refuses is answered when its time is over") {
+  Host host;
+  host.leader = {2};  // some member of the range: this node has none, and asks one after another
+  Forwarding forwarding(host, 5 * kSecond);
+  add(forwarding, "a", 1);
+  add_write(forwarding, "b", 2);
+  for (size_t answered = 0; host.delivered.size() < 2 && host.clock < 10 * kSecond; host.clock += 20 * kMillisecond) {
+    while (answered < host.frames.size()) answer(forwarding, host.frames[answered++], kRefused);
+    forwarding.pump_all();
+  }
+  CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN", "2 -CLUSTERDOWN"});
+  CHECK(host.clock <= 6 * kSecond + 20 * kMillisecond);
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("what a leader never answers is answered by this node, unless others hear of it") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add(forwarding, "a", 1);
+  add_write(forwarding, "b", 2);
+  add(forwarding, "c", 3);
+  host.clock += 8 * kSecond;
+  answer(forwarding, host.frames[2], kOkFrame);
+  host.delivered.clear();
+  host.clock += 9 * kSecond;
+  forwarding.pump_all();
+  CHECK(host.delivered.empty());
+  host.clock += kSecond;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN", "2 -INDETERMINATE"});
+  answer(forwarding, host.frames[0], kOkFrame);  // too late
+  CHECK(host.delivered.size() == 2);
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("what waits for a leader is not run once its client has closed the connection") {
+  Host host;
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, "a", 1);
+  forwarding.client_closed(7);
+  CHECK(host.delivered == std::vector<std::string>{"1 -ERR"});
+  add_write(forwarding, "b", 2);  // later ones neither
+  CHECK(host.delivered.size() == 2);
+  CHECK(forwarding.waiting() == 0);
+
+  // What can run at once does; its node is told, in case that it has to wait there.
+  host.leader = {2};
+  add_write(forwarding, "c", 3);
+  add_write(forwarding, "d", 4);
+  REQUIRE(host.frames.size() == 2);
+  CHECK(host.withdrawn == std::vector<std::string>{"2 7 closed", "2 7 closed"});
+  answer(forwarding, host.frames[0], kOkFrame);
+  answer(forwarding, host.frames[1], kRefused);
+  CHECK(host.delivered == std::vector<std::string>{"1 -ERR", "2 -ERR", "3 +ok", "4 -ERR"});
+  CHECK(forwarding.waiting() == 0);
+  CHECK(forwarding.metrics().withdrawn.get() == 3);
+  forwarding.session_closed(7);
+  CHECK_FALSE(forwarding.closed(7));
+}
+
+TEST_CASE("what is behind a command under way goes on when the client closes its side") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, "a", 1);
+  add_write(forwarding, std::string(kLargeFrameBytes + 1, 'x'), 2);  // waits for the first
+  forwarding.client_closed(7);
+  CHECK(host.withdrawn == std::vector<std::string>{"2 7 closed"});
+  CHECK(host.delivered.empty());
+  answer(forwarding, host.frames[0], kOkFrame);
+  REQUIRE(host.frames.size() == 2);
+  answer(forwarding, host.frames[1], kOkFrame);
+  CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok"});
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("of a connection that is gone nothing stays, and nodes that have its commands are told") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, "a", 1);
+  const std::string_view argv[] = {"FLUSHALL"};
+  forwarding.add(7, RangeId{4}, {find_command("FLUSHALL"), argv, {}, 2, {ReplyTarget::Kind::kCallback, {}, 1, 5}});
+  forwarding.session_closed(7);
+  CHECK(host.withdrawn == std::vector<std::string>{"2 7 gone"});
+  CHECK(host.delivered == std::vector<std::string>{"5 -ERR"});  // whoever counts the parts of FLUSHALL
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("a reply in pieces is put together, and a lost connection begins it again") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add(forwarding, "a", 1);
+  ForwardPieceFrame piece;
+  const auto send = [&](uint64_t offset, std::string_view data) {
+    piece.request = ForwardFrame::decode(host.frames.back())->request;
+    piece.total = 9;
+    piece.offset = offset;
+    piece.data = data;
+    forwarding.on_piece({2}, *ForwardPieceFrame::decode(piece.encode()));
+  };
+  send(0, "+half");
+  forwarding.peer_lost({2});
+  forwarding.pump_all();
+  REQUIRE(host.frames.size() == 2);
+  send(5, "late");  // not the next one
+  CHECK(host.delivered.empty());
+  send(0, "+twic");
+  send(5, "e ok");
+  CHECK(host.delivered == std::vector<std::string>{"1 +twice"});
+  CHECK(forwarding.waiting() == 0);
+}
+
+TEST_CASE("a command that no frame can carry is answered, and the next one goes") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  std::vector<std::string_view> argv(kForwardArgumentsMax + 1, "k");
+  forwarding.add(7, kRange, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 1}});
+  add(forwarding, "a", 2);
+  CHECK(host.delivered == std::vector<std::string>{"1 -ERR"});
+  CHECK(host.frames.size() == 1);
+  CHECK(forwarding.waiting() == 1);
+}
+
+TEST_CASE("a read whose answer takes the connection along every time is given up") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  add(forwarding, "a", 1);
+  for (int i = 0; i < 20; ++i) forwarding.peer_lost({2});
+  CHECK(host.frames.size() == 16);
+  CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN"});
+  CHECK(forwarding.waiting() == 0);
+
+  add(forwarding, "b", 2);
+  host.clock += 5 * kSecond;
+  forwarding.peer_lost({2});
+  CHECK(host.delivered.size() == 2);
+}
+
+TEST_CASE("refusals of a stream that has ended do not count for the next one") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host, 5 * kSecond);
+  RefusedStreams refused;  // of node 2
+  const auto target = [&] {
+    const auto frame = ForwardFrame::decode(host.frames.back());
+    return ReplyTarget{ReplyTarget::Kind::kPeer, {1}, frame->request, frame->session, frame->epoch};
+  };
+  add(forwarding, "a", 1);
+  for (int i = 0; i < 3; ++i) {
+    refused.refuse(target(), kRange);
+    answer(forwarding, host.frames.back(), kRefused);
+    forwarding.pump_all();
+    REQUIRE_FALSE(refused.refused(target(), kRange));
+  }
+  answer(forwarding, host.frames.back(), kOkFrame);
+  REQUIRE_FALSE(forwarding.busy(7, kRange));
+  add(forwarding, "b", 2);
+  REQUIRE(host.frames.size() == 5);
+  CHECK_FALSE(refused.refused(target(), kRange));
+}
+
+TEST_CASE("refusals of a node's former life do not count for the next one") {
+  RefusedStreams refused;
+  const auto target = [](uint64_t life, uint64_t epoch) {
+    return ReplyTarget{ReplyTarget::Kind::kPeer, {2}, (life << kRequestBits) + 9, 7, epoch};
+  };
+  refused.refuse(target(4, 300), kRange);
+  CHECK(refused.refused(target(4, 300), kRange));
+  CHECK_FALSE(refused.refused(target(4, 301), kRange));
+  refused.refuse(target(4, 300), kRange);
+  CHECK_FALSE(refused.refused(target(5, 1), kRange));
+  refused.refuse(target(5, 1), kRange);
+  refused.refuse(target(4, 300), kRange);  // late
+  CHECK(refused.refused(target(5, 1), kRange));
+  CHECK_FALSE(refused.refused(target(5, 2), kRange));
+}
+
+TEST_CASE("a write is given up when the way is lost that its answer may take") {
+  Host host;
+  host.leader = {2};
+  host.hop = {3};
+  Forwarding forwarding(host, 5 * kSecond);
+  add_write(forwarding, "a", 1);
+  forwarding.peer_lost({2});
+  CHECK(host.delivered.empty());
+  host.hop = {};
+  forwarding.peer_lost({2});
+  add_write(forwarding, "b", 2);
+  host.hop = {3};
+  forwarding.relay_lost({2}, {3});
+  CHECK(host.delivered == std::vector<std::string>{"1 -INDETERMINATE", "2 -INDETERMINATE"});
+}

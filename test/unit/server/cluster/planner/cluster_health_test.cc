@@ -1,0 +1,253 @@
+#include "server/cluster/planner/cluster_health.h"
+
+#include <catch2/catch.hpp>
+
+#include <algorithm>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+constexpr CopyState kWhole = CopyState::kWhole;
+
+// Node 1 looks at 6 ranges and the system's own, on nodes 1 to `count`, which lead them in turn.
+struct ReportedCluster {
+  std::map<NodeId, HealthReport> reports;
+  HealthView view;
+
+  explicit ReportedCluster(uint64_t count = 3) {
+    view.now = 100 * kSecond;
+    view.self = {1};
+    view.copies = 3;
+    for (uint64_t id = 1; id <= count; ++id) {
+      HealthView::Node& node = view.nodes.emplace_back();
+      node.id = {id};
+      node.address = "n" + std::to_string(id) + ":6379";
+      node.reachable = true;
+      node.reported_at = view.now;
+      reports[node.id];
+    }
+    for (uint64_t range = 0; range < 7; ++range) {
+      HealthView::Range& r = view.ranges.emplace_back();
+      r.id = {range};
+      for (const auto& node : view.nodes) r.members.push_back(node.id);
+      r.leader = {range % count + 1};
+    }
+    for (auto& [id, report] : reports) report.led.push_back({copies(), led_by(id)});
+  }
+  std::vector<HealthReport::Copy> copies() const {
+    std::vector<HealthReport::Copy> list;
+    for (const auto& node : view.nodes) list.push_back({node.id, kWhole});
+    return list;
+  }
+  std::vector<RangeId> led_by(NodeId id) const {
+    std::vector<RangeId> list;
+    for (const auto& range : view.ranges) {
+      if (range.leader == id) list.push_back(range.id);
+    }
+    return list;
+  }
+  void set_copies(const std::vector<HealthReport::Copy>& list) {
+    for (auto& [id, report] : reports) report.led.front().copies = list;
+  }
+  // Its last word was some time ago.
+  void lose(uint64_t id, Duration ago) {
+    HealthView::Node& node = view.nodes[id - 1];
+    node.reachable = false;
+    node.changed_at = view.now - ago;
+    node.reported_at = view.now - ago;
+    for (auto& range : view.ranges) {
+      if (range.leader == node.id) range.leader = {};
+    }
+  }
+  HealthSummary look() {
+    for (auto& node : view.nodes) {
+      const auto report = reports.find(node.id);
+      node.report = report == reports.end() ? nullptr : &report->second;
+    }
+    return summarize(view);
+  }
+};
+
+const HealthMessage* find(const HealthSummary& summary, const std::string& name) {
+  const auto found = std::ranges::find(summary.messages, name, &HealthMessage::name);
+  return found == summary.messages.end() ? nullptr : &*found;
+}
+
+}  // namespace
+
+TEST_CASE("three whole nodes may lose any one, a single one none, and neither has a message about that") {
+  const HealthSummary three = ReportedCluster().look();
+  CHECK(three.messages.empty());
+  CHECK(three.survives_a_loss());
+  CHECK(three.ranges == 7);
+  const HealthSummary one = ReportedCluster(1).look();
+  CHECK(one.messages.empty());
+  CHECK_FALSE(one.survives_a_loss());
+  CHECK(one.decisive == std::map<NodeId, size_t>{{{1}, 7}});
+}
+
+TEST_CASE("what a loss costs follows from the way a range is replicated") {
+  using consensus::Protocol;
+  const auto with = [](uint64_t nodes, uint64_t lost, const Replication& chosen) {
+    ReportedCluster c(nodes);
+    for (auto& range : c.view.ranges) range.replication = chosen;
+    for (uint64_t id = nodes; id > nodes - lost; --id) c.lose(id, 500 * kMillisecond);
+    return c.look();
+  };
+  const Replication all{.gate = AckGate{Durability::kAll}};
+  CHECK(with(3, 0, all).at_risk == 7);
+  CHECK(with(3, 1, all).refusing == 7);
+  const Replication sites{.protocol = Protocol::kSites};
+  CHECK(with(3, 1, sites).survives_a_loss());
+  CHECK_FALSE(with(3, 2, sites).failing());
+  const Replication three_writes{.protocol = Protocol::kQuorum, .read_quorum = 1, .write_quorum = 3};
+  CHECK(with(3, 1, three_writes).refusing == 7);
+  const Replication two_of_five{.protocol = Protocol::kMultiPaxos, .write_quorum = 2};
+  CHECK(with(5, 0, two_of_five).survives_a_loss());
+  CHECK(with(5, 1, two_of_five).at_risk == 7);  // an election needs four
+  CHECK(with(5, 1, {}).survives_a_loss());
+}
+
+TEST_CASE("ranges with one copy are short of copies, however many nodes there are") {
+  ReportedCluster c;
+  c.set_copies({{{1}, kWhole}});
+  const HealthSummary summary = c.look();
+  CHECK_FALSE(summary.survives_a_loss());
+  CHECK_FALSE(summary.failing());
+  CHECK(summary.short_of_copies == 7);
+  CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 7}});
+  REQUIRE(find(summary, "copies_missing"));
+  CHECK(find(summary, "copies_missing")->text == "7 of 7 ranges have fewer copies than the 3 that are wanted");
+  REQUIRE(find(summary, "next_failure"));
+  CHECK(find(summary, "next_failure")->text == "if node 1 (n1:6379) fails too, 7 ranges take no writes");
+}
+
+TEST_CASE("a node that is down has a name, and the next failure costs writes") {
+  ReportedCluster c;
+  c.lose(2, 500 * kMillisecond);
+  HealthSummary summary = c.look();
+  CHECK(summary.leaderless == 0);  // an election may be under way
+  CHECK_FALSE(summary.survives_a_loss());
+  REQUIRE(find(summary, "node_unreachable"));
+  CHECK(find(summary, "node_unreachable")->text == "node 2 (n2:6379) does not answer");
+  CHECK_FALSE(summary.failing());
+  c.lose(2, 4 * kSecond);
+  summary = c.look();
+  CHECK(summary.leaderless == 2);
+  CHECK(summary.failing());
+  CHECK(summary.messages.front().name == "no_leader");
+  CHECK(summary.messages.front().text == "2 of 7 ranges have no leader: commands on their keys fail");
+  CHECK(summary.messages.front().hint.find("node 2 (n2:6379)") != std::string::npos);
+}
+
+TEST_CASE("with two of three nodes down the cluster is failing at once") {
+  ReportedCluster c;
+  c.lose(2, 900 * kMillisecond);
+  c.lose(3, 900 * kMillisecond);
+  const HealthSummary summary = c.look();
+  CHECK(summary.leaderless == 7);
+  CHECK(summary.failing());
+  CHECK_FALSE(summary.survives_a_loss());
+  REQUIRE(find(summary, "node_unreachable"));
+  CHECK(find(summary, "node_unreachable")->text == "node 2 (n2:6379) and node 3 (n3:6379) do not answer");
+}
+
+TEST_CASE("damaged, lagging and full copies do not count") {
+  ReportedCluster c;
+  SECTION("damaged") {
+    c.reports[{3}].unwell.push_back({CopyState::kDamaged, {{4}}});
+    const HealthSummary summary = c.look();
+    CHECK(summary.short_of_copies == 1);
+    CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 1}, {{2}, 1}});
+    CHECK(find(summary, "replica_damaged"));
+    CHECK_FALSE(summary.failing());
+  }
+  SECTION("lagging") {
+    c.reports[{1}].led.front().copies[1].state = CopyState::kLagging;
+    c.reports[{1}].lags.push_back({{2}, 4000, 35'000});
+    const HealthSummary summary = c.look();
+    CHECK(summary.short_of_copies == c.led_by({1}).size());
+    REQUIRE(find(summary, "replica_lags"));
+    CHECK(find(summary, "replica_lags")->text ==
+          "copies on node 2 (n2:6379) have lagged for 35 s, by up to 4000 entries");
+  }
+  SECTION("on a full disk") {
+    c.reports[{2}].has_room = false;
+    const HealthSummary summary = c.look();
+    CHECK(summary.short_of_copies == 7);
+    CHECK(find(summary, "disk_full"));
+    CHECK_FALSE(summary.failing());
+  }
+  CHECK_FALSE(c.look().survives_a_loss());
+}
+
+TEST_CASE("one full disk and another node down: writes are refused, and the message says what to do") {
+  ReportedCluster c;
+  c.reports[{2}].has_room = false;
+  c.lose(3, 10 * kSecond);
+  for (auto& range : c.view.ranges) range.leader = {1};
+  c.reports[{1}].led.front().ranges = c.led_by({1});
+  c.reports[{2}].led.clear();
+  const HealthSummary summary = c.look();
+  CHECK(summary.refusing == 7);
+  REQUIRE(find(summary, "writes_refused"));
+  CHECK(summary.failing());
+  CHECK(find(summary, "writes_refused")->hint ==
+        "Start node 3 (n3:6379) again, or look at the network. Make room on the disk of node 2 (n2:6379).");
+}
+
+TEST_CASE("nodes of a build that sends no reports are judged by what is known here") {
+  ReportedCluster c;
+  c.reports.erase({2});
+  c.reports.erase({3});
+  CHECK(c.look().messages.empty());
+  CHECK(c.look().survives_a_loss());
+  c.lose(3, 10 * kSecond);
+  const HealthSummary summary = c.look();
+  CHECK(summary.leaderless == 2);
+  CHECK_FALSE(summary.survives_a_loss());
+}
+
+TEST_CASE("a leader that hears a node is believed where this node does not") {
+  ReportedCluster c;
+  HealthView::Node& third = c.view.nodes[2];
+  third.reachable = false;
+  third.changed_at = c.view.now - 10 * kSecond;
+  third.reported_at = c.view.now - 10 * kSecond;
+  c.reports[{2}].led.front().ranges = {{0}, {1}, {2}, {3}, {4}, {5}, {6}};
+  c.reports[{1}].led.clear();
+  HealthSummary summary = c.look();
+  CHECK(summary.short_of_copies == 0);
+  CHECK(find(summary, "node_unreachable"));
+  third.changed_at = c.view.now;  // the leader may not have noticed yet
+  CHECK(c.look().short_of_copies == 7);
+}
+
+TEST_CASE("copies of a node that has just come back do not count until their leaders have looked at them") {
+  ReportedCluster c;
+  HealthView::Node& third = c.view.nodes[2];
+  third.changed_at = c.view.now;
+  for (auto& node : c.view.nodes) node.reported_at = c.view.now - kSecond;
+  const HealthSummary back = c.look();
+  CHECK_FALSE(back.survives_a_loss());
+  CHECK(back.at_risk == 5);  // the other two lead five of the seven ranges
+  CHECK_FALSE(back.failing());
+  for (auto& node : c.view.nodes) node.reported_at = c.view.now;
+  CHECK(c.look().survives_a_loss());
+}
+
+TEST_CASE("the one clock that is wrong is named, by every node") {
+  ReportedCluster c;
+  c.view.nodes[1].clock_ms = 30'000;
+  c.view.nodes[2].clock_ms = -20;
+  REQUIRE(find(c.look(), "clock_differs"));
+  CHECK(find(c.look(), "clock_differs")->text == "the clock of node 2 (n2:6379) is 30.0 s ahead of the others");
+  c.view.nodes[1].clock_ms = -30'010;  // it is that of node 1
+  c.view.nodes[2].clock_ms = -30'000;
+  CHECK(find(c.look(), "clock_differs")->text == "the clock of node 1 (n1:6379) is 30.0 s ahead of the others");
+  c.view.nodes[1].clock_ms = 700;
+  c.view.nodes[2].clock_ms = -700;
+  CHECK_FALSE(find(c.look(), "clock_differs"));
+}

@@ -1,0 +1,168 @@
+#include "server/cluster/planner/planner.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+// A cluster as the leader of group 0, node 1, sees it. What the planner writes is applied at once.
+struct PlannedCluster {
+  Directory directory;
+  consensus::Status group0;
+  config::NodeSettings settings;
+  FactsByRange reports;
+  PlannerFacts facts;
+  Planner planner;
+
+  PlannedCluster() {
+    facts.self = NodeId{1};
+    facts.now = kSecond;
+    facts.directory = &directory;
+    facts.group0 = &group0;
+    facts.settings = &settings;
+    facts.ranges = &reports;
+    group0.configuration.voters = {{NodeId{1}, ReplicaId{1}}};
+  }
+  void found(uint32_t nodes, uint32_t ranges) {
+    ClusterRecord cluster;
+    cluster.uuid = std::string(16, 'c');
+    cluster.initial_nodes = nodes;
+    cluster.ranges = ranges;
+    facts.founding = {cluster, record(1)};
+  }
+  static NodeRecord record(uint64_t id) { return {NodeId{id}, std::string(16, static_cast<char>('0' + id)), {}}; }
+  void join(uint64_t id) {
+    REQUIRE(directory.apply(node_row_key(NodeId{id}), record(id).encode()));
+    facts.nodes[NodeId{id}] = {.reachable = true, .hears = {NodeId{1}}};
+  }
+  PlannedStep next() {
+    PlannedStep step = planner.next(facts);
+    if (const auto* rows = std::get_if<SystemRows>(&step)) {
+      for (const auto& [key, value] : rows->rows) REQUIRE(directory.apply(key, value));
+    }
+    if (const auto* change = std::get_if<consensus::ChangeConfig>(&step)) {
+      group0.configuration.voters = change->voters;
+      group0.configuration.learners = change->learners;
+      group0.peers.clear();
+      for (const auto& member : change->voters) group0.peers.emplace_back(member, true);
+      for (const auto& member : change->learners) group0.peers.emplace_back(member, false);
+    }
+    return step;
+  }
+  bool idle() { return std::holds_alternative<std::monostate>(next()); }
+  void catch_up() {
+    group0.commit = LogIndex{1000};
+    for (auto& peer : group0.peers) peer.match = LogIndex{990};
+  }
+  // Three nodes and their ranges.
+  void complete() {
+    found(3, 6);
+    (void)next();
+    join(2);
+    join(3);
+    for (int step = 0; step < 5; ++step) {
+      catch_up();
+      (void)next();
+    }
+    REQUIRE(directory.ranges().size() == 6);
+    REQUIRE(idle());
+  }
+  size_t owned(uint64_t id) const {
+    size_t count = 0;
+    for (const auto& [range, descriptor] : directory.ranges()) count += directory.owner(range) == NodeId{id} ? 1 : 0;
+    return count;
+  }
+};
+
+}  // namespace
+
+TEST_CASE("only a node that was told to creates a cluster") {
+  PlannedCluster c;
+  CHECK(c.idle());
+  c.found(1, 4);
+  CHECK(std::get<SystemRows>(c.next()).rows.size() == 2);
+  CHECK(c.directory.cluster()->ranges == 4);
+  CHECK(c.directory.nodes().size() == 1);
+}
+
+TEST_CASE("a member learns first, and votes once it has caught up and is reached") {
+  PlannedCluster c;
+  c.found(3, 6);
+  (void)c.next();
+  c.join(2);
+  CHECK(std::get<consensus::ChangeConfig>(c.next()).learners.size() == 1);
+  c.group0.commit = LogIndex{1000};
+  CHECK(c.idle());  // it has nothing yet
+  c.catch_up();
+  c.facts.nodes[NodeId{2}].reachable = false;
+  CHECK(c.idle());
+  c.facts.nodes[NodeId{2}].reachable = true;
+  c.group0.configuration.outgoing = c.group0.configuration.voters;
+  CHECK(c.idle());  // one change at a time
+  c.group0.configuration.outgoing.clear();
+  const auto change = std::get<consensus::ChangeConfig>(c.next());
+  CHECK(change.voters.size() == 2);
+  CHECK(change.learners.empty());
+}
+
+TEST_CASE("the ranges are created once, when the first nodes are there and vote") {
+  PlannedCluster c;
+  c.found(3, 6);
+  (void)c.next();
+  c.join(2);
+  for (int step = 0; step < 3; ++step) {
+    c.catch_up();
+    (void)c.next();
+  }
+  CHECK(c.directory.ranges().empty());
+  c.join(3);
+  for (int step = 0; step < 3; ++step) {
+    c.catch_up();
+    (void)c.next();
+  }
+  REQUIRE(c.directory.ranges().size() == 6);
+  CHECK(c.directory.range_map().covers({}));
+  for (const auto& [id, range] : c.directory.ranges()) CHECK(range.members.size() == 3);
+  for (const uint64_t node : {1, 2, 3}) CHECK(c.owned(node) == 2);
+  CHECK(c.idle());
+}
+
+TEST_CASE("slots of a node that is away, leaves or has a full disk are advertised elsewhere until it is back") {
+  PlannedCluster c;
+  c.complete();
+  PlannedNode& node = c.facts.nodes[NodeId{2}];
+  SECTION("away") { node.reachable = false; }
+  SECTION("leaves") { node.leaving = true; }
+  SECTION("full") { node.has_room = false; }
+  const PlannedNode before{.reachable = true, .hears = {NodeId{1}}};
+  CHECK(c.idle());  // it may be a moment only
+  c.facts.now += kSecond;
+  CHECK(std::get<SystemRows>(c.next()).events.back() == "slot map version 2");
+  CHECK(c.owned(2) == 0);
+  node = before;
+  CHECK(c.idle());
+  c.facts.now += 2 * kSecond;
+  CHECK(c.idle());
+  c.facts.now += 2 * kSecond;
+  CHECK(std::holds_alternative<SystemRows>(c.next()));
+  CHECK(c.owned(2) == 2);
+}
+
+TEST_CASE("the level rises when all members have been able to read it for the delay") {
+  PlannedCluster c;
+  c.complete();
+  c.settings.upgrade_delay = 10 * kSecond;
+  const auto level_after = [&](Duration time) {
+    (void)c.next();
+    c.facts.now += time;
+    (void)c.next();
+    return c.directory.level();
+  };
+  c.facts.nodes[NodeId{1}].level = c.facts.nodes[NodeId{2}].level = kBuildLevel;
+  CHECK(level_after(60 * kSecond) == kFirstLevel);
+  c.facts.nodes[NodeId{3}].level = kBuildLevel;
+  CHECK(level_after(9 * kSecond) == kFirstLevel);
+  CHECK(level_after(kSecond) == kBuildLevel);
+}

@@ -1,0 +1,264 @@
+// Ranges that split, merge and move under their clients, and nodes that come and go.
+#include <catch2/catch.hpp>
+
+#include "server/cluster/wire/requests.h"
+#include "storage/tablet/tablet_store.h"
+#include "test/support/unwell_nodes.h"
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+using Ask = Request::Kind;
+
+// One range on the first three nodes. Nothing is balanced.
+struct Living : test::UnwellNodes {
+  explicit Living(size_t count = 3) : UnwellNodes(3, 3, settings) {
+    nodes.reserve(8);
+    while (nodes.size() < count) join("n" + std::to_string(nodes.size() + 1));
+  }
+  static void settings(NodeOptions& o) {
+    o.ranges = 1;
+    o.balance = false;
+    o.replace_after = 20 * kSecond;
+    o.snapshot_chunk_bytes = 4 << 10;
+    o.snapshot_bytes_per_second = 100 << 10;
+    o.store.compression = storage::Compression::kNone;
+  }
+  void join(const std::string& name, const std::string& directory = {}) {
+    NodeOptions options = test::NodeHarness::options(name);
+    settings(options);
+    options.join = {"n1:7379"};
+    if (!directory.empty()) options.data_dir = directory;
+    test::UnwellNode& node = nodes.emplace_back();
+    node.name = name;
+    h.clocks[options.data_dir] = nodes[0].clock.get();
+    node.running = &h.start(options);
+    wait([&] { return node->ready(nullptr); }, "the new node");
+    h.run_for(2 * kSecond);
+  }
+  const Directory& directory() { return nodes[0]->directory(); }
+  std::string request(const Request& request, bool dry_run = false) {
+    std::string reply;
+    nodes[0]->admin().request(request, dry_run, [&](std::string text) { reply = std::move(text); });
+    wait([&] { return !reply.empty(); }, "the answer");
+    return reply;
+  }
+  void rest() {
+    wait([&] { return directory().ordered().empty(); }, "the order");
+    h.run_for(2 * kSecond);
+  }
+  void order(const Request& wanted) {
+    const std::string reply = request(wanted);
+    INFO(reply);
+    REQUIRE(reply.starts_with('+'));
+    rest();
+  }
+  void fill(int keys, size_t bytes = 1) {
+    for (int i = 0; i < keys; ++i)
+      REQUIRE(ask(nodes[0], {"SET", "k" + std::to_string(i), std::string(bytes, 'v')}) == "+OK\r\n");
+  }
+  uint64_t snapshots() {
+    uint64_t sum = 0;
+    for (const test::UnwellNode& node : nodes)
+      sum += node.running != nullptr ? node->shard(0).snapshots().metrics().received.get() : 0;
+    return sum;
+  }
+  ReplicaId replica_on(uint64_t node) { return directory().ranges().begin()->second.replica_on({node}); }
+};
+
+}  // namespace
+
+TEST_CASE("a split and a merge need no snapshot, and commands on all keys follow them") {
+  Living c(4);
+  c.fill(50);
+  c.order({.kind = Ask::kSplit, .range = {1}});
+  REQUIRE(c.directory().ranges().size() == 2);
+  CHECK(c.ask(c.nodes[3], {"DBSIZE"}) == ":50\r\n");
+  CHECK(c.ask(c.nodes[3], {"KEYS", "*"}).starts_with("*50\r\n"));
+  c.order({.kind = Ask::kMerge, .range = {1}});
+  REQUIRE(c.directory().ranges().size() == 1);
+  CHECK(c.ask(c.nodes[1], {"DBSIZE"}) == ":50\r\n");
+  CHECK(c.nodes[1]->shard(0).store().tablets() == std::vector<RangeId>{{0}, {3}});
+  CHECK(c.snapshots() == 0);
+  CHECK(c.ask(c.nodes[3], {"FLUSHALL"}) == "+OK\r\n");
+  CHECK(c.ask(c.nodes[2], {"DBSIZE"}) == ":0\r\n");
+}
+
+TEST_CASE("the right half of a split has its parent's leader and term, without an election") {
+  Living c;
+  test::UnwellNode* leader = c.leader_of({1});
+  const Term term = (*leader)->replicas().at({1})->core().term();
+  c.order({.kind = Ask::kSplit, .range = {1}});
+  CHECK(c.leader_of({2}) == leader);
+  for (const test::UnwellNode& node : c.nodes) {
+    CHECK(node->replicas().at({2})->core().term() == term);
+    CHECK(node->replicas().at({2})->core().leader() == (*leader)->identity().node);
+  }
+  c.fill(20);
+  c.stop(*leader);
+  CHECK(c.ask(c.nodes[leader == c.nodes.data() ? 1 : 0], {"DBSIZE"}) == ":20\r\n");
+}
+
+TEST_CASE("hundreds of idle ranges have their owners as leaders within seconds") {
+  test::UnwellNodes c(3, 3, [](NodeOptions& o) { o.ranges = 600; });
+  const auto owners_lead = [&] {
+    return std::ranges::all_of(c.nodes[0]->directory().ranges(), [&](const auto& range) {
+      const test::UnwellNode* leader = c.leader_of(range.first);
+      return leader != nullptr && (*leader)->identity().node == c.nodes[0]->directory().owner(range.first);
+    });
+  };
+  for (const auto& [range, replica] : c.nodes[1]->replicas()) replica->step(consensus::Transfer{{3}});
+  c.h.run_for(100 * kMillisecond);
+  REQUIRE_FALSE(owners_lead());
+  c.h.run_for(5 * kSecond);
+  CHECK(owners_lead());
+}
+
+TEST_CASE("the commands of a connection keep their order through a split and a merge") {
+  Living c(4);
+  test::UnwellNode& through = c.nodes[GENERATE(0, 1, 3)];
+  std::string expected, replies;
+  const auto append_while_ordered = [&](const Request& request) {
+    bool granted = false;
+    c.nodes[0]->admin().request(request, false, [&](const std::string&) { granted = true; });
+    while (!granted || !c.directory().ordered().empty()) {
+      const std::string digit = std::to_string(expected.size() % 10);
+      through.running->session->on_input(test::request({"APPEND", "foo", digit}));  // slot 12182
+      expected += digit;
+      c.h.run_for(100 * kMicrosecond);
+      replies += through.running->take();
+    }
+    c.h.run_for(2 * kSecond);
+    replies += through.running->take();
+  };
+  append_while_ordered({.kind = Ask::kSplit, .range = {1}});
+  append_while_ordered({.kind = Ask::kMerge, .range = {1}});
+  CHECK(c.directory().ranges().begin()->first == RangeId{3});
+  CHECK(!replies.contains('-'));
+  CHECK(c.ask(through, {"GET", "foo"}) == test::bulk(expected));
+}
+
+TEST_CASE("a blocked client follows its key through a split and a merge") {
+  Living c;
+  c.nodes[1].running->session->on_input(test::request({"BLPOP", "foo", "0"}));
+  c.order({.kind = Ask::kSplit, .range = {1}});
+  c.order({.kind = Ask::kMerge, .range = {1}});
+  CHECK(c.nodes[1].running->take().empty());
+  CHECK(c.ask(c.nodes[0], {"RPUSH", "foo", "x"}) == ":1\r\n");
+  c.h.run_for(10 * kMillisecond);
+  CHECK(c.nodes[1].running->take() == "*2\r\n$3\r\nfoo\r\n$1\r\nx\r\n");
+}
+
+TEST_CASE("a transfer in the middle of a turn leaves no write in doubt") {
+  Living c;
+  test::UnwellNode& leader = *c.leader_of({1});
+  Replica& replica = *leader->replicas().at({1});
+  leader.running->session->on_input(test::request({"INCR", "foo"}));
+  c.wait([&] { return replica.core().last_index() > replica.core().commit_index(); }, "the proposal");
+  leader.running->session->on_input(test::request({"INCR", "foo"}));
+  leader->shard(0).hand_over(replica, NodeId{&leader == c.nodes.data() ? 2u : 1u});
+  c.h.run_for(kSecond);
+  CHECK(leader.running->take() == ":1\r\n:2\r\n");
+}
+
+TEST_CASE("two ranges thaw when a node is not ready for their merge") {
+  Living c;
+  c.order({.kind = Ask::kSplit, .range = {1}});
+  REQUIRE(c.request({.kind = Ask::kMerge, .range = {1}}, true).starts_with('+'));
+  c.h.cut = {{"n1:7379", "n3:7379"}, {"n2:7379", "n3:7379"}};
+  REQUIRE(c.request({.kind = Ask::kMerge, .range = {1}}).starts_with('+'));
+  c.rest();
+  CHECK(c.directory().ranges().size() == 2);
+  CHECK(c.directory().decisions().back().decision.text.contains("node 3 was not ready"));
+  CHECK(c.ask(c.nodes[0], {"SET", "foo", "x"}) == "+OK\r\n");
+}
+
+TEST_CASE("a copy moves away and back, and its snapshot goes on after a lost connection") {
+  Living c(4);
+  c.fill(100, 2000);
+  REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
+  const SnapshotMetrics& received = c.nodes[3]->shard(0).snapshots().metrics();
+  c.wait([&] { return received.bytes_received.get() > 100'000; }, "half of the snapshot");
+  for (const std::string other : {"n1:7379", "n2:7379", "n3:7379"})
+    c.h.cut.insert({{other, "n4:7379"}, {"n4:7379", other}});
+  c.h.run_for(3 * kSecond);
+  c.h.cut.clear();
+  c.rest();
+  CHECK(received.bytes_received.get() < 230'000);
+  CHECK(c.nodes[1]->shard(0).store().tablets() == std::vector<RangeId>{{0}});
+  c.order({.kind = Ask::kMove, .range = {1}, .node = {2}, .from = {1}});
+  CHECK((c.replica_on(2) == ReplicaId{5} && c.replica_on(1) == ReplicaId{}));
+  CHECK(c.ask(c.nodes[0], {"DBSIZE"}) == ":100\r\n");
+}
+
+TEST_CASE("a node that is silent for long is replaced, and gives up its copy when it is back") {
+  Living c(4);
+  const NodeOptions options = c.nodes[2].running->options;
+  c.stop(c.nodes[2]);
+  c.h.run_for(15 * kSecond);
+  CHECK(c.replica_on(3) != ReplicaId{});
+  c.wait([&] { return c.replica_on(3) == ReplicaId{}; }, "the repair");
+  c.nodes[2].running = &c.h.start(options);
+  c.wait([&] { return !c.nodes[2]->replicas().contains({1}); }, "the old copy to go");
+}
+
+TEST_CASE("a new node at the address of a silent one takes its place") {
+  Living c;
+  c.fill(5);
+  c.stop(c.nodes[2]);
+  c.join("n3", "empty");
+  c.wait([&] { return !c.directory().nodes().contains({3}); }, "the lost node to go");
+  c.h.run_for(5 * kSecond);
+  CHECK(c.nodes[0]->health().summary().messages.empty());
+  c.stop(c.nodes[0]);
+  CHECK(c.ask(c.nodes[1], {"DBSIZE"}) == ":5\r\n");
+}
+
+TEST_CASE("a decommission is refused where it cannot work, and else ends with the node gone") {
+  Living c;
+  CHECK(c.request({.kind = Ask::kDecommission, .node = {2}}).contains("add a node first"));
+  CHECK(c.request({.kind = Ask::kDecommission, .node = {9}}).starts_with(kNoSuchThing));
+  c.join("n4");
+  CHECK(c.request({.kind = Ask::kDecommission, .node = {2}}, true).contains("gives away 1 copies"));
+  CHECK(!c.directory().nodes().at({2}).leaves());
+  bool removed = false;
+  c.nodes[1]->on_removed = [&] { removed = true; };
+  REQUIRE(c.request({.kind = Ask::kDecommission, .node = {2}}).starts_with('+'));
+  c.wait([&] { return removed; }, "the node to learn it");
+  c.stop(c.nodes[1]);
+  c.join("n5");
+  CHECK(c.nodes[4]->identity().node == NodeId{5});
+  CHECK(c.nodes[0]->replicas().at(kSystemRange)->core().configuration().members().size() == 4);
+}
+
+TEST_CASE("a node without copies may not leave while another one that leaves needs its room") {
+  Living c(4);
+  REQUIRE(c.replica_on(4).value == 0);
+  c.order({.kind = Ask::kDrain, .node = {4}});  // so it gets no copy yet
+  REQUIRE(c.request({.kind = Ask::kDecommission, .node = {2}}).starts_with('+'));
+  CHECK(c.request({.kind = Ask::kDecommission, .node = {4}}).contains("add a node first"));
+}
+
+TEST_CASE("a node learns that it has left though it still hears the former leader of group 0") {
+  Living c(5);
+  bool removed = false;
+  c.nodes[4]->on_removed = [&] { removed = true; };
+  c.h.cut = {{"n2:7379", "n5:7379"}, {"n5:7379", "n2:7379"}};
+  c.nodes[0]->replicas().at(kSystemRange)->step(consensus::Transfer{{2}});
+  c.wait([&] { return c.leader_of(kSystemRange) == &c.nodes[1]; }, "the new leader");
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.request({.kind = Ask::kDecommission, .node = {5}}).starts_with('+'));
+  c.wait([&] { return c.directory().all_nodes().at({5}).membership == Membership::kGone; }, "the node to be gone");
+  CHECK_THROWS_WITH(c.h.run_until([&] { return removed; }), Catch::Contains("has been removed from the cluster"));
+}
+
+TEST_CASE("a drained node leads nothing until it is resumed") {
+  Living c;
+  const NodeId leader = (*c.leader_of({1}))->identity().node;
+  c.order({.kind = Ask::kDrain, .node = leader});
+  CHECK(c.led_by(c.nodes[leader.value - 1]) == 0);
+  c.order({.kind = Ask::kResume, .node = leader});
+  c.wait([&] { return c.leader_of({1}) == &c.nodes[leader.value - 1]; }, "the leadership to come back");
+}

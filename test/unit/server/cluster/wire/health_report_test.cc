@@ -1,0 +1,71 @@
+#include "server/cluster/wire/health_report.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+std::vector<RangeId> every(uint64_t step, uint64_t first, size_t count) {
+  std::vector<RangeId> ranges;
+  for (size_t i = 0; i < count; ++i) ranges.push_back({first + i * step});
+  return ranges;
+}
+
+HealthReport sample() {
+  HealthReport report;
+  report.has_room = false;
+  report.log_full = true;
+  report.wall_ms = 1'700'000'000'123;
+  report.led.push_back(
+      {{{{1}, CopyState::kWhole}, {{2}, CopyState::kUnreachable}, {{300}, CopyState::kLagging}}, every(3, 0, 5)});
+  report.led.push_back({{{{1}, CopyState::kWhole}}, {{7}, {8}, {9}, {100'000}}});
+  report.lags.push_back({{300}, 12'345, 61'000});
+  report.unwell.push_back({CopyState::kDamaged, {{2}}});
+  report.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};
+  return report;
+}
+
+}  // namespace
+
+TEST_CASE("a health report is read as it was written, and with bytes of a later version behind it") {
+  const HealthReport report = sample();
+  const std::string bytes = report.encode();
+  CHECK(HealthReport::decode(bytes) == report);
+  CHECK(HealthReport::decode(bytes + "more") == report);
+  HealthReport earlier = report;  // of a build that says nothing of itself
+  earlier.facts.reset();
+  const size_t known = earlier.encode().size();
+  CHECK(HealthReport::decode(earlier.encode()) == earlier);
+  const auto without_level = HealthReport::decode(bytes.substr(0, bytes.size() - 1)).value_or(report);
+  CHECK(without_level.facts.value_or(NodeFacts()).level == kFirstLevel);
+  for (size_t i = 0; i + 1 < bytes.size(); ++i) {
+    if (i != known) CHECK_FALSE(HealthReport::decode(std::string_view(bytes).substr(0, i)));
+  }
+  CHECK(HealthReport::decode(HealthReport{}.encode()) == HealthReport{});
+}
+
+TEST_CASE("a report on thousands of ranges takes a few bytes") {
+  HealthReport report;
+  report.led.push_back(
+      {{{{1}, CopyState::kWhole}, {{2}, CopyState::kWhole}, {{3}, CopyState::kWhole}}, every(3, 1, 5461)});
+  const std::string bytes = report.encode();
+  CHECK(bytes.size() < 40);
+  CHECK(HealthReport::decode(bytes) == report);
+}
+
+TEST_CASE("a report cannot name more ranges than there may be, nor one twice") {
+  const auto with_ranges = [](std::string_view runs) {
+    // no room for anything else: kind, flags, clock, one group of no copies
+    std::string bytes{'\x17', '\0', '\0', '\x01', '\0'};
+    bytes += runs;
+    bytes += std::string(2, '\0');  // no lags, nobody unwell
+    return HealthReport::decode(bytes);
+  };
+  using namespace std::string_view_literals;
+  CHECK(with_ranges("\x01\x01\x05"sv));
+  CHECK_FALSE(with_ranges("\x01\x00\x05"sv));                                      // the same one five times
+  CHECK_FALSE(with_ranges("\x01\x01\xFF\xFF\xFF\xFF\x0F"sv));                      // four billion
+  CHECK_FALSE(with_ranges("\x01\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x01\x02"sv));  // beyond the last number
+}

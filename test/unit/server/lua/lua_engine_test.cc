@@ -1,0 +1,144 @@
+// What the engine promises beyond Redis. test/process/run_random_scripts.py compares the replies with those of Redis.
+#include <catch2/catch.hpp>
+#include <string>
+
+#include "server/lua/vm/engine.h"
+
+using namespace cairn::server;
+
+namespace {
+constexpr uint64_t kLuaLoopSteps = 300'000;
+constexpr uint64_t kLuaManySteps = 2'000'000'000;
+
+// Answers every command with 1, and stops the run at the command "stop".
+struct LuaTestHost final : lua::Host {
+  bool call(lua::Words argv, int, std::string& reply) override {
+    commands.emplace_back(argv[0]);
+    reply += ":1\r\n";
+    return argv[0] != "stop";
+  }
+  bool spend(uint64_t more) override { return (steps += more) <= steps_max; }
+  void log(int, std::string_view) override {}
+  std::string check_command(lua::Words) override { return {}; }
+  uint64_t random() override { return 7; }
+
+  uint64_t steps_max = 0;
+  uint64_t steps = 0;
+  std::vector<std::string> commands;
+  lua::Outcome outcome = lua::Outcome::kReplied;
+  std::string out;
+};
+
+LuaTestHost run_lua(std::string_view text, uint64_t steps_max = kLuaLoopSteps, std::string_view function = {}) {
+  LuaTestHost host;
+  host.steps_max = steps_max;
+  RespWriter reply(host.out, 2);
+  host.outcome = lua::run({text, lua::sha1_hex(text), function}, {}, {}, host, reply);
+  return host;
+}
+
+// Each calls `f`, and then a command that shows that the run went on.
+auto lua_catchers() {
+  return Catch::Generators::values<std::string>(
+      {"pcall(f) redis.call('after')", "xpcall(f, function() redis.call('after') end) redis.call('after')",
+       "xpcall(error, f) redis.call('after')", "coroutine.resume(coroutine.create(f)) redis.call('after')",
+       "pcall(coroutine.wrap(function() pcall(f) end)) redis.call('after')", "load(f) redis.call('after')"});
+}
+}  // namespace
+
+TEST_CASE("a text may begin with the mark of UTF-8, and UTF-16 is named") {
+  CHECK(run_lua("\xEF\xBB\xBF#!lua\r\nreturn 1\r\n").out == ":1\r\n");
+  CHECK(*lua::check_script("\xEF\xBB\xBF#!lua flags=no-writes\r\nreturn 1") == lua::kNoWrites);
+  CHECK(lua::check_library("\xEF\xBB\xBF#!lua name=a\r\nredis.register_function('f', function() end)")->name == "a");
+  CHECK(lua::check_script("\xFF\xFEr").error().message.contains("UTF-16"));
+  CHECK(lua::check_library("\xFF\xFE#").error().message.contains("UTF-16"));
+}
+
+TEST_CASE("a script is stopped wherever it spends its time") {
+  const std::string script = GENERATE(
+      "while true do end", "while true do coroutine.wrap(function() end)() end",
+      "return ('a'):rep(40):find(('a*'):rep(40) .. 'b')", "return ('a'):rep(1e5):find(('a'):rep(5e4) .. 'b', 1, true)",
+      "return #('a'):rep(2e7)", "local s = 'a' for i = 1, 24 do s = s .. s end", "table.insert({}, -2^31, 1)",
+      "local t = {} for i = 1, 40 do t = {t, t} end return t",
+      "local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)",
+      "local t = {} for i = 1, 15 do t = {t, t, t, t} end cmsgpack.pack(t)",
+      "cjson.encode_sparse_array(false, 0) cjson.encode{[2^30] = 1}",
+      "loadstring('return ' .. ('a or '):rep(5000) .. 1)");
+  INFO(script);
+  const LuaTestHost host = run_lua(script);
+  CHECK(host.outcome == lua::Outcome::kStopped);
+  CHECK(host.out.empty());
+}
+
+TEST_CASE("a script cannot catch a stop or the end of its memory") {
+  const std::string catcher = GENERATE(lua_catchers());
+  INFO(catcher);
+  const auto run_with = [&](const std::string& body, uint64_t steps_max) {
+    const LuaTestHost host = run_lua("local function f() " + body + " end " + catcher, steps_max);
+    CHECK((host.commands.empty() || host.commands == std::vector<std::string>{"stop"}));
+    return host.outcome;
+  };
+  CHECK(run_with("while true do end", kLuaLoopSteps) == lua::Outcome::kStopped);
+  CHECK(run_with("redis.pcall('stop')", kLuaLoopSteps) == lua::Outcome::kStopped);
+  CHECK(run_with("return ('a'):rep(1e8)", kLuaManySteps) == lua::Outcome::kRefused);
+}
+
+TEST_CASE("garbage does not count against the memory of a script") {
+  const std::string keep = "local kept = {} for i = 1, 45 do kept[i] = ('a'):rep(2^20 + i) end ";
+  CHECK(run_lua(keep + "for i = 1, 100 do local s = ('b'):rep(2^18 + i) end return #kept", kLuaManySteps).out ==
+        ":45\r\n");
+  CHECK(run_lua(keep + "return #kept", kLuaManySteps).out == ":45\r\n");
+  CHECK(run_lua(keep + "for i = 1, 25 do kept[-i] = ('b'):rep(2^20 + i) end", kLuaManySteps)
+            .out.starts_with("-ERR the script needs more than"));
+}
+
+TEST_CASE("a script leaves nothing for the next one") {
+  const std::string witness =
+      "return cjson.encode{1/3, ('a'):upper(), rawget(_G, 'x') or string.x or 0, collectgarbage('setpause', 200), "
+      "math.random(1000), #KEYS}";
+  const std::string before = run_lua(witness).out;
+  REQUIRE(before.starts_with("$"));
+  run_lua(GENERATE("x = 1", "rawset(_G, 'x', 1)", "string.x = 1", "getmetatable('').__index.upper = string.lower",
+                   "getmetatable('').__index = {}", "select(2, pairs(string)).x = 1",
+                   "getmetatable(string).__index.x = 1", "setmetatable(string, {__index = {x = 1}})",
+                   "setmetatable({}, {__newindex = _G}).x = 1", "cjson.encode_number_precision(2)",
+                   "collectgarbage('setpause', 1)", "math.randomseed(1)", "KEYS[1] = 1", "loadstring('x = 1')()"));
+  CHECK(run_lua(witness).out == before);
+}
+
+TEST_CASE("deep recursion in a script is an error and no crash") {
+  const std::string script =
+      GENERATE("local function f() return 1 + f() end f()", "local function f() ('a'):gsub('a', f) end f()",
+               "local function f() coroutine.wrap(f)() end f()", "return ('a'):rep(1e5):find(('a?'):rep(1e5))",
+               "cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e6))", "cmsgpack.unpack(('\\145'):rep(1e6))",
+               "cjson.encode_max_depth(1e9) local t = {} t[1] = t cjson.encode(t)", "local t = {} t[1] = t return t",
+               "assert(loadstring(('('):rep(1e5)))", "unpack({}, -2^31, 2^31 - 1)",
+               "assert(loadstring(string.dump(function() end)))");
+  INFO(script);
+  const LuaTestHost host = run_lua(script, kLuaManySteps);
+  CHECK(host.outcome == lua::Outcome::kReplied);
+  CHECK(host.out.contains("-ERR "));
+}
+
+TEST_CASE("the steps of a script do not depend on whether it was compiled before") {
+  const std::string script = "local t = {} for i = 1, 100 do t[i] = redis.call('get', 'key' .. i) end return t";
+  const uint64_t first = run_lua(script).steps;
+  CHECK(run_lua(script).steps == first);
+}
+
+TEST_CASE("a library keeps its upvalues when the host stops a call") {
+  const std::string text =
+      "#!lua name=counter\nlocal n = 0\n"
+      "redis.register_function{function_name = 'count', callback = function() n = n + 1 return n end, "
+      "flags = {'no-writes'}}\n"
+      "redis.register_function('wait', function() redis.call('stop') end)";
+  const auto library = lua::check_library(text);
+  REQUIRE(library);
+  CHECK(library->name == "counter");
+  CHECK(library->functions.at(0).flags == lua::kNoWrites);
+  run_lua("return ('a'):rep(1e8)");  // a new state, which has room for the library
+  CHECK(run_lua(text, kLuaLoopSteps, "count").out == ":1\r\n");
+  CHECK(run_lua(text, kLuaLoopSteps, "wait").outcome == lua::Outcome::kStopped);
+  CHECK(run_lua(text, kLuaLoopSteps, "count").out == ":2\r\n");
+  CHECK(lua::check_library("#!lua name=slow\nwhile true do end").error().message.ends_with("FUNCTION LOAD timeout"));
+}

@@ -1,0 +1,69 @@
+#include "server/replica/waiting/command_queues.h"
+
+#include <catch2/catch.hpp>
+
+namespace cairn::server {
+namespace {
+
+struct QueuesFixture {
+  uint64_t shard_bytes = 0;
+  CommandQueues queues{{.waiting_bytes_max = 1000}, shard_bytes};
+
+  WaitingCommand* add(std::string_view key, uint64_t session = 1) {
+    const std::string_view argv[] = {"INCR", key};
+    return queues.add({find_command("INCR"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, session, 0}});
+  }
+  bool runs(const WaitingCommand& waiting) {
+    queues.make_ready(waiting.id);
+    return queues.take_ready() == &waiting;
+  }
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is the first with its keys") {
+  WaitingCommand &first = *add("a"), &second = *add("a"), &other = *add("b");
+  first.waits_for = WaitsFor::kRows;
+  CHECK_FALSE(runs(first));
+  CHECK_FALSE(runs(second));
+  CHECK(runs(other));
+  queues.remove(first);
+  REQUIRE(queues.any_ready());
+  CHECK(queues.take_ready() == &second);
+}
+
+TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those that were not tried") {
+  WaitingCommand &large = *add("a"), &small = *add("b");
+  queues.hold(large, WaitsFor::kMemory);
+  queues.hold(small, WaitsFor::kMemory);
+  queues.hold(*queues.release(WaitsFor::kMemory), WaitsFor::kMemory);
+  queues.rotate_held(1);
+  CHECK(queues.release(WaitsFor::kMemory) == &large);
+  CHECK(runs(large));
+  CHECK_FALSE(runs(small));
+}
+
+TEST_CASE_METHOD(QueuesFixture, "the queues refuse commands above their limit, and give every byte back") {
+  WaitingCommand& first = *add("a");
+  queues.set_chunked_bytes(first, 800);
+  CHECK(add("b") == nullptr);
+  queues.remove(first);
+  CHECK(shard_bytes == 0);
+  CHECK(add("b") != nullptr);
+  CHECK(shard_bytes > 0);
+  CHECK(queues.take_all().size() == 1);
+  CHECK(shard_bytes == 0);
+}
+
+TEST_CASE_METHOD(QueuesFixture,
+                 "a closed client abandons what is held, and one that is gone all that has not written") {
+  queues.hold(*add("held", 2), WaitsFor::kMemory);
+  const uint64_t behind = add("held")->id;
+  WaitingCommand& cold = *add("cold");
+  cold.waits_for = WaitsFor::kRows;
+  add("long")->waits_for = WaitsFor::kChunks;
+  CHECK(queues.abandoned_by({{{NodeId{}, 1}, false}}) == std::vector{behind});
+  CHECK(queues.abandoned_by({{{NodeId{}, 1}, true}}) == std::vector{behind, cold.id});
+}
+
+}  // namespace cairn::server

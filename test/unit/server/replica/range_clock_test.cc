@@ -1,0 +1,44 @@
+#include "server/replica/commit/range_clock.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+TEST_CASE("time in a range goes on while wall clocks catch up with one that was ahead") {
+  RangeClock clock;
+  CHECK(clock.time_ms(5000, 0) == 5000);
+  clock.led(35'000, kSecond);  // by a clock that was 30 s ahead, and is right again
+  CHECK(clock.time_ms(5000, kSecond) == 35'000);
+  CHECK(clock.time_ms(9000, 5 * kSecond) == 39'000);
+  // The same for who follows, and leads later.
+  RangeClock follower;
+  follower.followed(35'000, kSecond);
+  CHECK(follower.time_ms(9000, 5 * kSecond) == 39'000);
+  follower.followed(36'000, 5 * kSecond);  // newer, and late
+  CHECK(follower.time_ms(9000, 5 * kSecond) == 36'000);
+  CHECK(follower.time_ms(90'000, 6 * kSecond) == 90'000);
+}
+
+TEST_CASE("a leader that stamps an entry every half a millisecond loses no time") {
+  RangeClock clock;
+  clock.led(100'000, 0);
+  Instant now = 0;
+  for (int i = 0; i < 20'000; ++i) {
+    const uint64_t stamp = clock.time_ms(1000, now);
+    now += kMillisecond / 2;
+    clock.led(stamp, now);  // applied when the next one is under way
+  }
+  CHECK(clock.time_ms(1000, now) == 110'000);
+}
+
+TEST_CASE("time in a range does not go back for a stamp that is a little older") {
+  RangeClock clock;
+  clock.followed(1000, 10 * kSecond);
+  clock.followed(900, 11 * kSecond);
+  CHECK(clock.time_ms(0, 11 * kSecond) == 2000);
+  clock.led(5000, 12 * kSecond);
+  clock.led(4000, 13 * kSecond);
+  CHECK(clock.time_ms(0, 13 * kSecond) == 6000);
+  CHECK(clock.time_ms(0, 5 * kSecond) == 5000);  // a clock that is asked for the past
+}
