@@ -13,8 +13,8 @@ option(CAIRN_UNITY "Compile several files of a folder at once" ON)
 option(CAIRN_SANITIZE "Sanitizers: '', 'address' (with undefined) or 'thread'" "")
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
-include(CairnTargets)
 include(CairnDependencies)
+include(CairnTargets)
 
 add_subdirectory(base)
 add_subdirectory(storage)

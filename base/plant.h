@@ -4,7 +4,7 @@
 #include <string_view>
 
 #if defined(CAIRN_WITHOUT_PLANTS)
-#error "Add this source to PLANTED of its cairn_library()."
+#error "This source has got its first planted bug: run cmake again."
 #endif
 
 namespace cairn {

@@ -1,1 +1,1 @@
-cairn_library(cairn_consensus DIRS . DEPS cairn_base ZOO PLANTED ".*")
+cairn_library(cairn_consensus DIRS . DEPS cairn_base ZOO)

@@ -1,8 +1,7 @@
 # The part of the server that has no sockets and no threads: it runs unchanged inside the simulator.
 cairn_library(cairn_server_core
   DIRS resp lua commands call session replica cluster
-  DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO
-  PLANTED "ack_gate|anti_entropy|anti_entropy_session|convergent|coordinator_writes|hints|local_copy|purge|range_table|cluster_health|command_router|director|forwarding|node_links|follower_(reads|pressure)|blocked_clients|evaluator|evaluator_rows|reply_gate|ranges|replica_(blocking|chunks|evaluate|orders|scripts|waiting)|session_transaction")
+  DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO)
 
 file(GLOB_RECURSE shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc net/*.cc http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
 if(shell_sources AND NOT CAIRN_FUZZ)

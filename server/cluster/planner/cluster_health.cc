@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "base/plant.h"  // quorum.h has a planted bug
 #include "consensus/quorum.h"
 
 namespace cairn::server {

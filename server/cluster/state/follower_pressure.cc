@@ -4,6 +4,7 @@
 #include <cmath>
 #include <limits>
 
+#include "base/plant.h"  // quorum.h has a planted bug
 #include "consensus/quorum.h"
 
 namespace cairn::server {
