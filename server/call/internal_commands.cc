@@ -3,7 +3,9 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/call/internal_commands.h"
 #include "server/call/row_steps.h"
+#include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
@@ -11,7 +13,6 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
-#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {

@@ -28,17 +28,17 @@ Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_vie
       log_(host, static_cast<LogDriverOwner&>(*this), range, id, std::move(core)),
       options_(options),
       audience_(host.audience()),
-      evaluator_(tablet, bounds_, options_, [&host] { return host.random(); }),
+      evaluator_(tablet, bounds_, options_, [&host] { return host.loop().random(); }),
       gate_(host, log_.core()),
       queues_(options, host.metrics().waiting_bytes),
       receipts_(tablet.applied().index),
       alive_(std::make_shared<bool>(true)) {
   blank_ = !bounds_.is_first() && !convergent();
   follow_state();
-  clock_.followed(tablet.applied().time_ms, host_.now());
+  clock_.followed(tablet.applied().time_ms, host_.loop().now());
   evaluator_.connect(
       *audience_, [this](std::string_view key) { return queues_.may_use(evaluating_, key); },
-      [&host] { return host.now(); });
+      [&host] { return host.loop().now(); });
   if (convergent()) evaluator_.connect(host.row_steps());
 }
 
@@ -159,7 +159,7 @@ bool Replica::propose(std::string payload, std::optional<ReplyGate::Reply> of_lo
   propose.proposal.payload = SharedBytes(std::move(payload));
 
   PendingBatch pending;
-  pending.proposed_at = host_.now();
+  pending.proposed_at = host_.loop().now();
   clock_.led(turn_ms_, pending.proposed_at);
   pending.bytes = propose.proposal.payload.size();
   const auto result = log_.propose(pending.proposed_at, propose);
@@ -225,7 +225,7 @@ void Replica::end_install(bool ok, const storage::AppliedPosition& position, con
   follow_state();
   receipts_.missed_up_to(position.index);
   log_.snapshot_installed();
-  clock_.followed(position.time_ms, host_.now());
+  clock_.followed(position.time_ms, host_.loop().now());
   consensus::SnapshotInstalled installed;
   installed.index = position.index;
   installed.term = position.term;

@@ -28,7 +28,7 @@ std::string_view first_part(std::string_view operations, size_t& count) {
 
 void Replica::committed(const std::vector<consensus::Entry>& entries) {
   if (entries.empty()) return;
-  const Instant began = host_.now();
+  const Instant began = host_.loop().now();
   for (const consensus::Entry& entry : entries) {
     const bool shape = entry.type == consensus::EntryType::kShape;
     if (unapplied_.empty() && !shape && !reshaping_ && entry.payload.size() <= options_.applied_whole_max) {
@@ -42,13 +42,13 @@ void Replica::committed(const std::vector<consensus::Entry>& entries) {
     }
     unapplied_.push_back(entry);
   }
-  host_.metrics().apply_duration.record_owned(host_.now() - began);
+  host_.metrics().apply_duration.record_owned(host_.loop().now() - began);
   if (!unapplied_.empty()) apply_later();
 }
 
 void Replica::apply_later() {
   if (std::exchange(applying_later_, true)) return;
-  host_.run_later([this, alive = alive_] {
+  host_.loop().run_later([this, alive = alive_] {
     if (!*alive) return;
     applying_later_ = false;
     apply_some();
@@ -85,7 +85,7 @@ bool Replica::apply_part(const consensus::Entry& entry, size_t& operations_left)
   }
   if (entry.type == consensus::EntryType::kData) {
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
-    if (!leading_ || entry.term != leading_term_) clock_.followed(position.time_ms, host_.now());
+    if (!leading_ || entry.term != leading_term_) clock_.followed(position.time_ms, host_.loop().now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
   const std::string_view operations = data->operations.substr(part_place_);
@@ -130,7 +130,7 @@ void Replica::batch_committed() {
   done_batch_ = batch.number;
   gate_.confirm_round(batch.round);
   release_notices();
-  const Instant now = host_.now();
+  const Instant now = host_.loop().now();
   host_.metrics().commit_duration.record_owned(now - batch.proposed_at);
   pending_bytes_ -= batch.bytes;
   host_.deliver_together(now);

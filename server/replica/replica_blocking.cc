@@ -47,7 +47,7 @@ bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, Waiti
     waiters_.dismiss(*earlier, applied());
   }
   if (!receipts_.complete_for(ticket)) return answer(verdict_text(Verdict::kUnknown));
-  if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(host_.wall_ms());
+  if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(host_.loop().wall_ms());
 
   const bool waits = ticket.mode == Ticket::Mode::kWait;
   if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
@@ -75,7 +75,7 @@ void Replica::repeat_receipt(const CommandCall& call, const Receipt& receipt) {
 bool Replica::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
   const bool full = waiters_.bytes() >= options_.waiting_bytes_max;
   full ? reply.error("BUSY too many clients are blocked in this range")
-       : waiters_.add(call, attempt, look, host_.now());
+       : waiters_.add(call, attempt, look, host_.loop().now());
   return full;
 }
 
@@ -145,7 +145,7 @@ void Replica::tick() {
     host_.touch(*this);
   }
   if (!long_scripts_.empty()) watch_scripts();
-  waiters_.expire(host_.now(), applied());
+  waiters_.expire(host_.loop().now(), applied());
   if (waiters_.has_work()) host_.touch(*this);
 }
 

@@ -46,7 +46,7 @@ std::move_only_function<void()> Replica::with_waiting(uint64_t id, void (Replica
 
 void Replica::detach(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
-  if (runs_scripts(waiting)) long_scripts_.begin_run(waiting.id, host_.now());
+  if (runs_scripts(waiting)) long_scripts_.begin_run(waiting.id, host_.loop().now());
   // What was written to its keys before is read from the tablet.
   after_batch(newest_batch(), with_waiting(waiting.id, &Replica::start_detached));
 }
@@ -55,8 +55,8 @@ void Replica::start_detached(WaitingCommand& waiting) {
   if (is_void(waiting)) return start_again(waiting);  // a flush or swap may not be applied yet
   begin_turn();
   std::vector<std::string_view> argv;
-  const DetachedCommand::Facts facts{turn_ms_,     evaluator_.version_counter(), host_.random() | 1, audience_, bounds_,
-                                     host_.level()};
+  const DetachedCommand::Facts facts{
+      turn_ms_, evaluator_.version_counter(), host_.loop().random() | 1, audience_, bounds_, host_.level()};
   const CommandCall call = waiting.command.call(argv);
   // Only the evaluation knows where the keys of several databases lie.
   const bool anywhere = has_databases(bounds_) && (call.place.database != 0 || call.spec == &kCountDatabaseCommand ||
@@ -64,7 +64,8 @@ void Replica::start_detached(WaitingCommand& waiting) {
   waiting.detached = std::make_shared<DetachedCommand>(
       waiting.command, facts, options_, tablet_.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call)));
   host_.metrics().evaluations.add_owned();
-  if (waiting.only_reads && free_reads_ < kFreeReadsMax && core().may_serve(host_.now())) return read_freely(waiting);
+  if (waiting.only_reads && free_reads_ < kFreeReadsMax && core().may_serve(host_.loop().now()))
+    return read_freely(waiting);
   step_detached(waiting);
 }
 
@@ -80,15 +81,16 @@ void Replica::read_freely(WaitingCommand& waiting) {
     if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
     host.metrics().lookups.add(command->lookups());
     host.deliver(target, command->reply());
-    host.run_in_background([command] { std::string().swap(command->reply()); }, [] {});
+    host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
-  host_.run_in_background([command] { command->step(); }, std::move(done));
+  host_.loop().run_long_command([command] { command->step(); }, std::move(done));
   finish_waiting(waiting);
 }
 
 void Replica::step_detached(WaitingCommand& waiting) {
-  const auto run = runs_scripts(waiting) ? &ReplicaHost::run_long_script : &ReplicaHost::run_in_background;
-  (host_.*run)([command = waiting.detached] { command->step(); }, with_waiting(waiting.id, &Replica::detached_stepped));
+  const auto run = runs_scripts(waiting) ? &Loop::run_long_script : &Loop::run_long_command;
+  (host_.loop().*run)([command = waiting.detached] { command->step(); },
+                      with_waiting(waiting.id, &Replica::detached_stepped));
 }
 
 void Replica::detached_stepped(WaitingCommand& waiting) {
@@ -116,7 +118,7 @@ void Replica::discard_detached(WaitingCommand& waiting) {
   open_prefixes_.abandon(waiting.id);
   waiting.detached->cancel();
   // It may have millions of rows to free.
-  host_.run_in_background([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
+  host_.loop().run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
 }
 
 void Replica::start_again(WaitingCommand& waiting) {

@@ -20,7 +20,7 @@ constexpr size_t kExpiredBeforeCount = 1000;  // keys that are due and shall not
 void Replica::begin_turn() {
   host_.touch(*this);
   if (turn_ms_ == 0 || turn_over_) {
-    turn_ms_ = std::max(turn_ms_, clock_.time_ms(host_.wall_ms(), host_.now()));
+    turn_ms_ = std::max(turn_ms_, clock_.time_ms(host_.loop().wall_ms(), host_.loop().now()));
     turn_over_ = false;
   }
   if (bounds_.whole) evaluator_.set_level(host_.level());
@@ -120,7 +120,7 @@ bool Replica::read_at_once(const CommandCall& call, RespWriter& reply) {
   const Evaluation result = evaluator_.read(call, reply, turn_ms_);
   // As in settle_read(): the clock is asked after the rows.
   if (result.outcome == Evaluation::Outcome::kReplied && result.seen_batch <= done_batch_ &&
-      core().may_serve(host_.now())) {
+      core().may_serve(host_.loop().now())) {
     host_.metrics().evaluations.add_owned();
     host_.metrics().reads_by_lease.add_owned();
     return true;
@@ -176,7 +176,7 @@ bool Replica::conclude(const CommandCall& call, RespWriter& reply, size_t reply_
     waiting->waits_for = WaitsFor::kRows;
     waiting->state.forget_rows();
     waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script;
-    host_.run_later(with_waiting(waiting->id, overdue ? &Replica::start_again : &Replica::detach));
+    host_.loop().run_later(with_waiting(waiting->id, overdue ? &Replica::start_again : &Replica::detach));
   }
   return false;
 }
@@ -192,7 +192,7 @@ void Replica::park_write(const CommandCall& call, RespWriter& reply, size_t repl
 bool Replica::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
                           uint64_t seen_batch, Notices notices) {
   // The value was taken above; now the clock is asked. In this order the check is the linearization point.
-  served_at_ = host_.now();
+  served_at_ = host_.loop().now();
   const bool leased = core().may_serve(served_at_);
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++last_round_;
   uint64_t round = leased ? 0 : round_;

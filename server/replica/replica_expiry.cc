@@ -14,12 +14,13 @@ bool Replica::expire_due(size_t keys_max) {
   begin_turn();
   sweep_bulk();
   const bool more = due_keys_.empty() && tablet_.take_due(turn_ms_, keys_max, due_keys_);
-  const bool goes_back = clock_.stays_ahead(host_.wall_ms(), host_.time_is_confirmed(), host_.now());
+  const bool goes_back =
+      clock_.stays_ahead(host_.loop().wall_ms(), host_.loop().time_is_confirmed(), host_.loop().now());
   // The keys that are due go first, or they would live again. A write tells the followers.
   const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
   if (goes_back && due_keys_.empty() && !tablet_.take_due(turn_ms_, 0, due_keys_) &&
       std::ranges::none_of(queues_.all(), expires) && host_.level() >= kCrossingsLevel && can_store()) {
-    clock_.go_back(turn_ms_ = host_.wall_ms(), host_.now());
+    clock_.go_back(turn_ms_ = host_.loop().wall_ms(), host_.loop().now());
     write([](RowView& rows) { rows.remove(kProbeRow); }, {ReplyTarget::Kind::kCallback, {}, 0, 0});
   }
   if (due_keys_.empty()) return more;

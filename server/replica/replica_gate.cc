@@ -33,9 +33,9 @@ void Replica::note_in_memory(NodeId follower, const consensus::InMemory& said) {
 
 // True: open_gate() gives it to the core. Until then the replica takes no commands.
 bool Replica::puts_off(const consensus::Transfer& transfer) {
-  const Instant at_last = transfer_ ? transfer_->at_last : host_.now() + kTransferPutOffMax;
+  const Instant at_last = transfer_ ? transfer_->at_last : host_.loop().now() + kTransferPutOffMax;
   transfer_.reset();
-  if (host_.now() < at_last && gate_.awaits_copies()) transfer_ = {transfer, at_last};
+  if (host_.loop().now() < at_last && gate_.awaits_copies()) transfer_ = {transfer, at_last};
   return transfer_.has_value();
 }
 

@@ -44,11 +44,12 @@ bool Replica::has_carried_out(const sharding::RangeDescriptor& row) const {
 }
 
 void Replica::move_on() {
-  if (host_.now() < next_move_at_ || core().configuration_at(core().commit_index()) != core().configuration()) return;
+  if (host_.loop().now() < next_move_at_ || core().configuration_at(core().commit_index()) != core().configuration())
+    return;
   const auto input = next_move_step(core().status(), bounds_.order.members, host_.liveness());
   if (!input) return;
   const bool transfers = std::holds_alternative<consensus::Transfer>(*input);
-  next_move_at_ = host_.now() + (transfers ? kAfterTransfer : kAfterChange);
+  next_move_at_ = host_.loop().now() + (transfers ? kAfterTransfer : kAfterChange);
   propose_batch();
   step(*input);
 }
@@ -96,9 +97,9 @@ void Replica::close_and_propose(const ShapeEntry& entry) {
 }
 
 void Replica::propose_shape(const ShapeEntry& entry) {
-  const uint64_t time_ms = std::max(turn_ms_, clock_.time_ms(host_.wall_ms(), host_.now()));
+  const uint64_t time_ms = std::max(turn_ms_, clock_.time_ms(host_.loop().wall_ms(), host_.loop().now()));
   const consensus::Propose proposal{{consensus::EntryType::kShape, time_ms, SharedBytes(entry.encode())}};
-  const auto result = log_.propose(host_.now(), proposal);
+  const auto result = log_.propose(host_.loop().now(), proposal);
   if (!result || !result->accepted) return;
   shape_proposed_ = result->index;
   host_.touch(*this);
@@ -110,8 +111,9 @@ bool Replica::apply_shape(const consensus::Entry& entry, const storage::AppliedP
   const auto shape = ShapeEntry::decode(entry.payload.view());
   if (leading_) step(consensus::Read{0});  // its round tells the followers of the commit at once
   if (shape && shape->step == ShapeEntry::Step::kSplit) {
-    if (!sound() || host_.now() < reshape_at_) return false;  // a snapshot from behind the entry mends the damage
-    reshape_at_ = host_.now() + kAfterFailedSplit;
+    if (!sound() || host_.loop().now() < reshape_at_)
+      return false;  // a snapshot from behind the entry mends the damage
+    reshape_at_ = host_.loop().now() + kAfterFailedSplit;
     begin_reshape();
     host_.split(*this, shape->range, position);
     return false;

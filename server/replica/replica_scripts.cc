@@ -25,7 +25,7 @@ bool Replica::claim_keys(WaitingCommand& waiting, const KeyNames& keys) {
 // A later command may have effects in the log that only the tablet is going to show.
 void Replica::run_again_later(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
-  host_.run_later(with_waiting(waiting.id, &Replica::start_again_when_applied));
+  host_.loop().run_later(with_waiting(waiting.id, &Replica::start_again_when_applied));
 }
 
 void Replica::start_again_when_applied(WaitingCommand& waiting) {
@@ -66,7 +66,7 @@ bool Replica::kill_scripts(RespWriter& reply) {
 }
 
 void Replica::watch_scripts() {
-  const Instant now = host_.now();
+  const Instant now = host_.loop().now();
   for (auto& [id, script] : long_scripts_.all()) {
     if (const auto& detached = queues_.find(id)->detached) detached->time_passed(now - script.run_began);
     if (now < script.began + kNamedAfter || std::exchange(script.named, true)) continue;

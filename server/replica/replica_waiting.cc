@@ -124,9 +124,9 @@ void Replica::run_waiting(uint64_t id) {
 void Replica::run_ready() {
   if (running_ready_ || later_) return;
   running_ready_ = true;
-  const Instant began = host_.now();
+  const Instant began = host_.loop().now();
   for (size_t run = 0; queues_.any_ready(); ++run) {
-    if (run == kCommandsAtOnce || host_.now() - began > kSliceMax) {
+    if (run == kCommandsAtOnce || host_.loop().now() - began > kSliceMax) {
       go_on_later();
       break;
     }
@@ -138,7 +138,7 @@ void Replica::run_ready() {
 
 void Replica::go_on_later() {
   if (std::exchange(later_, true)) return;
-  host_.run_later([this, alive = alive_] {
+  host_.loop().run_later([this, alive = alive_] {
     if (!*alive) return;
     later_ = false;
     host_.touch(*this);
@@ -213,9 +213,9 @@ void Replica::resume_held() {
 
 // Some of what was proposed is committed: writes go on until the log is full again.
 void Replica::resume_behind() {
-  const Instant began = host_.now();
+  const Instant began = host_.loop().now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
-    if (host_.now() - began > kSliceMax) return go_on_later();
+    if (host_.loop().now() - began > kSliceMax) return go_on_later();
     if (const WaitingCommand* waiting = queues_.release(WaitsFor::kLog)) run_waiting(waiting->id);
   }
 }

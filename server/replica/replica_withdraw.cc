@@ -23,7 +23,7 @@ void Replica::withdraw(const ClosedClients& clients) {
 }
 
 bool Replica::stalled(Duration limit) {
-  const Instant now = host_.now();
+  const Instant now = host_.loop().now();
   if (!leading_ || pending_.empty() || done_batch_ != watched_batch_) {
     watched_batch_ = done_batch_;
     watched_since_ = now;

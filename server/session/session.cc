@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/call/outcome.h"
 #include "server/commands/command_info.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
@@ -70,7 +71,7 @@ void Session::on_client_end() {
 }
 
 void Session::deliver(uint64_t sequence, std::string_view bytes) {
-  if (hub_.settings.close_if_indeterminate && bytes.starts_with("-INDETERMINATE") && replies_.is_open(sequence)) {
+  if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = killed_ = true;  // its owner closes it
     if (hub_.output_ready) hub_.output_ready(client_.id);
     return;

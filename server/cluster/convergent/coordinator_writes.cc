@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/outcome.h"
 #include "server/cluster/convergent/coordinator.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/convergent/values/versioned_row.h"
@@ -106,7 +107,8 @@ void Coordinator::on_stored(const CallPointer& call, uint64_t round, std::string
   if (call->round != round) return;
   --call->outstanding;
   if (!call->evaluated) {
-    const bool passes = error.empty() || error.starts_with("-CLUSTERDOWN") || error.starts_with("-INDETERMINATE");
+    const bool passes =
+        error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
     if (passes) return again_later(call, &Coordinator::begin);
     return (call->command.spec()->flags & kWrite) != 0 ? give_up(call, error) : answer_unrepaired(call, error);
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/outcome.h"
 #include "server/commands/transaction.h"
 #include "server/replica/commit/ack_gate.h"
 
@@ -77,17 +78,18 @@ void BlockedClients::answered(uint64_t session, uint64_t command, std::string_vi
 
 void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
   const bool withdrawn = is_verdict(blocked.verdict, Verdict::kNothing);
-  if (blocked.takes && reply.starts_with(kShortOfDurability)) {  // another attempt would wait for the same copies
+  if (blocked.takes &&
+      outcome_of(reply) == Outcome::kShortOfCopies) {  // another attempt would wait for the same copies
     blocked.unsure = true;
     blocked.verdict = reply;
-  } else if (reply.starts_with("-INDETERMINATE")) {
+  } else if (is_indeterminate(outcome_of(reply))) {
     blocked.unsure = blocked.takes;
     ++blocked.losses;
     blocked.verdict.clear();
   } else if (is_verdict(reply, Verdict::kUnknown) && !blocked.unsure) {
     // No answer was lost, so the other attempts tell what the leader cannot. The next one says so.
     ++blocked.losses;
-  } else if (reply == kReshaped) {
+  } else if (outcome_of(reply) == Outcome::kRangeChanged) {
     if (!withdrawn) blocked.verdict.clear();
   } else if (is_verdict(reply, Verdict::kAgain)) {
     if (!withdrawn) blocked.verdict.clear();
@@ -112,7 +114,7 @@ void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
 
 std::string BlockedClients::last_word(const Blocked& blocked) {
   if (is_verdict(blocked.verdict, Verdict::kReply)) return blocked.verdict.substr(1);
-  if (blocked.verdict.starts_with(kShortOfDurability)) return blocked.verdict;
+  if (outcome_of(blocked.verdict) == Outcome::kShortOfCopies) return blocked.verdict;
   std::string text;
   RespWriter reply(text, blocked.call.proto);
   if (is_verdict(blocked.verdict, Verdict::kNothing)) {

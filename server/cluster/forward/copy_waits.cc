@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/call/internal_commands.h"
+#include "server/call/outcome.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server {
@@ -55,7 +56,8 @@ void CopyWaits::heard(Waiting& waiting, size_t number, std::string_view reply) {
   ReplyHead head;
   const bool bulk = read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$';
   Range& known = waiting.ranges[number];
-  if (const RangeId merged = host_.range_at(known.place, known.key); reply == kReshaped && merged.value != 0) {
+  if (const RangeId merged = host_.range_at(known.place, known.key);
+      outcome_of(reply) == Outcome::kRangeChanged && merged.value != 0) {
     known.id = merged;
     known.wanted = {};
   }

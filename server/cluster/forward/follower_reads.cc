@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/outcome.h"
 #include "server/commands/databases.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/follower_view.h"
@@ -104,7 +105,7 @@ void FollowerReads::answered(RangeId range, Instant asked, const Reads& reads, s
   ReplyHead head;
   std::optional<ReadIndex> index;
   if (read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$') index = ReadIndex::decode(head.text);
-  if (reply == kReshaped) {
+  if (outcome_of(reply) == Outcome::kRangeChanged) {
     for (const auto& read : reads) pass_on(*read);
     return;
   }

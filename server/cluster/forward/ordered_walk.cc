@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/call/outcome.h"
 #include "server/resp/reply_parser.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
@@ -81,7 +82,7 @@ void OrderedWalk::send(const std::vector<std::string>& words, KeyspaceId keyspac
   hosts_.ranges.ask_range(argv, {keyspace, sharding::key_slot(words[1])}, level,
                           [self = shared_from_this(), next](std::string_view reply) {
                             if (!self->hosts_.ranges.wanted(self->id_)) return;
-                            if (reply == kReshaped) return self->ask_again(reply);
+                            if (outcome_of(reply) == Outcome::kRangeChanged) return self->ask_again(reply);
                             const bool failed = reply.starts_with('-') && !reply.starts_with("-WRONGTYPE");
                             failed ? self->done_(reply) : ((*self).*next)(reply);
                           });

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <memory>
 
+#include "server/call/outcome.h"
 #include "server/cluster/forward/ordered_walk.h"
 #include "server/cluster/router/command_router.h"
 #include "server/cluster/shard/shard.h"
@@ -203,11 +204,12 @@ void CommandRouter::ask_all_ranges(const std::shared_ptr<Everywhere>& all) {
 
 void CommandRouter::range_answered(const std::shared_ptr<Everywhere>& all, std::string_view reply) {
   if (reply.starts_with(':')) all->sum += std::strtoll(std::string(reply.substr(1)).c_str(), nullptr, 10);
-  if (reply.starts_with('-') && (all->error.empty() || all->error == kReshaped)) all->error = reply;
+  if (reply.starts_with('-') && (all->error.empty() || outcome_of(all->error) == Outcome::kRangeChanged))
+    all->error = reply;
   if (--all->left > 0) return;
   const ReplyTarget& target = all->command.target();
   if (!all->error.empty() && deleted(all->keyspaces.back())) all->error = kKeyspaceDeleted;  // nothing is left in doubt
-  if (all->error == kReshaped) {
+  if (outcome_of(all->error) == Outcome::kRangeChanged) {
     if (now() < all->deadline && wanted(target.id))
       return shard_.run_after(kReshapePause, [this, all] { ask_all_ranges(all); });
     all->error = all->flushed.empty() ? kReshaped : kFlushedInPart;

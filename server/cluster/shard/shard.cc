@@ -16,6 +16,7 @@ Shard::Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeSta
 Shard::~Shard() {
   *alive_ = false;
   stopped_ = true;
+  loop_.stop();
 }
 
 void Shard::touch(Replica& replica) {
@@ -164,6 +165,7 @@ void Shard::stop() {
   router_.fail_all();
   if (log_) log_->flush();
   stopped_ = true;
+  loop_.stop();
   router_.fail_own_calls();
 }
 
@@ -176,18 +178,5 @@ Task Shard::unless_stopped(Task task) {
 void Shard::run_later(Task task) { env_.loop->post(unless_stopped(std::move(task))); }
 
 void Shard::run_after(Duration delay, Task task) { env_.loop->run_after(delay, unless_stopped(std::move(task))); }
-
-void Shard::run_in_background(Task work, Task done) { run_on(env_.long_commands, std::move(work), std::move(done)); }
-void Shard::run_long_script(Task work, Task done) { run_on(env_.long_scripts, std::move(work), std::move(done)); }
-
-void Shard::run_on(BackgroundExecutor* threads, Task work, Task done) {
-  if (threads == nullptr) threads = env_.background;
-  threads->submit(JobPriority::kHigh,  // a client waits
-                  [loop = env_.loop, work = std::move(work), then = unless_stopped(std::move(done))]() mutable {
-                    work();
-                    loop->post(std::move(then));
-                    return false;
-                  });
-}
 
 }  // namespace cairn::server

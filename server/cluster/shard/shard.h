@@ -49,6 +49,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void liveness_changed(NodeId peer, bool met);  // `met`: the peer was out of reach, or it has restarted
   void peer_lost(NodeId peer);
 
+  const Loop& loop() const override { return loop_; }
   size_t number() const { return number_; }
   // The commands of this shard's connections go here.
   CommandRouter& router() { return router_; }
@@ -80,7 +81,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   void hand_over(Replica& replica, NodeId to);  // its leadership
   void send_data(NodeId to, std::string frame, bool large) override;
   // The task runs in a later turn, unless the shard stops first.
-  void run_later(Task task) override;
+  void run_later(Task task);
   void run_after(Duration delay, Task task) override;
 
  private:
@@ -96,13 +97,10 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   Instant now() const override { return env_.clock->now(); }
   bool has_memory() const override;
   uint64_t wall_ms() const override { return node_.time.time_ms(env_.clock->wall_ms(), now()); }
-  bool time_is_confirmed() const override { return node_.time.confirmed(); }
   uint64_t random() override { return env_.random->next(); }
   void touch(Replica& replica) override;
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
   uint32_t level() const override { return router_.level(); }
-  void run_in_background(Task work, Task done) override;
-  void run_long_script(Task work, Task done) override;
   std::shared_ptr<const Audience> audience() const override { return messaging_.shared_audience(); }
   void send_notices(RangeId range, NodeId client_node, Notices notices) override {
     messaging_.send(range, client_node, std::move(notices));
@@ -146,7 +144,6 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
 
   void note(LogLevel level, std::string_view text) const override { env_.log(level, text); }
   Task unless_stopped(Task task);
-  void run_on(BackgroundExecutor* threads, Task work, Task done);
   void on_log_durable(LogPosition position);
   void arm_deadline_timer();
   void follow_keyspace();
@@ -171,6 +168,7 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   const ShardEnvironment env_;
   ShardHost& host_;
   const NodeState& node_;
+  Loop loop_{env_, node_.time};
   const ShardPaths paths_;
   bool stopped_ = false;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

@@ -7,12 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "base/clock.h"
-#include "base/executor.h"
-#include "base/random.h"
 #include "config/settings/node.h"
 #include "consensus/replicated_log.h"
-#include "server/call/log_level.h"
+#include "server/call/loop.h"
 #include "server/cluster/wire/node_links.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -45,19 +42,12 @@ struct NodeOptions : config::NodeSettings {
   uint64_t snapshot_chunk_bytes = 256u << 10;
 };
 
-struct ShardEnvironment {
-  const Clock* clock = nullptr;
-  Random* random = nullptr;
-  Executor* loop = nullptr;  // everything of the shard runs here
-  BackgroundExecutor* background = nullptr;
-  BackgroundExecutor* long_commands = nullptr;  // their slices take seconds; null: `background`
-  BackgroundExecutor* long_scripts = nullptr;   // likewise
+struct ShardEnvironment : LoopEnvironment {
   storage::FileSystem* fs = nullptr;
   storage::DurableWriter* writer = nullptr;
   storage::AsyncReader* reader = nullptr;                // of rows; null: background threads
   storage::CachedReader* cached_reader = nullptr;        // of what the kernel has in memory; null: system calls
   Transport* data = nullptr;                             // on `loop`
-  std::function<void(LogLevel, std::string_view)> log;   // any loop
   std::function<void(const Error&)> fatal;               // data of this process is not to be trusted: stop it
   std::function<void(uint64_t session)> session_output;  // a session has new output
 };

@@ -18,9 +18,6 @@ inline constexpr std::array<std::string_view, 5> kDurabilityNames{"quorum", "all
 constexpr std::string_view to_string(Durability mode) { return kDurabilityNames.at(static_cast<size_t>(mode)); }
 constexpr bool is_weak(Durability mode) { return mode >= Durability::kSemiSync; }  // a reply may precede the commit
 
-// How the reply to a write begins that has not reached its durability in time.
-inline constexpr std::string_view kShortOfDurability = "-INDETERMINATE the durability ";
-
 struct AckGate {
   static constexpr uint32_t kUsualLimitMs = 2000;
   // How far the log has come in each mode.

@@ -19,7 +19,7 @@ storage::LogEntry stored(const consensus::Entry& entry) {
 }
 }  // namespace
 
-void LogDriver::give(const consensus::Input& input) { core_->step(host_.now(), input, *out_); }
+void LogDriver::give(const consensus::Input& input) { core_->step(host_.loop().now(), input, *out_); }
 
 std::optional<consensus::ProposalResult> LogDriver::propose(Instant now, const consensus::Propose& proposal) {
   out_->proposed.reset();
@@ -58,19 +58,19 @@ void LogDriver::send_durable(consensus::Envelope envelope) {
   const auto* paused = paused_reply_ ? &std::get<consensus::AppendReply>(paused_reply_->message) : nullptr;
   if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_paused();
   paused_reply_ = std::make_unique<consensus::Envelope>(std::move(envelope));
-  if (host_.now() >= pause_until_) send_paused();
+  if (host_.loop().now() >= pause_until_) send_paused();
 }
 
 void LogDriver::send_paused() {
   if (!paused_reply_) return;
   const auto envelope = std::move(paused_reply_);
-  pause_until_ = host_.now() + kReplyPause;
+  pause_until_ = host_.loop().now() + kReplyPause;
   host_.send(envelope->to, range_, id_, {}, envelope->message);
 }
 
 void LogDriver::carry_out() {
   if (std::exchange(carrying_out_, true)) return;
-  if (paused_reply_ && host_.now() >= pause_until_) send_paused();
+  if (paused_reply_ && host_.loop().now() >= pause_until_) send_paused();
   while (!content(*out_)) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];

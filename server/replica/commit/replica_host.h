@@ -13,6 +13,7 @@
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/call/command_call.h"
+#include "server/call/loop.h"
 #include "server/commands/command.h"
 
 namespace cairn::storage {
@@ -54,21 +55,13 @@ struct ReplicaMetrics {
 class ReplicaHost {
  public:
   virtual ~ReplicaHost() = default;
-  virtual Instant now() const = 0;
-  virtual uint64_t wall_ms() const = 0;
-  virtual bool time_is_confirmed() const = 0;  // most nodes agree with wall_ms()
-  virtual uint64_t random() = 0;
+  virtual const Loop& loop() const = 0;
   virtual uint32_t level() const = 0;  // of the cluster
   virtual storage::SharedLog& log() = 0;
   virtual const consensus::LivenessView& liveness() const = 0;
   // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.
   virtual void touch(Replica& replica) = 0;
   virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
-  // Runs the task in a later turn. Not if the node stops first.
-  virtual void run_later(Task task) = 0;
-  // Runs `work` on a background thread, then `done` as run_later() does.
-  virtual void run_in_background(Task work, Task done) = 0;
-  virtual void run_long_script(Task work, Task done) = 0;  // likewise; one that never ends holds up no long command
   virtual std::shared_ptr<const Audience> audience() const = 0;
   // In the order of the evaluations. `client_node`: see Outbox. It calls no replica.
   virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;

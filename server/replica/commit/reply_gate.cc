@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "server/call/outcome.h"
 #include "server/replica/commit/replica_host.h"
 
 namespace cairn::server {
@@ -60,7 +61,7 @@ void ReplyGate::add(Reply reply, uint64_t batch) {
 
 void ReplyGate::add_committed(Reply reply, LogIndex index) {
   watchful_ = true;
-  short_.push_back({.index = index, .since = host_.now()});
+  short_.push_back({.index = index, .since = host_.loop().now()});
   short_.back().replies.push_back(std::move(reply));
 }
 
@@ -89,7 +90,7 @@ void ReplyGate::applied(uint64_t batch) {
   Batch done = std::move(unapplied_.front());
   unapplied_.pop_front();
   if (CAIRN_PLANTED("long-write-skips-gate")) return leave(done.replies.front());
-  done.since = host_.now();  // a large entry is slow on all disks
+  done.since = host_.loop().now();  // a large entry is slow on all disks
   pass(std::move(done));
 }
 
@@ -149,14 +150,14 @@ void ReplyGate::open() {
   for (Batch& batch : short_) look_at(batch);
   while (!short_.empty() && short_.front().replies.empty()) short_.pop_front();
   // Without a lease another leader may exist already, and all these writes would be lost.
-  if (core_.may_serve(host_.now())) {
+  if (core_.may_serve(host_.loop().now())) {
     for (Batch& batch : proposed_) look_at(batch);
   }
   for (Reply& reply : leaving) leave(reply);
 }
 
 void ReplyGate::expire() {
-  const Instant now = host_.now();
+  const Instant now = host_.loop().now();
   std::vector<Reply> late;
   for (auto* batches : {&short_, &proposed_}) {
     for (Batch& batch : *batches) {
@@ -233,7 +234,7 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   // No command runs before these are applied, whoever leads.
   for (Batch& batch : std::exchange(unapplied_, {})) {
     take_out(batch, left.done, [&](const Reply& reply) { return !is_short(reply, batch.index); });
-    if (!batch.replies.empty()) short_.push_back({0, batch.index, host_.now(), std::move(batch.replies)});
+    if (!batch.replies.empty()) short_.push_back({0, batch.index, host_.loop().now(), std::move(batch.replies)});
   }
   if (same_term) return left;
   for (const Batch& batch : std::exchange(short_, {})) {

@@ -1,0 +1,65 @@
+// What every part of a node takes from its event loop: time, chance, later turns, other threads and log lines.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string_view>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "base/random.h"
+#include "server/call/agreed_time.h"
+#include "server/call/log_level.h"
+
+namespace cairn::server {
+
+// The daemon gives real ones, and the simulator its own. All outlive the loop.
+struct LoopEnvironment {
+  const Clock* clock = nullptr;
+  Random* random = nullptr;
+  Executor* loop = nullptr;
+  BackgroundExecutor* background = nullptr;
+  BackgroundExecutor* long_commands = nullptr;          // their slices take seconds; null: `background`
+  BackgroundExecutor* long_scripts = nullptr;           // likewise
+  std::function<void(LogLevel, std::string_view)> log;  // any loop
+};
+
+// No task runs after stop(), or after the loop is destroyed. So a part that lives as long as its loop may capture
+// `this`. Thread safety: on the loop.
+class Loop {
+ public:
+  // Both arguments outlive the loop.
+  Loop(const LoopEnvironment& env, const AgreedTime& time) : env_(env), time_(time) {}
+  Loop(const Loop&) = delete;
+  Loop& operator=(const Loop&) = delete;
+  ~Loop() { stop(); }
+
+  Instant now() const { return env_.clock->now(); }
+  uint64_t wall_ms() const { return time_.time_ms(env_.clock->wall_ms(), now()); }  // as the nodes have agreed
+  bool time_is_confirmed() const { return time_.confirmed(); }
+  const Clock& own_clock() const { return *env_.clock; }
+  uint64_t random() const { return env_.random->next(); }
+  void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
+
+  void run_later(Task task) const;
+  TimerId run_after(Duration delay, Task task) const;
+  void cancel(TimerId timer) const { env_.loop->cancel(timer); }
+  // A background thread runs `work`. Then `done` runs in a later turn.
+  void run_long_command(Task work, Task done) const;
+  // Scripts have threads of their own, so that one that never ends holds up no command.
+  void run_long_script(Task work, Task done) const;
+
+  void stop() { *running_ = false; }
+  bool stopped() const { return !*running_; }
+
+ private:
+  Task unless_stopped(Task task) const;
+  void run_on(BackgroundExecutor* threads, Task work, Task done) const;
+
+  const LoopEnvironment& env_;
+  const AgreedTime& time_;
+  const std::shared_ptr<bool> running_ = std::make_shared<bool>(true);
+};
+
+}  // namespace cairn::server
