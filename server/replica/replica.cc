@@ -138,8 +138,7 @@ void Replica::abandon() {
 
 void Replica::propose_batch() {
   if (evaluator_.batch().empty()) return;
-  // It goes with what is evaluated next once enough is committed; meanwhile writes wait.
-  if (core().may_propose() && !core().has_room(open_bytes())) return;
+  if (awaits_commits(open_bytes())) return;  // it goes with what is evaluated next; meanwhile writes wait
   if (!propose(evaluator_.take_batch())) proposal_refused();
 }
 

@@ -289,6 +289,8 @@ class Replica final : private LogDriverOwner {
   // False: the payload certainly is not in the log. `of_long`: the reply of the long command whose effects it is.
   bool propose(std::string payload, std::optional<ReplyGate::Reply> of_long = {});
   void proposal_refused();
+  // The log has no room yet. Or it would refuse, as during a transfer, and that would leave pending writes in doubt.
+  bool awaits_commits(size_t bytes) const { return core().may_propose() ? !core().has_room(bytes) : !pending_.empty(); }
   // LogDriverOwner
   void core_changed() override;
   void committed(const std::vector<consensus::Entry>& entries) override;

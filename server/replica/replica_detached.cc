@@ -143,9 +143,9 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
     start_again(waiting);
     return true;
   }
-  begin_turn();
   const ReplyTarget target = waiting.command.target();
   if (command.effects().empty()) {
+    begin_turn();
     std::string bytes = std::move(command.reply());
     std::vector<std::string_view> argv;
     const CommandCall call = waiting.command.call(argv);
@@ -161,9 +161,9 @@ bool Replica::propose_detached(WaitingCommand& waiting) {
   propose_batch();  // what was evaluated before comes first
   if (leadership != leadership_) return true;
   const size_t size = command.effects().bytes().size();
-  if (!evaluator_.batch().empty() || (core().may_propose() && !core().has_room(size + 2 * Receipts::kReplyMax)))
-    return false;
+  if (!evaluator_.batch().empty() || awaits_commits(size + 2 * Receipts::kReplyMax)) return false;
 
+  begin_turn();  // not sooner: it asks for another end of the turn, which would come here again
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   evaluator_.reserve_versions(command.last_version());
   evaluator_.note_detached(operations, command.database_use());

@@ -59,6 +59,22 @@ TEST_CASE_METHOD(GatedRange, "every kind of write waits for all copies where the
   }
 }
 
+TEST_CASE_METHOD(GatedRange, "a long command that ends during a transfer leaves no write in doubt") {
+  for (Duration delay = 0; delay < 2 * kMillisecond; delay += kMillisecond / 10) {
+    test::HarnessNode &first = leader(), &second = follower(0);
+    Session &long_writer = client(first), &writer = client(first);
+    const std::string key = "set" + std::to_string(delay);
+    send(long_writer, {numbered({"SADD", key}, 70)});
+    h.run_for(delay);
+    send(writer, {{"SET", "a", "1"}});
+    replica(first).step(consensus::Transfer{second.node->identity().node});
+    CAPTURE(delay);
+    CHECK(replies(writer, 1)[0] == "+OK\r\n");
+    CHECK(replies(long_writer, 1)[0] == ":70\r\n");
+    h.run_for(kSecond);
+  }
+}
+
 TEST_CASE_METHOD(GatedRange, "a blocked client that is served later keeps its level") {
   Session &blocked = client(follower(0)), &pusher = client(leader());
   send(blocked, {{"CAIRN.WITH", "ALL", "BLPOP", "list", "0"}});
