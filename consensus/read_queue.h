@@ -22,12 +22,6 @@ class ReadQueue {
   // True while some read waits for a round that has begun.
   bool round_under_way() const { return !waiting_.empty() && waiting_.front().round != 0; }
   bool has_unassigned() const { return !waiting_.empty() && waiting_.back().round == 0; }
-  uint64_t newest_round() const {
-    for (auto it = waiting_.rbegin(); it != waiting_.rend(); ++it) {
-      if (it->round != 0) return it->round;
-    }
-    return 0;
-  }
   void add(uint64_t id, LogIndex index) { waiting_.push_back({id, index, 0}); }
   // The round begins now: it serves every read that has none yet.
   void begin(uint64_t round) {

@@ -228,12 +228,6 @@ void LeaderLog::on_inherit() {
   broadcast();
 }
 
-// 5.4.1: the last term decides, then the length.
-bool LeaderLog::may_win(const VoteRequest& claim) const {
-  return std::pair(claim.last_term, claim.last_index) >= std::pair(log_.last_term(), log_.last_index()) ||
-         CAIRN_PLANTED("stale-log-elected");
-}
-
 void LeaderLog::refuse_vote(NodeId to, const VoteRequest& claim, std::string why) {
   event(Event::Kind::kVoteRefused, to, claim.last_index, std::move(why));
   send(to, VoteReply{hard_.term, claim.pre, false});

@@ -57,37 +57,6 @@ void LeaderLog::accept_leader(NodeId from, Term term) {
   }
 }
 
-void LeaderLog::append_entries(NodeId from, const AppendRequest& request) {
-  // What is committed here equals the leader's log (leader completeness), so only what lies above is
-  // compared.
-  if (request.prev_index > commit_) {
-    const auto term = log_.term_at(request.prev_index);
-    if (!term || *term != request.prev_term) return refuse_append(from, request);
-  } else if (const auto term = log_.term_at(request.prev_index); term && *term != request.prev_term) {
-    return refuse_append(from, request);  // contradicts a committed entry: not from a sound leader
-  }
-  for (const Entry& entry : request.entries) {
-    const auto term = log_.term_at(entry.index);
-    if (entry.index <= commit_ && term && *term != entry.term) return refuse_append(from, request);
-    merge(entry);
-  }
-  const LogIndex last_new{request.prev_index.value + request.entries.size()};
-  follow_commit(std::min(request.commit, last_new));
-  answer_append(from, request, std::max(last_new, commit_));
-}
-
-// Of a log that agrees with this one up to the entry before.
-void LeaderLog::merge(const Entry& entry) {
-  const auto term = log_.term_at(entry.index);
-  if (entry.index <= commit_ || term == entry.term) return;
-  if (term) truncate_log(entry.index);
-  append_to_log(entry);
-  if (entry.type == EntryType::kConfiguration) {
-    configurations_.emplace_back(entry.index, *Configuration::decode(entry.payload.view()));
-    configuration_changed();
-  }
-}
-
 void LeaderLog::follow_commit(LogIndex told) {
   if (damaged_) {
     told_commit_ = std::max(told_commit_, told);  // a leader that falls silent will not say it again
@@ -109,11 +78,6 @@ void LeaderLog::answer_append(NodeId to, const AppendRequest& request, LogIndex 
     send(to, answer(heard));
   }
   acknowledge(to, match, request.read_seq);
-}
-
-void LeaderLog::refuse_append(NodeId to, const AppendRequest& request) {
-  const LogIndex hint = std::max(commit_, log_.last_at_most(request.prev_index, request.prev_term));
-  refuse_append(to, request, hint, log_.term_at(hint).value_or(Term{}));
 }
 
 void LeaderLog::refuse_append(NodeId to, const AppendRequest& request, LogIndex hint_index, Term hint_term) {

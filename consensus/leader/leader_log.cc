@@ -133,14 +133,6 @@ void LeaderLog::save_hard_state(bool urgent) {
   write(HardStateOp{hard_, urgent});
 }
 
-void LeaderLog::append_to_log(Entry entry) {
-  const LogIndex index = entry.index;
-  last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
-  write(AppendOp{entry});
-  not_durable_.emplace_back(issued_, index);
-  log_.append(std::move(entry));
-}
-
 void LeaderLog::truncate_log(LogIndex from) {
   CAIRN_ASSERT_MSG(from > commit_, "a committed entry would be dropped");
   event(Event::Kind::kLogTruncated, {}, from);

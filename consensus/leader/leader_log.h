@@ -1,5 +1,5 @@
 // What Raft, Multi-Paxos and ZAB have in common: one leader a term, pre-votes, flow control, leases, read rounds, joint
-// changes, transfers, snapshots and damage. A protocol adds how a term is won, and may change how entries are accepted.
+// changes, transfers, snapshots and damage. A protocol adds how a term is won, and how entries are accepted.
 // One file per concern: leader_log.cc (inputs, storage, outputs), election.cc, replication.cc, readmission.cc,
 // follower.cc, membership.cc, read_index.cc, lease.cc. docs/consensus.md explains the rules; section numbers are those
 // of the Raft paper (extended version) or, as "thesis", of Ongaro's dissertation.
@@ -64,15 +64,15 @@ class LeaderLog : public ReplicatedLog {
   // Of a candidate that has taken its term: asks the other voters. Those that agree are given to count_ballot().
   virtual void ask_for_term(const VoteRequest& claim) = 0;
   virtual void on_own_message(NodeId from, const Message& message) = 0;
-  virtual bool may_win(const VoteRequest& claim) const;      // by its log
+  virtual bool may_win(const VoteRequest& claim) const = 0;  // by its log
   virtual void elected() { become_leader(); }                // by a quorum, and the own term is durable
   virtual bool outgoing_must_elect() const { return true; }  // of a joint configuration
   virtual void role_left() {}
   virtual void lags(NodeId /*candidate*/) {}  // too far to win
-  virtual void append_to_log(Entry entry);
+  virtual void append_to_log(Entry entry) = 0;
   virtual Entry outgoing(LogIndex index) const { return log_.at(index); }
-  virtual void append_entries(NodeId from, const AppendRequest& request);
-  virtual LogIndex replicated_index();  // of a leader: a quorum has all up to here
+  virtual void append_entries(NodeId from, const AppendRequest& request) = 0;
+  virtual LogIndex replicated_index() = 0;  // of a leader: a quorum has all up to here
   virtual void leader_committed(LogIndex /*before*/) {}
   virtual void on_snapshot_installed(const SnapshotInstalled& input);
 
@@ -148,6 +148,7 @@ class LeaderLog : public ReplicatedLog {
   void on_append_reply(NodeId from, const AppendReply& reply, bool suspect);
   void refused(Progress& peer, const AppendReply& reply);
   void on_snapshot_sent(const SnapshotSent& input);
+  LogIndex matched_by_quorum();  // a quorum has acknowledged all up to here
   void maybe_commit();
   void schedule_notice();
   void send_notices_if_quiet();
@@ -171,12 +172,10 @@ class LeaderLog : public ReplicatedLog {
   // follower.cc
   void on_append_request(NodeId from, const AppendRequest& request);
   void accept_leader(NodeId from, Term term);
-  void merge(const Entry& entry);
   void follow_commit(LogIndex told);
   void answer_append(NodeId to, const AppendRequest& request, LogIndex match);
   void refuse_append(NodeId to, const AppendRequest& request, LogIndex hint_index, Term hint_term);
   bool well_formed(const AppendRequest& request) const;
-  void refuse_append(NodeId to, const AppendRequest& request);
   void acknowledge(NodeId to, LogIndex match, uint64_t read_seq);
   Message answer(const AppendReply& reply) const;
 

@@ -246,7 +246,7 @@ void LeaderLog::on_snapshot_sent(const SnapshotSent& input) {
   }
 }
 
-LogIndex LeaderLog::replicated_index() {
+LogIndex LeaderLog::matched_by_quorum() {
   const uint64_t reached = accepted_value([&](NodeId node) -> uint64_t {
     if (node == self_) return durable_index_.value;
     const Progress* peer = progress_of(node);

@@ -127,7 +127,7 @@ bool MultiPaxos::has_accepted(NodeId node, LogIndex index) {
 
 // Each slot may have a quorum of its own.
 LogIndex MultiPaxos::replicated_index() {
-  LogIndex index = std::max(commit_, LeaderLog::replicated_index());
+  LogIndex index = std::max(commit_, matched_by_quorum());
   const auto has_next = [&](NodeId node) -> uint64_t { return has_accepted(node, index.next()) ? 1 : 0; };
   // Who has a gap before a change of voters may not know the change before it, and could not go on without this leader.
   while (!ahead_.empty() && index < log_.last_index() && log_.at(index.next()).type != EntryType::kConfiguration &&

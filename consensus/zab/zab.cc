@@ -20,7 +20,7 @@ void Zab::on_own_message(NodeId from, const Message& message) {
 
 // Discovery would mend any history. That only the best ones stand saves time, and hides mistakes of discovery.
 bool Zab::may_win(const VoteRequest& claim) const {
-  return LeaderLog::may_win(claim) || CAIRN_PLANTED("zab-keeps-own-history") || CAIRN_PLANTED("zab-history-in-part");
+  return Raft::may_win(claim) || CAIRN_PLANTED("zab-keeps-own-history") || CAIRN_PLANTED("zab-history-in-part");
 }
 
 void Zab::ask_for_term(const VoteRequest& claim) {

@@ -2,19 +2,21 @@
 // accepts the new epoch, and the leader-to-be takes over the best history among them. Synchronization ends when a
 // quorum has that history and the NEWLEADER entry behind it. Broadcast follows.
 //
+// Synchronization and broadcast use the log matching of Raft: a zxid is the term and the index of an entry.
+//
 // The accepted epoch is HardState::term. The current epoch has no record: it is the term of the newest entry, so it
 // cannot be durable before the history that it stands for.
 #pragma once
 
 #include <optional>
 
-#include "consensus/leader/leader_log.h"
+#include "consensus/raft/raft.h"
 
 namespace cairn::consensus {
 
-class Zab final : public LeaderLog {
+class Zab final : public Raft {
  public:
-  using LeaderLog::LeaderLog;
+  using Raft::Raft;
 
  private:
   bool may_win(const VoteRequest& claim) const override;

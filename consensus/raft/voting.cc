@@ -1,0 +1,32 @@
+// Leader election (5.2) and its restriction (5.4.1).
+#include <utility>
+
+#include "base/plant.h"
+#include "consensus/raft/raft.h"
+
+namespace cairn::consensus {
+
+// 5.2: A candidate has voted for itself in a new term, and sends RequestVote to all other voters.
+void Raft::ask_for_term(const VoteRequest& claim) { send_to_voters(claim); }
+
+void Raft::on_own_message(NodeId from, const Message& message) {
+  if (const auto* claim = std::get_if<VoteRequest>(&message)) return on_vote_request(from, *claim);
+  if (const auto* reply = std::get_if<VoteReply>(&message)) return on_vote_reply(from, *reply);
+}
+
+// 5.2: The first fit candidate of a term gets the vote. It hears so when the vote is durable, for a voter that forgot
+// it in a crash could elect a second leader.
+void Raft::on_vote_request(NodeId from, const VoteRequest& claim) {
+  if (!give_term(from, claim, may_win(claim))) return;
+  if (CAIRN_PLANTED("vote-before-sync")) return send(from, VoteReply{hard_.term, false, true});
+  send_gated(from, VoteReply{hard_.term, false, true});
+}
+
+// 5.4.1: The last term decides, then the length. Some voter of each majority has every committed entry, so the winner
+// has them all.
+bool Raft::may_win(const VoteRequest& claim) const {
+  return std::pair(claim.last_term, claim.last_index) >= std::pair(log_.last_term(), log_.last_index()) ||
+         CAIRN_PLANTED("stale-log-elected");
+}
+
+}  // namespace cairn::consensus
