@@ -51,7 +51,6 @@ class AdminApi {
   AdminApi(const AdminSources& sources, GuardOptions guard);
   void handle(AdminRequest request, AdminDone done) const;
   const RouteTable& routes() const { return router_->routes(); }
-  const GuardMetrics& guard_metrics() const { return guard_.metrics(); }
 
  private:
   AdminSources sources_;

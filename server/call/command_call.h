@@ -18,7 +18,8 @@
 
 namespace cairn::server {
 
-struct ReplyTarget {
+// The address names the way back of a reply, and with that the sender of its call.
+struct ReplyAddress {
   enum class Kind : uint8_t {
     kSession,   // a connection of this node: id = session, sequence = its slot
     kPeer,      // forwarded by `node`: id = its request
@@ -30,13 +31,16 @@ struct ReplyTarget {
   uint64_t id = 0;
   uint64_t sequence = 0;  // kPeer: the session over there
   uint64_t epoch = 0;     // kPeer: of its stream
-  Consistency consistency = Consistency::kDefault;
 
-  // For a call that the node makes on behalf of this one: the reply goes to a callback, and what the client has
-  // demanded stays.
-  ReplyTarget through_callback(uint64_t callback) const { return {Kind::kCallback, {}, callback, 0, 0, consistency}; }
   uint64_t session() const { return kind == Kind::kSession ? id : kind == Kind::kPeer ? sequence : 0; }  // on `node`
   uint64_t writer() const { return kind == Kind::kStep ? sequence : session(); }  // of a step: whose write it stores
+};
+
+// What the client demands stands beside the address, so it stays when the node takes the reply of a call for itself.
+struct ReplyTarget : ReplyAddress {
+  Consistency consistency = Consistency::kDefault;
+
+  void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }
 };
 
 // Connections, (node, session) with node 0 for this one. false: the client has closed its side; true: it is gone.

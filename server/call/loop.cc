@@ -4,16 +4,21 @@
 
 namespace cairn::server {
 
-Task Loop::unless_stopped(Task task) const {
-  return [running = running_, task = std::move(task)]() mutable {
-    if (*running) task();
-  };
+void Loop::note(LogLevel level, RangeId range, std::string_view text) const {
+  note(level, "range " + std::to_string(range.value) + ": " + std::string(text));
 }
 
 void Loop::run_later(Task task) const { env_.loop->post(unless_stopped(std::move(task))); }
 
 TimerId Loop::run_after(Duration delay, Task task) const {
   return env_.loop->run_after(delay, unless_stopped(std::move(task)));
+}
+
+void Loop::poll_until(Instant deadline, std::function<bool()> over, Task done) const {
+  if (over() || now() >= deadline) return done();
+  run_after(10 * kMillisecond, [this, deadline, over = std::move(over), done = std::move(done)]() mutable {
+    poll_until(deadline, std::move(over), std::move(done));
+  });
 }
 
 void Loop::run_long_command(Task work, Task done) const {

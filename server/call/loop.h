@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <string_view>
+#include <utility>
 
 #include "base/clock.h"
 #include "base/executor.h"
@@ -41,10 +42,13 @@ class Loop {
   const Clock& own_clock() const { return *env_.clock; }
   uint64_t random() const { return env_.random->next(); }
   void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
+  void note(LogLevel level, RangeId range, std::string_view text) const;  // behind "range N: "
 
   void run_later(Task task) const;
   TimerId run_after(Duration delay, Task task) const;
   void cancel(TimerId timer) const { env_.loop->cancel(timer); }
+  // `done` runs once `over` holds, which is asked now and every 10 ms, or when `deadline` has passed.
+  void poll_until(Instant deadline, std::function<bool()> over, Task done) const;
   // A background thread runs `work`. Then `done` runs in a later turn.
   void run_long_command(Task work, Task done) const;
   // Scripts have threads of their own, so that one that never ends holds up no command.
@@ -52,9 +56,15 @@ class Loop {
 
   void stop() { *running_ = false; }
   bool stopped() const { return !*running_; }
+  // The result calls `callback` only while the loop runs. It is for those who answer later: disks and other nodes.
+  template <class Callback>
+  auto unless_stopped(Callback callback) const {
+    return [running = running_, callback = std::move(callback)](auto&&... arguments) mutable {
+      if (*running) callback(std::forward<decltype(arguments)>(arguments)...);
+    };
+  }
 
  private:
-  Task unless_stopped(Task task) const;
   void run_on(BackgroundExecutor* threads, Task work, Task done) const;
 
   const LoopEnvironment& env_;

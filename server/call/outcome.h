@@ -2,9 +2,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
+#include "base/result.h"
 #include "server/commands/command.h"
+#include "server/resp/reply_parser.h"
 
 namespace cairn::server {
 
@@ -29,5 +32,23 @@ inline Outcome outcome_of(std::string_view reply) {
 inline bool is_indeterminate(Outcome outcome) {
   return outcome == Outcome::kUnknown || outcome == Outcome::kShortOfCopies;
 }
+
+// ---- how a node reads the replies to its own calls ----
+
+// The next element leaves `reply`, without its children. Its type is 0 if it is not whole.
+inline ReplyHead take_head(std::string_view& reply) {
+  ReplyHead head;
+  if (read_reply_head(reply, head) != ReplyState::kComplete) return {};
+  reply.remove_prefix(head.bytes);
+  return head;
+}
+
+template <class Encoded>
+std::optional<Encoded> decode_bulk(std::string_view reply) {
+  const ReplyHead head = take_head(reply);
+  return head.type == '$' ? Encoded::decode(head.text) : std::nullopt;
+}
+
+inline Error error_in(std::string_view reply) { return {ErrorCode::kUnavailable, std::string(take_head(reply).text)}; }
 
 }  // namespace cairn::server

@@ -2,7 +2,7 @@
 
 #include <cstdio>
 
-#include "server/cluster/duties/copies.h"
+#include "server/cluster/membership/restore.h"
 #include "server/daemon/daemon.h"
 #include "storage/io/real_file_system.h"
 

@@ -13,18 +13,17 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/cluster/duties/founding.h"
 #include "server/cluster/duties/health.h"
-#include "server/cluster/duties/joining.h"
 #include "server/cluster/duties/leaderships.h"
 #include "server/cluster/duties/link_driver.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/duties/range_reports.h"
 #include "server/cluster/duties/scrubs.h"
-#include "server/cluster/duties/survival.h"
+#include "server/cluster/membership/founding.h"
+#include "server/cluster/membership/joining.h"
+#include "server/cluster/membership/survival.h"
 #include "server/cluster/node_admin.h"
-#include "server/cluster/shard/shard.h"
-#include "server/cluster/state/node_state.h"
+#include "server/cluster/shard/shards.h"
 #include "storage/io/disk_reserve.h"
 
 namespace cairn::server {
@@ -33,7 +32,7 @@ namespace cairn::server {
 class Node final : private ShardHost {
  public:
   Node(const NodeEnvironment& env, NodeOptions options);
-  ~Node() override;
+  ~Node() override { loop_.stop(); }
 
   // Reads IDENTITY, logs and manifests. Joins or bootstraps if the directory is new. The loops may run before or after.
   // Errors: kInUse (directory), kCorruption, kInvalidArgument (neither data nor bootstrap nor join).
@@ -48,9 +47,9 @@ class Node final : private ShardHost {
   void stop();  // last call: no more replies, the link relinquishes
 
   // They are numbered as in NodeEnvironment::shards.
-  Shard& shard(size_t number) const { return *shards_[number]; }
-  const std::vector<std::unique_ptr<Shard>>& shards() const { return shards_; }
-  const std::map<RangeId, Replica*>& replicas() const { return replicas_; }  // of all shards
+  Shard& shard(size_t number) const { return shards_[number]; }
+  const Shards& shards() const { return shards_; }
+  const std::map<RangeId, Replica*>& replicas() const { return shards_.replicas(); }  // of all shards
 
   // The link's side; null until the node has an identity.
   LinkDriver* links() { return links_.get(); }
@@ -66,10 +65,10 @@ class Node final : private ShardHost {
   const Identity& identity() const { return state_.identity; }
   const NodeOptions& options() const { return state_.options; }
   const Directory& directory() const { return state_.directory; }
-  const Health& health() const override { return health_; }
+  const Health& health() const { return health_; }
   std::vector<PeerView> peers() const;
   bool draining() const { return state_.draining; }
-  bool has_room() const;  // false: a shard refuses writes because the disk is full
+  bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full
   uint64_t reserve_bytes() const { return reserve_->bytes(); }  // of disk, kept back for when it is full
   // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and knows a leader. A node
   // whose cluster waits for its initial nodes is not ready: it could serve nothing. `why` (may be null) gets what is
@@ -83,14 +82,12 @@ class Node final : private ShardHost {
 
  private:
   // ShardHost
-  size_t shard_number(RangeId range) const override { return range.value % shards_.size(); }
-  void replica_added(Replica& replica) override;
-  void replica_removed(RangeId range) override { replicas_.erase(range); }
+  void replica_added(Replica& replica) override { shards_.replica_added(replica); }
+  void replica_removed(RangeId range) override { shards_.replica_removed(range); }
   void request(std::string_view encoded, const ReplyTarget& target) override { planner_.request(encoded, target); }
   void system_applied(std::string_view operations) override;
   void system_replaced() override;
   uint64_t new_session_id() override { return next_session_++; }
-  uint64_t new_snapshot_id() override { return state_.identity.incarnation.value << 32 | next_snapshot_++; }
   bool holds_reserve() const override { return reserve_->held(); }
   bool use_reserve() override;
   void check_reserve() override;
@@ -100,29 +97,12 @@ class Node final : private ShardHost {
   bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) override;
   void on_call(std::string request, Transport::CallDone done) override { joining_.serve(request, std::move(done)); }
 
-  Instant now() const { return env_.clock->now(); }
-  void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
-  const consensus::PeerLiveness& peer(NodeId node) const { return state_.peer(node); }
-  Shard& shard_of(RangeId range) const { return shard(shard_number(range)); }
-  Shard& system_shard() const { return shard_of(kSystemRange); }
-  Replica* find_replica(RangeId range) const { return shard_of(range).ranges().find(range); }
-  Replica* system_replica() const { return find_replica(kSystemRange); }
-  void send(NodeId to, std::string frame) { system_shard().send_data(to, std::move(frame), false); }
-
   // node.cc
   void tick();
   void on_liveness(const PeerReport& report);
-  void on_health(const PeerIdentity& from, std::string_view frame);
-  void on_cluster_client(const PeerIdentity& from, std::string_view frame);
+  void on_cluster_client(std::string_view frame);
   void on_leaving(const PeerIdentity& from, std::string_view frame);
-  void on_range_facts(const PeerIdentity& from, std::string_view frame) { reports_.on_frame(from.node, frame); }
-  std::vector<Replica*> attended() const;  // see Ranges
-  bool logs_have_room() const;
-  std::map<RangeId, NodeId> leaders() const;  // who led each range when this node last heard of it
-  bool leads_system() const;
-  bool hears_system_leader() const;  // or is it
-  // Effects on the system range, which this node leads.
-  void write_system(const std::function<void(RowView&)>& effects, std::function<void(bool)> done);
+  void tell_leaving(LeavingFrame::Stage stage);
 
   // node_start.cc
   Result<void> open_storage();
@@ -130,48 +110,30 @@ class Node final : private ShardHost {
   void load_directory();
   void directory_changed();
 
-  // node_stop.cc
-  // Calls `done` once `over` holds, looked at every 10 ms, or `deadline` has passed. Nothing if the node goes first.
-  void poll_until(Instant deadline, std::function<bool()> over, Task done);
-  void tell_leaving(LeavingFrame::Stage stage);
-
-  // Parts of a node's work, each with the state that only it needs.
-  friend class Founding;
-  friend class Joining;
-  friend class Health;
-  friend class PlannerDriver;
-  friend class Leaderships;
-  friend class Scrubs;
-  friend class RangeReports;
-  friend class NodeAdmin;
-  friend class Survival;
-  Founding founding_{*this};
-  Joining joining_{*this};
-  Health health_{*this};
-  PlannerDriver planner_{*this};
-  Leaderships leaderships_{*this};
-  Scrubs scrubs_{*this};
-  RangeReports reports_{*this};
-  Survival survival_{*this};
-  NodeAdmin admin_;
-
   static constexpr double kPicoseconds = 1000;  // of a nanosecond
   const ShardEnvironment env_;                  // of the shard that holds group 0
   const LinkDriver::Environment link_env_;
   NodeState state_;
-  bool stopped_ = false;
+  Loop loop_{env_, state_.time};
+  const NodePart part_{loop_, env_, state_, shards_};
+  Founding founding_{part_, joining_};
+  Joining joining_{part_, founding_, planner_, links_, [this] { return adopt_identity(); }};
+  Health health_{part_};
+  RangeReports reports_{part_, health_};
+  PlannerDriver planner_{part_, health_, reports_};
+  Leaderships leaderships_{part_, health_};
+  Scrubs scrubs_{part_};
+  Survival survival_{part_, planner_, joining_};
+  NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, survival_};
   bool removed_ = false;
   bool ticked_ = false;  // since the links have last asked
   std::unique_ptr<storage::FileLock> lock_;
   std::optional<storage::DiskReserve> reserve_;
-  std::vector<std::unique_ptr<Shard>> shards_;
-  std::map<RangeId, Replica*> replicas_;
+  Shards shards_;
   std::unique_ptr<LinkDriver> links_;
   std::set<std::string, std::less<>> rows_since_load_;  // rows applied while the directory is being loaded
   std::map<NodeId, uint64_t> reachable_since_ms_;       // since 1970
   uint64_t next_session_ = 1;
-  uint64_t next_snapshot_ = 1;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace cairn::server

@@ -2,12 +2,13 @@
 
 #include <algorithm>
 
+#include "server/call/outcome.h"
+#include "server/cluster/convergent/values/wait_group.h"
 #include "server/cluster/node.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/shard/shard_facts.h"
 #include "server/replica/replica.h"
-#include "server/resp/reply_parser.h"
 #include "storage/compaction/strategy.h"
 #include "storage/io/paced_deleter.h"
 #include "storage/tablet/tablet.h"
@@ -19,28 +20,29 @@ constexpr Duration kSeenHere = 3 * kSecond;  // what the leader of group 0 has a
 constexpr Duration kRulesAwaited = 3 * kSecond;
 }  // namespace
 
-Instant NodeAdmin::now() const { return node_.now(); }
-uint64_t NodeAdmin::wall_ms() const { return node_.env_.clock->wall_ms(); }
-const Identity& NodeAdmin::identity() const { return node_.identity(); }
-const Directory& NodeAdmin::directory() const { return node_.directory(); }
+const std::string& NodeAdmin::data_dir() const { return state_.options.data_dir; }
+Instant NodeAdmin::now() const { return loop_.now(); }
+uint64_t NodeAdmin::wall_ms() const { return env_.clock->wall_ms(); }
+const Identity& NodeAdmin::identity() const { return state_.identity; }
+const Directory& NodeAdmin::directory() const { return state_.directory; }
 bool NodeAdmin::ready(std::string* why) const { return node_.ready(why); }
 bool NodeAdmin::cluster_ready(std::string* why) const { return node_.cluster_ready(why); }
-const HealthSummary& NodeAdmin::health() const { return node_.health().summary(); }
+const HealthSummary& NodeAdmin::health() const { return health_.summary(); }
 std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
 
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
-  const Health& health = node_.health();
-  const NodeFacts* facts = health.facts(node);
-  return {health.has_room(node), health.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt};
+  const NodeFacts* facts = health_.facts(node);
+  return {state_.has_room(node, now()), health_.clock_ms(node),
+          facts != nullptr ? std::optional(*facts) : std::nullopt};
 }
 
 const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
-  const auto found = node_.reports_.facts().find(range);
-  return found == node_.reports_.facts().end() ? nullptr : &found->second;
+  const auto found = reports_.facts().find(range);
+  return found == reports_.facts().end() ? nullptr : &found->second;
 }
 
 std::vector<std::string> NodeAdmin::hindrances(NodeId leaving) const {
-  return server::hindrances(leaving, node_.planner_.facts());
+  return server::hindrances(leaving, planner_.facts());
 }
 
 KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
@@ -48,72 +50,70 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
           .sharding = is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding,
           .replication_factor = directory().cluster() ? directory().replication_factor(id) : 0,
           .ranges = directory().range_map().spans(id).size(),
-          .strategy = node_.state_.compaction_strategy(id),
-          .compression = node_.state_.compression(id),
+          .strategy = state_.compaction_strategy(id),
+          .compression = state_.compression(id),
           .rebalancing = directory().rebalancing(id),
           .chosen = directory().keyspace(id)};
 }
 
 KeyspaceFacts NodeAdmin::system_keyspace() const {
-  const Replica* system = node_.system_replica();
+  const Replica* system = shards_.system_replica();
   return {.consensus = to_string(consensus::Protocol::kRaft),
           .sharding = Sharding::kWhole,
           .replication_factor = system != nullptr ? system->core().configuration().voters.size() : 0,
           .ranges = 1,
-          .strategy = node_.options().store.strategy,
-          .compression = node_.options().store.compression,
+          .strategy = state_.options.store.strategy,
+          .compression = state_.options.store.compression,
           .chosen = {}};
 }
 
 KeyspaceId NodeAdmin::keyspace_of(KeyspaceId selected, std::string_view key) const {
-  return node_.system_shard().router().hub().keyspaces.keyspace_of({.keyspace = selected}, key);
+  return shards_.system().router().hub().keyspaces.keyspace_of({.keyspace = selected}, key);
 }
 
 // ---- data ----
 
 std::vector<RangeId> NodeAdmin::local_ranges() const {
   std::vector<RangeId> ranges;
-  for (const auto& [range, replica] : node_.replicas()) ranges.push_back(range);
+  for (const auto& [range, replica] : shards_.replicas()) ranges.push_back(range);
   return ranges;
 }
 
 std::optional<RangeStatus> NodeAdmin::replica(RangeId range) const {
-  const Replica* found = node_.find_replica(range);
+  const Replica* found = shards_.find_replica(range);
   return found != nullptr ? std::optional(found->status()) : std::nullopt;
 }
 
 TabletFacts NodeAdmin::tablet(RangeId range) const {
-  storage::Tablet& tablet = node_.replicas().at(range)->tablet();
+  storage::Tablet& tablet = shards_.replicas().at(range)->tablet();
   TabletFacts facts{tablet.stats(), tablet.shape(), tablet.tables(), {}};
-  const auto strategy = storage::make_strategy(facts.stats.strategy, node_.options().store.compaction);
+  const auto strategy = storage::make_strategy(facts.stats.strategy, state_.options.store.compaction);
   facts.next = strategy->pick({facts.tables, {}, facts.stats.applied.time_ms});
   return facts;
 }
 
 std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) const {
-  return node_.shard_of(range).convergent().copies(range);
+  return shards_.of(range).convergent().copies(range);
 }
 
-std::optional<uint64_t> NodeAdmin::digest(RangeId range) const {
-  return node_.shard_of(range).convergent().digest(range);
-}
+std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return shards_.of(range).convergent().digest(range); }
 
 std::vector<ShardFacts> NodeAdmin::shards() const {
   std::vector<ShardFacts> all;
-  for (const auto& shard : node_.shards()) {
-    const CommandRouter& router = shard->router();
+  for (const auto& shard : shards_) {
+    const SessionHub& hub = shard->router().hub();
     storage::TabletStore& store = shard->store();
     const storage::PacedDeleter& deleter = store.deleter();
-    all.push_back({.number = shard->number(),
+    all.push_back({.number = shard->storage().number(),
                    .own = shard->counters(),
-                   .forwarding = router.forwarding().metrics(),
-                   .follower_reads = router.follower_reads().metrics(),
+                   .forwarding = shard->range_router().forwarding().metrics(),
+                   .follower_reads = shard->range_router().follower_reads().metrics(),
                    .convergent = shard->convergent().metrics(),
                    .hint_bytes = shard->convergent().hint_bytes(),
                    .snapshots = shard->snapshots().metrics(),
-                   .closed_clients = router.hub().limits,
-                   .paused_clients = router.hub().postponed(),
-                   .slow_commands = router.hub().slow_log.entries().size(),
+                   .closed_clients = hub.limits,
+                   .paused_clients = hub.postponed(),
+                   .slow_commands = hub.slow_log.entries().size(),
                    .log = shard->log().metrics(),
                    .store = store.metrics(),
                    .gauges = store.gauges(),
@@ -126,72 +126,70 @@ std::vector<ShardFacts> NodeAdmin::shards() const {
 
 std::vector<SnapshotTransfer> NodeAdmin::transfers() const {
   std::vector<SnapshotTransfer> all;
-  for (const auto& shard : node_.shards()) std::ranges::copy(shard->snapshots().transfers(), std::back_inserter(all));
+  for (const auto& shard : shards_) std::ranges::copy(shard->snapshots().transfers(), std::back_inserter(all));
   return all;
 }
 
-storage::ScrubStatus NodeAdmin::scrub_status() const { return node_.scrubs_.status(); }
+storage::ScrubStatus NodeAdmin::scrub_status() const { return scrubs_.status(); }
 Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
 uint64_t NodeAdmin::disk_bytes() const { return disk_footprint(node_).disk(); }
-bool NodeAdmin::has_room() const { return node_.has_room(); }
+bool NodeAdmin::has_room() const { return shards_.has_room(); }
 
 bool NodeAdmin::has_memory() const {
-  return std::ranges::all_of(node_.shards(), [](const auto& shard) { return shard->store().has_memory(); });
+  return std::ranges::all_of(shards_, [](const auto& shard) { return shard->store().has_memory(); });
 }
 
 // ---- requests ----
 
-void NodeAdmin::set_facts(NodeFacts facts) { node_.health_.set_own_facts(std::move(facts)); }
+void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
 
 void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
-  node_.shard_of(range).router().confirmed_status(range, std::move(done));
+  shards_.of(range).range_router().ask_leader(
+      kRangeStatusCommand, range,
+      [done = std::move(done)](std::string_view reply) { done(decode_bulk<RangeStatus>(reply)); });
 }
 
 void NodeAdmin::probe(std::function<void(std::string)> done) {
-  struct Gather {
-    size_t left = 1;
-    std::string error;
-  };
-  auto gather = std::make_shared<Gather>();
-  const auto arrived = [gather, done](std::string_view reply) {
-    if (reply != "+OK\r\n" && gather->error.empty()) gather->error = reply;
-    if (--gather->left == 0) done(gather->error);
+  const auto error = std::make_shared<std::string>();
+  const auto all = std::make_shared<WaitGroup>([error, done = std::move(done)](bool /*ok*/) { done(*error); });
+  const auto arrived = [error, all](std::string_view reply) {
+    if (reply != "+OK\r\n" && error->empty()) *error = reply;
+    all->end(true);
   };
   const std::string value = std::to_string(identity().node.value);
   for (const auto& [range, descriptor] : directory().ranges()) {
-    ++gather->left;
-    node_.shard_of(range).router().ask_leader(kProbeCommand, range, arrived, value);
+    all->begin();
+    shards_.of(range).range_router().ask_leader(kProbeCommand, range, arrived, value);
   }
-  arrived("+OK\r\n");
+  all->end(true);
 }
 
 void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done) {
   const std::string key = keyspace_row_key(), value = record.encode();
   const std::string_view argv[] = {kPutRowCommand.name, key, value};
-  node_.system_shard().router().ask(
-      {&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
-      [this, alive = node_.alive_, record, done = std::move(done)](std::string_view reply) mutable {
-        if (reply != "+OK\r\n") return done(std::string(reply.substr(0, reply.find('\r'))));
-        if (!*alive || node_.stopped_) return done("-INDETERMINATE the node is shutting down");
-        // The next question to this node shall see it.
-        node_.poll_until(
-            now() + kSeenHere, [this, record] { return directory().keyspace() == record; },
-            [done = std::move(done)] { done(""); });
-      });
+  shards_.system().range_router().ask({&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
+                                      [this, record, done = std::move(done)](std::string_view reply) mutable {
+                                        if (reply != "+OK\r\n")
+                                          return done(std::string(reply.substr(0, reply.find('\r'))));
+                                        if (loop_.stopped()) return done("-INDETERMINATE the node is shutting down");
+                                        // The next question to this node shall see it.
+                                        loop_.poll_until(
+                                            now() + kSeenHere,
+                                            [this, record] { return directory().keyspace() == record; },
+                                            [done = std::move(done)] { done(""); });
+                                      });
 }
 
 void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
-  if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, node_.planner_.facts())));
-  node_.system_shard().request_of_group0(
+  if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
+  shards_.system().shared_rows().request(
       request, [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
 }
 
-Result<DirectoryChange> NodeAdmin::preview(const Request& request) const {
-  return grant(request, node_.planner_.facts());
-}
+Result<DirectoryChange> NodeAdmin::preview(const Request& request) const { return grant(request, planner_.facts()); }
 
 void NodeAdmin::find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done) {
-  server::find_key_with_prefix(node_.system_shard().router(), keyspace, prefix, std::move(done));
+  server::find_key_with_prefix(shards_.system().router(), keyspace, prefix, std::move(done));
 }
 
 void NodeAdmin::await_rules(std::function<void()> done) {
@@ -202,42 +200,37 @@ void NodeAdmin::await_rules(std::function<void()> done) {
     });
   };
   if (settled()) return done();
-  node_.poll_until(now() + kRulesAwaited, settled,
-                   [this, done = std::move(done)] { node_.system_shard().when_all_nodes_know(done); });
+  loop_.poll_until(now() + kRulesAwaited, settled, [this, done = std::move(done)] {
+    shards_.system().shared_rows().spread([done](std::string_view) { done(); });
+  });
 }
 
 void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
                      std::function<void(Result<Elements>)> done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
-  node_.system_shard().router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
-    if (reply.starts_with('-'))
-      return done(Error{ErrorCode::kUnavailable, std::string(reply.substr(1, reply.find('\r') - 1))});
-    const auto next = [&reply] {
-      ReplyHead head;
-      if (read_reply_head(reply, head) == ReplyState::kComplete) reply.remove_prefix(head.bytes);
-      return head;
-    };
-    Elements elements(next().children);
+  shards_.system().router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
+    if (reply.starts_with('-')) return done(error_in(reply));
+    Elements elements(take_head(reply).children);
     for (auto& element : elements) {
-      if (const ReplyHead head = next(); head.number >= 0) element = head.text;
+      if (const ReplyHead head = take_head(reply); head.number >= 0) element = head.text;
     }
     done(std::move(elements));
   });
 }
 
-bool NodeAdmin::has_password() const { return !node_.options().requirepass.empty(); }
+bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
-Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return node_.survival_.losses(lost); }
+Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return survival_.losses(lost); }
 
-Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return node_.survival_.give_up(lost); }
+Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return survival_.give_up(lost); }
 
-void NodeAdmin::flush(RangeId range) { node_.replicas().at(range)->tablet().flush(); }
+void NodeAdmin::flush(RangeId range) { shards_.replicas().at(range)->tablet().flush(); }
 
 void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>)> done) {
-  node_.replicas().at(range)->tablet().compact(std::move(done));
+  shards_.replicas().at(range)->tablet().compact(std::move(done));
 }
 
-bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return node_.scrubs_.start(ranges); }
-bool NodeAdmin::cancel_scrub() { return node_.scrubs_.cancel(); }
+bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return scrubs_.start(ranges); }
+bool NodeAdmin::cancel_scrub() { return scrubs_.cancel(); }
 
 }  // namespace cairn::server

@@ -9,8 +9,9 @@
 #include <vector>
 
 #include "base/result.h"
+#include "server/cluster/clients/prefix_search.h"
+#include "server/cluster/duties/node_part.h"
 #include "server/cluster/footprint.h"
-#include "server/cluster/router/prefix_search.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/state/identity.h"
 #include "server/cluster/wire/health_report.h"
@@ -21,7 +22,12 @@
 
 namespace cairn::server {
 
+class Health;
 class Node;
+class PlannerDriver;
+class RangeReports;
+class Scrubs;
+class Survival;
 struct DirectoryChange;
 struct HealthSummary;
 struct RangeFacts;
@@ -58,12 +64,20 @@ struct KeyspaceFacts {
 };
 
 // Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.
-class NodeAdmin {
+class NodeAdmin : NodePart {
  public:
-  NodeAdmin(Node& node, std::string data_dir) : node_(node), data_dir_(std::move(data_dir)) {}
+  NodeAdmin(const NodePart& part, const Node& node, Health& health, const RangeReports& reports,
+            const PlannerDriver& planner, Scrubs& scrubs, Survival& survival)
+      : NodePart(part),
+        node_(node),
+        health_(health),
+        reports_(reports),
+        planner_(planner),
+        scrubs_(scrubs),
+        survival_(survival) {}
 
   // ---- the node and the cluster ----
-  const std::string& data_dir() const { return data_dir_; }
+  const std::string& data_dir() const;
   Instant now() const;
   uint64_t wall_ms() const;
   const Identity& identity() const;
@@ -124,8 +138,12 @@ class NodeAdmin {
   bool cancel_scrub();                                   // false: none is under way
 
  private:
-  Node& node_;
-  const std::string data_dir_;
+  const Node& node_;
+  Health& health_;
+  const RangeReports& reports_;
+  const PlannerDriver& planner_;
+  Scrubs& scrubs_;
+  Survival& survival_;
 };
 
 }  // namespace cairn::server

@@ -23,7 +23,7 @@ Result<void> Node::start() {
   }
   // Durable before the first message of this life.
   state_.identity.incarnation = state_.identity.incarnation.next();
-  for (const auto& shard : shards_) shard->router().begin_life(state_.identity.incarnation);
+  for (const auto& shard : shards_) shard->range_router().forwarding().begin_life(state_.identity.incarnation);
   auto saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity);
   if (!saved && saved.error().code == ErrorCode::kNoSpace) {
     // A node has to start on a full disk, or nobody can delete anything: that is what the reserve is for.
@@ -39,22 +39,18 @@ Result<void> Node::start() {
   } else if (state_.options.bootstrap) {
     CAIRN_TRY_VOID(founding_.begin());
   } else {
-    env_.loop->post([this, alive = alive_] {
-      if (*alive && !stopped_) joining_.ask(0);
-    });
+    loop_.run_later([this] { joining_.ask(0); });
   }
-  env_.loop->post([this, alive = alive_] {
-    if (*alive) tick();
-  });
+  loop_.run_later([this] { tick(); });
   return {};
 }
 
 Result<void> Node::open_storage() {
   CAIRN_TRY_VOID(env_.fs->create_dirs(join_path(state_.options.data_dir, "log")));
-  for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->create_folders());
+  for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->storage().create_folders());
   reserve_.emplace(*env_.fs, join_path(state_.options.data_dir, "RESERVE"), state_.options.reserve_bytes);
   CAIRN_TRY_VOID(reserve_->start(0));  // grows with the data
-  if (!reserve_->held()) note(LogLevel::kError, "the disk is full: writes are refused until there is space");
+  if (!reserve_->held()) loop_.note(LogLevel::kError, "the disk is full: writes are refused until there is space");
   for (const auto& shard : shards_) CAIRN_TRY_VOID(shard->open());
   return {};
 }
@@ -66,15 +62,17 @@ Result<void> Node::adopt_identity() {
       [this](const PeerReport& report) { on_liveness(report); },
       [this] {
         double longest = 0;
-        for (const auto& shard : shards_) longest = std::max(longest, shard->write_delay());
         // A loop that only ends turns, and never gets to its timers, makes no progress.
-        return LinkDriver::Pulse{std::exchange(ticked_, false) && std::ranges::all_of(shards_, &Shard::log_moves),
-                                 std::ranges::all_of(shards_, &Shard::log_rests),
-                                 static_cast<uint64_t>(longest * kPicoseconds)};
+        bool moves = std::exchange(ticked_, false);
+        for (const auto& shard : shards_) {
+          longest = std::max(longest, shard->admission().write_delay());
+          moves = moves && shard->storage().log_moves();
+        }
+        return LinkDriver::Pulse{moves, shards_.logs_rest(), static_cast<uint64_t>(longest * kPicoseconds)};
       });
-  for (const auto& shard : shards_) shard->watch_log_from_now();
+  for (const auto& shard : shards_) shard->storage().watch_log_from_now();
   if (on_identity) on_identity(state_.identity);
-  CAIRN_TRY_VOID(system_shard().ranges().begin_system());
+  CAIRN_TRY_VOID(shards_.system().ranges().begin_system());
   joining_.update_peers();
   link_env_.link_loop->post([links = links_.get()] { links->start(); });
   load_directory();
@@ -87,23 +85,21 @@ void Node::load_directory() {
   rows_since_load_.clear();
   storage::FetchRequest request;
   request.prefixes.push_back({});
-  find_replica(kSystemRange)
-      ->tablet()
-      .fetch(std::move(request), [this, alive = alive_](Result<storage::FetchResult> rows) {
-        if (!*alive || stopped_) return;
-        if (!rows) {
-          // A snapshot mends it, and it is read again.
-          if (rows.error().code == ErrorCode::kCorruption) return;
-          env_.fatal(with_context(rows.error(), "reading the system range"));
-          return;
-        }
-        for (const auto& [key, value] : rows->prefixes.front()) {
-          if (rows_since_load_.find(key) == rows_since_load_.end()) state_.directory.apply(key, value);
-        }
-        state_.directory_loaded = true;
-        rows_since_load_.clear();
-        directory_changed();
-      });
+  const auto loaded = [this](Result<storage::FetchResult> rows) {
+    if (!rows) {
+      // A snapshot mends it, and it is read again.
+      if (rows.error().code == ErrorCode::kCorruption) return;
+      env_.fatal(with_context(rows.error(), "reading the system range"));
+      return;
+    }
+    for (const auto& [key, value] : rows->prefixes.front()) {
+      if (rows_since_load_.find(key) == rows_since_load_.end()) state_.directory.apply(key, value);
+    }
+    state_.directory_loaded = true;
+    rows_since_load_.clear();
+    directory_changed();
+  };
+  shards_.system_replica()->tablet().fetch(std::move(request), loop_.unless_stopped(loaded));
 }
 
 void Node::system_replaced() {
@@ -120,7 +116,7 @@ void Node::system_applied(std::string_view operations) {
     if (!state_.directory_loaded) rows_since_load_.emplace(op.key);
     const auto value = op.kind == storage::OpKind::kPut ? std::optional(op.value) : std::nullopt;
     if (!state_.directory.apply(op.key, value)) {
-      note(LogLevel::kWarn, "the system range holds a row this version cannot read");
+      loop_.note(LogLevel::kWarn, "the system range holds a row this version cannot read");
     }
     changed = true;
   }
@@ -128,7 +124,7 @@ void Node::system_applied(std::string_view operations) {
   // At once: the next command is routed by this map, and its client would seem to ignore a map that it has.
   for (const auto& shard : shards_) shard->router().hub().cluster_clients.set_map(state_.directory.slot_map().version);
   // Posted: replicas are not created in the middle of a core's step.
-  system_shard().run_later([this] { directory_changed(); });
+  loop_.run_later([this] { directory_changed(); });
 }
 
 void Node::directory_changed() {
@@ -141,7 +137,7 @@ void Node::directory_changed() {
     return;
   const Error removed{ErrorCode::kInvalidArgument, removed_text(state_.identity.node)};
   if (!on_removed) return env_.fatal(removed);
-  note(LogLevel::kInfo, removed.message);
+  loop_.note(LogLevel::kInfo, removed.message);
   on_removed();
 }
 

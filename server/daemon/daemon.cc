@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "server/admin/admin_api.h"
-#include "server/cluster/duties/early_calls.h"
+#include "server/cluster/membership/early_calls.h"
 #include "server/cluster/node.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"

@@ -7,7 +7,7 @@
 #include <array>
 #include <boost/asio/steady_timer.hpp>
 
-#include "server/cluster/router/command_router.h"
+#include "server/cluster/clients/command_router.h"
 #include "server/net/client_socket.h"
 #include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"

@@ -5,9 +5,6 @@
 #include <memory>
 #include <string_view>
 
-#include "base/result.h"
-#include "storage/io/file_system.h"
-
 namespace cairn::storage {
 
 // Of bytes that come piece by piece. Thread safety: one thread at a time.
@@ -22,8 +19,5 @@ class FileHash {
   struct State;
   std::unique_ptr<State> state_;
 };
-
-// Reads it from its begin to its end.
-Result<uint64_t> hash_file(const File& file);
 
 }  // namespace cairn::storage

@@ -291,7 +291,7 @@ class ConvergentWorkload final : public ProtocolWorkload {
     const server::Directory& directory = machine.node()->directory();
     const KeyspaceId keyspace = directory.keyspace_named(stage_.choice.keyspace.name).value_or(KeyspaceId{});
     const auto* row = directory.find_range(directory.range_map().find({keyspace, sharding::key_slot(key)}));
-    if (row == nullptr || directory.ordered().contains(row->id)) return false;
+    if (row == nullptr || directory.with_orders().contains(row->id)) return false;
     int lead = 0;  // of the site's replicas that exist over those on a lost disk
     for (const auto& [node, replica] : row->members) {
       const server::NodeRecord& record = directory.nodes().at(node);

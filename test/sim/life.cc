@@ -441,7 +441,8 @@ class Life {
   void print_waiting() {
     for (const auto& m : machines_) {
       if (!m->running()) continue;
-      std::printf("%s forwarding %zu\n", m->address().c_str(), m->node()->shard(0).router().forwarding().waiting());
+      std::printf("%s forwarding %zu\n", m->address().c_str(),
+                  m->node()->shard(0).range_router().forwarding().waiting());
       for (const auto& [id, replica] : m->node()->replicas()) {
         std::printf("  %s term %llu leader %llu\n", replica->waiting_text().c_str(),
                     static_cast<unsigned long long>(replica->core().term().value),

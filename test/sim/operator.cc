@@ -125,7 +125,7 @@ std::string Operator::unrest_of(SimMachine& machine) const {
     if (record.leaves() && takers >= copies) return fmt::format("node {} has not left", id.value);
   }
   for (const auto& [id, row] : directory.ranges()) {
-    if (directory.ordered().contains(id)) return "an order is open: " + row.decision.text;
+    if (directory.with_orders().contains(id)) return "an order is open: " + row.decision.text;
     if (row.members.size() != directory.replication_factor(row.keyspace_id))
       return fmt::format("range {} has {} copies", id.value, row.members.size());
     const auto found = node.replicas().find(id);

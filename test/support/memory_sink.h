@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/call/command_sink.h"
-#include "server/cluster/forward/keyspace_walk.h"
+#include "server/cluster/clients/keyspace_walk.h"
 #include "server/commands/command.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/hub.h"
@@ -19,7 +19,7 @@
 namespace cairn::test {
 
 // Thread safety: none.
-class MemorySink final : public server::CommandSink, private server::KeyspaceWalkHost {
+class MemorySink final : public server::CommandSink {
  public:
   struct Late {
     server::ReplySlot where;
@@ -72,10 +72,12 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
   void execute_everywhere(const server::CommandSpec& spec, server::Argv argv, KeyPlace place, server::ReplySlot where,
                           int proto) override {
     if (spec.place == server::CommandPlace::kWalk) {
-      server::KeyspaceWalk::start(*this, where.session, place, {{0, 16383}}, spec, argv, proto,
-                                  [this, where](std::string_view reply) {
-                                    queue.push_back({where, std::string(reply)});
-                                  });
+      const auto ask = [this](const server::CommandCall& page, server::ReplyDone done) {
+        ask_range(page.argv, page.place, std::move(done));
+      };
+      const auto done = [this, where](std::string_view reply) { queue.push_back({where, std::string(reply)}); };
+      const server::CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), {}};
+      std::make_shared<server::KeyspaceWalk>(loop_, ask, call, done)->start(argv, {{0, 16383}});
       while (!pages.empty()) {
         const auto page = std::move(pages.front());
         pages.erase(pages.begin());
@@ -105,10 +107,6 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
     }
     reply.rollback(start);
     return false;
-  }
-
-  void run_later(Task task) override {
-    pages.emplace_back([task = std::make_shared<Task>(std::move(task))] { (*task)(); });
   }
 
   bool whole() const override { return is_whole; }
@@ -165,10 +163,24 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
   std::string_view requirepass() const override { return password; }
 
  private:
-  uint64_t random() override { return rows.random(); }
-  bool wanted(uint64_t) const override { return true; }
-  void ask_range(server::Argv argv, KeyPlace place, server::Consistency /*level*/,
-                 std::function<void(std::string_view)> done) override {
+  // A walk has the sink's time and chance, and its later turns are among the pages.
+  struct Seams final : Clock, Random, Executor {
+    explicit Seams(MemorySink& owner) : sink(owner) {}
+    Instant now() const override { return sink.clock; }
+    uint64_t wall_ms() const override { return sink.wall / 1000; }
+    uint64_t next() override { return sink.rows.random(); }
+    void post(Task task) override {
+      sink.pages.emplace_back([task = std::make_shared<Task>(std::move(task))] { (*task)(); });
+    }
+    TimerId run_after(Duration /*delay*/, Task task) override {
+      post(std::move(task));
+      return 0;
+    }
+    void cancel(TimerId /*timer*/) override {}
+    MemorySink& sink;
+  };
+
+  void ask_range(server::Argv argv, KeyPlace place, server::ReplyDone done) {
     const std::vector<std::string> owned(argv.begin(), argv.end());
     pages.push_back([this, owned, place, done = std::move(done)] {
       const std::vector<std::string_view> views(owned.begin(), owned.end());
@@ -194,6 +206,11 @@ class MemorySink final : public server::CommandSink, private server::KeyspaceWal
     rows.commit();
     if (rows.cold) rows.cool();
   }
+
+  Seams seams_{*this};
+  const server::LoopEnvironment env_{.clock = &seams_, .random = &seams_, .loop = &seams_, .log = {}};
+  const server::AgreedTime time_{};
+  const server::Loop loop_{env_, time_};
 };
 
 }  // namespace cairn::test

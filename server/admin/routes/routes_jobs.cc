@@ -81,7 +81,7 @@ json all_jobs(const NodeAdmin& node, bool with_done) {
     if (record.leaves() && (with_done || record.membership != Membership::kGone))
       list.push_back(job_json(node, record));
   }
-  for (const RangeId range : node.directory().ordered())
+  for (const RangeId range : node.directory().with_orders())
     list.push_back(job_json(node, *node.directory().find_range(range)));
   for (const SnapshotTransfer& transfer : node.transfers()) list.push_back(job_json(transfer));
   return list;

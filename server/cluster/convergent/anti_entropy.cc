@@ -1,8 +1,6 @@
 // When replicas compare their rows, and when one is filled. anti_entropy_session.cc has one comparison.
 #include "server/cluster/convergent/anti_entropy.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "base/plant.h"
@@ -63,7 +61,7 @@ void AntiEntropy::attend(ConvergentRange& range) {
     known.actor = range.copy->actor();
     known.epoch = range.replicas.epoch;
     known.fetched.clear();
-    known.since = host_.now();
+    known.since = loop_.now();
     for (auto& [node, peer] : known.peers) peer.next_at = 0;
   }
   const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
@@ -74,7 +72,7 @@ void AntiEntropy::attend(ConvergentRange& range) {
   if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
   for (const NodeId node : range.replicas.present) {
     const bool thorough = fills && !known.fetched.contains(node);
-    if (node != exchange_.self() && exchange_.reaches(node) && host_.now() >= known.peers[node].next_at)
+    if (node != exchange_.self() && exchange_.reaches(node) && loop_.now() >= known.peers[node].next_at)
       return compare(range, node, thorough);
   }
 }
@@ -93,14 +91,14 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
           Peer& peer = known->second.peers[node];
           peer.busy = false;
           if (ok) peer.filled = filled;
-          peer.last_compared = host_.now();
-          peer.first_compared = ok ? std::min(peer.first_compared, host_.now()) : kNever;
+          peer.last_compared = loop_.now();
+          peer.first_compared = ok ? std::min(peer.first_compared, loop_.now()) : kNever;
           if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch)
             known->second.fetched[node] = filled;
           const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();
           peer.agreed_root = copy->tree().root();
-          peer.next_at = host_.now() + (!ok && thorough ? kFillPause : quiet ? kQuietLook : kSecondLook);
-          if (ok && thorough) host_.run_after(0, [this] { tick(); });
+          peer.next_at = loop_.now() + (!ok && thorough ? kFillPause : quiet ? kQuietLook : kSecondLook);
+          if (ok && thorough) loop_.run_after(0, [this] { tick(); });
         });
 }
 
@@ -124,13 +122,12 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
     }
   }
   const bool meets_majorities = 2 * filled >= replicas.present.size() && !range.takes_minority_writes();
-  return all || (meets_majorities && (all_reached || host_.now() >= known.since + kWaitsForAll));
+  return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
 }
 
 void AntiEntropy::conclude(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
-  if (!range.copy->filled())
-    host_.note(LogLevel::kInfo, fmt::format("range {}: the replica is filled", range.id.value));
+  if (!range.copy->filled()) loop_.note(LogLevel::kInfo, range.id, "the replica is filled");
   range.copy->set_filled([this, id = range.id, epoch = known.epoch](std::string_view error) {
     const auto still = known_.find(id);
     if (still == known_.end()) return;

@@ -13,11 +13,10 @@
 
 namespace cairn::server {
 
-// Thread safety: on the range loop.
-class AntiEntropy {
+class AntiEntropy : ShardPart {
  public:
-  AntiEntropy(ConvergentHost& host, Exchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
-      : host_(host), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
+  AntiEntropy(const ShardPart& part, Exchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
+      : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void tick();
   void met(NodeId peer);  // it is back
@@ -80,7 +79,6 @@ class AntiEntropy {
   void on_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
   void ask_rows(const SessionPointer& session);
 
-  ConvergentHost& host_;
   Exchange& exchange_;
   RangeTable& ranges_;
   ConvergentMetrics& metrics_;

@@ -32,9 +32,9 @@ bool is_for_one_replica(const CommandSpec& spec) {
 }
 }  // namespace
 
-class Convergent::Parts final : public RowSteps {
+class Convergent::Parts final : public RowSteps, public ShardPart {
  public:
-  Parts(ConvergentHost& shard, const NodeState& state) : host(shard), node(state) {}
+  Parts(const ShardPart& part, ConvergentHost& shard) : ShardPart(part), host(shard) {}
 
   bool run(uint64_t step, RowView& rows) override {
     RowStep* found = steps.find(step);
@@ -104,39 +104,39 @@ class Convergent::Parts final : public RowSteps {
   void renew_if_damaged(RangeId id) {
     const ConvergentRange* range = ranges.find(id);
     const Replica& replica = range->copy->replica();
-    if ((!replica.core().suspect() && !replica.core().damaged()) || !node.directory_loaded) return;
+    if ((!replica.core().suspect() && !replica.core().damaged()) || !node_.directory_loaded) return;
     const std::vector<NodeId>& present = range->replicas.present;
     const auto others = static_cast<size_t>(std::ranges::count_if(
         present, [&](NodeId other) { return other != exchange.self() && exchange.reaches(other); }));
     if (2 * others < present.size()) return;
-    host.note(LogLevel::kWarn,
-              fmt::format("range {}: the damaged replica begins empty, and the others fill it", id.value));
+    loop_.note(LogLevel::kWarn, id, "the damaged replica begins empty, and the others fill it");
     host.renew(id);
   }
 
+  Instant deadline() const { return loop_.now() + node_.options.wait_for_leader; }
+
   ConvergentHost& host;
-  const NodeState& node;
   ConvergentMetrics metrics;
-  Slots<RowStep> steps;
-  Exchange exchange{host, node};
-  RangeTable ranges{host, node, exchange};
-  Hints hints{host, exchange, ranges, metrics};
-  Coordinator coordinator{host, node, exchange, ranges, hints, metrics};
-  AntiEntropy anti_entropy{host, exchange, ranges, metrics};
-  Purge purge{host, exchange, ranges, hints, metrics};
-  Handover handover{host, exchange, ranges, hints, anti_entropy};
+  IdTable<RowStep> steps;
+  Exchange exchange{*this};
+  RangeTable ranges{*this, exchange};
+  Hints hints{*this, exchange, ranges, metrics};
+  Coordinator coordinator{*this, host, exchange, ranges, hints, metrics};
+  AntiEntropy anti_entropy{*this, exchange, ranges, metrics};
+  Purge purge{*this, exchange, ranges, hints, metrics};
+  Handover handover{*this, host, exchange, ranges, hints, anti_entropy};
   // The actor that has run all commands of a connection with the consistency SESSION; 0: they use quorums.
   std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;
 };
 
-Convergent::Convergent(ConvergentHost& host, const NodeState& node) : parts_(std::make_unique<Parts>(host, node)) {}
+Convergent::Convergent(const ShardPart& part, ConvergentHost& host) : parts_(std::make_unique<Parts>(part, host)) {}
 Convergent::~Convergent() = default;
 
 // ---- replicas ----
 
 void Convergent::add(Replica& replica, bool born_filled) {
   Parts& p = *parts_;
-  p.ranges.add(std::make_unique<LocalCopy>(replica, p.steps, p.host, p.exchange.purged(), born_filled));
+  p.ranges.add(std::make_unique<LocalCopy>(replica, p.steps, p, p.host, p.exchange.purged(), born_filled));
 }
 
 void Convergent::forget(RangeId range) {
@@ -195,8 +195,8 @@ bool Convergent::execute(const CommandCall& call, RangeId range) {
   Parts& p = *parts_;
   if (is_for_one_replica(*call.spec)) return false;
   if (call.spec->place == CommandPlace::kEverywhere) {
-    std::make_shared<RangeFlush>(p.host, p.exchange, p.ranges, p.coordinator, p.anti_entropy, range, call,
-                                 p.host.now() + p.node.options.wait_for_leader)
+    std::make_shared<RangeFlush>(p, p.host, p.exchange, p.ranges, p.coordinator, p.anti_entropy, range, call,
+                                 p.deadline())
         ->start();
   } else if (call.target.consistency == Consistency::kSession && call.target.kind == ReplyTarget::Kind::kPeer) {
     p.host.deliver(call.target, fmt::format("-{}\r\n", kSessionEnded));

@@ -18,13 +18,12 @@ struct RangeDescriptor;
 
 namespace cairn::server {
 
-struct NodeState;
 class RowSteps;
 
 // Thread safety: on the range loop.
 class Convergent {
  public:
-  Convergent(ConvergentHost& host, const NodeState& node);
+  Convergent(const ShardPart& part, ConvergentHost& host);
   Convergent(const Convergent&) = delete;
   Convergent& operator=(const Convergent&) = delete;
   ~Convergent();

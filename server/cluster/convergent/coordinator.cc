@@ -68,7 +68,7 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   call->writer = (command.spec->flags & kWrite) != 0 ? command.target.session() : 0;
   call->range = range;
   call->done = std::move(done);
-  call->deadline = host_.now() + node_.options.wait_for_leader;
+  call->deadline = loop_.now() + node_.options.wait_for_leader;
   call->line = line_of(command);
   bytes_ += call->command.size();
   for_peers_ += command.target.kind == ReplyTarget::Kind::kPeer ? 1 : 0;
@@ -84,9 +84,10 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
 
 void Coordinator::start_each_key(const CommandCall& command, RangeId range) {
   const auto replies = std::make_shared<std::vector<std::string>>(command.argv.size() - 1);
-  const auto all = std::make_shared<Joint>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
-    host_.deliver(target, joint_reply(*spec, *replies));
-  });
+  const auto all =
+      std::make_shared<WaitGroup>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
+        host_.deliver(target, joint_reply(*spec, *replies));
+      });
   for (size_t i = 0; i < replies->size(); ++i) {
     const std::array argv{command.argv[0], command.argv[i + 1]};
     all->begin();
@@ -166,7 +167,7 @@ void Coordinator::pass_on(const CallPointer& call) {
 }
 
 void Coordinator::again_later(const CallPointer& call, void (Coordinator::*step)(const CallPointer&)) {
-  host_.run_after(kCallPause, [this, call, step, round = ++call->round] {
+  loop_.run_after(kCallPause, [this, call, step, round = ++call->round] {
     if (call->round == round) (this->*step)(call);
   });
 }
@@ -196,7 +197,7 @@ void Coordinator::leave_line(const CallPointer& call) {
   if (std::exchange(beginning_, true)) return;
   for (; !first_in_line_.empty(); first_in_line_.pop_front()) {
     const CallPointer next = first_in_line_.front();
-    host_.now() < next->deadline ? begin(next) : give_up(next, kNoQuorum);
+    loop_.now() < next->deadline ? begin(next) : give_up(next, kNoQuorum);
   }
   beginning_ = false;
 }

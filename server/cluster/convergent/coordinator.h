@@ -17,13 +17,12 @@
 
 namespace cairn::server {
 
-// Thread safety: on the range loop.
-class Coordinator {
+class Coordinator : ShardPart {
  public:
   using Done = std::function<void(std::string_view reply)>;
-  Coordinator(ConvergentHost& host, const NodeState& node, Exchange& exchange, RangeTable& ranges, Hints& hints,
+  Coordinator(const ShardPart& part, ConvergentHost& host, Exchange& exchange, RangeTable& ranges, Hints& hints,
               ConvergentMetrics& metrics)
-      : host_(host), node_(node), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+      : ShardPart(part), host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
   // Requires: merge_refusal() has none. The reply goes to `done`, or without it to the target; maybe inside this call.
   void start(const CommandCall& command, RangeId range, Done done = {});
@@ -101,7 +100,6 @@ class Coordinator {
   void judge_write(const CallPointer& call);
 
   ConvergentHost& host_;
-  const NodeState& node_;
   Exchange& exchange_;
   RangeTable& ranges_;
   Hints& hints_;

@@ -42,7 +42,7 @@ void Coordinator::ask_readers(const CallPointer& call, ConvergentRange& range, b
   const std::vector<NodeId>& replicas = range.replicas.all;
   consensus::Quorum::Nodes asked = 0;
   for (const NodeId node : call->asked) asked |= bit_of(range.replicas, node);
-  const Instant now = host_.now();
+  const Instant now = loop_.now();
   const bool first = call->asked.size() == 1;
   const Note request{Note::Kind::kRead, range.id, call->epoch, 0, hash64(call->row), call->key};
   for (size_t i = 0; i < 2 * replicas.size(); ++i) {
@@ -64,20 +64,20 @@ void Coordinator::ask_readers(const CallPointer& call, ConvergentRange& range, b
   call->asked_at = now;
   const Duration patience = std::clamp(4 * usual_read_, kSpeculateAfterMin, kSpeculateAfterMax);
   speculations_.push_back({now + patience, call, call->round});
-  if (!std::exchange(speculating_, true)) host_.run_after(patience, [this] { speculate(); });
+  if (!std::exchange(speculating_, true)) loop_.run_after(patience, [this] { speculate(); });
 }
 
 void Coordinator::on_read(const CallPointer& call, const Note& answer, const Source& source) {
   --call->outstanding;
   if (!answer.refused()) call->answered.push_back(source.node);
   if (answer.kind == Note::Kind::kDone) call->others.emplace_back(source, answer.body);
-  if (call->asked_at != 0) usual_read_ += (host_.now() - call->asked_at) / 64 - usual_read_ / 64;
+  if (call->asked_at != 0) usual_read_ += (loop_.now() - call->asked_at) / 64 - usual_read_ / 64;
   judge_read(call, answer.refused());
 }
 
 // A read that takes four times as long as usual asks the other replicas too.
 void Coordinator::speculate() {
-  const Instant now = host_.now();
+  const Instant now = loop_.now();
   for (; !speculations_.empty() && speculations_.front().at <= now; speculations_.pop_front()) {
     const CallPointer call = speculations_.front().call.lock();
     ConvergentRange* range = call && call->round == speculations_.front().round ? ranges_.find(call->range) : nullptr;
@@ -90,7 +90,7 @@ void Coordinator::speculate() {
     if (call->asked.size() > before) metrics_.speculative_reads.add_owned();
   }
   speculating_ = !speculations_.empty();
-  if (speculating_) host_.run_after(std::max(speculations_.front().at - now, kMillisecond), [this] { speculate(); });
+  if (speculating_) loop_.run_after(std::max(speculations_.front().at - now, kMillisecond), [this] { speculate(); });
 }
 
 }  // namespace cairn::server

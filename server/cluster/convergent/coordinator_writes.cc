@@ -11,9 +11,9 @@ namespace cairn::server {
 
 std::string Coordinator::run_command(Call& call, const ConvergentRange& range, std::string_view row) {
   const CommandCall command = call.command.call(argv_);
-  call.ran_at_ms = host_.wall_ms();
+  call.ran_at_ms = loop_.wall_ms();
   const KeyContext context{std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
-                           range.chosen && range.chosen->siblings,          host_.random(),      host_.level()};
+                           range.chosen && range.chosen->siblings,          loop_.random(),      exchange_.level()};
   call.reply.clear();
   call.evaluated = true;
   RespWriter reply(call.reply, command.proto);
@@ -99,7 +99,7 @@ void Coordinator::send_to(const CallPointer& call, NodeId receiver, NodeId repli
 // The writes of others that came here while that replica was silent may be missing there too.
 void Coordinator::owe(const Call& call, NodeId replica) {
   if (LocalCopy* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
-    copy->owe(replica, std::min(call.ran_at_ms, host_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
+    copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
   hints_.note(call.range, replica, call.key);
 }
 

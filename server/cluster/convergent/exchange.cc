@@ -6,12 +6,13 @@ namespace cairn::server {
 namespace {
 constexpr Duration kAnswerWithin = 5 * kSecond;
 constexpr size_t kAskedMax = 500'000;
+constexpr uint64_t kCongestedBytes = 32U << 20;  // a peer for which more wait takes frames more slowly than they come
 constexpr size_t kFullFrameBytes = 64U << 10;
 }  // namespace
 
 NodeId Exchange::self() const { return node_.identity.node; }
-
-bool Exchange::reaches(NodeId node) const { return node == self() || node_.peer(node).reachable; }
+uint32_t Exchange::level() const { return node_.level(); }
+bool Exchange::reaches(NodeId node) const { return node_.reaches(node); }
 
 std::vector<NodeId> Exchange::nodes() const {
   std::vector<NodeId> all;
@@ -23,8 +24,8 @@ Source Exchange::source(uint64_t epoch) { return {self(), {node_.identity.incarn
 
 bool Exchange::ask(NodeId to, Note request, Answered answered) {
   const consensus::PeerLiveness& peer = node_.peer(to);
-  if (!peer.reachable || asked_.size() >= kAskedMax || host_.is_congested(to)) return false;
-  request.id = asked_.add({to, request.epoch, host_.now(), std::move(answered)});
+  if (!peer.reachable || asked_.size() >= kAskedMax || sender_.queued(to) > kCongestedBytes) return false;
+  request.id = asked_.add({to, request.epoch, loop_.now(), std::move(answered)});
   add(to, peer.incarnation, request);
   return true;
 }
@@ -45,7 +46,7 @@ void Exchange::add(NodeId to, Incarnation life, const Note& note) {
 void Exchange::send(NodeId to, Outgoing& outgoing) {
   if (outgoing.frame.empty()) return;
   const bool large = outgoing.frame.size() > kLargeFrameBytes;
-  host_.send_data(to, std::exchange(outgoing.frame, {}), large);
+  sender_.send(to, std::exchange(outgoing.frame, {}), large);
 }
 
 void Exchange::flush() {

@@ -7,21 +7,19 @@
 
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
+#include "server/cluster/convergent/values/id_table.h"
 #include "server/cluster/convergent/values/notes.h"
-#include "server/cluster/convergent/values/slots.h"
 #include "server/cluster/wire/transport.h"
 
 namespace cairn::server {
 
-struct NodeState;
-
-// Thread safety: on the range loop.
-class Exchange {
+class Exchange : ShardPart {
  public:
   using Answered = std::move_only_function<void(const Note& answer, const Source& source)>;
-  Exchange(ConvergentHost& host, const NodeState& node) : host_(host), node_(node) {}
+  explicit Exchange(const ShardPart& part) : ShardPart(part) {}
 
   NodeId self() const;
+  uint32_t level() const;             // of the cluster
   bool reaches(NodeId node) const;    // true for this one
   std::vector<NodeId> nodes() const;  // of the cluster
   // The newest time in a row that some node has purged. Every new stamp lies behind it.
@@ -54,11 +52,9 @@ class Exchange {
   void send(NodeId to, Outgoing& outgoing);
   void give_up(const std::function<bool(const Asked&)>& test);
 
-  ConvergentHost& host_;
-  const NodeState& node_;
   consensus::StampClock purged_;
   uint64_t sequence_ = 0;
-  Slots<Asked> asked_;
+  IdTable<Asked> asked_;
   std::map<NodeId, Outgoing> outgoing_;
 };
 

@@ -1,7 +1,5 @@
 #include "server/cluster/convergent/handover.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "base/checksum.h"
@@ -65,7 +63,7 @@ void Handover::tick() {
   for (const auto& [id, walk] : std::map(walks_)) {
     if (!keeps(id)) {
       host_.release_replicas();
-    } else if (ConvergentRange& range = *ranges_.find(id); range.copy->knows_debts() && host_.now() >= walk->next_at) {
+    } else if (ConvergentRange& range = *ranges_.find(id); range.copy->knows_debts() && loop_.now() >= walk->next_at) {
       walk_on(range, unshared_since_ms(range).value_or(0));
     }
   }
@@ -81,13 +79,12 @@ void Handover::walk_on(ConvergentRange& range, uint64_t since_ms) {
   const std::shared_ptr<Walk> walk = walks_.at(range.id);
   walk->next_at = kNever;
   const auto next = std::make_shared<std::string>();
-  Joint all([this, id = range.id, walk, next](bool ok) {
-    walk->next_at = ok ? 0 : host_.now() + kHandoverPause;
+  WaitGroup all([this, id = range.id, walk, next](bool ok) {
+    walk->next_at = ok ? 0 : loop_.now() + kHandoverPause;
     if (!ok) return;
     walk->done = next->empty();
     walk->after = std::move(*next);
-    if (walk->done)
-      host_.note(LogLevel::kInfo, fmt::format("range {}: the replaced replica has handed its writes over", id.value));
+    if (walk->done) loop_.note(LogLevel::kInfo, id, "the replaced replica has handed its writes over");
   });
   const auto page =
       std::make_shared<Page>(Page{range.id, range.replicas.epoch, since_ms, std::move(receivers), std::move(all)});
@@ -102,7 +99,7 @@ void Handover::walk_on(ConvergentRange& range, uint64_t since_ms) {
 void Handover::compare(const PagePointer& page, const std::string& key, const std::string& row) {
   page->all.begin();
   const auto theirs = std::make_shared<std::string>();
-  const auto read = std::make_shared<Joint>([this, page, key, row, theirs](bool ok) {
+  const auto read = std::make_shared<WaitGroup>([this, page, key, row, theirs](bool ok) {
     if (const std::string news = ok ? row_to_hand_over(row, *theirs, page->since_ms) : ""; !news.empty())
       send(page, key, news);
     page->all.end(ok);

@@ -17,12 +17,16 @@
 
 namespace cairn::server {
 
-// Thread safety: on the range loop.
-class Handover {
+class Handover : ShardPart {
  public:
-  Handover(ConvergentHost& host, Exchange& exchange, RangeTable& ranges, const Hints& hints,
+  Handover(const ShardPart& part, ConvergentHost& host, Exchange& exchange, RangeTable& ranges, const Hints& hints,
            const AntiEntropy& anti_entropy)
-      : host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), anti_entropy_(anti_entropy) {}
+      : ShardPart(part),
+        host_(host),
+        exchange_(exchange),
+        ranges_(ranges),
+        hints_(hints),
+        anti_entropy_(anti_entropy) {}
 
   bool keeps(RangeId id);  // the replica here has left its range, and must not be destroyed yet
   void forget(RangeId range) { walks_.erase(range); }
@@ -38,7 +42,7 @@ class Handover {
     RangeId range;
     uint64_t epoch = 0, since_ms = 0;
     std::vector<NodeId> receivers;
-    Joint all;
+    WaitGroup all;
   };
   using PagePointer = std::shared_ptr<Page>;
 

@@ -37,7 +37,7 @@ void Hints::tick() {
     if (range != nullptr && range->copy && !range->retired &&
         consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
         !ranges_.is_written_off(*range, debtor.second)) {
-      if (exchange_.reaches(debtor.second) && host_.now() >= owed.again_at) due.push_back(debtor);
+      if (exchange_.reaches(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
       return false;
     }
     if (range != nullptr && range->copy) range->copy->lose_hints(debtor.second);
@@ -47,8 +47,8 @@ void Hints::tick() {
   for (const Debtor& debtor : due) {
     if (sending_ < kDebtorsAtOnce) send(debtor);
   }
-  if (handing_on_ > 0 || host_.now() < hand_on_at_) return;
-  hand_on_at_ = host_.now() + kHintPause;
+  if (handing_on_ > 0 || loop_.now() < hand_on_at_) return;
+  hand_on_at_ = loop_.now() + kHintPause;
   std::vector<std::pair<RangeId, RangeId>> stored;
   for (const RangeId holder : ranges_.local()) {
     const LocalCopy& copy = *ranges_.copy_of(holder);
@@ -63,13 +63,13 @@ void Hints::send(const Debtor& debtor) {
   Owed& owed = owed_.at(debtor);
   owed.sending = true;
   ++sending_;
-  const auto all = std::make_shared<Joint>([this, debtor](bool ok) {
+  const auto all = std::make_shared<WaitGroup>([this, debtor](bool ok) {
     Owed& left = owed_.at(debtor);
     left.sending = false;
     --sending_;
-    left.again_at = ok ? 0 : host_.now() + kHintPause;
+    left.again_at = ok ? 0 : loop_.now() + kHintPause;
     if (left.keys.empty()) owed_.erase(debtor);
-    if (ok) host_.run_after(0, [this] { tick(); });
+    if (ok) loop_.run_after(0, [this] { tick(); });
   });
   std::vector<std::string> keys;
   while (!owed.keys.empty() && keys.size() < kKeysAtOnce) {
@@ -80,7 +80,7 @@ void Hints::send(const Debtor& debtor) {
   all->end(true);
 }
 
-void Hints::send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<Joint>& all) {
+void Hints::send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all) {
   ConvergentRange* range = ranges_.find(debtor.first);
   if (range == nullptr || !range->copy) return;
   all->begin();
@@ -155,18 +155,18 @@ void Hints::hand_on(RangeId holder, RangeId range) {
   ++handing_on_;
   copy->page_hints(range, [this, holder, range, source = exchange_.source(target->replicas.epoch)](
                               bool /*ok*/, const KeyRows& hints, const std::string& /*next*/) {
-    const auto all = std::make_shared<Joint>([this](bool /*ok*/) { --handing_on_; });
+    const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { --handing_on_; });
     for (const auto& hint : hints) hand_on_row(holder, range, hint, source, all);
     all->end(true);
   });
 }
 
 void Hints::hand_on_row(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
-                        const Source& source, const std::shared_ptr<Joint>& all) {
+                        const Source& source, const std::shared_ptr<WaitGroup>& all) {
   ConvergentRange* target = ranges_.find(range);
   if (target == nullptr || target->replicas.epoch != source.epoch) return;
   all->begin();
-  const auto everywhere = std::make_shared<Joint>([this, holder, range, hint, all](bool ok) {
+  const auto everywhere = std::make_shared<WaitGroup>([this, holder, range, hint, all](bool ok) {
     LocalCopy* copy = ranges_.copy_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
     metrics_.hints_delivered.add_owned();

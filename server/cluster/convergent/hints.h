@@ -11,15 +11,14 @@
 #include <vector>
 
 #include "server/cluster/convergent/range_table.h"
-#include "server/cluster/convergent/values/joint.h"
+#include "server/cluster/convergent/values/wait_group.h"
 
 namespace cairn::server {
 
-// Thread safety: on the range loop.
-class Hints {
+class Hints : ShardPart {
  public:
-  Hints(ConvergentHost& host, Exchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
-      : host_(host), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
+  Hints(const ShardPart& part, Exchange& exchange, RangeTable& ranges, ConvergentMetrics& metrics)
+      : ShardPart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void note(RangeId range, NodeId node, std::string_view key);
   bool owes(RangeId range, NodeId node) const { return owed_.contains({range, node}); }
@@ -38,13 +37,12 @@ class Hints {
     Instant again_at = 0;
   };
   void send(const Debtor& debtor);
-  void send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<Joint>& all);
+  void send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all);
   std::vector<NodeId> receivers(const ConvergentRange& range) const;
   void hand_on(RangeId holder, RangeId range);
   void hand_on_row(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint, const Source& source,
-                   const std::shared_ptr<Joint>& all);
+                   const std::shared_ptr<WaitGroup>& all);
 
-  ConvergentHost& host_;
   Exchange& exchange_;
   RangeTable& ranges_;
   ConvergentMetrics& metrics_;

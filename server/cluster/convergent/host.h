@@ -2,13 +2,11 @@
 #pragma once
 
 #include <functional>
-#include <string>
 #include <string_view>
 
-#include "base/executor.h"
 #include "base/metrics.h"
 #include "server/call/command_call.h"
-#include "server/call/log_level.h"
+#include "server/cluster/state/shard_part.h"
 
 namespace cairn::server {
 
@@ -31,15 +29,6 @@ struct ConvergentMetrics {
 class ConvergentHost {
  public:
   virtual ~ConvergentHost() = default;
-  virtual Instant now() const = 0;
-  virtual uint64_t wall_ms() const = 0;  // the agreed time
-  virtual uint32_t level() const = 0;
-  virtual uint64_t random() = 0;
-  virtual void run_after(Duration delay, Task task) = 0;
-  virtual void note(LogLevel level, std::string_view text) const = 0;
-  virtual void send_data(NodeId to, std::string frame, bool large) = 0;
-  virtual bool is_congested(NodeId peer) const = 0;  // it takes frames more slowly than they come
-  virtual bool has_room_on(NodeId node) const = 0;   // on its disk
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;  // it has had no effect
   // It runs at the origin that the range has now. `done` gets its reply.

@@ -76,28 +76,29 @@ void LocalCopy::start_survey() {
     found->replace(key, {}, row, 0);
     return true;
   };
-  replica_.tablet().fetch(
-      std::move(request), [this, alive = alive_, actor = actor_, found](const Result<storage::FetchResult>& result) {
-        if (!*alive || actor != actor_) return;
-        if (!result) {
-          host_.note(LogLevel::kWarn, fmt::format("range {}: its Merkle tree was not made: {}", replica_.range().value,
-                                                  to_string(result.error())));
-          restart_at_ = host_.now() + kSecond;
-          return;
-        }
-        survey_.tree.toggle(found->tree);
-        for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf) survey_.note_dead(leaf, found->dead_at[leaf]);
-        for (const auto& [range, bytes] : found->hints) survey_.hints[range] += bytes;
-        std::erase_if(survey_.hints, [](const auto& hint) { return hint.second == 0; });
-        surveyed_ = true;
-      });
+  replica_.tablet().fetch(std::move(request),
+                          [this, alive = alive_, actor = actor_, found](const Result<storage::FetchResult>& result) {
+                            if (!*alive || actor != actor_) return;
+                            if (!result) {
+                              loop_.note(LogLevel::kWarn, replica_.range(),
+                                         fmt::format("its Merkle tree was not made: {}", to_string(result.error())));
+                              restart_at_ = loop_.now() + kSecond;
+                              return;
+                            }
+                            survey_.tree.toggle(found->tree);
+                            for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf)
+                              survey_.note_dead(leaf, found->dead_at[leaf]);
+                            for (const auto& [range, bytes] : found->hints) survey_.hints[range] += bytes;
+                            std::erase_if(survey_.hints, [](const auto& hint) { return hint.second == 0; });
+                            surveyed_ = true;
+                          });
 }
 
 // ---- its life ----
 
-LocalCopy::LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& purged,
-                     bool born_filled)
-    : replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
+LocalCopy::LocalCopy(Replica& replica, IdTable<RowStep>& steps, const ShardPart& part, ConvergentHost& host,
+                     consensus::StampClock& purged, bool born_filled)
+    : ShardPart(part), replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
 
 LocalCopy::~LocalCopy() { *alive_ = false; }
 
@@ -105,7 +106,7 @@ bool LocalCopy::open() const { return replica_.leads(); }
 
 // Other replicas may have writes of the last actor that this one has lost.
 void LocalCopy::begin() {
-  actor_ = CAIRN_PLANTED("actor-reused") ? replica_.id().value << 1 | 1 : host_.random() | 1;
+  actor_ = CAIRN_PLANTED("actor-reused") ? replica_.id().value << 1 | 1 : loop_.random() | 1;
   control_.reset();
   survey_ = empty_survey();
   surveyed_ = false;
@@ -115,7 +116,7 @@ void LocalCopy::begin() {
 
 void LocalCopy::tick() {
   if (!open()) return;
-  if (host_.now() >= restart_at_) {
+  if (loop_.now() >= restart_at_) {
     restart_at_ = kNever;
     control_.reset();
     replica_.give_up_pending();
@@ -304,7 +305,7 @@ void LocalCopy::page_hints(RangeId range, PageDone done) {
 
 std::optional<std::pair<size_t, size_t>> LocalCopy::take_dead_leaves(size_t from, size_t count_max) {
   std::vector<uint64_t>& dead_at = survey_.dead_at;
-  const uint64_t now_ms = host_.wall_ms();
+  const uint64_t now_ms = loop_.wall_ms();
   size_t first = from;
   while (first < dead_at.size() && dead_at[first] > now_ms) ++first;
   if (first >= dead_at.size()) return std::nullopt;
@@ -315,12 +316,12 @@ std::optional<std::pair<size_t, size_t>> LocalCopy::take_dead_leaves(size_t from
 }
 
 void LocalCopy::note_dead(size_t first, size_t end) {
-  for (size_t leaf = first; leaf < end; ++leaf) survey_.note_dead(leaf, host_.wall_ms() + kPurgeAfterMs);
+  for (size_t leaf = first; leaf < end; ++leaf) survey_.note_dead(leaf, loop_.wall_ms() + kPurgeAfterMs);
 }
 
 void LocalCopy::note_dead(std::string_view key, std::string_view row) {
   if (const uint64_t dead = purgeable_from_ms(row); dead != 0)
-    survey_.note_dead(survey_.leaf_of(row_key(key)), std::max(dead, host_.wall_ms()) + kPurgeAfterMs);
+    survey_.note_dead(survey_.leaf_of(row_key(key)), std::max(dead, loop_.wall_ms()) + kPurgeAfterMs);
 }
 
 }  // namespace cairn::server

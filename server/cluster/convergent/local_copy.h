@@ -13,8 +13,8 @@
 #include "consensus/convergent/merkle_tree.h"
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
+#include "server/cluster/convergent/values/id_table.h"
 #include "server/cluster/convergent/values/notes.h"
-#include "server/cluster/convergent/values/slots.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {
@@ -27,11 +27,11 @@ struct RowStep {
 };
 
 // Thread safety: on the range loop. Each `done` runs once, maybe inside the call, and before the copy is destroyed.
-class LocalCopy {
+class LocalCopy : ShardPart {
  public:
   // `born_filled`: no write has ever counted on this replica.
-  LocalCopy(Replica& replica, Slots<RowStep>& steps, ConvergentHost& host, consensus::StampClock& purged,
-            bool born_filled);
+  LocalCopy(Replica& replica, IdTable<RowStep>& steps, const ShardPart& part, ConvergentHost& host,
+            consensus::StampClock& purged, bool born_filled);
   LocalCopy(const LocalCopy&) = delete;
   LocalCopy& operator=(const LocalCopy&) = delete;
   ~LocalCopy();
@@ -111,7 +111,7 @@ class LocalCopy {
   void read_page(storage::RowPage page, PageDone done);
 
   Replica& replica_;
-  Slots<RowStep>& steps_;
+  IdTable<RowStep>& steps_;
   ConvergentHost& host_;
   consensus::StampClock& purged_;
   const bool born_filled_;

@@ -14,7 +14,7 @@ constexpr Duration kSweepPause = 500 * kMillisecond;  // after a walk over all r
 
 bool Purge::is_dead(std::string_view row) const {
   const uint64_t since = dead_since_ms(row);
-  return since != 0 && since <= host_.wall_ms();
+  return since != 0 && since <= loop_.wall_ms();
 }
 
 std::vector<NodeId> Purge::nodes_for(const ConvergentRange& range, Note::Kind round) const {
@@ -31,7 +31,7 @@ std::vector<NodeId> Purge::nodes_for(const ConvergentRange& range, Note::Kind ro
 // ---- the first replica ----
 
 void Purge::tick() {
-  if (host_.now() < next_at_) return;
+  if (loop_.now() < next_at_) return;
   for (auto at = ranges_.local().lower_bound(range_); at != ranges_.local().end(); ++at) {
     ConvergentRange& range = *ranges_.find(*at);
     const size_t from = *at == range_ ? leaf_ : 0;
@@ -45,26 +45,26 @@ void Purge::tick() {
     range_ = range.id;
     leaf_ = leaves->second;
     next_at_ = kNever;
-    return read_page(std::make_shared<Sweep>(Sweep{range.id, leaves->first, leaves->second, host_.now()}));
+    return read_page(std::make_shared<Sweep>(Sweep{range.id, leaves->first, leaves->second, loop_.now()}));
   }
   range_ = {};
   leaf_ = 0;
-  next_at_ = host_.now() + kSweepPause;
+  next_at_ = loop_.now() + kSweepPause;
 }
 
 void Purge::read_page(const SweepPointer& sweep) {
   ConvergentRange* range = ranges_.find(sweep->range);
   if (range == nullptr || !range->coordinates() || range->replicas.moving()) return end(sweep, false);
   sweep->source = exchange_.source(range->replicas.epoch);
-  sweep->began = host_.now();
+  sweep->began = loop_.now();
   sweep->marks.clear();
-  sweep->empties = host_.level() >= kCrossingsLevel;
+  sweep->empties = exchange_.level() >= kCrossingsLevel;
   range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
     LocalCopy* copy = ranges_.copy_of(sweep->range);
     if (!ok || copy == nullptr) return end(sweep, false);
     sweep->next = std::move(next);
     std::erase_if(rows, [&](const auto& row) {
-      if (is_dead(row.second) && purgeable_from_ms(row.second) <= host_.wall_ms()) return false;
+      if (is_dead(row.second) && purgeable_from_ms(row.second) <= loop_.wall_ms()) return false;
       copy->note_dead(row.first, row.second);
       return true;
     });
@@ -76,7 +76,7 @@ void Purge::read_page(const SweepPointer& sweep) {
 void Purge::run_round(const SweepPointer& sweep, Note::Kind round) {
   const ConvergentRange* range = ranges_.find(sweep->range);
   if (range == nullptr || range->replicas.epoch != sweep->source.epoch) return end(sweep, false);
-  const auto all = std::make_shared<Joint>([this, sweep, round](bool ok) {
+  const auto all = std::make_shared<WaitGroup>([this, sweep, round](bool ok) {
     if (!ok || round == Note::Kind::kPurge) return end(sweep, ok);
     round == Note::Kind::kBury ? buried(sweep) : run_round(sweep, Note::Kind::kPurge);
   });
@@ -128,11 +128,11 @@ void Purge::buried(const SweepPointer& sweep) {
 
 // It rests as long as it has worked.
 void Purge::end(const SweepPointer& sweep, bool ok) {
-  const Duration worked = std::min(host_.now() - sweep->began, kSweepPause);
-  if (ok && !sweep->next.empty()) return host_.run_after(worked, [this, sweep] { read_page(sweep); });
+  const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
+  if (ok && !sweep->next.empty()) return void(loop_.run_after(worked, [this, sweep] { read_page(sweep); }));
   LocalCopy* copy = ranges_.copy_of(sweep->range);
   if (!ok && copy != nullptr) copy->note_dead(sweep->first, sweep->end);
-  next_at_ = host_.now() + worked;
+  next_at_ = loop_.now() + worked;
 }
 
 // ---- every node ----
@@ -170,7 +170,7 @@ void Purge::remove(ConvergentRange& range, KeyRows rows, Served done) {
     exchange_.purged().observe(decode_row(row).value_or(consensus::Versioned()).newest());
   range.copy->note_purge(range.replicas.epoch, [this, &range, rows = std::move(rows),
                                                 done = std::move(done)](std::string_view error) mutable {
-    const auto all = std::make_shared<Joint>([done = std::move(done)](bool ok) mutable { done(ok, {}); });
+    const auto all = std::make_shared<WaitGroup>([done = std::move(done)](bool ok) mutable { done(ok, {}); });
     for (size_t i = 0; error.empty() && i < rows.size(); ++i) {
       all->begin();
       range.copy->change(

@@ -16,11 +16,10 @@
 
 namespace cairn::server {
 
-// Thread safety: on the range loop.
-class Purge {
+class Purge : ShardPart {
  public:
-  Purge(ConvergentHost& host, Exchange& exchange, RangeTable& ranges, Hints& hints, ConvergentMetrics& metrics)
-      : host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+  Purge(const ShardPart& part, Exchange& exchange, RangeTable& ranges, Hints& hints, ConvergentMetrics& metrics)
+      : ShardPart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
 
   void tick();
   void serve(const Note& request, const Source& source);
@@ -50,7 +49,6 @@ class Purge {
   void remove(ConvergentRange& range, KeyRows rows, Served done);
   bool is_dead(std::string_view row) const;
 
-  ConvergentHost& host_;
   Exchange& exchange_;
   RangeTable& ranges_;
   Hints& hints_;

@@ -14,7 +14,7 @@ void RangeFlush::start() {
   const ConvergentRange& range = *ranges_.find(range_);
   const consensus::ReplicaSet replicas = range.replicas;
   const auto fetched = std::make_shared<consensus::Quorum::Nodes>(bit_of(replicas, exchange_.self()));
-  const auto all = std::make_shared<Joint>(
+  const auto all = std::make_shared<WaitGroup>(
       [self = shared_from_this(), fetched, quorum = ranges_.quorum(range, command_.target().consistency, true)](
           bool /*ok*/) { quorum.met_by(*fetched) ? self->delete_from({}) : self->end(false); });
   for (const NodeId node : replicas.all) {
@@ -38,9 +38,9 @@ void RangeFlush::delete_from(std::string after) {
 }
 
 void RangeFlush::delete_page(const KeyRows& rows, std::string next) {
-  const auto all = std::make_shared<Joint>([self = shared_from_this(), next = std::move(next)](bool ok) {
+  const auto all = std::make_shared<WaitGroup>([self = shared_from_this(), next = std::move(next)](bool ok) {
     if (!ok || next.empty()) return self->end(ok);
-    self->host_.run_after(0, [self, next] { self->delete_from(next); });
+    self->loop_.run_after(0, [self, next] { self->delete_from(next); });
   });
   const CommandSpec& spec = *find_command("DEL");
   for (const auto& [key, row] : rows) {
@@ -55,7 +55,8 @@ void RangeFlush::delete_page(const KeyRows& rows, std::string next) {
 // A move lets some steps fail. To begin again does no harm.
 void RangeFlush::end(bool ok) {
   constexpr Duration kPause = 20 * kMillisecond;
-  if (!ok && host_.now() < deadline_) return host_.run_after(kPause, [self = shared_from_this()] { self->start(); });
+  if (!ok && loop_.now() < deadline_)
+    return void(loop_.run_after(kPause, [self = shared_from_this()] { self->start(); }));
   host_.deliver(command_.target(),
                 ok ? "+OK\r\n"
                    : "-INDETERMINATE too few replicas have answered, and only some keys may be deleted; repeat "

@@ -11,11 +11,13 @@
 namespace cairn::server {
 
 // Thread safety: on the range loop. It lives until it has answered.
-class RangeFlush : public std::enable_shared_from_this<RangeFlush> {
+class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
  public:
-  RangeFlush(ConvergentHost& host, const Exchange& exchange, RangeTable& ranges, Coordinator& coordinator,
-             AntiEntropy& anti_entropy, RangeId range, const CommandCall& call, Instant deadline)
-      : host_(host),
+  RangeFlush(const ShardPart& part, ConvergentHost& host, const Exchange& exchange, RangeTable& ranges,
+             Coordinator& coordinator, AntiEntropy& anti_entropy, RangeId range, const CommandCall& call,
+             Instant deadline)
+      : ShardPart(part),
+        host_(host),
         exchange_(exchange),
         ranges_(ranges),
         coordinator_(coordinator),

@@ -6,8 +6,8 @@
 
 #include "base/codec.h"
 #include "base/plant.h"
-#include "server/cluster/convergent/values/joint.h"
 #include "server/cluster/convergent/values/versioned_row.h"
+#include "server/cluster/convergent/values/wait_group.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
@@ -38,7 +38,8 @@ bool ConvergentRange::admits(const Source& source) const {
 void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
                std::move_only_function<void(bool, const MergedRows&)> done) {
   const auto result = std::make_shared<MergedRows>();
-  const auto all = std::make_shared<Joint>([result, done = std::move(done)](bool ok) mutable { done(ok, *result); });
+  const auto all =
+      std::make_shared<WaitGroup>([result, done = std::move(done)](bool ok) mutable { done(ok, *result); });
   for (size_t i = 0; range.copy && i < rows.size(); ++i) {
     const auto taken = std::make_shared<bool>(false);
     all->begin();
@@ -118,7 +119,7 @@ void RangeTable::tick() {
   if (ranges_.empty()) return;
   ++version_;
   for (const auto& [id, record] : node_.directory.nodes()) {
-    exchange_.reaches(id) ? void(silent_since_.erase(id)) : void(silent_since_.try_emplace(id, host_.now()));
+    exchange_.reaches(id) ? void(silent_since_.erase(id)) : void(silent_since_.try_emplace(id, loop_.now()));
   }
   if (std::exchange(swept_version_, node_.directory.ranges_version()) == swept_version_) return;
   std::erase_if(
@@ -164,7 +165,7 @@ Quorum::Nodes RangeTable::reached(const ConvergentRange& range) const {
 
 Duration RangeTable::silent_for(NodeId node) const {
   const auto silent = silent_since_.find(node);
-  return silent == silent_since_.end() ? 0 : host_.now() - silent->second;
+  return silent == silent_since_.end() ? 0 : loop_.now() - silent->second;
 }
 
 std::vector<NodeId> RangeTable::stand_ins(const ConvergentRange& range) const {
@@ -190,7 +191,7 @@ bool RangeTable::is_written_off(const ConvergentRange& range, NodeId node) const
   const auto speaks_for_it = [&](const auto& other) {
     return exchange_.reaches(other.first) && same_site(other.first, node);
   };
-  return host_.now() >= silent->second + node_.options.replace_after &&
+  return loop_.now() >= silent->second + node_.options.replace_after &&
          (record->second.leaves() || !range.has_sites() || std::ranges::any_of(nodes, speaks_for_it));
 }
 
@@ -210,9 +211,9 @@ NodeId RangeTable::choose_origin(const ConvergentRange& range) const {
     const NodeId node = present[(range.id.value + i) % present.size()];
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
-    const bool hinted = node == range.hint_ && host_.now() < range.hint_until_;
+    const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
     const std::tuple rank(!range.has_sites() || quorum_in(node, range, count, false).met_by(heard),
-                          host_.has_room_on(node), hinted, near);
+                          node_.has_room(node, loop_.now()), hinted, near);
     if (best.value != 0 && rank <= best_rank) continue;
     best = node;
     best_rank = rank;
@@ -237,7 +238,7 @@ NodeId RangeTable::origin_after_this(const ConvergentRange& range) const {
 
 void RangeTable::refused(ConvergentRange& range, NodeId other) {
   range.hint_ = other;
-  range.hint_until_ = host_.now() + kHintHolds;
+  range.hint_until_ = loop_.now() + kHintHolds;
   range.origin_version_ = 0;
 }
 

@@ -42,10 +42,9 @@ struct ConvergentRange {
 
 // Thread safety: on the range loop. A range stays where it is for as long as it has a row or a replica here, and a step
 // of that replica ends before it goes.
-class RangeTable {
+class RangeTable : ShardPart {
  public:
-  RangeTable(ConvergentHost& host, const NodeState& node, const Exchange& exchange)
-      : host_(host), node_(node), exchange_(exchange) {}
+  RangeTable(const ShardPart& part, const Exchange& exchange) : ShardPart(part), exchange_(exchange) {}
 
   ConvergentRange* find(RangeId id);  // null: this node knows no such range
   LocalCopy* copy_of(RangeId id);
@@ -75,8 +74,6 @@ class RangeTable {
   consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
   NodeId choose_origin(const ConvergentRange& range) const;
 
-  ConvergentHost& host_;
-  const NodeState& node_;
   const Exchange& exchange_;
   std::map<RangeId, ConvergentRange> ranges_;
   std::set<RangeId> local_;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/node.h"
+#include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 
@@ -16,17 +16,12 @@ constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for
 constexpr Duration kAwayPause = 500 * kMillisecond;      // between two tries to hand one leadership away
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
-constexpr uint64_t kRoomForVotes = 128u << 10;
 constexpr Duration kRoomSettles = 6 * kSecond;  // longer than a tablet waits before it tries again to write
 }  // namespace
 
 void Health::tick(Instant now) {
-  if (node_.state_.identity.node.value == 0) return;
+  if (state_.identity.node.value == 0) return;
   watch_nodes(now);
-  for (const auto& shard : node_.shards()) {
-    if (shard->snapshots().may_receive) continue;
-    shard->snapshots().may_receive = [this](NodeId node) { return node_.peer(node).reachable && has_room(node); };
-  }
   look_for_room(now);
   if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) {
     nothing_happened(now) ? tell(now) : begin_survey(now);
@@ -38,27 +33,27 @@ void Health::tick(Instant now) {
 
 // The others shall know at once who leads, and where they can hand leadership to.
 bool Health::changed() const {
-  return own_.has_room == full_ || own_.log_full == node_.logs_have_room() || own_.draining != node_.state_.draining ||
-         own_.disk != disk_pace(node_.state_.identity.node) || own_leaderships_ != leaderships();
+  return own_.has_room == state_.full.own || own_.log_full == shards_.logs_have_room() ||
+         own_.draining != state_.draining || own_.disk != disk_pace(state_.identity.node) ||
+         own_leaderships_ != leaderships();
 }
 
 // Differs once a range here has another leader or other copies, or a node has come or gone.
 uint64_t Health::leaderships() const {
   uint64_t sum = hearings_;
-  for (const auto& shard : node_.shards()) sum += shard->status_changes();
+  for (const auto& shard : shards_) sum += shard->status_changes();
   return sum;
 }
 
 void Health::look_for_room(Instant now) {
-  if (!node_.has_room()) room_at_ = now + kRoomSettles;
-  full_ = now < room_at_;
-  logs_full_ = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
+  if (!shards_.has_room()) room_at_ = now + kRoomSettles;
+  state_.full.own = now < room_at_;
+  state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
 }
 
 void Health::watch_nodes(Instant now) {
-  for (const auto& [id, record] : node_.state_.directory.nodes()) {
-    const consensus::PeerLiveness& peer = node_.peer(id);
-    const Heard heard{id == node_.state_.identity.node || peer.reachable, peer.incarnation};
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    const Heard heard{state_.reaches(id), state_.peer(id).incarnation};
     const auto [at, fresh] = heard_.try_emplace(id, heard, now);
     if (!fresh && at->second.first != heard) {
       at->second = {heard, now};
@@ -66,7 +61,7 @@ void Health::watch_nodes(Instant now) {
       summary_.reset();
     }
   }
-  const auto& ranges = node_.state_.directory.ranges();
+  const auto& ranges = state_.directory.ranges();
   const RangeId newest = ranges.empty() ? RangeId{} : ranges.rbegin()->first;
   if (std::exchange(newest_range_, newest) != newest || settled_at_ == 0) {
     settled_at_ = now + kReportGood;
@@ -80,13 +75,13 @@ bool Health::nothing_happened(Instant now) const {
   const auto whole = [](const auto& part) {
     return std::ranges::all_of(part.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
   };
-  return now < surveyed_at_ + node_.replicas_.size() * kIdleSurveyEach && !changed() && logged() == surveyed_log_ &&
+  return now < surveyed_at_ + shards_.replicas().size() * kIdleSurveyEach && !changed() && logged() == surveyed_log_ &&
          marks_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, whole);
 }
 
 uint64_t Health::logged() const {
   uint64_t sum = 0;
-  for (const auto& shard : node_.shards()) sum += shard->log().end().value;
+  for (const auto& shard : shards_) sum += shard->log().end().value;
   return sum;
 }
 
@@ -99,9 +94,10 @@ void Health::begin_survey(Instant now) {
 }
 
 void Health::look_on(Instant now) {
-  auto at = node_.replicas_.lower_bound(survey_->next);
-  for (size_t seen = 0; at != node_.replicas_.end() && seen < kReplicasATick; ++at, ++seen) look_at(*at->second, now);
-  if (at == node_.replicas_.end()) return send(now);
+  auto at = shards_.replicas().lower_bound(survey_->next);
+  for (size_t seen = 0; at != shards_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
+    look_at(*at->second, now);
+  if (at == shards_.replicas().end()) return send(now);
   survey_->next = at->first;
 }
 
@@ -114,7 +110,7 @@ void Health::look_at(const Replica& replica, Instant now) {
     survey_->unwell[CopyState::kReadOnly].push_back(range);
   }
   if (core.role() != consensus::Role::kLeader) return;
-  if (replica.convergent()) return survey_->led[node_.shard_of(range).convergent().copies(range)].push_back(range);
+  if (replica.convergent()) return survey_->led[shards_.of(range).convergent().copies(range)].push_back(range);
   const consensus::Status status = core.status();
   std::vector<HealthReport::Copy> copies;
   for (const consensus::Member& voter : status.configuration.voters) {
@@ -125,7 +121,7 @@ void Health::look_at(const Replica& replica, Instant now) {
       state = peer->snapshotting ? CopyState::kSnapshot
                                  : look_at_copy(replica, voter.node, peer->match, status.last_index, now);
       if (state == CopyState::kWhole && (peer->probing || peer->suspect)) state = CopyState::kLagging;
-      if (!node_.peer(voter.node).reachable) state = CopyState::kUnreachable;
+      if (!state_.peer(voter.node).reachable) state = CopyState::kUnreachable;
     }
     copies.push_back({voter.node, state});
   }
@@ -149,10 +145,10 @@ CopyState Health::look_at_copy(const Replica& replica, NodeId node, LogIndex mat
 
 void Health::send(Instant now) {
   HealthReport report;
-  report.has_room = !full_;
-  report.log_full = !node_.logs_have_room();
-  report.draining = node_.state_.draining;
-  report.disk = disk_pace(node_.state_.identity.node);
+  report.has_room = !state_.full.own;
+  report.log_full = !shards_.logs_have_room();
+  report.draining = state_.draining;
+  report.disk = disk_pace(state_.identity.node);
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
@@ -163,20 +159,20 @@ void Health::send(Instant now) {
 }
 
 void Health::tell(Instant now) {
-  own_.wall_ms = node_.env_.clock->wall_ms();
+  own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
   own_at_ = now;
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();
-  for (const auto& [id, record] : node_.state_.directory.nodes()) {
-    if (id != node_.state_.identity.node && node_.peer(id).reachable) node_.send(id, frame);
+  for (const auto& [id, record] : state_.directory.nodes()) {
+    if (id != state_.identity.node && state_.peer(id).reachable) shards_.send(id, frame);
   }
 }
 
 void Health::greet(NodeId node) {
-  own_.wall_ms = node_.env_.clock->wall_ms();
-  if (own_at_ != 0) node_.send(node, own_.encode());
+  own_.wall_ms = env_.clock->wall_ms();
+  if (own_at_ != 0) shards_.send(node, own_.encode());
 }
 
 // ---- the others' reports ----
@@ -187,17 +183,19 @@ void Health::on_frame(const PeerIdentity& from, std::string_view frame) {
   if (!report || from.incarnation < peer.incarnation) return;
   if (from.incarnation != peer.incarnation) peer.clocks.clear();
   peer.incarnation = from.incarnation;
-  peer.reported_at = node_.now();
-  node_.state_.time.heard(from.node, report->wall_ms, node_.env_.clock->wall_ms(), node_.now());
-  peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - node_.env_.clock->wall_ms()));
+  peer.reported_at = loop_.now();
+  state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
+  peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - env_.clock->wall_ms()));
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
+  state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
+  state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
   peer.report = std::move(*report);
   summary_.reset();
 }
 
 const Health::Peer* Health::fresh(NodeId node) const {
   const auto found = peers_.find(node);
-  const bool holds = found != peers_.end() && node_.now() <= found->second.reported_at + kReportGood;
+  const bool holds = found != peers_.end() && loop_.now() <= found->second.reported_at + kReportGood;
   return holds ? &found->second : nullptr;
 }
 
@@ -207,9 +205,9 @@ const NodeFacts* Health::facts(NodeId node) const {
 }
 
 uint32_t Health::level(NodeId node) const {
-  if (node == node_.state_.identity.node) return kBuildLevel;
+  if (node == state_.identity.node) return kBuildLevel;
   const Peer* peer = fresh(node);
-  const consensus::PeerLiveness& link = node_.peer(node);
+  const consensus::PeerLiveness& link = state_.peer(node);
   const bool current = peer != nullptr && link.reachable && peer->incarnation == link.incarnation;
   return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
 }
@@ -223,19 +221,13 @@ std::optional<int64_t> Health::clock_ms(NodeId node) const {
   return clocks[clocks.size() / 2];
 }
 
-bool Health::has_room(NodeId node) const {
-  if (node == node_.state_.identity.node) return !full_;
-  const Peer* peer = fresh(node);
-  return peer == nullptr || peer->report.has_room;  // a build that says nothing may have some
-}
-
 // What a process has said last holds, however long ago: its disk may keep it from saying more.
 DiskPace Health::disk_pace(NodeId node) const {
   DiskPace worst = DiskPace::kFine;
-  if (node == node_.state_.identity.node) {
-    for (const auto& shard : node_.shards()) worst = std::max(worst, shard->disk_pace());
+  if (node == state_.identity.node) {
+    for (const auto& shard : shards_) worst = std::max(worst, shard->disk_pace());
   } else if (const auto peer = peers_.find(node);
-             peer != peers_.end() && peer->second.incarnation == node_.peer(node).incarnation) {
+             peer != peers_.end() && peer->second.incarnation == state_.peer(node).incarnation) {
     worst = peer->second.report.disk;
   }
   return worst;
@@ -243,7 +235,7 @@ DiskPace Health::disk_pace(NodeId node) const {
 
 bool Health::is_slower(NodeId node) const {
   const DiskPace there = disk_pace(node);
-  return there >= DiskPace::kSlow && there > disk_pace(node_.state_.identity.node);
+  return there >= DiskPace::kSlow && there > disk_pace(state_.identity.node);
 }
 
 bool Health::takes_leadership(NodeId node, RangeId range) const {
@@ -260,11 +252,11 @@ bool Health::takes_leadership(NodeId node, RangeId range) const {
 // the load, a change of leaders helps nobody.
 void Health::hand_away(Instant now) {
   const bool slow = own_.disk >= DiskPace::kSlow;  // as the others have heard it
-  if (!full_ && !slow && away_at_.empty() && own_.unwell.empty()) return;
-  if (full_ && own_.has_room) return;  // the others hear of it first, or they would hand it back
+  if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
+  if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
   std::map<RangeId, Instant> again;
-  for (const auto& [id, replica] : node_.replicas_) {
-    const bool must = full_ || !replica->writable();
+  for (const auto& [id, replica] : shards_.replicas()) {
+    const bool must = state_.full.own || !replica->writable();
     if (!replica->core().may_propose() || (!must && !slow)) continue;
     const auto tried = away_at_.find(id);
     if (tried != away_at_.end() && now < tried->second) {
@@ -276,13 +268,13 @@ void Health::hand_away(Instant now) {
     const consensus::PeerStatus* best = nullptr;
     for (const consensus::PeerStatus& peer : status.peers) {
       const NodeId node = peer.member.node;
-      if (!peer.voter || peer.snapshotting || !node_.peer(node).reachable || !takes_leadership(node, id)) continue;
+      if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable || !takes_leadership(node, id)) continue;
       if (!must && disk_pace(node) != DiskPace::kFine) continue;
-      if (peer.match.value + node_.state_.options.raft.transfer_lag_max < status.last_index.value) continue;
+      if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       if (best == nullptr || peer.match > best->match) best = &peer;
     }
     if (best == nullptr) continue;
-    node_.shard_of(id).hand_over(*replica, best->member.node);
+    shards_.of(id).hand_over(*replica, best->member.node);
   }
   away_at_ = std::move(again);
 }
@@ -291,16 +283,15 @@ void Health::hand_away(Instant now) {
 void Health::refuse_writes() {
   std::vector<NodeId> full;
   for (const auto& [id, peer] : peers_) {
-    if (node_.peer(id).reachable && !has_room(id)) full.push_back(id);
+    if (state_.peer(id).reachable && !state_.has_room(id, loop_.now())) full.push_back(id);
   }
   if (full.empty() && !refusing_) return;
   refusing_ = !full.empty();
-  for (const auto& [id, replica] : node_.replicas_) {
+  for (const auto& [id, replica] : shards_.replicas()) {
     size_t reachable = 0, with_room = 0;
     const auto& voters = replica->core().configuration().voters;
     for (const consensus::Member& voter : voters) {
-      const bool self = voter.node == node_.state_.identity.node;
-      if (!self && !node_.peer(voter.node).reachable) continue;
+      if (!state_.reaches(voter.node)) continue;
       ++reachable;
       with_room += std::ranges::find(full, voter.node) == full.end() ? 1 : 0;
     }
@@ -309,51 +300,23 @@ void Health::refuse_writes() {
   }
 }
 
-// More than a majority can be reached: it may do without one of them.
-bool Health::others_suffice(const Replica& replica) const {
-  const auto& voters = replica.core().configuration().voters;
-  const auto reachable = static_cast<size_t>(std::ranges::count_if(voters, [&](const consensus::Member& voter) {
-    return voter.node == node_.state_.identity.node || node_.peer(voter.node).reachable;
-  }));
-  return reachable > voters.size() / 2 + 1;
-}
-
-bool Health::keeps_back(RangeId range, NodeId to, const consensus::Message& message) const {
-  if (!logs_full_ || range == kSystemRange) return false;
-  const auto* append = std::get_if<consensus::AppendRequest>(&message);
-  const Peer* peer = fresh(to);
-  if (append == nullptr || append->entries.empty() || peer == nullptr || !peer->report.log_full) return false;
-  const Replica* replica = node_.find_replica(range);
-  return replica != nullptr && others_suffice(*replica);
-}
-
-// A quarter of a segment is left then. It is kept for what no majority can do without, and the last of it for votes.
-bool Health::takes(const Replica& replica, const consensus::AppendRequest& append) const {
-  const storage::SharedLog& log = node_.shard_of(replica.range()).log();
-  if (log.has_room()) return true;
-  if (others_suffice(replica)) return false;
-  uint64_t bytes = kRoomForVotes;
-  for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
-  return bytes <= log.room_bytes();
-}
-
 // ---- the whole ----
 
 HealthView Health::view() const {
   HealthView view;
-  view.now = node_.now();
-  view.self = node_.state_.identity.node;
+  view.now = loop_.now();
+  view.self = state_.identity.node;
   view.settled_at = settled_at_;
-  const Directory& directory = node_.state_.directory;
+  const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {
     HealthView::Node& node = view.nodes.emplace_back();
     node.id = id;
     node.address = record.addresses.client;
     const auto heard = heard_.find(id);
-    node.reachable = id == view.self || node_.peer(id).reachable;
-    const auto link = node_.state_.liveness.find(id);
-    node.stands_still = link != node_.state_.liveness.end() && link->second.stands_still;
+    node.reachable = state_.reaches(id);
+    const auto link = state_.liveness.find(id);
+    node.stands_still = link != state_.liveness.end() && link->second.stands_still;
     if (heard != heard_.end()) node.changed_at = heard->second.second;
     if (id == view.self) {
       if (own_at_ != 0) node.report = &own_;
@@ -367,29 +330,27 @@ HealthView Health::view() const {
   const auto add = [&](RangeId id) -> HealthView::Range& {
     HealthView::Range& range = view.ranges.emplace_back();
     range.id = id;
-    const auto replica = node_.replicas_.find(id);
-    if (replica != node_.replicas_.end() && !replica->second->convergent()) {
-      range.leader = replica->second->core().leader();
-      for (const auto& member : replica->second->core().configuration().voters) range.members.push_back(member.node);
+    if (const Replica* replica = shards_.find_replica(id); replica != nullptr && !replica->convergent()) {
+      range.leader = replica->core().leader();
+      for (const auto& member : replica->core().configuration().voters) range.members.push_back(member.node);
     }
     return range;
   };
-  if (node_.replicas_.contains(kSystemRange)) add(kSystemRange);
-  const std::map<RangeId, NodeId> leaders = node_.leaders();
+  if (shards_.replicas().contains(kSystemRange)) add(kSystemRange);
   for (const auto& [id, descriptor] : directory.ranges()) {
     HealthView::Range& range = add(id);
     range.copies = directory.replication_factor(descriptor.keyspace_id);
     range.replication = directory.keyspace(descriptor.keyspace_id).replication;
     if (!range.members.empty()) continue;
     for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
-    const auto hint = leaders.find(id);
-    range.hint = hint != leaders.end() ? hint->second : directory.owner(id);
+    const NodeId hint = shards_.last_leader(id);
+    range.hint = hint.value != 0 ? hint : directory.owner(id);
   }
   return view;
 }
 
 const HealthSummary& Health::summary() const {
-  const Instant now = node_.now();
+  const Instant now = loop_.now();
   if (!summary_ || now > summary_at_ + kSummaryGood) {
     summary_ = summarize(view());
     summary_at_ = now;

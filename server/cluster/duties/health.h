@@ -11,19 +11,15 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "consensus/message.h"
+#include "server/cluster/duties/node_part.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/transport.h"
 
 namespace cairn::server {
 
-class Node;
-class Replica;
-
-// Thread safety: on the range loop.
-class Health {
+class Health : NodePart {
  public:
-  explicit Health(Node& node) : node_(node) {}
+  explicit Health(const NodePart& part) : NodePart(part) {}
 
   void tick(Instant now);
   void on_frame(const PeerIdentity& from, std::string_view frame);  // FrameKind::kHealth
@@ -31,13 +27,7 @@ class Health {
 
   // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
   bool takes_leadership(NodeId node, RangeId range = {}) const;
-  bool has_room(NodeId node) const;   // false: its disk is full
   bool is_slower(NodeId node) const;  // its disk is slow or hangs, and is worse than the one here
-  // What a follower here does with entries that its leader sends. False: the log has no room, and the others do without
-  // this copy. The leader sends them again.
-  bool takes(const Replica& replica, const consensus::AppendRequest& append) const;
-  // So a leader here need not send them at all.
-  bool keeps_back(RangeId range, NodeId to, const consensus::Message& message) const;
 
   // Not older than a moment.
   const HealthSummary& summary() const;
@@ -86,10 +76,8 @@ class Health {
   void look_for_room(Instant now);
   void hand_away(Instant now);
   void refuse_writes();
-  bool others_suffice(const Replica& replica) const;
   HealthView view() const;
 
-  Node& node_;
   std::map<NodeId, Peer> peers_;
   struct Heard {
     bool reachable = false;
@@ -111,9 +99,7 @@ class Health {
   Instant settled_at_ = 0;
   std::map<RangeId, Instant> away_at_;  // leaderships that were to be handed away, and when to try again
   Instant room_at_ = 0;                 // when the disk, if it is not full meanwhile, counts as one with room
-  bool full_ = false;
-  bool refusing_ = false;   // replicas were told to refuse writes
-  bool logs_full_ = false;  // of other nodes
+  bool refusing_ = false;               // replicas were told to refuse writes
   mutable std::optional<HealthSummary> summary_;
   mutable Instant summary_at_ = 0;
 };

@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/cluster/node.h"
+#include "server/cluster/duties/health.h"
+#include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -20,30 +21,29 @@ bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
 }  // namespace
 
 void Leaderships::hand_back() {
-  if (node_.state_.draining || !node_.state_.directory_loaded) return;
-  const Instant at = node_.now();
-  const size_t most = kHandoversAtOnce + node_.replicas_.size() / kReplicasAHandover;
+  if (state_.draining || !state_.directory_loaded) return;
+  const Instant at = loop_.now();
+  const size_t most = kHandoversAtOnce + shards_.replicas().size() / kReplicasAHandover;
   size_t asked = 0;
   std::erase_if(handover_at_, [&](const auto& pause) { return at >= pause.second; });
-  for (Replica* replica : node_.attended()) {
+  for (Replica* replica : shards_.attended()) {
     const RangeId id = replica->range();
     if (id == kSystemRange || asked >= most || !replica->leads()) continue;
-    const NodeId owner = node_.state_.directory.owner(id);
-    if (owner == node_.state_.identity.node || !may_lead(node_.state_.directory.find_range(id), owner)) continue;
-    if (owner.value == 0 || !node_.peer(owner).reachable || node_.peer(owner).held.value == 0 ||
-        node_.state_.leaving.leaving(owner) || !node_.health_.takes_leadership(owner, id) ||
-        node_.health_.is_slower(owner)) {
+    const NodeId owner = state_.directory.owner(id);
+    if (owner == state_.identity.node || !may_lead(state_.directory.find_range(id), owner)) continue;
+    if (owner.value == 0 || !state_.peer(owner).reachable || state_.peer(owner).held.value == 0 ||
+        state_.leaving.leaving(owner) || !health_.takes_leadership(owner, id) || health_.is_slower(owner)) {
       continue;
     }
     if (handover_at_.contains({id, owner})) continue;
     const consensus::Status status = replica->core().status();
-    if (!status.configuration.is_voter(owner) || node_.shard_of(id).snapshots().sends(id, owner)) continue;
+    if (!status.configuration.is_voter(owner) || shards_.of(id).snapshots().sends(id, owner)) continue;
     for (const auto& peer : status.peers) {
       if (peer.member.node != owner || peer.snapshotting) continue;
-      if (peer.match.value + node_.state_.options.raft.transfer_lag_max < status.last_index.value) continue;
+      if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       handover_at_[{id, owner}] = at + kHandoverPause;
       ++asked;
-      node_.shard_of(id).hand_over(*replica, owner);
+      shards_.of(id).hand_over(*replica, owner);
     }
   }
 }
@@ -51,19 +51,19 @@ void Leaderships::hand_back() {
 // Who leads the range next: its advertised owner, or one of those that lack little, another one for each range.
 NodeId Leaderships::successor(const Replica& replica) const {
   const consensus::Status status = replica.core().status();
-  const NodeId owner = node_.state_.directory.owner(replica.range());
+  const NodeId owner = state_.directory.owner(replica.range());
   std::vector<NodeId> close;
   NodeId best;
   LogIndex match;
   for (const auto& peer : status.peers) {
     const NodeId node = peer.member.node;
-    if (!peer.voter || !node_.peer(node).reachable || node_.state_.leaving.leaving(node)) continue;
+    if (!peer.voter || !state_.peer(node).reachable || state_.leaving.leaving(node)) continue;
     if (best.value == 0 || peer.match > match) {
       best = node;
       match = peer.match;
     }
-    if (!node_.health_.takes_leadership(node, replica.range()) || node_.health_.is_slower(node)) continue;
-    if (peer.match.value + node_.state_.options.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
+    if (!health_.takes_leadership(node, replica.range()) || health_.is_slower(node)) continue;
+    if (peer.match.value + state_.options.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
   }
   if (std::ranges::find(close, owner) != close.end()) return owner;
   return close.empty() ? best : close[replica.range().value % close.size()];
@@ -71,7 +71,7 @@ NodeId Leaderships::successor(const Replica& replica) const {
 
 bool Leaderships::hand_over_all() {
   bool leading = false;
-  for (const auto& [range, replica] : node_.replicas_) {
+  for (const auto& [range, replica] : shards_.replicas()) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
     const consensus::Status status = replica->core().status();
     if (status.configuration.voters.size() <= 1) continue;  // nobody to hand it to

@@ -5,15 +5,15 @@
 #include <map>
 
 #include "base/types.h"
+#include "server/cluster/duties/node_part.h"
 
 namespace cairn::server {
 
-class Node;
-class Replica;
+class Health;
 
-class Leaderships {
+class Leaderships : NodePart {
  public:
-  explicit Leaderships(Node& node) : node_(node) {}
+  Leaderships(const NodePart& part, const Health& health) : NodePart(part), health_(health) {}
 
   // To the caught-up replica that the slot map advertises, a few ranges at a time. Call it often.
   void hand_back();
@@ -23,7 +23,7 @@ class Leaderships {
  private:
   NodeId successor(const Replica& replica) const;
 
-  Node& node_;
+  const Health& health_;
   std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;  // not again before
 };
 

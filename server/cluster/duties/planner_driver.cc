@@ -2,10 +2,13 @@
 
 #include <utility>
 
-#include "server/cluster/node.h"
+#include "base/assert.h"
+#include "server/cluster/clients/prefix_search.h"
+#include "server/cluster/duties/health.h"
+#include "server/cluster/duties/range_reports.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
-#include "server/cluster/router/prefix_search.h"
+#include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -24,14 +27,13 @@ void PlannerDriver::tick() {
 
 // On every node, so that a new leader of group 0 need not begin to count.
 void PlannerDriver::watch_silence() {
-  const NodeState& state = node_.state_;
-  const Instant now = node_.now();
-  const bool cut_off = !node_.hears_system_leader();  // then all the others seem silent
-  for (const auto& [id, record] : state.directory.nodes()) {
+  const Instant now = loop_.now();
+  const bool cut_off = !shards_.hears_system_leader();  // then all the others seem silent
+  for (const auto& [id, record] : state_.directory.nodes()) {
     Instant& heard = heard_at_.try_emplace(id, now).first->second;
-    if (cut_off || id == state.identity.node || state.peer(id).reachable) heard = now;
+    if (cut_off || state_.reaches(id)) heard = now;
   }
-  for (const auto& [id, report] : state.liveness) {
+  for (const auto& [id, report] : state_.liveness) {
     if (!report.liveness.reachable) continue;
     for (const NodeId other : report.reachable) heard_at_[other] = now;
   }
@@ -39,12 +41,12 @@ void PlannerDriver::watch_silence() {
 
 void PlannerDriver::go_on() {
   if (writing_) return;
-  if (!node_.leads_system() || !node_.state_.directory_loaded || node_.state_.draining) {
+  if (!shards_.leads_system() || !state_.directory_loaded || state_.draining) {
     for (const auto& [request, target] : std::exchange(requests_, {}))
-      node_.system_shard().router().deliver(target, kNotLeading);
+      shards_.system().range_router().deliver(target, kNotLeading);
     return;
   }
-  Replica* const replica = node_.system_replica();
+  Replica* const replica = shards_.system_replica();
   const consensus::Status group0 = replica->core().status();
   PlannerFacts known = facts();
   known.group0 = &group0;
@@ -67,11 +69,11 @@ void PlannerDriver::go_on() {
 
 // After an error it looks again.
 void PlannerDriver::check_rule() {
-  const auto due = checking_ ? std::nullopt : rule_to_check(node_.state_.directory);
+  const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
   if (!due) return;
   checking_ = true;
-  const Checked asked{node_.system_replica()->core().term(), due->first, due->second};
-  find_key_with_prefix(node_.system_shard().router(), asked.rule.from, asked.rule.prefix,
+  const Checked asked{shards_.system_replica()->core().term(), due->first, due->second};
+  find_key_with_prefix(shards_.system().router(), asked.rule.from, asked.rule.prefix,
                        [this, asked](const Result<std::optional<std::string>>& key) {
                          checking_ = false;
                          if (key) checked_.emplace(asked).found = key->has_value();
@@ -81,7 +83,7 @@ void PlannerDriver::check_rule() {
 
 void PlannerDriver::go_on_later() {
   if (std::exchange(later_, true)) return;
-  node_.system_shard().run_later([this] {
+  loop_.run_later([this] {
     later_ = false;
     go_on();
   });
@@ -89,7 +91,7 @@ void PlannerDriver::go_on_later() {
 
 void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target) {
   const auto request = Request::decode(encoded);
-  CommandRouter& router = node_.system_shard().router();
+  RangeRouter& router = shards_.system().range_router();
   if (!request) return router.deliver(target, "-ERR the leader of the system range does not know this request\r\n");
   go_on_later();
   if (request->kind == Request::Kind::kCarriedOut) {
@@ -108,67 +110,63 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
 void PlannerDriver::serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts) {
   Result<DirectoryChange> granted = grant(request, facts);
   const auto answer = [this, target, reply = reply_of(granted)](bool written) {
-    node_.system_shard().router().deliver(target, written ? reply : kOutcomeUnknown);
+    shards_.system().range_router().deliver(target, written ? reply : kOutcomeUnknown);
   };
   if (!granted || granted->empty()) return answer(true);
   write(planner_.rows_of(std::move(*granted), facts), answer);
 }
 
 PlannerFacts PlannerDriver::facts() const {
-  const NodeState& state = node_.state_;
-  const NodeOptions& options = state.options;
+  const NodeOptions& options = state_.options;
   PlannerFacts facts;
-  facts.self = state.identity.node;
-  facts.now = node_.now();
-  facts.wall_ms = node_.env_.clock->wall_ms();
-  facts.directory = &state.directory;
+  facts.self = state_.identity.node;
+  facts.now = loop_.now();
+  facts.wall_ms = env_.clock->wall_ms();
+  facts.directory = &state_.directory;
   facts.settings = &options;
-  facts.given_up = &state.identity.given_up;
-  if (options.bootstrap && facts.self == NodeId{1} && !state.directory.cluster()) {
+  facts.given_up = &state_.identity.given_up;
+  if (options.bootstrap && facts.self == NodeId{1} && !state_.directory.cluster()) {
     ClusterRecord cluster;
-    cluster.uuid = state.identity.cluster;
+    cluster.uuid = state_.identity.cluster;
     cluster.initial_nodes = options.initial_nodes;
     cluster.whole = options.whole;
     cluster.ranges = options.whole ? 1 : options.ranges;
     cluster.replication_factor = options.replication_factor;
     cluster.level = kBuildLevel;
     cluster.rebalancing = options.rebalancing;
-    facts.founding = {std::move(cluster), NodeRecord{facts.self, state.identity.uuid, options.addresses}};
+    facts.founding = {std::move(cluster), NodeRecord{facts.self, state_.identity.uuid, options.addresses}};
   }
-  for (const auto& [id, report] : state.liveness) {
-    facts.nodes[id] = {report.liveness.reachable, state.leaving.leaving(id), true, report.reachable};
+  for (const auto& [id, report] : state_.liveness) {
+    facts.nodes[id] = {report.liveness.reachable, state_.leaving.leaving(id), true, report.reachable};
   }
-  for (const auto& [id, record] : state.directory.nodes()) {
+  for (const auto& [id, record] : state_.directory.nodes()) {
     PlannedNode& node = facts.nodes[id];
-    node.has_room = node_.health_.has_room(id);
-    node.level = node_.health_.level(id);
+    node.has_room = state_.has_room(id, facts.now);
+    node.level = health_.level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
-    if (const auto zone = node_.reports_.zones().find(id); zone != node_.reports_.zones().end())
-      node.zone = zone->second;
+    if (const auto zone = reports_.zones().find(id); zone != reports_.zones().end()) node.zone = zone->second;
   }
-  facts.leader_of = [&node = node_](RangeId range) {
-    const auto& leaders = node.shard_of(range).router().leaders();
-    const auto found = leaders.find(range);
-    return found == leaders.end() ? NodeId{} : found->second;
-  };
-  facts.ranges = &node_.reports_.facts();
-  facts.ranges_version = node_.reports_.version();
+  facts.leader_of = [this](RangeId range) { return shards_.last_leader(range); };
+  facts.ranges = &reports_.facts();
+  facts.ranges_version = reports_.version();
   return facts;
 }
 
 void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
   writing_ = true;
-  node_.write_system(
-      [&](RowView& rows) {
-        for (const auto& [key, value] : step.rows) rows.put(key, value);
-        for (const std::string& key : step.removed) rows.remove(key);
-      },
-      [this, done = std::move(done)](bool written) {
-        writing_ = false;
-        if (written) go_on_later();
-        if (done) done(written);
-      });
-  for (const std::string& event : step.events) node_.note(LogLevel::kInfo, event);
+  CAIRN_ASSERT(shards_.leads_system());
+  const auto effects = [&](RowView& rows) {
+    for (const auto& [key, value] : step.rows) rows.put(key, value);
+    for (const std::string& key : step.removed) rows.remove(key);
+  };
+  auto answered = [this, done = std::move(done)](std::string_view reply) {
+    const bool written = reply == "+OK\r\n";
+    writing_ = false;
+    if (written) go_on_later();
+    if (done) done(written);
+  };
+  shards_.system_replica()->write(effects, {shards_.system().range_router().callback(std::move(answered))});
+  for (const std::string& event : step.events) loop_.note(LogLevel::kInfo, event);
 }
 
 }  // namespace cairn::server

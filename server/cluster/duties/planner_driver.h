@@ -7,15 +7,18 @@
 #include <utility>
 
 #include "server/call/command_call.h"
-#include "server/cluster/planner/planner.h"
+#include "server/cluster/duties/node_part.h"
+#include "server/cluster/planner/cluster_planner.h"
 
 namespace cairn::server {
 
-class Node;
+class Health;
+class RangeReports;
 
-class PlannerDriver {
+class PlannerDriver : NodePart {
  public:
-  explicit PlannerDriver(Node& node) : node_(node) {}
+  PlannerDriver(const NodePart& part, const Health& health, const RangeReports& reports)
+      : NodePart(part), health_(health), reports_(reports) {}
   void tick();
   void request(std::string_view encoded, const ReplyTarget& target);
 
@@ -33,7 +36,8 @@ class PlannerDriver {
   void go_on_later();
   void serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
 
-  Node& node_;
+  const Health& health_;
+  const RangeReports& reports_;
   Planner planner_;
   bool writing_ = false;
   bool later_ = false;

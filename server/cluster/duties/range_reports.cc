@@ -2,7 +2,8 @@
 
 #include <algorithm>
 
-#include "server/cluster/node.h"
+#include "server/cluster/duties/health.h"
+#include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 
@@ -28,30 +29,28 @@ std::string middle_by_bytes(Replica& replica) {
 }  // namespace
 
 void RangeReports::tick(Instant now) {
-  const NodeState& state = node_.state_;
-  if (!state.directory_loaded || state.identity.node.value == 0) return;
-  RangeFactsFrame frame{state.options.zone, {}};
-  for (Replica* replica : node_.attended()) {
+  if (!state_.directory_loaded || state_.identity.node.value == 0) return;
+  RangeFactsFrame frame{state_.options.zone, {}};
+  for (Replica* replica : shards_.attended()) {
     if (replica->range() != kSystemRange && replica->leads()) measure(*replica, now, frame.ranges);
   }
   const bool all = now >= tell_all_at_;
   if (all) {
     tell_all_at_ = now + std::max(kTellAllEvery, facts_.size() * kTellAllEach);
     std::erase_if(measured_, [&](const auto& entry) {
-      const Replica* replica = node_.find_replica(entry.first);
+      const Replica* replica = shards_.find_replica(entry.first);
       return replica == nullptr || replica->core().role() != consensus::Role::kLeader;
     });
     for (const auto& [range, known] : measured_) frame.ranges.emplace_hint(frame.ranges.end(), range, known.told);
-    std::erase_if(facts_,
-                  [&](const auto& entry) { return !node_.shard_of(entry.first).ranges().map().has(entry.first); });
+    std::erase_if(facts_, [&](const auto& entry) { return !shards_.of(entry.first).ranges().map().has(entry.first); });
   }
   if (!all && frame.ranges.empty()) return;
   const std::string bytes = frame.encode();
   // Not by the directory: a node that joins reaches its peers before it has their rows.
-  for (const auto& [id, report] : state.liveness) {
-    if (report.liveness.reachable) node_.send(id, bytes);
+  for (const auto& [id, report] : state_.liveness) {
+    if (report.liveness.reachable) shards_.send(id, bytes);
   }
-  take(state.identity.node, std::move(frame));
+  take(state_.identity.node, std::move(frame));
 }
 
 void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
@@ -65,7 +64,7 @@ void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
   RangeFacts facts{shape.generation, stats.amplification.live_bytes + stats.memtable_bytes};
   facts.load = anew ? 0 : (commands - std::min(commands, known.commands)) * kMillisecond / ((now - known.at) / 1000);
   facts.healthy = healthy(replica);
-  const NodeOptions& options = node_.state_.options;
+  const NodeOptions& options = state_.options;
   known.hot_since = facts.load > options.split_load ? std::min(known.hot_since, known.at) : kNever;
   const bool hot = known.hot_since != kNever && now >= known.hot_since + options.split_load_time;
   if (is_ordered(shape.keyspace_id)) {
@@ -89,15 +88,14 @@ void RangeReports::measure(Replica& replica, Instant now, FactsByRange& news) {
 
 bool RangeReports::healthy(const Replica& replica) const {
   if (replica.convergent()) {
-    const auto copies = node_.shard_of(replica.range()).convergent().copies(replica.range());
+    const auto copies = shards_.of(replica.range()).convergent().copies(replica.range());
     return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
   }
   const consensus::Status status = replica.core().status();
   return std::ranges::all_of(status.peers, [&](const consensus::PeerStatus& peer) {
     const NodeId node = peer.member.node;
-    return node_.peer(node).reachable && !peer.snapshotting && !peer.probing && !peer.suspect &&
-           peer.match.value + kHealthyLag >= status.last_index.value &&
-           node_.health_.takes_leadership(node, replica.range());
+    return state_.peer(node).reachable && !peer.snapshotting && !peer.probing && !peer.suspect &&
+           peer.match.value + kHealthyLag >= status.last_index.value && health_.takes_leadership(node, replica.range());
   });
 }
 
@@ -111,7 +109,7 @@ void RangeReports::take(NodeId from, RangeFactsFrame frame) {
   for (auto& [range, facts] : frame.ranges) {
     facts.leader = from;
     RangeFacts& known = facts_[range];
-    if (facts.generation >= known.generation || node_.state_.given_up(known.leader)) known = facts;
+    if (facts.generation >= known.generation || state_.given_up(known.leader)) known = facts;
   }
 }
 

@@ -5,17 +5,16 @@
 #include <string>
 #include <string_view>
 
+#include "server/cluster/duties/node_part.h"
 #include "server/cluster/wire/range_facts.h"
 
 namespace cairn::server {
 
-class Node;
-class Replica;
+class Health;
 
-// Thread safety: on the range loop.
-class RangeReports {
+class RangeReports : NodePart {
  public:
-  explicit RangeReports(Node& node) : node_(node) {}
+  RangeReports(const NodePart& part, const Health& health) : NodePart(part), health_(health) {}
 
   void tick(Instant now);
   void on_frame(NodeId from, std::string_view frame);
@@ -37,7 +36,7 @@ class RangeReports {
   bool healthy(const Replica& replica) const;
   void take(NodeId from, RangeFactsFrame frame);
 
-  Node& node_;
+  const Health& health_;
   std::map<RangeId, Measured> measured_;
   Instant tell_all_at_ = 0;
   FactsByRange facts_;

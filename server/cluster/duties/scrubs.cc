@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "server/cluster/node.h"
+#include "server/cluster/shard/shards.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -20,8 +20,8 @@ std::string scrub_path(const std::string& data_dir) { return storage::join_path(
 
 // What the file does not tell costs a scrub that is late or early, nothing else.
 void Scrubs::load() {
-  base_ms_ = node_.env_.clock->wall_ms();
-  const auto text = storage::read_file(*node_.env_.fs, scrub_path(node_.state_.options.data_dir));
+  base_ms_ = env_.clock->wall_ms();
+  const auto text = storage::read_file(*env_.fs, scrub_path(state_.options.data_dir));
   if (text && text->starts_with(kScrubMagic)) {
     uint64_t ended_ms = 0;
     const char* end = text->data() + text->size();
@@ -35,28 +35,27 @@ void Scrubs::load() {
 }
 
 void Scrubs::save() {
-  node_.env_.background->submit(
-      JobPriority::kLow, [fs = node_.env_.fs, log = node_.env_.log, path = scrub_path(node_.state_.options.data_dir),
-                          text = fmt::format("{}{}\n", kScrubMagic, base_ms_)] {
-        if (const auto saved = storage::write_file_atomic(*fs, path, text); !saved) {
-          log(LogLevel::kWarn, "the time of the scrub is not kept: " + to_string(saved.error()));
-        }
-        return false;
-      });
+  env_.background->submit(JobPriority::kLow, [fs = env_.fs, log = env_.log, path = scrub_path(state_.options.data_dir),
+                                              text = fmt::format("{}{}\n", kScrubMagic, base_ms_)] {
+    if (const auto saved = storage::write_file_atomic(*fs, path, text); !saved) {
+      log(LogLevel::kWarn, "the time of the scrub is not kept: " + to_string(saved.error()));
+    }
+    return false;
+  });
 }
 
 bool Scrubs::start(const std::vector<RangeId>& ranges) {
   if (status().state == storage::ScrubStatus::State::kRunning) return false;
-  for (const auto& shard : node_.shards()) (void)shard->store().scrub(ranges);  // a store skips the ranges of others
-  of_all_ = ranges.size() == node_.replicas_.size();
+  for (const auto& shard : shards_) (void)shard->store().scrub(ranges);  // a store skips the ranges of others
+  of_all_ = ranges.size() == shards_.replicas().size();
   return true;
 }
 
 bool Scrubs::cancel() {
   bool cancelled = false;
-  for (const auto& shard : node_.shards()) cancelled = shard->store().cancel_scrub() || cancelled;
+  for (const auto& shard : shards_) cancelled = shard->store().cancel_scrub() || cancelled;
   if (!cancelled) return false;
-  base_ms_ = node_.env_.clock->wall_ms();  // whoever cancels it does not want the next one at once
+  base_ms_ = env_.clock->wall_ms();  // whoever cancels it does not want the next one at once
   of_all_ = false;
   return true;
 }
@@ -65,7 +64,7 @@ storage::ScrubStatus Scrubs::status() const {
   using State = storage::ScrubStatus::State;
   storage::ScrubStatus all;
   all.state = State::kDone;
-  for (const auto& shard : node_.shards()) {
+  for (const auto& shard : shards_) {
     const storage::ScrubStatus& part = shard->store().scrub_status();
     if (part.state != State::kDone) all.state = part.state;  // all shards start and are cancelled together
     all.started_ms = std::max(all.started_ms, part.started_ms);
@@ -81,9 +80,9 @@ storage::ScrubStatus Scrubs::status() const {
 }
 
 void Scrubs::look_for_files() {
-  if (node_.now() < look_at_) return;
-  look_at_ = node_.now() + kLookForFilesEvery;
-  for (const auto& shard : node_.shards()) shard->store().look_for_missing_tables();
+  if (loop_.now() < look_at_) return;
+  look_at_ = loop_.now() + kLookForFilesEvery;
+  for (const auto& shard : shards_) shard->store().look_for_missing_tables();
 }
 
 // Nodes that were set up together do not scrub together.
@@ -96,17 +95,17 @@ void Scrubs::tick() {
     of_all_ = false;
     base_ms_ = status.ended_ms;
     save();
-    if (status.errors > 0) node_.note(LogLevel::kError, fmt::format("scrub: {} damaged SSTables", status.errors));
+    if (status.errors > 0) loop_.note(LogLevel::kError, fmt::format("scrub: {} damaged SSTables", status.errors));
   }
-  const uint64_t interval_ms = node_.state_.options.scrub_interval / kMillisecond;
-  if (interval_ms == 0 || node_.replicas_.empty()) return;
-  const uint64_t now_ms = node_.env_.clock->wall_ms();
+  const uint64_t interval_ms = state_.options.scrub_interval / kMillisecond;
+  if (interval_ms == 0 || shards_.replicas().empty()) return;
+  const uint64_t now_ms = env_.clock->wall_ms();
   if (now_ms < base_ms_) base_ms_ = now_ms;  // the clock went back
-  const uint64_t earlier_ms = interval_ms / 32 * (node_.state_.identity.node.value % 8);
+  const uint64_t earlier_ms = interval_ms / 32 * (state_.identity.node.value % 8);
   if (now_ms - base_ms_ + earlier_ms < interval_ms) return;
   std::vector<RangeId> ranges;
-  for (const auto& [range, replica] : node_.replicas_) ranges.push_back(range);
-  if (start(ranges)) node_.note(LogLevel::kInfo, fmt::format("scrub of {} ranges begins", ranges.size()));
+  for (const auto& [range, replica] : shards_.replicas()) ranges.push_back(range);
+  if (start(ranges)) loop_.note(LogLevel::kInfo, fmt::format("scrub of {} ranges begins", ranges.size()));
 }
 
 }  // namespace cairn::server

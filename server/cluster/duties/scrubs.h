@@ -7,15 +7,14 @@
 
 #include "base/clock.h"
 #include "base/types.h"
+#include "server/cluster/duties/node_part.h"
 #include "storage/tablet/scrub_status.h"
 
 namespace cairn::server {
 
-class Node;
-
-class Scrubs {
+class Scrubs : NodePart {
  public:
-  explicit Scrubs(Node& node) : node_(node) {}
+  explicit Scrubs(const NodePart& part) : NodePart(part) {}
 
   void load();  // when the last scrub of all replicas ended
   void tick();
@@ -28,7 +27,6 @@ class Scrubs {
   void save();
   void look_for_files();
 
-  Node& node_;
   Instant look_at_ = 0;
   uint64_t base_ms_ = 0;  // wall time at which the present interval began
   bool of_all_ = false;   // the newest scrub covers all replicas, and its end is not saved yet

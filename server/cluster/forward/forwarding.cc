@@ -63,7 +63,7 @@ void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, I
   };
   Item& item = *stream.items.emplace(std::find_if_not(stream.items.rbegin(), stream.items.rend(), is_later).base());
   item.command = OwnedCommand(call);
-  item.deadline = std::min(deadline, host_.now() + wait_for_leader_);
+  item.deadline = std::min(deadline, loop_.now() + wait_for_leader_);
   ++waiting_;
   pump(key);
 }
@@ -72,9 +72,9 @@ void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
   if (closed(session)) return host_.deliver(call.target, kWithdrawn);
   Item& item = unrouted_[session].emplace_back();
   item.command = OwnedCommand(call);
-  item.deadline = host_.now() + wait_for_leader_;
+  item.deadline = loop_.now() + wait_for_leader_;
   ++waiting_;
-  host_.pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
+  pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
 }
 
 bool Forwarding::has_outdated(uint64_t session) const {
@@ -107,7 +107,7 @@ void Forwarding::route_all() {
       Item item = std::move(found->second.front());
       found->second.pop_front();
       --waiting_;
-      if (host_.route(item.command.call(argv), item.deadline)) continue;
+      if (host_.resume(item.command.call(argv), item.deadline)) continue;
       ++waiting_;
       found->second.push_front(std::move(item));
       break;
@@ -116,7 +116,7 @@ void Forwarding::route_all() {
 }
 
 void Forwarding::expire_unrouted() {
-  const Instant now = host_.now();
+  const Instant now = loop_.now();
   std::vector<ReplyTarget> expired;
   for (auto at = unrouted_.begin(); at != unrouted_.end();) {
     std::deque<Item>& items = at->second;
@@ -176,7 +176,7 @@ void Forwarding::pump(const Key& key) {
   stream.pumping = false;
   if (stream.items.empty()) {
     streams_.erase(key);
-    if (outdated_.contains(key)) host_.pump_later(0);
+    if (outdated_.contains(key)) pump_later(0);
   } else if (stream.sent == 0 && closed(key.first)) {
     withdraw(key);
   }
@@ -214,11 +214,11 @@ bool Forwarding::follows_read(Stream& stream) {
 bool Forwarding::may_send(RangeId range, Stream& stream) {
   const NodeId leader = host_.leader_of(range);
   if (leader.value == 0) {
-    host_.pump_later(kRetry);
+    pump_later(kRetry);
     return false;
   }
   Item& item = stream.items[stream.sent];
-  const NodeId hop = host_.hop_to(leader);
+  const NodeId hop = relay_.hop_to(leader);
   const Item& first = stream.items.front();
   // Wait for the answers of the former leader, and for what takes another way. A large command travels alone.
   if (stream.sent > 0 &&
@@ -248,13 +248,13 @@ std::string Forwarding::encode(const Key& key, const Stream& stream, std::vector
 void Forwarding::send_next(const Key& key, Stream& stream, std::string frame) {
   Item& item = stream.items[stream.sent++];
   item.request = next_request_++;
-  item.sent = host_.now();
+  item.sent = loop_.now();
   stream.reads = stream.reads || !is_write(item.command);
   requests_[item.request] = key;
   --waiting_;
   metrics_.forwarded.add_owned();
-  host_.send_forward(item.way(), std::move(frame));
-  if (closed(key.first)) host_.send_withdraw(item.way(), key.first, false);
+  relay_.send_command(item.way(), std::move(frame));
+  if (closed(key.first)) relay_.send(item.way(), WithdrawFrame{key.first, false}.encode());
 }
 
 Forwarding::Item* Forwarding::find_item(Stream& stream, uint64_t request, NodeId from) {
@@ -282,7 +282,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   host_.learn_leader(item->range, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
   if (closed(key.first)) return pump(key);
-  host_.pump_later(host_.now() + wait_for_leader_ < item->deadline + kEarly ? kEarlyRetry : kRetry);
+  pump_later(loop_.now() + wait_for_leader_ < item->deadline + kEarly ? kEarlyRetry : kRetry);
 }
 
 void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
@@ -292,7 +292,7 @@ void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
   Stream& stream = streams_.at(key);
   Item* item = find_item(stream, frame.request, from);
   if (item == nullptr) return;
-  stream.heard = host_.now();
+  stream.heard = loop_.now();
   // They come in order, over one connection.
   if (frame.total > kReplyBytesMax || frame.offset != item->pieces.size() ||
       frame.data.size() > frame.total - frame.offset) {
@@ -309,7 +309,7 @@ void Forwarding::answered(const Key& key, Stream& stream, Item& item, std::strin
   const ReplyTarget target = item.command.target();
   requests_.erase(item.request);
   --stream.sent;
-  stream.heard = host_.now();
+  stream.heard = loop_.now();
   if (item.large()) large_heard_[item.peer] = stream.heard;
   std::erase_if(stream.items, [request = item.request](const Item& i) { return i.request == request; });
   host_.deliver(target, reply);
@@ -318,17 +318,17 @@ void Forwarding::answered(const Key& key, Stream& stream, Item& item, std::strin
 
 // A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
 void Forwarding::peer_lost(NodeId peer) {
-  give_back(true, [&](const Item& item) { return item.hop == peer || host_.hop_to(item.peer) == peer; });
+  give_back(true, [&](const Item& item) { return item.hop == peer || relay_.hop_to(item.peer) == peer; });
 }
 
 void Forwarding::relay_lost(NodeId peer, NodeId hop) {
   give_back(true,
-            [&](const Item& item) { return item.peer == peer && (item.hop == hop || host_.hop_to(peer) == hop); });
+            [&](const Item& item) { return item.peer == peer && (item.hop == hop || relay_.hop_to(peer) == hop); });
 }
 
 void Forwarding::peer_unsent(NodeId peer, bool large) {
   give_back(false, [peer, large](const Item& item) { return item.hop == peer && item.large() == large; });
-  if (waiting_ > 0) host_.pump_later(kRetry);  // not at once: it would be queued for the same peer again
+  if (waiting_ > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
 }
 
 // Of what waits for an answer, all that `lost` picks. `sent`: it may have run; otherwise it has not.
@@ -353,7 +353,7 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
       if (sent && is_write(item->command)) {
         unknown.push_back(item->command.target());
         item = stream.items.erase(item);
-      } else if (host_.now() >= item->deadline || (sent && ++item->lost == kLostMax)) {
+      } else if (loop_.now() >= item->deadline || (sent && ++item->lost == kLostMax)) {
         expired.push_back(item->command.target());
         item = stream.items.erase(item);
       } else {
@@ -395,7 +395,7 @@ void Forwarding::client_closed(uint64_t session) {
       if (item.request != 0) ways.insert(item.way());
     }
   }
-  for (const ForwardWay& way : ways) host_.send_withdraw(way, session, false);
+  for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, false}.encode());
   for (const Key& key : keys) {
     const auto found = streams_.find(key);
     if (found != streams_.end() && found->second.sent == 0 && !found->second.pumping) withdraw(key);
@@ -425,7 +425,7 @@ void Forwarding::session_closed(uint64_t session) {
     }
     at = streams_.erase(at);
   }
-  for (const ForwardWay& way : ways) host_.send_withdraw(way, session, true);
+  for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, true}.encode());
   for (const ReplyTarget& target : parts) host_.deliver(target, kWithdrawn);
 }
 
@@ -438,7 +438,17 @@ void Forwarding::pump_all() {
     pump(key);
   }
   route_all();
-  if (waiting_ > 0) host_.pump_later(4 * kRetry);
+  if (waiting_ > 0) pump_later(4 * kRetry);
+}
+
+void Forwarding::pump_later(Duration delay) {
+  if (waiting() == 0 || loop_.now() + delay >= pump_at_) return;
+  pump_at_ = loop_.now() + delay;
+  loop_.run_after(delay, [this, at = pump_at_] {
+    if (at != pump_at_) return;
+    pump_at_ = kNever;
+    pump_all();
+  });
 }
 
 // Until when the leader may take to answer what was sent to it.
@@ -457,7 +467,7 @@ void Forwarding::expire(const Key& key) {
   const auto found = streams_.find(key);
   if (found == streams_.end() || found->second.pumping) return;
   Stream& stream = found->second;
-  const Instant now = host_.now();
+  const Instant now = loop_.now();
   std::vector<std::pair<ReplyTarget, std::string_view>> expired;
   for (auto item = stream.items.begin(); item != stream.items.end();) {
     const bool sent = item->request != 0;

@@ -17,8 +17,7 @@
 #include "base/types.h"
 #include "server/call/command_call.h"
 #include "server/cluster/forward/key_prints.h"
-#include "server/cluster/wire/peer_frames.h"
-#include "server/cluster/wire/transport.h"
+#include "server/cluster/forward/relay.h"
 
 namespace cairn::server {
 
@@ -33,17 +32,9 @@ struct ForwardingMetrics {
 // The number of a request begins with the life of its node.
 inline constexpr int kRequestBits = 40;
 
-// Frames that go the same way stay in order.
-struct ForwardWay {
-  NodeId to;
-  NodeId hop;          // `to`, or a node that passes frames on to it
-  bool large = false;  // over a connection of its own, so that nothing small waits behind it
-  friend auto operator<=>(const ForwardWay&, const ForwardWay&) = default;
-};
-
-// Where a command runs, by the ranges as they are now.
 inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
 
+// Where a command runs, by the ranges as they are now.
 struct Destination {
   enum class Kind : uint8_t {
     kRange,
@@ -58,7 +49,6 @@ struct Destination {
 class ForwardingHost {
  public:
   virtual ~ForwardingHost() = default;
-  virtual Instant now() const = 0;
   // `range`: the one that the command was added for.
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
   virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
@@ -68,25 +58,17 @@ class ForwardingHost {
   // Who should get a command of the range; 0 = unknown, this node = it is about to lead (wait).
   virtual NodeId leader_of(RangeId range) = 0;
   virtual void learn_leader(RangeId range, NodeId leader) = 0;
-  // Where frames for `to` go first: `to` itself, or a node that passes them on.
-  virtual NodeId hop_to(NodeId to) { return to; }
-  virtual void send_forward(const ForwardWay& way, std::string frame) = 0;
-  // Tells a node that the client of a connection of this node is gone, or has closed its side; behind what was
-  // forwarded to it for that connection the same way.
-  virtual void send_withdraw(const ForwardWay& way, uint64_t session, bool gone) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // Brings a command that waited for its range to where it runs; `deadline` goes with it. False: its range is still
   // unknown. May deliver replies before it returns.
-  virtual bool route(const CommandCall& call, Instant deadline) = 0;
-  // Call Forwarding::pump_all() after `delay`.
-  virtual void pump_later(Duration delay) = 0;
+  virtual bool resume(const CommandCall& call, Instant deadline) = 0;
 };
 
 // Thread safety: on the range loop.
 class Forwarding {
  public:
-  Forwarding(ForwardingHost& host, Duration wait_for_leader) : host_(host), wait_for_leader_(wait_for_leader) {}
-  void set_wait_for_leader(Duration wait) { wait_for_leader_ = wait; }
+  Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader)
+      : loop_(loop), host_(host), relay_(relay), wait_for_leader_(wait_for_leader) {}
   // Before the first command. Requests of two lives of a node have different numbers: a late answer to the former one
   // is for nobody.
   void begin_life(Incarnation incarnation) { next_request_ = (incarnation.value << kRequestBits) + 1; }
@@ -127,6 +109,7 @@ class Forwarding {
   void session_closed(uint64_t session);
   // Answers what waited too long and tries everything else that waits.
   void pump_all();
+  void pump_later(Duration delay);
   void fail_all(std::string_view error);  // shutdown
   size_t waiting() const { return requests_.size() + waiting_; }
   const ForwardingMetrics& metrics() const { return metrics_; }
@@ -172,8 +155,11 @@ class Forwarding {
   void send_next(const Key& key, Stream& stream, std::string frame);
   void expire_unrouted();
 
+  const Loop& loop_;
   ForwardingHost& host_;
-  Duration wait_for_leader_;
+  Relay& relay_;
+  const Duration& wait_for_leader_;  // an option that may change
+  Instant pump_at_ = kNever;
   std::map<Key, Stream> streams_;
   std::map<uint64_t, std::deque<Item>> unrouted_;
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/state/node_state.h"
 
 namespace cairn::server {
 namespace {
@@ -72,9 +72,9 @@ std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
 NodeId Relay::hop_to(NodeId to) const {
   if (node_.peer(to).reachable) return to;
   const auto since = unreached_since_.find(to);
-  if (since == unreached_since_.end() || shard_.now() < since->second + kCutOffAfter) return {};
+  if (since == unreached_since_.end() || loop_.now() < since->second + kCutOffAfter) return {};
   for (const auto& [id, report] : node_.liveness) {
-    if (id == to || !report.liveness.reachable || !shard_.router_.understands(id, UnderstandsFrame::kRelays)) continue;
+    if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;
     if (std::find(report.reachable.begin(), report.reachable.end(), to) != report.reachable.end()) return id;
   }
   return {};
@@ -85,48 +85,72 @@ NodeId Relay::hop_back(NodeId to) const {
   return through != back_through_.end() && node_.peer(through->second).reachable ? through->second : to;
 }
 
-void Relay::send(NodeId to, NodeId hop, std::string frame, bool large) {
-  if (hop == to) return shard_.send_data(to, std::move(frame), large);
-  const PeerIdentity self{node_.identity.node, node_.identity.incarnation};
-  shard_.send_data(hop, RelayFrame::encode(self, to, frame), large);
+void Relay::send(const ForwardWay& way, std::string frame) {
+  if (way.hop != way.to) frame = RelayFrame::encode({node_.identity.node, node_.identity.incarnation}, way.to, frame);
+  sender_.send(way.hop, std::move(frame), way.large);
 }
 
-void Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
-  if (const auto lost = RelayLostFrame::decode(frame.view())) {
-    shard_.router_.relay_lost(lost->to, from.node);
-    return;
-  }
-  const auto relay = RelayFrame::decode(frame);
-  if (!relay) return;
+void Relay::send_command(const ForwardWay& way, std::string frame) {
+  if (told_.insert(way).second) send(way, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
+  send(way, std::move(frame));
+}
+
+void Relay::connection_lost(NodeId hop, Channel channel) {
+  if (!carries_forwards(channel)) return;
+  std::erase_if(told_,
+                [&](const ForwardWay& way) { return way.hop == hop && way.large == (channel == Channel::kLarge); });
+}
+
+bool Relay::understands(NodeId node, uint64_t feature) const {
+  const auto known = features_.find(node);
+  return known != features_.end() && known->second.first == node_.peer(node).incarnation &&
+         (known->second.second & feature) != 0;
+}
+
+// Another life of the peer may be of another version.
+void Relay::command_came(const PeerIdentity& from) {
+  const auto known = features_.find(from.node);
+  if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
+}
+
+bool Relay::takes_pieces(NodeId node) const {
+  return features_.contains(node) && (features_.at(node).second & UnderstandsFrame::kPieces) != 0;
+}
+
+std::optional<RelayFrame> Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
+  auto relay = RelayFrame::decode(frame);
+  if (!relay || relay->origin.node == node_.identity.node) return std::nullopt;
   if (relay->to == node_.identity.node) {
-    if (relay->origin.node == node_.identity.node) return;
     back_through_[relay->origin.node] = from.node;
-    shard_.router_.on_frame(relay->origin, relay->inner);
-    return;
+    return relay;
   }
   // One hop only. The sender is the origin: nobody speaks for others.
-  if (relay->origin.node != from.node) return;
+  if (relay->origin.node == from.node) pass_on(from.node, *relay, frame);
+  return std::nullopt;
+}
+
+void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame) {
   const bool notices =
-      frame_kind(relay->inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
+      frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
   const bool large = frame.size() > kLargeFrameBytes && !notices;
-  const bool answer = is_answer(relay->inner.view());
-  const uint64_t queued = shard_.env_.data->queued_bytes(relay->to, large ? Channel::kLarge : Channel::kData);
+  const bool answer = is_answer(relay.inner.view());
+  const uint64_t queued = sender_.queued(relay.to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
-  if (queued > kQueueMax || (!answer && !node_.peer(relay->to).reachable)) {
+  if (queued > kQueueMax || (!answer && !node_.peer(relay.to).reachable)) {
     if (notices) return;  // their receiver notices the gap
     // Who has sent the command has to know.
-    const NodeId sender = answer ? relay->to : from.node, other = answer ? from.node : relay->to;
-    return shard_.send_data(sender, RelayLostFrame{other}.encode(), false);
+    const NodeId sender = answer ? relay.to : from, other = answer ? from : relay.to;
+    return sender_.send(sender, RelayLostFrame{other}.encode());
   }
-  passed_[relay->to].insert(from.node);
-  shard_.send_data(relay->to, std::string(frame.view()), large);
+  passed_[relay.to].insert(from);
+  sender_.send(relay.to, std::string(frame.view()), large);
 }
 
 void Relay::reachable(NodeId peer, bool reachable) {
   if (reachable) {
     unreached_since_.erase(peer);
   } else {
-    unreached_since_.try_emplace(peer, shard_.now());
+    unreached_since_.try_emplace(peer, loop_.now());
   }
 }
 
@@ -136,7 +160,7 @@ void Relay::peer_lost(NodeId peer) {
   const std::set<NodeId> origins = std::move(passed->second);
   passed_.erase(passed);
   for (const NodeId origin : origins) {
-    if (origin != peer) shard_.send_data(origin, RelayLostFrame{peer}.encode(), false);
+    if (origin != peer) sender_.send(origin, RelayLostFrame{peer}.encode());
   }
 }
 

@@ -8,15 +8,18 @@
 #include <string>
 #include <string_view>
 
-#include "base/bytes.h"
-#include "base/clock.h"
-#include "base/types.h"
-#include "server/cluster/wire/transport.h"
+#include "server/cluster/state/shard_part.h"
+#include "server/cluster/wire/peer_frames.h"
 
 namespace cairn::server {
 
-class Shard;
-struct NodeState;
+// Frames that go the same way stay in order.
+struct ForwardWay {
+  NodeId to;
+  NodeId hop;          // `to`, or a node that passes frames on to it
+  bool large = false;  // over a connection of its own, so that nothing small waits behind it
+  friend auto operator<=>(const ForwardWay&, const ForwardWay&) = default;
+};
 
 // FrameKind::kRelay: `inner`, a frame that belongs to a command, from `origin` to `to`.
 struct RelayFrame {
@@ -33,19 +36,29 @@ struct RelayLostFrame {
   static std::optional<RelayLostFrame> decode(std::string_view frame);
 };
 
-// Thread safety: on the range loop.
-class Relay {
+class Relay : ShardPart {
  public:
-  Relay(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+  explicit Relay(const ShardPart& part) : ShardPart(part) {}
 
   // Where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: neither is reached.
   NodeId hop_to(NodeId to) const;
   // The same for an answer to a command of `to`: the way that its last command has come.
   NodeId hop_back(NodeId to) const;
   // `frame` belongs to a command or to its answer.
-  void send(NodeId to, NodeId hop, std::string frame, bool large);
+  void send(const ForwardWay& way, std::string frame);
+  void send_command(const ForwardWay& way, std::string frame);  // the first one of a way goes behind our features
+  void connection_lost(NodeId hop, Channel channel);
 
-  void on_relay(const PeerIdentity& from, const SharedBytes& frame);
+  // The features are those of UnderstandsFrame.
+  void heard_features(const PeerIdentity& from, uint64_t features) {
+    features_[from.node] = {from.incarnation, features};
+  }
+  bool understands(NodeId node, uint64_t feature) const;
+  void command_came(const PeerIdentity& from);
+  bool takes_pieces(NodeId node) const;  // in the answers to the commands that have come
+
+  // A frame for another node is passed on. One for this node is returned.
+  std::optional<RelayFrame> on_relay(const PeerIdentity& from, const SharedBytes& frame);
   void came_directly(NodeId from) {
     if (!back_through_.empty()) back_through_.erase(from);
   }
@@ -53,8 +66,10 @@ class Relay {
   void peer_lost(NodeId peer);                  // what was under way to it may be gone
 
  private:
-  Shard& shard_;
-  const NodeState& node_;
+  void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
+
+  std::map<NodeId, std::pair<Incarnation, uint64_t>> features_;  // of peers
+  std::set<ForwardWay> told_;                                    // over which our features went ahead
   std::map<NodeId, Instant> unreached_since_;
   std::map<NodeId, NodeId> back_through_;      // a node, and who has passed on its last command
   std::map<NodeId, std::set<NodeId>> passed_;  // to a node, from others, since its connection was lost last

@@ -62,7 +62,7 @@ void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits)
 void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<sharding::RangeCondition>& ranges) {
   const Directory& directory = *facts.directory;
   std::set<RangeId> awaited;  // by a neighbour that comes to merge
-  for (const RangeId id : directory.ordered()) awaited.insert(directory.find_range(id)->order.other);
+  for (const RangeId id : directory.with_orders()) awaited.insert(directory.find_range(id)->order.other);
   const auto spans = directory.range_map().spans(keyspace);
   for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
@@ -88,7 +88,7 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
          .load = last.load,
          .hot_split = static_cast<uint32_t>(last.hot_split)});
     if (!is_ordered(keyspace)) continue;
-    const bool has_room = spans.size() + directory.ordered().size() + kSplitsAtOnce < sharding::kSlots;
+    const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
     stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
   }
 }
@@ -242,8 +242,8 @@ bool Director::plan_is_due(const PlannerFacts& facts, const std::vector<sharding
 DirectoryChange Director::next(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   RangeEdits edits(facts, false);
-  std::erase_if(progress_, [&](const auto& entry) { return !directory.ordered().contains(entry.first); });
-  for (const RangeId id : directory.ordered()) conclude(facts, *directory.find_range(id), edits);
+  std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
+  for (const RangeId id : directory.with_orders()) conclude(facts, *directory.find_range(id), edits);
   update_nodes(facts, edits.change);
   if (!edits.change.empty()) return std::move(edits.change);
 

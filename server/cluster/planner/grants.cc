@@ -75,7 +75,7 @@ class Grant {
     if (id == kSystemRange) return refusal("range 0 holds the records of the cluster, and every node has it");
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
-    if (directory_.ordered().contains(id)) return refusal("range {} is busy: {}", id.value, row->decision.text);
+    if (directory_.with_orders().contains(id)) return refusal("range {} is busy: {}", id.value, row->decision.text);
     const RangeFacts* led = facts_.led(*row);
     if (led == nullptr || !has_quorums(*row, facts_)) return refusal("no leader of range {} is known", id.value);
     const auto reached = [&](const auto& member) { return facts_.reaches(member.first); };

@@ -272,11 +272,11 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
 
 void follow_rules(const Directory& directory, RangeEdits& edits) {
   auto fences = fences_of(directory);
-  auto under_way = static_cast<size_t>(
-      std::ranges::count_if(directory.ordered(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
+  auto under_way = static_cast<size_t>(std::ranges::count_if(
+      directory.with_orders(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
   for (const auto& [id, row] : directory.ranges()) {
     const std::vector<std::string>& wanted = fences[row.keyspace_id];
-    if (row.fenced == wanted || directory.ordered().contains(id)) continue;
+    if (row.fenced == wanted || directory.with_orders().contains(id)) continue;
     if (under_way++ >= kFenceOrdersMax) return;
     edits.fence(row, wanted);
   }

@@ -26,7 +26,7 @@ sharding::Decision RangeEdits::decide(std::string what, const std::string& why) 
 RangeId RangeEdits::new_id() {
   const Directory& directory = *facts_.directory;
   last_id_ = std::max({last_id_, directory.ranges().rbegin()->first, directory.cluster()->last_range});
-  for (const RangeId range : directory.ordered())
+  for (const RangeId range : directory.with_orders())
     last_id_ = std::max(last_id_, directory.find_range(range)->order.other);
   return last_id_ = last_id_.next();
 }

@@ -255,7 +255,7 @@ void shed_given_up(const Directory& directory, RangeEdits& edits) {
   if (std::ranges::none_of(lost, [&](NodeId id) { return directory.nodes().contains(id); })) return;
   for (const auto& [id, row] : directory.ranges()) {
     const bool moves = row.order.kind == sharding::RangeOrder::Kind::kMove;
-    if (directory.ordered().contains(id) && !moves) continue;
+    if (directory.with_orders().contains(id) && !moves) continue;
     if (keeps_quorums(sharding::nodes_of(moves ? row.order.members : row.members), lost, row.accept_quorum)) continue;
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     std::ranges::copy(sharding::nodes_of(row.joining), std::back_inserter(nodes));

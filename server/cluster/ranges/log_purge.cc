@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 
@@ -11,7 +11,7 @@ namespace cairn::server {
 void LogPurge::tick(const std::vector<RangeId>& pinning) {
   size_t asked = 0;
   for (const RangeId range : pinning) {
-    Replica* replica = shard_.ranges().find(range);
+    Replica* replica = ranges_.find(range);
     if (replica == nullptr) continue;
     storage::Tablet& tablet = replica->tablet();
     if (tablet.writable() && tablet.flushed().index < tablet.applied().index && ++asked > kFlushesAtOnce) break;
@@ -19,11 +19,11 @@ void LogPurge::tick(const std::vector<RangeId>& pinning) {
     replica->compact_log(true);
   }
   std::erase_if(flushing_, [&](const auto& flush) {
-    Replica* replica = shard_.ranges().find(flush.first);
+    Replica* replica = ranges_.find(flush.first);
     return replica == nullptr || !replica->writable() || replica->tablet().flushed().index >= flush.second;
   });
   while (!waiting_.empty() && flushing_.size() < kFlushesAtOnce) {
-    Replica* replica = shard_.ranges().find(waiting_.extract(waiting_.begin()).value());
+    Replica* replica = ranges_.find(waiting_.extract(waiting_.begin()).value());
     if (replica == nullptr) continue;
     flushing_.emplace_back(replica->range(), replica->tablet().applied().index);
     replica->tablet().flush();

@@ -9,14 +9,14 @@
 
 namespace cairn::server {
 
-class Shard;
+class Ranges;
 
 // Thread safety: on the range loop.
 class LogPurge {
  public:
   static constexpr size_t kFlushesAtOnce = 32;
 
-  explicit LogPurge(Shard& shard) : shard_(shard) {}
+  explicit LogPurge(Ranges& ranges) : ranges_(ranges) {}
 
   // Once each. Their logs keep what followers lack.
   void flush_in_turn(const std::vector<RangeId>& ranges) { waiting_.insert(ranges.begin(), ranges.end()); }
@@ -24,7 +24,7 @@ class LogPurge {
   void tick(const std::vector<RangeId>& pinning);
 
  private:
-  Shard& shard_;
+  Ranges& ranges_;
   std::set<RangeId> waiting_;
   std::vector<std::pair<RangeId, LogIndex>> flushing_;  // and up to where
 };

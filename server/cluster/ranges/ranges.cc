@@ -6,7 +6,10 @@
 #include <algorithm>
 
 #include "base/plant.h"
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/convergent/convergent.h"
+#include "server/cluster/ranges/repairs.h"
+#include "server/cluster/ranges/reshapes.h"
+#include "server/cluster/state/node_state.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -41,7 +44,15 @@ bool is_answer(const consensus::Message& message) {
 }
 }  // namespace
 
-Ranges::Ranges(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+Ranges::Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeEvents& events,
+               Convergent& convergent, Repairs& repairs, Reshapes& reshapes)
+    : ShardPart(part),
+      storage_(storage),
+      host_(host),
+      events_(events),
+      convergent_(convergent),
+      repairs_(repairs),
+      reshapes_(reshapes) {}
 Ranges::~Ranges() = default;
 
 Replica* Ranges::find(RangeId range) const {
@@ -145,11 +156,11 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::Rang
   consensus::RaftOptions raft = node_.options.raft;
   // Promises of the last life may still hold; a directory that never had one owes nothing.
   const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
-  raft.boot_silence = free_at - std::min(free_at, shard_.now());
+  raft.boot_silence = free_at - std::min(free_at, loop_.now());
   raft.first_candidate = range.id.value;
   raft.accept_quorum = range.accept_quorum;
   return consensus::make_core(consensus::protocol_of(range.keyspace_id), node_.identity.node, id,
-                              node_.identity.incarnation, raft, node_, *shard_.env_.random, shard_.now(),
+                              node_.identity.incarnation, raft, node_, *storage_.env().random, loop_.now(),
                               std::move(state));
 }
 
@@ -161,14 +172,10 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   Replica::Options options = node_.options.replica;
   // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
   if (range.id == kSystemRange) options.applied_whole_max = ~uint64_t{0};
-  auto replica = std::make_unique<Replica>(static_cast<ReplicaHost&>(shard_), range.id, id, encoded(range),
-                                           std::move(core), tablet, options);
+  auto replica = std::make_unique<Replica>(host_, range.id, id, encoded(range), std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
-  shard_.host_.replica_added(added);
-  if (!is_default(range.keyspace_id)) shard_.follow_keyspace(added);
-  shard_.follow_durability(added);
-  if (added.convergent())
-    shard_.convergent_.add(added, range.is_first() && id == range.replica_on(node_.identity.node));
+  events_.replica_added(added);
+  if (added.convergent()) convergent_.add(added, range.is_first() && id == range.replica_on(node_.identity.node));
   added.step(consensus::TimeReached{});
   return added;
 }
@@ -181,23 +188,23 @@ void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consens
   state.entries.clear();
   state.slots.clear();
   state.hard_state = {};
-  shard_.log_->suspect(range);
+  storage_.log().suspect(range);
   if (position.index <= state.start_index) return;
   state.start_index = state.applied = position.index;
   state.start_term = position.term;
   state.time_ms = position.time_ms;
-  shard_.log_->compact_to(range, {position.index, position.term, state.start_configuration.encode()});
+  storage_.log().compact_to(range, {position.index, position.term, state.start_configuration.encode()});
 }
 
 Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId id) {
-  shard_.log_->create_group(range.id, id, encoded(range));
+  storage_.log().create_group(range.id, id, encoded(range));
   consensus::RecoveredState state;
   if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
-  const bool outlived_its_log = prepared_.erase(range.id) == 0 && shard_.store_->find(range.id) != nullptr;
-  CAIRN_TRY(storage::Tablet * tablet, shard_.store_->create(range.id));
+  const bool outlived_its_log = prepared_.erase(range.id) == 0 && storage_.store().find(range.id) != nullptr;
+  CAIRN_TRY(storage::Tablet * tablet, storage_.store().create(range.id));
   // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
   const bool convergent = consensus::is_convergent(range.keyspace_id);
-  if ((shard_.repairs_.log_damaged && !convergent) || outlived_its_log) begin_suspect(range.id, *tablet, state);
+  if ((repairs_.log_damaged && !convergent) || outlived_its_log) begin_suspect(range.id, *tablet, state);
   return &add(range, id, std::move(state), *tablet);
 }
 
@@ -210,29 +217,29 @@ bool Ranges::may_make(const sharding::RangeDescriptor& range) const {
 }
 
 void Ranges::record(const sharding::RangeDescriptor& range) {
-  shard_.log_->create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
+  storage_.log().create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
 }
 
 void Ranges::add_born(const sharding::RangeDescriptor& range, Birth birth) {
-  storage::Tablet& tablet = *shard_.store_->find(range.id);
+  storage::Tablet& tablet = *storage_.store().find(range.id);
   consensus::RecoveredState state;
   state.start_index = state.applied = range.begins_at;
   state.start_term = range.begins_term;
   state.start_configuration = voters_only(range.members);
   state.time_ms = tablet.flushed().time_ms;
-  shard_.log_->compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
-  if (shard_.repairs_.log_damaged) begin_suspect(range.id, tablet, state);
+  storage_.log().compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
+  if (repairs_.log_damaged) begin_suspect(range.id, tablet, state);
   Replica& born = add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
   if (birth == Birth::kInherits) born.step(consensus::Inherit{});
   newborn_.insert(range.id);
-  shard_.run_after(kNewbornFor, [this, id = range.id] { newborn_.erase(id); });
-  if (birth != Birth::kFollows) campaign(range.id, shard_.now() + node_.options.raft.election_timeout);
+  loop_.run_after(kNewbornFor, [this, id = range.id] { newborn_.erase(id); });
+  if (birth != Birth::kFollows) campaign(range.id, loop_.now() + node_.options.raft.election_timeout);
 }
 
 // Until all replicas know their leader: what is sent to one that is not born yet is lost.
 void Ranges::campaign(RangeId range, Instant until) {
   Replica* replica = find(range);
-  if (replica == nullptr || shard_.now() >= until) return;
+  if (replica == nullptr || loop_.now() >= until) return;
   const consensus::Status status = replica->core().status();
   if (status.role == consensus::Role::kLeader) {
     if (std::ranges::none_of(status.peers, &consensus::PeerStatus::probing)) return;
@@ -242,12 +249,12 @@ void Ranges::campaign(RangeId range, Instant until) {
   } else if (status.term == replica->shape().begins_term) {
     replica->step(consensus::Campaign{});
   }
-  shard_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
+  loop_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
 }
 
 // Only by what group 0 has applied, idempotently, and never where the log knows a record or tombstone of the replica.
 Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
-  if (!may_make(row) || shard_.reshapes_.makes(row)) return {};
+  if (!may_make(row) || reshapes_.makes(row)) return {};
   // Its parent will make it without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
@@ -258,14 +265,14 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
   ReplicaId id = row.replica_on(node_.identity.node);
   // A convergent replica that may have had a predecessor here gets another id, which only this log knows.
   const auto grave = tombstones_.find(row.id);
-  if (consensus::is_convergent(row.keyspace_id) && (grave != tombstones_.end() || shard_.repairs_.log_damaged))
+  if (consensus::is_convergent(row.keyspace_id) && (grave != tombstones_.end() || repairs_.log_damaged))
     id = std::max(id, grave != tombstones_.end() ? grave->second : id).next();
   CAIRN_TRY(const Replica* replica, begin(row, id));
-  shard_.note(LogLevel::kInfo, fmt::format("range {}: {}replica created, {}", row.id.value,
-                                           replica->blank() ? "blank " : "", sharding::bounds_text(row)));
+  loop_.note(LogLevel::kInfo, row.id,
+             fmt::format("{}replica created, {}", replica->blank() ? "blank " : "", sharding::bounds_text(row)));
   // The advertised owner stands first: no election among equals at the start.
   if (row.is_first() && !replica->convergent() && node_.directory.owner(row.id) == node_.identity.node) {
-    shard_.run_after(20 * kMillisecond, [this, id = row.id] {
+    loop_.run_after(20 * kMillisecond, [this, id = row.id] {
       Replica* owner = find(id);
       if (owner != nullptr && owner->core().leader().value == 0) owner->step(consensus::Campaign{});
     });
@@ -277,11 +284,11 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
 Result<void> Ranges::prepare_tablets() {
   std::vector<RangeId> ranges;
   for (const auto& [id, row] : node_.directory.ranges()) {
-    if (!row.is_first() || shard_.host_.shard_number(id) != shard_.number() || !may_make(row)) continue;
-    if (shard_.store_->find(id) == nullptr) ranges.push_back(id);
+    if (!row.is_first() || !storage_.is_home_of(id) || !may_make(row)) continue;
+    if (storage_.store().find(id) == nullptr) ranges.push_back(id);
     if (ranges.size() == kTabletsAnEdit) break;
   }
-  CAIRN_TRY_VOID(shard_.store_->create_all(ranges));
+  CAIRN_TRY_VOID(storage_.store().create_all(ranges));
   prepared_.insert(ranges.begin(), ranges.end());
   return {};
 }
@@ -320,7 +327,7 @@ bool Ranges::is_needless(const Replica& replica) const {
     return true;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
     if (replica.convergent())
-      return !is_named(replica, *row) && row->serial >= replica.shape().serial && !shard_.convergent_.keeps(row->id);
+      return !is_named(replica, *row) && row->serial >= replica.shape().serial && !convergent_.keeps(row->id);
     if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
       return !voters_only(row->order.members).is_voter(node_.identity.node);
     }
@@ -341,21 +348,21 @@ void Ranges::destroy(RangeId range) {
   heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
   follow_shapes();
   replica->abandon();
-  shard_.forget(*replica);
-  shard_.log_->tombstone_group(range, replica->id());
+  events_.replica_removed(*replica);
+  storage_.log().tombstone_group(range, replica->id());
   tombstones_[range] = replica->id();
-  dropping_[range] = shard_.log_->end();
-  shard_.when_log_durable(shard_.unless_stopped([this] { drop_tablets(); }));
-  shard_.note(LogLevel::kInfo, fmt::format("range {}: replica removed", range.value));
+  dropping_[range] = storage_.log().end();
+  storage_.when_log_durable(loop_.unless_stopped([this] { drop_tablets(); }));
+  loop_.note(LogLevel::kInfo, range, "replica removed");
 }
 
 void Ranges::drop_tablets() {
   std::erase_if(dropping_, [&](const auto& entry) {
-    if (shard_.log_->durable() < entry.second) return false;
-    const auto dropped = shard_.store_->drop(entry.first);
+    if (storage_.log().durable() < entry.second) return false;
+    const auto dropped = storage_.store().drop(entry.first);
     if (dropped) reconciled_ = 0;
     if (!dropped && dropped.error().code != ErrorCode::kNoSpace) {
-      shard_.env_.fatal(
+      storage_.env().fatal(
           with_context(dropped.error(), fmt::format("removing the replica of range {}", entry.first.value)));
     }
     return dropped.has_value();
@@ -379,18 +386,19 @@ void Ranges::reconcile() {
   }
   for (const RangeId id : needless) destroy(id);
   if (const auto prepared = prepare_tablets(); !prepared && prepared.error().code != ErrorCode::kNoSpace) {
-    return shard_.env_.fatal(with_context(prepared.error(), "creating replicas"));
+    return storage_.env().fatal(with_context(prepared.error(), "creating replicas"));
   }
-  const Instant until = shard_.now() + kCreatingAtOnce;
+  const Instant until = loop_.now() + kCreatingAtOnce;
   const size_t had = replicas_.size();
   for (const auto& [id, row] : node_.directory.ranges()) {
-    const bool late = prepared_.empty() && shard_.now() > until && replicas_.size() > had;
+    const bool late = prepared_.empty() && loop_.now() > until && replicas_.size() > had;
     if (late && may_make(row)) return shapes_changed();
-    const auto created = shard_.host_.shard_number(id) == shard_.number() ? create(row) : Result<void>();
+    const auto created = storage_.is_home_of(id) ? create(row) : Result<void>();
     if (created) continue;
     reconciled_ = 0;
     if (created.error().code == ErrorCode::kNoSpace) break;
-    return shard_.env_.fatal(with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
+    return storage_.env().fatal(
+        with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
   }
   follow_shapes();
 }
@@ -398,7 +406,7 @@ void Ranges::reconcile() {
 void Ranges::shapes_changed() {
   follow_shapes();
   reconciled_ = 0;
-  shard_.run_later([this] { reconcile(); });
+  loop_.run_later([this] { reconcile(); });
 }
 
 void Ranges::follow_shapes() {
@@ -428,7 +436,7 @@ void Ranges::follow_shapes() {
     const auto* now = map_.span_at_start(shape);
     if (now != nullptr && now->generation > shape.generation) replica->give_up_pending();
   }
-  shard_.router_.ranges_changed(changed);
+  events_.ranges_changed(changed);
 }
 
 }  // namespace cairn::server

@@ -9,11 +9,9 @@
 #include <vector>
 
 #include "base/key_place.h"
-#include "base/result.h"
-#include "base/types.h"
 #include "consensus/replicated_log.h"
+#include "server/cluster/ranges/shard_storage.h"
 #include "server/cluster/ranges/slot_replicas.h"
-#include "server/cluster/wire/peer_frames.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
 
@@ -25,16 +23,29 @@ class Tablet;
 
 namespace cairn::server {
 
-class Shard;
-struct NodeState;
-class Replica;
+class Convergent;
+class Repairs;
+class ReplicaHost;
+class Reshapes;
+struct ConsensusFrame;
+
+// The rest of a shard learns by these what has become of its replicas.
+class RangeEvents {
+ public:
+  virtual ~RangeEvents() = default;
+  virtual void replica_added(Replica& replica) = 0;
+  virtual void replica_removed(Replica& replica) = 0;  // it is about to be destroyed
+  virtual void snapshot_installed(Replica& replica) = 0;
+  virtual void ranges_changed(const std::vector<RangeId>& changed) = 0;  // sorted: those that have lost slots
+};
 
 // Thread safety: on the range loop. Owns the replicas. One is destroyed only in a task of its own, so a pointer to it
 // holds until the present task ends.
-class Ranges {
+class Ranges : ShardPart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
-  Ranges(Shard& shard, const NodeState& node);
+  Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, RangeEvents& events, Convergent& convergent,
+         Repairs& repairs, Reshapes& reshapes);
   ~Ranges();
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
@@ -102,8 +113,12 @@ class Ranges {
   void drop_tablets();
   void follow_shapes();
 
-  Shard& shard_;
-  const NodeState& node_;
+  ShardStorage& storage_;
+  ReplicaHost& host_;
+  RangeEvents& events_;
+  Convergent& convergent_;
+  Repairs& repairs_;
+  Reshapes& reshapes_;
   Instant started_at_ = 0;
   Replicas replicas_;
   sharding::RangeMap map_;

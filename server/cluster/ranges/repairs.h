@@ -9,19 +9,16 @@
 #include <string>
 #include <vector>
 
-#include "base/clock.h"
-#include "base/result.h"
-#include "base/types.h"
+#include "server/cluster/ranges/ranges.h"
 
 namespace cairn::server {
 
-class Shard;
-struct NodeState;
-class Replica;
+class Snapshots;
 
-class Repairs {
+class Repairs : ShardPart {
  public:
-  Repairs(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+  Repairs(const ShardPart& part, ShardStorage& storage, Ranges& ranges, Snapshots& snapshots)
+      : ShardPart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
 
   void tablet_damaged(RangeId range, const Error& error);
   void tick();  // asks whoever leads for snapshots, until they are installed
@@ -41,8 +38,9 @@ class Repairs {
   bool all_whole() const;
   void remove_leftovers();
 
-  Shard& shard_;
-  const NodeState& node_;
+  ShardStorage& storage_;
+  Ranges& ranges_;
+  Snapshots& snapshots_;
   std::map<RangeId, Instant> asked_;         // damaged replicas, and when to ask for a snapshot again
   std::set<RangeId> suspect_;                // replicas whose log has lost something
   std::map<RangeId, Instant> lonely_since_;  // damaged replicas, and when that was first seen

@@ -3,20 +3,15 @@
 
 #include <map>
 
-#include "base/result.h"
-#include "sharding/range_descriptor.h"
+#include "server/cluster/ranges/ranges.h"
 #include "storage/version/position.h"
 
 namespace cairn::server {
 
-class Shard;
-struct NodeState;
-class Replica;
-
-// Thread safety: on the range loop.
-class Reshapes {
+class Reshapes : ShardPart {
  public:
-  Reshapes(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+  Reshapes(const ShardPart& part, ShardStorage& storage, Ranges& ranges, ReplicaHost& host)
+      : ShardPart(part), storage_(storage), ranges_(ranges), host_(host) {}
 
   // `at`: the entry that splits.
   void split(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
@@ -27,8 +22,9 @@ class Reshapes {
   void merged(const sharding::RangeDescriptor& row, const Result<void>& result);
 
   enum class Merge : uint8_t { kUnderWay, kDamaged };
-  Shard& shard_;
-  const NodeState& node_;
+  ShardStorage& storage_;
+  Ranges& ranges_;
+  ReplicaHost& host_;
   std::map<RangeId, Merge> merges_;
 };
 

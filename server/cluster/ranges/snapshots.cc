@@ -6,6 +6,8 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
@@ -33,10 +35,13 @@ bool may_send(const Replica* replica) {
 
 using storage::join_path;
 
-Snapshots::Snapshots(SnapshotHost& host, const ShardEnvironment& env, const NodeOptions& options)
-    : host_(host), env_(env), options_(options), alive_(std::make_shared<bool>(true)) {}
-
-Snapshots::~Snapshots() { *alive_ = false; }
+uint64_t Snapshots::new_id() {
+  return node_.identity.incarnation.value << 32 | (++ids_given_ * node_.shards + storage_.number());
+}
+bool Snapshots::may_receive(NodeId node) const {
+  return node_.peer(node).reachable && node_.has_room(node, loop_.now());
+}
+bool Snapshots::resumes() const { return node_.level() >= kOrdersLevel; }
 
 // ---- sending ----
 
@@ -49,12 +54,12 @@ bool Snapshots::sends(RangeId range, NodeId peer) const {
 void Snapshots::want(Replica& replica, const consensus::NeedSnapshot& need) {
   if (sends(replica.range(), need.peer)) return;
   Outgoing out;
-  out.id = host_.new_snapshot_id();
+  out.id = new_id();
   out.range = replica.range();
   out.peer = need.peer;
   out.peer_replica = need.replica;
   out.term = replica.core().term();
-  out.progress = env_.clock->now();
+  out.progress = loop_.now();
   outgoing_.emplace(out.id, std::move(out));
   start_queued();
 }
@@ -64,25 +69,24 @@ void Snapshots::start_queued() {
   for (const auto& [id, out] : outgoing_) running += out.started && !out.broken ? 1 : 0;
   for (auto& [id, out] : outgoing_) {
     if (running >= kOutgoingMax) return;
-    if (out.started || (may_receive && !may_receive(out.peer))) continue;
+    if (out.started || !may_receive(out.peer)) continue;
     const auto failure = failures_.find({out.range, out.peer});
-    if (failure != failures_.end() && env_.clock->now() < failure->second.again_at) continue;
-    Replica* replica = host_.find_replica(out.range);
+    if (failure != failures_.end() && loop_.now() < failure->second.again_at) continue;
+    Replica* replica = ranges_.find(out.range);
     if (replica == nullptr) continue;  // tick() gives it up
     out.started = true;
     replica->set_keeps_log(true);  // what comes after the checkpoint
     ++running;
     replica->tablet().checkpoint(
-        [this, alive = alive_, id = id,
-         members = replica->core().configuration_at(replica->applied())](Result<storage::Checkpoint> checkpoint) {
-          if (!*alive) return;
+        loop_.unless_stopped([this, id = id, members = replica->core().configuration_at(replica->applied())](
+                                 Result<storage::Checkpoint> checkpoint) {
           const auto found = outgoing_.find(id);
           if (found == outgoing_.end()) {
-            if (checkpoint) host_.store().remove_snapshot(checkpoint->dir);
+            if (checkpoint) storage_.store().remove_snapshot(checkpoint->dir);
             return;
           }
           Outgoing& out = found->second;
-          Replica* replica = host_.find_replica(out.range);
+          Replica* replica = ranges_.find(out.range);
           if (checkpoint) out.checkpoint = std::move(*checkpoint);
           if (!may_send(replica)) return drop_outgoing(id);
           if (!checkpoint && checkpoint.error().code == ErrorCode::kUnavailable)
@@ -93,7 +97,7 @@ void Snapshots::start_queued() {
           if (index.next() < replica->core().first_index() && replica->core().configuration_at(index) != members)
             return drop_outgoing(id);
           out.term = replica->core().term();
-          out.progress = env_.clock->now();
+          out.progress = loop_.now();
           SnapshotBeginFrame begin;
           begin.transfer = id;
           begin.range = out.range;
@@ -104,9 +108,9 @@ void Snapshots::start_queued() {
           begin.configuration = replica->core().configuration_at(index).encode();
           begin.manifest = out.checkpoint.manifest;
           begin.files = out.checkpoint.files;
-          host_.send_bulk(out.peer, begin.encode());
+          sender_.send_bulk(out.peer, begin.encode());
           send_more(id);
-        });
+        }));
   }
 }
 
@@ -115,68 +119,69 @@ void Snapshots::send_more(uint64_t id) {
   if (found == outgoing_.end()) return;
   Outgoing& out = found->second;
   if (out.reading || out.broken || out.file >= out.checkpoint.files.size()) return;
-  if (out.sent - out.confirmed >= options_.snapshot_window_bytes) return;
+  if (out.sent - out.confirmed >= node_.options.snapshot_window_bytes) return;
   const storage::SnapshotFile& file = out.checkpoint.files[out.file];
-  const uint64_t length = std::min<uint64_t>(options_.snapshot_chunk_bytes, file.bytes - out.offset);
+  const uint64_t length = std::min<uint64_t>(node_.options.snapshot_chunk_bytes, file.bytes - out.offset);
   out.reading = true;
   if (!keeps_pace(id, length)) return;
   if (out.offset == 0) out.hash = std::make_shared<storage::FileHash>();
   auto data = std::make_shared<Result<std::string>>(std::string(length, '\0'));
-  env_.background->submit(
-      JobPriority::kLow, [this, alive = alive_, id, data, length, loop = env_.loop, fs = env_.fs,
-                          path = join_path(out.checkpoint.dir, file.name), offset = out.offset, hash = out.hash, file] {
-        const auto read = [&]() -> Result<std::string> {
-          std::string bytes(length, '\0');
-          CAIRN_TRY(auto opened, fs->open(path, storage::OpenMode::kRead));
-          CAIRN_TRY(const size_t got, opened->read_at(offset, bytes));
-          if (got != length) return Error{ErrorCode::kCorruption, path + " is shorter than its snapshot says"};
-          if (!hash) return bytes;  // resumed within the file: the receiver checks it
-          hash->update(bytes);
-          if (offset + length == file.bytes && hash->digest() != file.hash) {
-            return Error{ErrorCode::kCorruption, path + " has changed since its snapshot was made"};
-          }
-          return bytes;
-        };
-        *data = read();
-        loop->post([this, alive, id, data] {
-          if (!*alive) return;
-          const auto found = outgoing_.find(id);
-          if (found == outgoing_.end()) return;
-          Outgoing& out = found->second;
-          out.reading = false;
-          if (!*data) return read_failed(id, data->error());
-          if (out.broken) return;
-          SnapshotChunkFrame chunk;
-          chunk.transfer = id;
-          chunk.file = static_cast<uint32_t>(out.file);
-          chunk.offset = out.offset;
-          chunk.data = **data;
-          chunk.crc = crc32c(chunk.data);
-          host_.send_bulk(out.peer, chunk.encode());
-          metrics_.bytes_sent.add_owned(chunk.data.size());
-          out.sent += chunk.data.size();
-          out.offset += chunk.data.size();
-          if (out.offset >= out.checkpoint.files[out.file].bytes) {
-            ++out.file;
-            out.offset = 0;
-          }
-          send_more(id);
-        });
-        return false;
-      });
+  auto then = loop_.unless_stopped([this, id, data] {
+    const auto found = outgoing_.find(id);
+    if (found == outgoing_.end()) return;
+    Outgoing& out = found->second;
+    out.reading = false;
+    if (!*data) return read_failed(id, data->error());
+    if (out.broken) return;
+    SnapshotChunkFrame chunk;
+    chunk.transfer = id;
+    chunk.file = static_cast<uint32_t>(out.file);
+    chunk.offset = out.offset;
+    chunk.data = **data;
+    chunk.crc = crc32c(chunk.data);
+    sender_.send_bulk(out.peer, chunk.encode());
+    metrics_.bytes_sent.add_owned(chunk.data.size());
+    out.sent += chunk.data.size();
+    out.offset += chunk.data.size();
+    if (out.offset >= out.checkpoint.files[out.file].bytes) {
+      ++out.file;
+      out.offset = 0;
+    }
+    send_more(id);
+  });
+  const ShardEnvironment& env = storage_.env();
+  auto job = [then, data, length, loop = env.loop, fs = env.fs, path = join_path(out.checkpoint.dir, file.name),
+              offset = out.offset, hash = out.hash, file] {
+    const auto read = [&]() -> Result<std::string> {
+      std::string bytes(length, '\0');
+      CAIRN_TRY(auto opened, fs->open(path, storage::OpenMode::kRead));
+      CAIRN_TRY(const size_t got, opened->read_at(offset, bytes));
+      if (got != length) return Error{ErrorCode::kCorruption, path + " is shorter than its snapshot says"};
+      if (!hash) return bytes;  // resumed within the file: the receiver checks it
+      hash->update(bytes);
+      if (offset + length == file.bytes && hash->digest() != file.hash) {
+        return Error{ErrorCode::kCorruption, path + " has changed since its snapshot was made"};
+      }
+      return bytes;
+    };
+    *data = read();
+    loop->post(then);
+    return false;
+  };
+  env.background->submit(JobPriority::kLow, std::move(job));
 }
 
 // False: send_more() is called again when it is time.
 bool Snapshots::keeps_pace(uint64_t id, uint64_t bytes) {
-  const uint64_t rate = options_.snapshot_bytes_per_second;
-  const Instant now = env_.clock->now();
+  const uint64_t rate = node_.options.snapshot_bytes_per_second;
+  const Instant now = loop_.now();
   if (rate == 0) return true;
   if (send_at_ <= now + kBurst) {
     send_at_ = std::max(send_at_, now) + bytes * kSecond / rate;
     return true;
   }
-  env_.loop->run_after(send_at_ - now - kBurst, [this, alive = alive_, id] {
-    if (!*alive || !outgoing_.contains(id)) return;
+  loop_.run_after(send_at_ - now - kBurst, [this, id] {
+    if (!outgoing_.contains(id)) return;
     outgoing_.at(id).reading = false;
     send_more(id);
   });
@@ -186,8 +191,8 @@ bool Snapshots::keeps_pace(uint64_t id, uint64_t bytes) {
 // `bytes` of all files have come.
 void Snapshots::resume(Outgoing& out, uint64_t bytes) {
   if (!out.broken || out.reading || bytes > out.sent) return;
-  env_.log(LogLevel::kInfo, fmt::format("range {}: the snapshot for node {} goes on at byte {}", out.range.value,
-                                        out.peer.value, bytes));
+  loop_.note(LogLevel::kInfo, out.range,
+             fmt::format("the snapshot for node {} goes on at byte {}", out.peer.value, bytes));
   out.broken = false;
   out.hash.reset();
   out.sent = out.confirmed = out.offset = bytes;
@@ -201,7 +206,7 @@ void Snapshots::resume(Outgoing& out, uint64_t bytes) {
 // more served nor sent if it is damaged; the next snapshot comes from whoever leads then.
 void Snapshots::read_failed(uint64_t id, const Error& error) {
   const Outgoing& out = outgoing_.at(id);
-  Replica* replica = host_.find_replica(out.range);
+  Replica* replica = ranges_.find(out.range);
   if (error.code == ErrorCode::kCorruption) {
     metrics_.damaged_out.add_owned();
     if (replica != nullptr) replica->tablet().examine(out.checkpoint.files[out.file].name);
@@ -216,25 +221,25 @@ void Snapshots::end_outgoing(uint64_t id, const std::string& failure) {
   if (failure.empty()) {
     metrics_.sent.add_owned();
     failures_.erase(key);
-    env_.log(LogLevel::kInfo, fmt::format("range {}: node {} has installed a snapshot of {} bytes", out.range.value,
-                                          out.peer.value, out.sent));
+    loop_.note(LogLevel::kInfo, out.range,
+               fmt::format("node {} has installed a snapshot of {} bytes", out.peer.value, out.sent));
   } else {
     metrics_.failed.add_owned();
     Failure& known = failures_[key];
     const Duration pause =
         known.times == 0 ? 0 : std::min(kPauseMax, kSecond << std::min(known.times - 1, kDoublingsMax));
     ++known.times;
-    known.again_at = env_.clock->now() + pause;
-    env_.log(LogLevel::kError, fmt::format("range {}: the snapshot for node {} has failed: {}", out.range.value,
-                                           out.peer.value, failure));
+    known.again_at = loop_.now() + pause;
+    loop_.note(LogLevel::kError, out.range,
+               fmt::format("the snapshot for node {} has failed: {}", out.peer.value, failure));
   }
   const bool ok = failure.empty();
   const LogIndex index = out.checkpoint.position.index;
   const Outgoing ended = std::move(outgoing_.at(id));
   outgoing_.erase(id);
-  if (ended.sending()) host_.store().remove_snapshot(ended.checkpoint.dir);  // leftovers go at start
-  if (Replica* replica = host_.find_replica(ended.range)) {
-    logs_kept_[ended.range] = env_.clock->now() + (ok ? kCatchUp : 0);
+  if (ended.sending()) storage_.store().remove_snapshot(ended.checkpoint.dir);  // leftovers go at start
+  if (Replica* replica = ranges_.find(ended.range)) {
+    logs_kept_[ended.range] = loop_.now() + (ok ? kCatchUp : 0);
     replica->step(consensus::SnapshotSent{ended.peer, ok, index});
   }
   start_queued();
@@ -244,14 +249,14 @@ void Snapshots::drop_outgoing(uint64_t id) {
   if (!outgoing_.contains(id)) return;
   const Outgoing out = std::move(outgoing_.at(id));
   outgoing_.erase(id);
-  if (out.sending()) host_.store().remove_snapshot(out.checkpoint.dir);
-  logs_kept_[out.range] = env_.clock->now();
-  if (Replica* replica = host_.find_replica(out.range)) replica->step(consensus::SnapshotSent{out.peer, false, {}});
+  if (out.sending()) storage_.store().remove_snapshot(out.checkpoint.dir);
+  logs_kept_[out.range] = loop_.now();
+  if (Replica* replica = ranges_.find(out.range)) replica->step(consensus::SnapshotSent{out.peer, false, {}});
   start_queued();
 }
 
 void Snapshots::asked(NodeId from, const SnapshotRequestFrame& request) {
-  Replica* replica = host_.find_replica(request.range);
+  Replica* replica = ranges_.find(request.range);
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return;
   const auto* member = replica->core().configuration().find(from);
   if (member != nullptr && member->replica == request.from) want(*replica, {from, request.from});
@@ -273,7 +278,7 @@ void Snapshots::on_frame(NodeId from, SharedBytes frame) {
       if (!reply) return;
       const auto found = outgoing_.find(reply->transfer);
       if (found == outgoing_.end() || found->second.peer != from) return;
-      found->second.progress = env_.clock->now();
+      found->second.progress = loop_.now();
       if (reply->status == SnapshotReplyFrame::Status::kResumeAt) return resume(found->second, reply->bytes);
       if (reply->status != SnapshotReplyFrame::Status::kContinue) {
         return end_outgoing(reply->transfer,
@@ -299,7 +304,7 @@ void Snapshots::peer_lost(NodeId peer) {
     const auto out = outgoing_.find(id);
     if (out == outgoing_.end() || !out->second.sending()) {
       drop_outgoing(id);
-    } else if (host_.resumes_snapshots()) {
+    } else if (resumes()) {
       out->second.broken = true;
     } else {
       end_outgoing(id, "the connection was lost");
@@ -309,7 +314,7 @@ void Snapshots::peer_lost(NodeId peer) {
   for (auto& [key, incoming] : incoming_) {
     if (incoming.from != peer || incoming.installing) continue;
     incoming.broken = true;
-    if (!host_.resumes_snapshots()) ids.push_back(key);
+    if (!resumes()) ids.push_back(key);
   }
   for (uint64_t key : ids) end_incoming(key, "the connection was lost");
 }
@@ -326,15 +331,15 @@ void Snapshots::tick(Instant now) {
   std::vector<uint64_t> late, needless;
   bool queued = false;
   for (auto& [id, out] : outgoing_) {
-    const Replica* replica = host_.find_replica(out.range);
+    const Replica* replica = ranges_.find(out.range);
     const bool wanted = may_send(replica) && replica->core().configuration().find(out.peer) != nullptr;
     if (out.sending() && (wanted || !out.broken)) {
       if (now > out.progress + patience(out)) late.push_back(id);
       // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.
-      const bool slow = out.reading && now > out.progress + kSecond && host_.resumes_snapshots();
-      if ((!out.broken && !slow) || now < out.ask_at || (may_receive && !may_receive(out.peer))) continue;
+      const bool slow = out.reading && now > out.progress + kSecond && resumes();
+      if ((!out.broken && !slow) || now < out.ask_at || !may_receive(out.peer)) continue;
       out.ask_at = now + kResumePause;
-      host_.send_bulk(out.peer, SnapshotResumeFrame{id}.encode());
+      sender_.send_bulk(out.peer, SnapshotResumeFrame{id}.encode());
     } else if (!wanted) {
       needless.push_back(id);
     } else {
@@ -354,7 +359,7 @@ void Snapshots::let_logs_go(Instant now) {
   std::erase_if(logs_kept_, [&](const auto& entry) {
     const auto under_way = [&](const auto& out) { return out.second.range == entry.first && out.second.started; };
     if (now < entry.second || std::ranges::any_of(outgoing_, under_way)) return false;
-    if (Replica* replica = host_.find_replica(entry.first)) replica->set_keeps_log(false);
+    if (Replica* replica = ranges_.find(entry.first)) replica->set_keeps_log(false);
     return true;
   });
 }

@@ -4,26 +4,25 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "base/metrics.h"
-#include "server/cluster/state/node_options.h"
-#include "server/cluster/wire/peer_frames.h"
+#include "consensus/replicated_log.h"
+#include "server/cluster/state/shard_part.h"
 #include "server/cluster/wire/snapshot_frames.h"
 #include "storage/io/file_hash.h"
+#include "storage/io/file_system.h"
 #include "storage/tablet/checkpoint.h"
 
-namespace cairn::storage {
-class File;
-class SharedLog;
-class TabletStore;
-}  // namespace cairn::storage
-
 namespace cairn::server {
+
+class RangeEvents;
+class Ranges;
+class Replica;
+class ShardStorage;
 
 struct SnapshotMetrics {
   Counter sent, received, failed, bytes_sent, bytes_received;
@@ -40,23 +39,6 @@ struct SnapshotTransfer {
   uint64_t done_bytes = 0, total_bytes = 0;
 };
 
-class Replica;
-
-class SnapshotHost {
- public:
-  virtual ~SnapshotHost() = default;
-  virtual Replica* find_replica(RangeId range) = 0;
-  virtual void send_bulk(NodeId to, std::string frame) = 0;
-  virtual storage::SharedLog& log() = 0;
-  virtual storage::TabletStore& store() = 0;
-  // Runs `task` once the shared log is durable up to its present end.
-  virtual void when_log_durable(Task task) = 0;
-  virtual uint64_t new_snapshot_id() = 0;  // unique per node, for ever
-  virtual const std::string& snapshots_dir() const = 0;
-  virtual bool resumes_snapshots() const = 0;  // every node can
-  virtual void snapshot_installed(Replica& replica) = 0;
-};
-
 // What recovery needs to redo an installation: DATA/snap/in-ID/META.
 struct SnapshotMeta {
   RangeId range;
@@ -69,10 +51,10 @@ struct SnapshotMeta {
 std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t snapshot_id);
 
 // Thread safety: on the range loop; file reads and writes run in the background.
-class Snapshots {
+class Snapshots : ShardPart {
  public:
-  Snapshots(SnapshotHost& host, const ShardEnvironment& env, const NodeOptions& options);
-  ~Snapshots();
+  Snapshots(const ShardPart& part, ShardStorage& storage, Ranges& ranges, RangeEvents& events)
+      : ShardPart(part), storage_(storage), ranges_(ranges), events_(events) {}
 
   // Leader: `need` came out of the core.
   void want(Replica& replica, const consensus::NeedSnapshot& need);
@@ -82,11 +64,8 @@ class Snapshots {
   void on_frame(NodeId from, SharedBytes frame);
   void peer_lost(NodeId peer);
   void tick(Instant now);  // gives up what makes no progress
-  // False: the node is not there, or has no room. A snapshot for it waits. Unset: all may.
-  std::function<bool(NodeId)> may_receive;
   const SnapshotMetrics& metrics() const { return metrics_; }
   std::vector<SnapshotTransfer> transfers() const;
-  size_t active() const { return outgoing_.size() + incoming_.size(); }
 
  private:
   struct Outgoing {
@@ -130,6 +109,11 @@ class Snapshots {
     Instant told_at = 0;  // the sender, that there is some
   };
 
+  // No other shard, and no other life of the node, gives this id.
+  uint64_t new_id();
+  // False: the node is not there, or has no room. A snapshot for it waits.
+  bool may_receive(NodeId node) const;
+  bool resumes() const;  // every node can
   void asked(NodeId from, const SnapshotRequestFrame& request);
   void start_queued();
   void send_more(uint64_t id);
@@ -148,6 +132,7 @@ class Snapshots {
   void write_more(uint64_t key);
   void write_failed(uint64_t key, const Error& error);
   void received_all(uint64_t key);
+  void installed(uint64_t key, const Result<void>& result);
   void end_incoming(uint64_t key, const std::string& failure);
   void tell_progress(Instant now);
   std::string why_refused(const SnapshotBeginFrame& begin) const;  // empty: it is taken
@@ -159,16 +144,16 @@ class Snapshots {
   // A receiver that checks files tells nothing meanwhile in older builds.
   static constexpr Duration kNanosecondsAByte = 100;
 
-  SnapshotHost& host_;
-  const ShardEnvironment& env_;
-  const NodeOptions& options_;
+  ShardStorage& storage_;
+  Ranges& ranges_;
+  RangeEvents& events_;
+  uint64_t ids_given_ = 0;
   std::map<uint64_t, Outgoing> outgoing_;  // by transfer id
   std::map<uint64_t, Incoming> incoming_;  // by snapshot id
   std::map<std::pair<RangeId, NodeId>, Failure> failures_;
   std::map<RangeId, Instant> logs_kept_;  // for replicas that catch up after a snapshot, and until when
   SnapshotMetrics metrics_;
   Instant send_at_ = 0;  // the next chunk, by the rate
-  std::shared_ptr<bool> alive_;
 };
 
 }  // namespace cairn::server

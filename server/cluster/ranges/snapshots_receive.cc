@@ -6,7 +6,9 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/cluster/ranges/ranges.h"
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/snapshot_check.h"
@@ -121,7 +123,7 @@ void Snapshots::ask(const Replica& replica, NodeId leader) {
   const bool receiving = std::ranges::any_of(
       incoming_, [&](const auto& in) { return in.second.begin.range == replica.range() && !in.second.broken; });
   if (leader.value == 0 || receiving) return;
-  host_.send_bulk(leader, SnapshotRequestFrame{replica.range(), replica.id()}.encode());
+  sender_.send_bulk(leader, SnapshotRequestFrame{replica.range(), replica.id()}.encode());
 }
 
 void Snapshots::reply(const Incoming& incoming, SnapshotReplyFrame::Status status) {
@@ -129,11 +131,11 @@ void Snapshots::reply(const Incoming& incoming, SnapshotReplyFrame::Status statu
   frame.transfer = incoming.transfer;
   frame.status = status;
   frame.bytes = status == SnapshotReplyFrame::Status::kResumeAt ? incoming.received : incoming.confirmed;
-  host_.send_bulk(incoming.from, frame.encode());
+  sender_.send_bulk(incoming.from, frame.encode());
 }
 
 std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
-  const Replica* replica = host_.find_replica(begin.range);
+  const Replica* replica = ranges_.find(begin.range);
   if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
   const bool of_anybody = consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos;
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
@@ -154,21 +156,22 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
   Incoming incoming;
   incoming.transfer = begin.transfer;
   incoming.from = from;
-  incoming.snapshot_id = host_.new_snapshot_id();
-  incoming.progress = env_.clock->now();
+  incoming.snapshot_id = new_id();
+  incoming.progress = loop_.now();
   incoming.begin = std::move(begin);
-  incoming.dir = incoming_snapshot_dir(host_.snapshots_dir(), incoming.snapshot_id);
+  incoming.dir = incoming_snapshot_dir(storage_.paths().snapshots, incoming.snapshot_id);
   if (const std::string why = why_refused(incoming.begin); !why.empty()) {
-    env_.log(LogLevel::kInfo, fmt::format("range {}: a snapshot from node {} is refused: {}",
-                                          incoming.begin.range.value, from.value, why));
+    loop_.note(LogLevel::kInfo, incoming.begin.range,
+               fmt::format("a snapshot from node {} is refused: {}", from.value, why));
     return reply(incoming, SnapshotReplyFrame::Status::kFailed);
   }
   for (const auto& file : incoming.begin.files) incoming.expected += file.bytes;
   incoming.files = std::make_shared<std::vector<std::unique_ptr<storage::File>>>();
   const auto prepare = [&]() -> Result<void> {
-    CAIRN_TRY_VOID(env_.fs->create_dirs(incoming.dir));
+    CAIRN_TRY_VOID(storage_.env().fs->create_dirs(incoming.dir));
     for (const auto& file : incoming.begin.files) {
-      CAIRN_TRY(auto opened, env_.fs->open(join_path(incoming.dir, file.name), storage::OpenMode::kCreateNew));
+      CAIRN_TRY(auto opened,
+                storage_.env().fs->open(join_path(incoming.dir, file.name), storage::OpenMode::kCreateNew));
       incoming.files->push_back(std::move(opened));
     }
     return {};
@@ -204,10 +207,10 @@ void Snapshots::on_resume(NodeId from, uint64_t transfer) {
   for (auto& [key, incoming] : incoming_) {
     if (incoming.from != from || incoming.transfer != transfer) continue;
     incoming.broken = false;
-    incoming.progress = env_.clock->now();
+    incoming.progress = loop_.now();
     return reply(incoming, SnapshotReplyFrame::Status::kResumeAt);
   }
-  host_.send_bulk(from, SnapshotReplyFrame{transfer, SnapshotReplyFrame::Status::kFailed}.encode());
+  sender_.send_bulk(from, SnapshotReplyFrame{transfer, SnapshotReplyFrame::Status::kFailed}.encode());
 }
 
 void Snapshots::write_more(uint64_t key) {
@@ -221,23 +224,23 @@ void Snapshots::write_more(uint64_t key) {
     last = SnapshotMeta{incoming.begin.range, incoming.begin.position, incoming.begin.configuration,
                         incoming.begin.manifest};
   }
-  auto job = std::make_shared<ReceiveJob>(*env_.fs, incoming.dir, std::exchange(incoming.chunks, {}), incoming.files,
-                                          std::move(last), incoming.steps);
-  env_.background->submit(JobPriority::kLow, [this, alive = alive_, key, job, loop = env_.loop] {
+  auto job = std::make_shared<ReceiveJob>(*storage_.env().fs, incoming.dir, std::exchange(incoming.chunks, {}),
+                                          incoming.files, std::move(last), incoming.steps);
+  auto then = loop_.unless_stopped([this, key, job] {
+    const auto found = incoming_.find(key);
+    if (found == incoming_.end()) return;
+    found->second.writing = false;
+    found->second.progress = loop_.now();
+    if (!job->result()) return write_failed(key, job->result().error());
+    if (job->last()) return received_all(key);
+    found->second.confirmed = found->second.received;
+    found->second.told_at = found->second.progress;
+    reply(found->second, SnapshotReplyFrame::Status::kContinue);
+    write_more(key);
+  });
+  storage_.env().background->submit(JobPriority::kLow, [then, job, loop = storage_.env().loop] {
     if (job->step()) return true;
-    loop->post([this, alive, key, job] {
-      if (!*alive) return;
-      const auto found = incoming_.find(key);
-      if (found == incoming_.end()) return;
-      found->second.writing = false;
-      found->second.progress = env_.clock->now();
-      if (!job->result()) return write_failed(key, job->result().error());
-      if (job->last()) return received_all(key);
-      found->second.confirmed = found->second.received;
-      found->second.told_at = found->second.progress;
-      reply(found->second, SnapshotReplyFrame::Status::kContinue);
-      write_more(key);
-    });
+    loop->post(then);
     return false;
   });
 }
@@ -253,7 +256,7 @@ void Snapshots::write_failed(uint64_t key, const Error& error) {
 void Snapshots::received_all(uint64_t key) {
   Incoming& incoming = incoming_.at(key);
   const SnapshotBeginFrame& begin = incoming.begin;
-  Replica* replica = host_.find_replica(begin.range);
+  Replica* replica = ranges_.find(begin.range);
   if (replica == nullptr || replica->id() != begin.to || !replica->may_install(begin.position))
     return end_incoming(key, why_refused(begin));
   incoming.installing = true;
@@ -261,27 +264,24 @@ void Snapshots::received_all(uint64_t key) {
   storage::SnapshotMarkRecord mark;
   mark.start = {begin.position.index, begin.position.term, begin.configuration};
   mark.snapshot_id = incoming.snapshot_id;
-  host_.log().snapshot_mark(begin.range, mark);
-  host_.when_log_durable([this, alive = alive_, key] {
-    if (!*alive) return;
-    Incoming& incoming = incoming_.at(key);
-    host_.store().install(incoming.begin.range, incoming.dir, incoming.begin.manifest, incoming.begin.position,
-                          [this, alive, key](Result<void> installed) {
-                            if (!*alive) return;
-                            Incoming& incoming = incoming_.at(key);
-                            if (!installed) {
-                              // The mark says that this replica's state is the snapshot: without it there is no state.
-                              env_.fatal(with_context(installed.error(), "installing a snapshot"));
-                              return;
-                            }
-                            if (Replica* replica = host_.find_replica(incoming.begin.range)) {
-                              replica->end_install(true, incoming.begin.position, incoming.begin.configuration);
-                              host_.snapshot_installed(*replica);
-                            }
-                            metrics_.received.add_owned();
-                            end_incoming(key, "");
-                          });
-  });
+  storage_.log().snapshot_mark(begin.range, mark);
+  storage_.when_log_durable(loop_.unless_stopped([this, key] {
+    const Incoming& in = incoming_.at(key);
+    storage_.store().install(in.begin.range, in.dir, in.begin.manifest, in.begin.position,
+                             loop_.unless_stopped([this, key](const Result<void>& result) { installed(key, result); }));
+  }));
+}
+
+void Snapshots::installed(uint64_t key, const Result<void>& result) {
+  // The mark says that this replica's state is the snapshot: without it there is no state.
+  if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
+  const SnapshotBeginFrame& begin = incoming_.at(key).begin;
+  if (Replica* replica = ranges_.find(begin.range)) {
+    replica->end_install(true, begin.position, begin.configuration);
+    events_.snapshot_installed(*replica);
+  }
+  metrics_.received.add_owned();
+  end_incoming(key, "");
 }
 
 void Snapshots::end_incoming(uint64_t key, const std::string& failure) {
@@ -290,11 +290,11 @@ void Snapshots::end_incoming(uint64_t key, const std::string& failure) {
   const Incoming incoming = std::move(found->second);
   incoming_.erase(found);
   if (!failure.empty()) {
-    env_.log(LogLevel::kError, fmt::format("range {}: the snapshot from node {} is not taken over: {}",
-                                           incoming.begin.range.value, incoming.from.value, failure));
+    loop_.note(LogLevel::kError, incoming.begin.range,
+               fmt::format("the snapshot from node {} is not taken over: {}", incoming.from.value, failure));
   }
   reply(incoming, failure.empty() ? SnapshotReplyFrame::Status::kInstalled : SnapshotReplyFrame::Status::kFailed);
-  host_.store().remove_snapshot(incoming.dir);  // leftovers go at start
+  storage_.store().remove_snapshot(incoming.dir);  // leftovers go at start
 }
 
 void Snapshots::tell_progress(Instant now) {

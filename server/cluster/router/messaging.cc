@@ -1,7 +1,10 @@
 // The streams of notices between the nodes.
 #include "server/cluster/router/messaging.h"
 
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/router/shared_rows.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/session/hub.h"
 
 namespace cairn::server {
 namespace {
@@ -35,8 +38,8 @@ void Messaging::tell(NodeId node, const Notice& notice) {
 }
 
 uint64_t Messaging::queued_for(NodeId node) const {
-  const NodeId hop = shard_.relay_.hop_to(node);
-  return hop.value == 0 ? 0 : shard_.env_.data->queued_bytes(hop, Channel::kData);
+  const NodeId hop = relay_.hop_to(node);
+  return hop.value == 0 ? 0 : sender_.queued(hop, Channel::kData);
 }
 
 bool Messaging::congested() const {
@@ -49,13 +52,13 @@ void Messaging::flush(NodeId node, Peer& peer) {
   put_u8(frame, static_cast<uint8_t>(FrameKind::kNotices));
   put_varint(frame, ++peer.sent);
   frame += std::exchange(peer.pending, {});
-  peer.sent_at = shard_.now();
-  const NodeId hop = shard_.relay_.hop_to(node);
-  if (hop.value != 0 && queued_for(node) <= kDroppedFrom) shard_.relay_.send(node, hop, std::move(frame), false);
+  peer.sent_at = loop_.now();
+  const NodeId hop = relay_.hop_to(node);
+  if (hop.value != 0 && queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
 }
 
 void Messaging::end_turn() {
-  shard_.router_.hub().listeners.deliver();
+  hub_.listeners.deliver();
   for (auto& [node, peer] : peers_) {
     if (!peer.pending.empty()) flush(node, peer);
   }
@@ -67,7 +70,7 @@ void Messaging::tick(Instant now) {
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
     if (!std::exchange(peer.silent, true)) deliver({.kind = Notice::Kind::kAllChanged});
     // A node that is only busy keeps its listeners.
-    if (shard_.relay_.hop_to(node).value != 0) continue;
+    if (relay_.hop_to(node).value != 0) continue;
     audience_->forget(node);
     peer.heard_at = kNever - kNoticeSilence;
   }
@@ -105,9 +108,9 @@ void Messaging::on_frame(const PeerIdentity& from, std::string_view frame) {
   }
   if (number <= peer.received) return;  // a later one has taken a faster way
   const bool gap = std::exchange(peer.received, number) + 1 != number;
-  peer.heard_at = shard_.now();
+  peer.heard_at = loop_.now();
   if (std::exchange(peer.silent, false) || gap || restarted) {
-    if (gap) shard_.metrics_.notice_gaps.add_owned();
+    if (gap) counters_.notice_gaps.add_owned();
     deliver({.kind = Notice::Kind::kAllChanged});
     tell(from.node, {.kind = Notice::Kind::kAskListeners});
     tell_listeners(from.node);
@@ -125,16 +128,12 @@ void Messaging::take(NodeId from, Notice notice) {
     case Notice::Kind::kListenersAnew: return audience_->forget(from);
     case Notice::Kind::kAskListeners: return tell_listeners(from);
     case Notice::Kind::kConfirm:
-      return shard_.shared_rows_.when_applied(LogIndex{notice.sender},
-                                              [this, from, number = notice.number](bool applied) {
-                                                if (applied)
-                                                  tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
-                                              });
+      return shared_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
+        if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
+      });
     case Notice::Kind::kConfirmed: return confirmed(notice.number, from);
-    case Notice::Kind::kScript:
-      (void)shard_.router_.hub().scripts.load(notice.data);
-      return;  // its sender has checked it
-    case Notice::Kind::kScriptsFlushed: return shard_.router_.hub().scripts.clear();
+    case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // its sender has checked it
+    case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
     default: return deliver(std::move(notice));
   }
 }
@@ -151,7 +150,7 @@ void Messaging::take_listeners(NodeId from, const Notice& notice) {
 void Messaging::when_heard(Task done) {
   std::set<NodeId> nodes;
   for (const auto& [id, record] : node_.directory.nodes()) {
-    if (id != self() && shard_.relay_.hop_to(id).value != 0) nodes.insert(id);
+    if (id != self() && relay_.hop_to(id).value != 0) nodes.insert(id);
   }
   ask_to_confirm(std::move(nodes), {}, kConfirmLimit, std::move(done));
 }
@@ -173,7 +172,7 @@ void Messaging::ask_to_confirm(std::set<NodeId> nodes, LogIndex index, Duration 
     if (Peer& peer = peers_[node]; !peer.pending.empty()) flush(node, peer);
   }
   confirmations_[number] = {std::move(nodes), std::move(done)};
-  shard_.run_after(limit, [this, number] { confirmed(number, {}); });
+  loop_.run_after(limit, [this, number] { confirmed(number, {}); });
 }
 
 void Messaging::confirmed(uint64_t number, NodeId by) {

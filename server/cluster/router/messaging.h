@@ -7,18 +7,24 @@
 #include <unordered_map>
 
 #include "server/call/peers.h"
-#include "server/cluster/wire/transport.h"
+#include "server/cluster/router/range_router.h"
 
 namespace cairn::server {
 
-class Shard;
-struct NodeState;
+class SharedRows;
 
 // Each node sends each other one a numbered stream of frames. The receiver notices a gap or silence. It then asks for
 // all listeners again, and has its clients drop their caches. Thread safety: on the range loop.
-class Messaging final : public Peers {
+class Messaging final : ShardPart, public Peers {
  public:
-  Messaging(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+  Messaging(const ShardPart& part, Ranges& ranges, Relay& relay, RangeRouter& range_router, SharedRows& shared_rows,
+            SessionHub& hub)
+      : ShardPart(part),
+        ranges_(ranges),
+        relay_(relay),
+        range_router_(range_router),
+        shared_rows_(shared_rows),
+        hub_(hub) {}
 
   // Peers
   NodeId self() const override;
@@ -80,8 +86,11 @@ class Messaging final : public Peers {
   void deliver(Notice notice);
   bool is_repeated(const Notice& message);
 
-  Shard& shard_;
-  const NodeState& node_;
+  Ranges& ranges_;
+  Relay& relay_;
+  RangeRouter& range_router_;
+  SharedRows& shared_rows_;
+  SessionHub& hub_;
   const std::shared_ptr<Audience> audience_ = std::make_shared<Audience>();
   std::map<NodeId, Peer> peers_;
   std::map<uint64_t, Confirmation> confirmations_;

@@ -1,13 +1,16 @@
 // The way of a notice from the leader that has made it to the connections that listen.
 #include <array>
-#include <charconv>
 
 #include "base/checksum.h"
+#include "server/call/outcome.h"
+#include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/messaging.h"
-#include "server/cluster/shard/shard.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
+#include "server/session/hub.h"
 
 namespace cairn::server {
 namespace {
@@ -35,7 +38,7 @@ void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
         constexpr LogLevel kLevels[] = {LogLevel::kDebug, LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarn};
         std::ranges::replace_if(
             notice.data, [](char c) { return static_cast<uint8_t>(c) < ' '; }, ' ');
-        shard_.note(kLevels[notice.number % std::size(kLevels)], "script: " + notice.data);
+        loop_.note(kLevels[notice.number % std::size(kLevels)], "script: " + notice.data);
         break;
       }
       default: send_change(client_node, std::move(notice));
@@ -44,10 +47,10 @@ void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
 }
 
 void Messaging::send_message(RangeId range, Notice message) {
-  const RangeId home = shard_.ranges_.map().find({{}, home_slot(message)});
+  const RangeId home = ranges_.map().find({{}, home_slot(message)});
   const bool was_sent_here = message.sender != 0;  // to the range that had the slot when it ran
   if (home != range && home.value != 0 && !was_sent_here) {
-    if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return shard_.metrics_.messages_dropped.add_owned();
+    if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return counters_.messages_dropped.add_owned();
     stamp(message, 0);
     std::string& pending = homeward_[home_slot(message)].pending;
     homeward_bytes_ -= pending.size();
@@ -55,7 +58,7 @@ void Messaging::send_message(RangeId range, Notice message) {
     homeward_bytes_ += pending.size();
     return;
   }
-  shard_.metrics_.messages.add_owned();
+  counters_.messages.add_owned();
   audience_->nodes_of(message.kind, message.name, receivers_);
   bool here = false;
   for (const NodeId node : receivers_) node == self() ? void(here = true) : tell(node, message);
@@ -66,17 +69,17 @@ void Messaging::send_homewards() {
   std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
   for (auto& [slot, way] : homeward_) {
     if (way.under_way || way.pending.empty()) continue;
-    const RangeId home = shard_.ranges_.map().find({{}, slot});
+    const RangeId home = ranges_.map().find({{}, slot});
     if (home.value == 0) continue;
     way.under_way = true;
     const std::string messages = std::exchange(way.pending, {});
     homeward_bytes_ -= messages.size();
     const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
-    shard_.router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, home,
-                       [this, &under_way = way.under_way](std::string_view reply) {
-                         under_way = false;
-                         if (reply.starts_with('-')) shard_.metrics_.messages_dropped.add_owned();
-                       });
+    range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, home,
+                      [this, &under_way = way.under_way](std::string_view reply) {
+                        under_way = false;
+                        if (reply.starts_with('-')) counters_.messages_dropped.add_owned();
+                      });
   }
 }
 
@@ -103,18 +106,18 @@ bool Messaging::is_repeated(const Notice& message) {
 }
 
 void Messaging::deliver(Notice notice) {
-  Listeners& listeners = shard_.router_.hub().listeners;
+  Listeners& listeners = hub_.listeners;
   switch (notice.kind) {
     case Notice::Kind::kMessage:
     case Notice::Kind::kShardMessage: {
       const bool foreign =
-          notice.slot < sharding::kSlots && !shard_.router_.advertised_here({{}, notice.slot}, nullptr);
+          notice.slot < sharding::kSlots && node_.directory.other_owner({{}, notice.slot}, self()) != nullptr;
       if (!is_repeated(notice)) listeners.post(std::move(notice), foreign);
       return;
     }
     case Notice::Kind::kCommand:
       if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
-        listeners.show(shard_.router_.wall_us(), static_cast<uint32_t>(notice.number), "lua", words);
+        listeners.show(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua", words);
       return;
     case Notice::Kind::kChanged:
     case Notice::Kind::kAllChanged:
@@ -134,16 +137,14 @@ void Messaging::kill_scripts(ReplyDone done) {
   };
   const auto tally = std::make_shared<Tally>();
   const auto count = [tally, done = std::move(done)](std::string_view reply) {
-    int64_t killed = 0;
     if (reply.starts_with('-')) tally->error = reply;
-    if (reply.starts_with(':')) std::from_chars(reply.begin() + 1, reply.end(), killed);
-    tally->killed += killed;
+    if (reply.starts_with(':')) tally->killed += take_head(reply).number;
     if (--tally->left > 0) return;
     done(tally->killed > 0 || tally->error.empty() ? ":" + std::to_string(tally->killed) + "\r\n" : tally->error);
   };
   tally->left += node_.directory.ranges().size();
   for (const auto& [range, bounds] : node_.directory.ranges())
-    shard_.router_.ask_leader(kKillScriptsCommand, range, count);
+    range_router_.ask_leader(kKillScriptsCommand, range, count);
   count({});
 }
 

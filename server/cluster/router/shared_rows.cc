@@ -3,10 +3,12 @@
 #include <algorithm>
 
 #include "base/checksum.h"
-#include "server/cluster/shard/shard.h"
+#include "server/call/outcome.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
 #include "server/commands/messages/events.h"
 #include "server/replica/replica.h"
-#include "server/resp/reply_parser.h"
+#include "server/session/hub.h"
 
 namespace cairn::server {
 namespace {
@@ -27,7 +29,7 @@ const Libraries& SharedRows::libraries() {
 }
 
 void SharedRows::follow_directory() {
-  shard_.messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
+  messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
   KeyspaceChoices choices;
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (record.number != 0) choices.by_number[record.number] = id;
@@ -38,25 +40,22 @@ void SharedRows::follow_directory() {
   std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
   // A snapshot empties the directory for a moment.
   if (!node_.directory_loaded || !node_.directory.cluster()) return;
-  SessionHub& hub = shard_.router_.hub();
-  if (!std::exchange(hub.keyspaces, std::move(choices)).known) shard_.run_later([&hub] { hub.resume_postponed(); });
+  if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
 }
 
 void SharedRows::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
-  const Replica* system = shard_.ranges_.find(kSystemRange);
+  const Replica* system = ranges_.find(kSystemRange);
   const bool applied = index.value == 0 || (system != nullptr && node_.directory_loaded && system->applied() >= index);
   if (applied) follow_directory();
   if (applied || waited >= kSharedLease) return done(applied);
-  shard_.run_after(kAppliedLook, [this, index, done = std::move(done), waited]() mutable {
+  loop_.run_after(kAppliedLook, [this, index, done = std::move(done), waited]() mutable {
     when_applied(index, std::move(done), waited + kAppliedLook);
   });
 }
 
 void SharedRows::catch_up(std::function<void(LogIndex)> done) {
-  shard_.router_.ask_leader(kReadIndexCommand, kSystemRange, [this, done = std::move(done)](std::string_view reply) {
-    ReplyHead head;
-    const bool bulk = read_reply_head(reply, head) == ReplyState::kComplete && head.type == '$';
-    const auto read = bulk ? ReadIndex::decode(head.text) : std::nullopt;
+  range_router_.ask_leader(kReadIndexCommand, kSystemRange, [this, done = std::move(done)](std::string_view reply) {
+    const auto read = decode_bulk<ReadIndex>(reply);
     if (!read) return done({});
     when_applied(read->index, [done, index = read->index](bool applied) { done(applied ? index : LogIndex{}); });
   });
@@ -64,15 +63,15 @@ void SharedRows::catch_up(std::function<void(LogIndex)> done) {
 
 // It asks again before the lease is over, so a busy node never waits.
 SharedValues::Currency SharedRows::currency() {
-  const Instant now = shard_.now();
+  const Instant now = loop_.now();
   if (failed_) return now < lease_end_ ? Currency::kCurrent : Currency::kUnknown;
   if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) {
     catch_up([this, now](LogIndex index) {
       if (index.value != 0) lease_end_ = now + kSharedLease;
-      shard_.run_later([this, index] {
+      loop_.run_later([this, index] {
         asking_ = false;
         failed_ = index.value == 0;
-        shard_.router_.hub().resume_postponed();
+        hub_.resume_postponed();
         failed_ = false;
       });
     });
@@ -93,12 +92,12 @@ void SharedRows::try_change(Name name, Change change, ReplyDone done, int confli
     if (*next == present) return spread(done);
     const std::string key(1, static_cast<char>(name)), expected = std::to_string(hash64(present));
     const std::string_view argv[] = {kSwapRowCommand.name, key, expected, *next};
-    shard_.router_.ask({&kSwapRowCommand, argv, {}, 2, {}}, kSystemRange, [=, this](std::string_view reply) {
+    range_router_.ask({&kSwapRowCommand, argv, {}, 2, {}}, kSystemRange, [=, this](std::string_view reply) {
       if (reply.starts_with('-')) return done(reply);
       if (reply.starts_with('+')) return spread(done);
       if (conflicts == kConflictsMax)
         return done("-BUSY too many clients change this at once; nothing was changed\r\n");
-      shard_.run_later([=, this] { try_change(name, change, done, conflicts + 1); });
+      loop_.run_later([=, this] { try_change(name, change, done, conflicts + 1); });
     });
   });
 }
@@ -109,15 +108,15 @@ void SharedRows::request(const Request& request, ReplyDone done) {
     if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
     catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
   };
-  shard_.router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
+  range_router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
 }
 
 // The change is committed.
 void SharedRows::spread(ReplyDone done) {
   catch_up([this, done = std::move(done)](LogIndex index) {
     auto answer = [done] { done("+OK\r\n"); };
-    if (index.value == 0) return shard_.run_after(kSharedLeaseOver, answer);
-    shard_.messaging_.when_applied(index, kSharedLeaseOver, answer);
+    if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));
+    messaging_.when_applied(index, kSharedLeaseOver, answer);
   });
 }
 

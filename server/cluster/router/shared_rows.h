@@ -1,22 +1,18 @@
 // The values that clients set for the whole cluster, as rows of the system range.
 #pragma once
 
-#include <memory>
-
-#include "server/call/peers.h"
+#include "server/cluster/router/messaging.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/scripting/libraries.h"
 
 namespace cairn::server {
 
-class Shard;
-struct NodeState;
-
 // A node reads its own copy under a lease: for a second after it has asked the leader how far the log is committed. A
 // writer waits until every node has its change, or until all earlier leases are over. Thread safety: on the range loop.
-class SharedRows final : public SharedValues {
+class SharedRows final : ShardPart, public SharedValues {
  public:
-  SharedRows(Shard& shard, const NodeState& node) : shard_(shard), node_(node) {}
+  SharedRows(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, Messaging& messaging, SessionHub& hub)
+      : ShardPart(part), ranges_(ranges), range_router_(range_router), messaging_(messaging), hub_(hub) {}
 
   Currency currency() override;
   std::string_view value(Name name) const override;
@@ -29,8 +25,9 @@ class SharedRows final : public SharedValues {
   // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
   void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
 
-  // See Shard.
+  // `done` gets the reply of the leader of group 0; after a grant, once the directory here shows it.
   void request(const Request& request, ReplyDone done);
+  // `done` runs when all nodes have what group 0 has committed so far, or have been silent for a second.
   void spread(ReplyDone done);
 
  private:
@@ -38,8 +35,10 @@ class SharedRows final : public SharedValues {
   void catch_up(std::function<void(LogIndex)> done);
   void try_change(Name name, Change change, ReplyDone done, int conflicts);
 
-  Shard& shard_;
-  const NodeState& node_;
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  Messaging& messaging_;
+  SessionHub& hub_;
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   Libraries libraries_;

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "server/cluster/convergent/host.h"
-#include "server/cluster/forward/follower_reads.h"
 #include "server/cluster/forward/forwarding.h"
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/router/follower_reads.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/session/hub.h"
 #include "storage/compaction/plan.h"

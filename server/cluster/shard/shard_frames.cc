@@ -2,31 +2,48 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/cluster/duties/health.h"
 #include "server/cluster/shard/shard.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
 
 void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes frame) {
-  if (stopped_ || !log_ || node_.given_up(from.node)) return;
-  if (channel == Channel::kBulk) {
-    snapshots_.on_frame(from.node, std::move(frame));
-    return;
+  if (loop_.stopped() || !storage_.has_log() || node_.given_up(from.node)) return;
+  if (channel == Channel::kBulk) return snapshots_.on_frame(from.node, std::move(frame));
+  switch (const auto kind = static_cast<FrameKind>(frame_kind(frame.view()))) {
+    case FrameKind::kConsensus: return on_consensus(from, frame);
+    case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
+    case FrameKind::kRelay:
+      if (const auto arrived = relay_.on_relay(from, frame)) on_command_frame(arrived->origin, arrived->inner);
+      return;
+    case FrameKind::kRelayLost:
+      if (const auto lost = RelayLostFrame::decode(frame.view()))
+        range_router_.forwarding().relay_lost(lost->to, from.node);
+      return;
+    default:
+      if (host_.on_frame(from, kind, frame.view())) return;
+      relay_.came_directly(from.node);
+      on_command_frame(from, frame);
   }
-  constexpr std::pair<FrameKind, void (Shard::*)(const PeerIdentity&, const SharedBytes&)> kHandlers[] = {
-      {FrameKind::kConsensus, &Shard::on_consensus},
-      {FrameKind::kRelay, &Shard::on_relay},
-      {FrameKind::kRelayLost, &Shard::on_relay},
-  };
-  const auto kind = static_cast<FrameKind>(frame_kind(frame.view()));
-  for (const auto& [handled, handler] : kHandlers) {
-    if (handled == kind) return (this->*handler)(from, frame);
+}
+
+void Shard::on_command_frame(const PeerIdentity& from, const SharedBytes& frame) {
+  Forwarding& forwarding = range_router_.forwarding();
+  switch (static_cast<FrameKind>(frame_kind(frame.view()))) {
+    case FrameKind::kForward: return range_router_.peer_commands().on_forward(from, frame);
+    case FrameKind::kWithdraw: return range_router_.peer_commands().on_withdraw(from, frame);
+    case FrameKind::kNotices: return messaging_.on_frame(from, frame.view());
+    case FrameKind::kForwardPiece:
+      if (const auto piece = ForwardPieceFrame::decode(frame.view())) forwarding.on_piece(from.node, *piece);
+      return;
+    case FrameKind::kUnderstands:
+      if (const auto sent = UnderstandsFrame::decode(frame.view())) relay_.heard_features(from, sent->features);
+      return;
+    case FrameKind::kForwardReply:
+      if (const auto reply = ForwardReplyFrame::decode(frame.view())) forwarding.on_reply(from.node, *reply);
+      return;
+    default: return;
   }
-  if (kind == FrameKind::kConvergent) return convergent_.on_frame(from, frame.view());
-  if (host_.on_frame(from, kind, frame.view())) return;
-  relay_.came_directly(from.node);
-  router_.on_frame(from, frame);
 }
 
 void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
@@ -41,50 +58,34 @@ void Shard::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
   // The beginning of the log is of another time, and maybe of other slots.
   if (append != nullptr && append->prev_index.value == 0 && replica->blank())
     return snapshots_.ask(*replica, from.node);
-  // A follower whose flushes lag takes nothing more either: its leader sends it again, and the others go on.
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
-      (!has_memory() || !host_.health().takes(*replica, *append))) {
+      !admission_.takes(*replica, *append)) {
     if (replica->core().leader() == from.node && replica->core().term() == append->term) return;
     append->entries.clear();  // it learns who leads, for its clients and for a snapshot
   }
   replica->receive(from.node, std::move(*message));
 }
 
-void Shard::on_relay(const PeerIdentity& from, const SharedBytes& frame) { relay_.on_relay(from, frame); }
-
-void Shard::on_unsent(NodeId peer, Channel channel) { router_.on_unsent(peer, channel); }
+void Shard::on_unsent(NodeId peer, Channel channel) {
+  relay_.connection_lost(peer, channel);
+  if (loop_.stopped()) return;
+  range_router_.forwarding().peer_unsent(peer, channel == Channel::kLarge);
+  convergent_.peer_lost(peer);
+}
 
 void Shard::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
-  if (stopped_) return;
-  if (carries_forwards(channel)) relay_.peer_lost(peer);
-  router_.on_disconnected(peer, channel);
+  if (loop_.stopped()) return;
   if (channel == Channel::kBulk) snapshots_.peer_lost(peer);
+  if (!carries_forwards(channel)) return;
+  relay_.peer_lost(peer);
+  relay_.connection_lost(peer, channel);
+  range_router_.peer_commands().connection_lost(peer, channel);
+  range_router_.peer_lost(peer);
 }
 
 void Shard::on_call(std::string request, Transport::CallDone done) {
-  if (stopped_) return done(Error{ErrorCode::kUnavailable, "this node is stopping"});
+  if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "this node is stopping"});
   host_.on_call(std::move(request), std::move(done));
-}
-
-void Shard::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) {
-  if (host_.health().keeps_back(range, to, message)) return;
-  if (to_replica.value == 0) to_replica = ranges_.replica_id(range, to, message);
-  if (to_replica.value == 0) return;
-  std::string frame;
-  ConsensusFrame::encode_header(frame, range, from, to_replica);
-  consensus::encode_message(frame, message);
-  send_data(to, std::move(frame), false);
-}
-
-void Shard::send_data(NodeId to, std::string frame, bool large) {
-  metrics_.frames.add_owned();
-  env_.data->send(to, large ? Channel::kLarge : Channel::kData, std::move(frame));
-  transport_dirty_ = true;
-}
-
-void Shard::send_bulk(NodeId to, std::string frame) {
-  env_.data->send(to, Channel::kBulk, std::move(frame));
-  env_.data->flush();
 }
 
 void Shard::liveness_changed(NodeId peer, bool met) {
@@ -92,26 +93,26 @@ void Shard::liveness_changed(NodeId peer, bool met) {
   ranges_.stir();
   convergent_.liveness_changed(peer, met);
   if (met) {
-    send_data(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode(), false);
+    sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
     messaging_.met(peer);
-    if (node_.draining) send_data(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode(), false);
+    if (node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
   }
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 
 void Shard::peer_lost(NodeId peer) {
-  router_.peer_lost(peer);
+  range_router_.peer_lost(peer);
   relay_.peer_lost(peer);
   snapshots_.peer_lost(peer);
 }
 
-bool Shard::owes_peers() const {
-  if (router_.owes_answers() || convergent_.owes_peers()) return true;
+bool Shard::owes_peers() {
+  if (range_router_.peer_commands().owes_answers() || convergent_.owes_peers()) return true;
   return std::any_of(node_.liveness.begin(), node_.liveness.end(), [this](const auto& entry) {
     const auto& [node, report] = entry;
     if (!report.liveness.reachable) return false;
-    if (router_.understands(node, UnderstandsFrame::kLeaving) && !node_.leaving.noted(node)) return true;
-    return env_.data->queued_bytes(node, Channel::kData) + env_.data->queued_bytes(node, Channel::kLarge) > 0;
+    if (relay_.understands(node, UnderstandsFrame::kLeaving) && !node_.leaving.noted(node)) return true;
+    return sender_.queued(node) > 0;
   });
 }
 

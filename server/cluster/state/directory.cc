@@ -166,12 +166,12 @@ bool Directory::apply_range(RangeId id, std::optional<std::string_view> value) {
   if (value && (!record || record->id != id)) return false;
   ++ranges_version_;
   range_map_.reset();
-  ordered_.erase(id);
+  with_orders_.erase(id);
   if (!record) {
     ranges_.erase(id);
     return true;
   }
-  if (record->order.kind != sharding::RangeOrder::Kind::kNone) ordered_.insert(id);
+  if (record->order.kind != sharding::RangeOrder::Kind::kNone) with_orders_.insert(id);
   sharding::RangeDescriptor& known = ranges_[id];
   const sharding::Decision& decision = record->decision;
   const auto same = [&](const RangeDecision& seen) { return seen.decision == decision; };  // both halves name it
@@ -269,6 +269,12 @@ const NodeRecord* Directory::node_by_uuid(std::string_view uuid) const {
 NodeId Directory::owner(RangeId range) const {
   const auto found = owners_.find(range);
   return found == owners_.end() ? NodeId{} : found->second;
+}
+
+const NodeRecord* Directory::other_owner(KeyPlace place, NodeId self) const {
+  const NodeId node = owner(range_map().find(place));
+  const auto record = node == self ? nodes_.end() : nodes_.find(node);
+  return record == nodes_.end() || record->second.addresses.client.empty() ? nullptr : &record->second;
 }
 
 }  // namespace cairn::server

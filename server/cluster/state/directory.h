@@ -90,8 +90,8 @@ class Directory {
   const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
   const sharding::RangeDescriptor* find_range(RangeId range) const;  // null: it has no row
-  uint64_t ranges_version() const { return ranges_version_; }    // rises with every change of ranges() or keyspaces()
-  const std::set<RangeId>& ordered() const { return ordered_; }  // the ranges that have an order
+  uint64_t ranges_version() const { return ranges_version_; }  // rises with every change of ranges() or keyspaces()
+  const std::set<RangeId>& with_orders() const { return with_orders_; }
   const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
   sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;
   uint32_t replication_factor(KeyspaceId id = {}) const;
@@ -117,6 +117,8 @@ class Directory {
   const sharding::RangeMap& range_map() const;
   // Advertised owner of a range; 0 = none.
   NodeId owner(RangeId range) const;
+  // The node to which `self` sends the clients of a place. Null: it serves them itself, if need be by forwarding.
+  const NodeRecord* other_owner(KeyPlace place, NodeId self) const;
 
  private:
   void rebuild_nodes();
@@ -129,7 +131,7 @@ class Directory {
   std::map<NodeId, NodeRecord> nodes_;     // without addresses that are void
   std::map<RangeId, sharding::RangeDescriptor> ranges_;
   uint64_t ranges_version_ = 0;
-  std::set<RangeId> ordered_;
+  std::set<RangeId> with_orders_;
   std::deque<RangeDecision> decisions_;  // by time
   std::map<KeyspaceId, sharding::SlotMap> slot_maps_;
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_{{KeyspaceId{}, KeyspaceRecord{}}};

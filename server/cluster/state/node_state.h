@@ -1,6 +1,7 @@
 // What a node knows of itself and of the cluster. The node writes it, and its shards read it.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 
@@ -15,7 +16,20 @@
 
 namespace cairn::server {
 
+// Health writes it. The disk or the log of a peer is full until the instant beside it.
+struct FullDisks {
+  bool own = false;
+  bool any_log = false;  // of a peer, however long ago it has said so
+  std::map<NodeId, Instant> disks, logs;
+
+  static bool holds(const std::map<NodeId, Instant>& reports, NodeId node, Instant now) {
+    return reports.contains(node) && now <= reports.at(node);
+  }
+};
+
 struct NodeState final : consensus::LivenessView {
+  explicit NodeState(NodeOptions given, size_t shard_count = 1) : options(std::move(given)), shards(shard_count) {}
+
   NodeOptions options;
   Identity identity;
   bool first_life = false;  // the data directory was empty when this process started
@@ -26,12 +40,20 @@ struct NodeState final : consensus::LivenessView {
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
   AgreedTime time;
+  FullDisks full;
+  const size_t shards;
 
+  size_t shard_number(RangeId range) const { return range.value % shards; }  // that has or gets the range's replica
+  uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
+  bool has_room(NodeId node, Instant now) const {
+    return node == identity.node ? !full.own : !FullDisks::holds(full.disks, node, now);
+  }
   const consensus::PeerLiveness& peer(NodeId node) const override {
     static const consensus::PeerLiveness kUnknown;
     const auto found = liveness.find(node);
     return found == liveness.end() ? kUnknown : found->second.liveness;
   }
+  bool reaches(NodeId node) const { return node == identity.node || peer(node).reachable; }
   bool given_up(NodeId node) const override { return identity.given_up.contains(node); }
   AckGate gate(KeyspaceId id) const { return directory.keyspace(id).replication.gate.value_or(AckGate()); }
   // Of a keyspace: its own choice, or else that of the configuration.

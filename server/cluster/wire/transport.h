@@ -4,8 +4,10 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <utility>
 
 #include "base/bytes.h"
+#include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
 
@@ -47,6 +49,34 @@ class Transport {
   virtual uint64_t queued_bytes(NodeId to, Channel channel) const = 0;
   // One request to whoever listens at `address`, one answer. For joining, before node ids are known.
   virtual void call(const std::string& address, std::string request, CallDone done) = 0;
+};
+
+// It counts the frames of a shard, and knows whether any wait for a flush.
+class FrameSender {
+ public:
+  FrameSender(Transport& transport, Counter& frames) : transport_(transport), frames_(frames) {}
+
+  void send(NodeId to, std::string frame, bool large = false) {
+    frames_.add_owned();
+    transport_.send(to, large ? Channel::kLarge : Channel::kData, std::move(frame));
+    unflushed_ = true;
+  }
+  void send_bulk(NodeId to, std::string frame) {
+    transport_.send(to, Channel::kBulk, std::move(frame));
+    transport_.flush();
+  }
+  void flush() {
+    transport_.flush();
+    unflushed_ = false;
+  }
+  bool unflushed() const { return unflushed_; }
+  uint64_t queued(NodeId to, Channel channel) const { return transport_.queued_bytes(to, channel); }
+  uint64_t queued(NodeId to) const { return queued(to, Channel::kData) + queued(to, Channel::kLarge); }
+
+ private:
+  Transport& transport_;
+  Counter& frames_;
+  bool unflushed_ = false;
 };
 
 class TransportEvents {

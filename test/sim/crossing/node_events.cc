@@ -43,7 +43,7 @@ std::optional<Happening> order(const Scene& scene, const server::Request& reques
   const auto reply = std::make_shared<std::shared_ptr<std::string>>();
   return Happening{[&cluster, request, reply] { *reply = cluster.ask(request); },
                    [&cluster, request, reply] {
-                     if ((*reply)->empty() || !cluster.directory().ordered().empty()) return false;
+                     if ((*reply)->empty() || !cluster.directory().with_orders().empty()) return false;
                      return request.kind != OperatorWish::kTransfer || (*reply)->starts_with('-') ||
                             cluster.leader_of(request.range) == cluster.machine_of(request.node);
                    }};

@@ -41,7 +41,7 @@ TEST_CASE("commands to a node that knows no ranges yet wait for them, in order")
   got.clear();
   CHECK(h.run_until([&] { return (got += again.take()).size() >= rest.size(); }));
   CHECK(got == rest);
-  CHECK(again.node->shard(0).router().forwarding().waiting() == 0);
+  CHECK(again.node->shard(0).range_router().forwarding().waiting() == 0);
 }
 
 TEST_CASE("a node is ready once its cluster has ranges and every local one knows a leader") {
@@ -87,13 +87,13 @@ TEST_CASE("a cluster that gets no ranges answers CLUSTERDOWN after cluster.wait_
   CHECK(n.take() == error);
   h.run_for(3 * kSecond);
   CHECK(n.take() == error);
-  CHECK(n.node->shard(0).router().forwarding().metrics().expired.get() == 2);
+  CHECK(n.node->shard(0).range_router().forwarding().metrics().expired.get() == 2);
 
   // Neither a closed connection nor the end of the node leaves anything behind.
   n.session->on_input(request({"GET", "a"}));
-  CHECK(n.node->shard(0).router().forwarding().waiting() == 1);
+  CHECK(n.node->shard(0).range_router().forwarding().waiting() == 1);
   n.node->shard(0).router().remove_session(n.session->id());
-  CHECK(n.node->shard(0).router().forwarding().waiting() == 0);
+  CHECK(n.node->shard(0).range_router().forwarding().waiting() == 0);
 }
 
 TEST_CASE("a SCAN is answered at once, but shows no write before it is committed") {

@@ -75,7 +75,7 @@ TEST_CASE("a write that waits for a leader is not carried out after its client h
   Session& old = c.client(stays);
   old.on_input(request({"SET", "k", "old"}));
   c.h.run_for(20 * kMillisecond);
-  REQUIRE(stays.node->shard(0).router().forwarding().waiting() > 0);
+  REQUIRE(stays.node->shard(0).range_router().forwarding().waiting() > 0);
   stays.node->shard(0).router().client_closed(old.id());
   CHECK(c.take(old) == kClosed);
   for (const NodeOptions& options : others) c.h.start(options);

@@ -113,7 +113,7 @@ TEST_CASE("what a node leads goes to both others when it is stopped in order, an
   CHECK(c.h.run_until([&] { return left; }, kSecond));
   // Nobody sends it anything: it can go without an answer being lost.
   Session& other = c.client(*c.nodes[1]);
-  const uint64_t forwarded = c.nodes[1]->node->shard(0).router().forwarding().metrics().refused.get();
+  const uint64_t forwarded = c.nodes[1]->node->shard(0).range_router().forwarding().metrics().refused.get();
   for (const std::string& key : keys) CHECK(c.ask(other, {"SET", key, "b"}) == "+OK\r\n");
-  CHECK(c.nodes[1]->node->shard(0).router().forwarding().metrics().refused.get() == forwarded);
+  CHECK(c.nodes[1]->node->shard(0).range_router().forwarding().metrics().refused.get() == forwarded);
 }

@@ -3,6 +3,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/commands/command.h"
 
 using namespace cairn;
@@ -10,11 +12,11 @@ using namespace cairn::server;
 
 namespace {
 
-struct Host final : ForwardingHost {
+// It is the node's clock, loop and transport too. Timers never fire.
+struct Host final : ForwardingHost, Clock, Executor, Transport {
   Instant clock = kSecond;
   bool here = false;  // this node leads
   NodeId leader;
-  NodeId hop;                          // 0: the leader is reached directly
   std::vector<std::string> ran;        // keys, in order
   std::vector<std::string> delivered;  // "SEQUENCE REPLY"
   std::vector<std::string> frames;
@@ -22,7 +24,31 @@ struct Host final : ForwardingHost {
   std::vector<std::string> withdrawn;  // "NODE SESSION gone|closed"
   std::function<void(const ReplyTarget&)> on_deliver;
 
+  LoopEnvironment env{.clock = this, .loop = this, .log = {}};
+  NodeState node{{}};
+  Loop loop{env, node.time};
+  ShardMetrics counters;
+  FrameSender sender{*this, counters.frames};
+  ShardPart part{loop, node, sender, counters};
+  Relay relay{part};
+
+  Host() {
+    for (const NodeId peer : {NodeId{2}, NodeId{3}}) node.liveness[peer].liveness.reachable = true;
+    node.liveness[{3}].reachable = {NodeId{2}};
+    relay.heard_features({{3}, {}}, UnderstandsFrame::kAll);
+    relay.reachable({2}, false);  // for long enough whenever a test cuts it off
+  }
+  void reach_node_2_through_3(bool cut_off) { node.liveness[{2}].liveness.reachable = !cut_off; }
+
   Instant now() const override { return clock; }
+  uint64_t wall_ms() const override { return 0; }
+  void post(Task) override {}
+  TimerId run_after(Duration, Task) override { return 0; }
+  void cancel(TimerId) override {}
+  void set_address(NodeId, const std::string&) override {}
+  void flush() override {}
+  uint64_t queued_bytes(NodeId, Channel) const override { return 0; }
+  void call(const std::string&, std::string, CallDone) override {}
   bool leads(RangeId) override { return here; }
   bool execute_here(RangeId, const CommandCall& call, std::string& reply) override {
     ran.emplace_back(call.argv[1]);
@@ -31,24 +57,25 @@ struct Host final : ForwardingHost {
   }
   NodeId leader_of(RangeId) override { return leader; }
   void learn_leader(RangeId, NodeId) override {}
-  NodeId hop_to(NodeId to) override { return hop.value != 0 ? hop : to; }
-  void send_forward(const ForwardWay& way, std::string frame) override {
-    frames.push_back(std::move(frame));
-    larges.push_back(way.large);
-  }
-  void send_withdraw(const ForwardWay& way, uint64_t session, bool gone) override {
-    withdrawn.push_back(std::to_string(way.to.value) + " " + std::to_string(session) + (gone ? " gone" : " closed"));
+  void send(NodeId to, Channel channel, std::string frame) override {
+    if (const auto withdraw = WithdrawFrame::decode(frame)) {
+      withdrawn.push_back(std::to_string(to.value) + " " + std::to_string(withdraw->session) +
+                          (withdraw->gone ? " gone" : " closed"));
+    } else if (!UnderstandsFrame::decode(frame)) {
+      frames.push_back(std::move(frame));
+      larges.push_back(channel == Channel::kLarge);
+    }
   }
   void deliver(const ReplyTarget& target, std::string_view reply) override {
     delivered.push_back(std::to_string(target.sequence) + " " +
                         std::string(reply.substr(0, reply.find_first_of(" \r"))));
     if (on_deliver) on_deliver(target);
   }
-  bool route(const CommandCall&, Instant) override { return false; }
-  void pump_later(Duration) override {}
+  bool resume(const CommandCall&, Instant) override { return false; }
 };
 
 constexpr RangeId kRange{3};
+constexpr Duration kWaitForLeader = 5 * kSecond;
 
 void add(Forwarding& forwarding, const std::string& key, uint64_t sequence) {
   const std::string_view argv[] = {"GET", key};
@@ -70,7 +97,7 @@ const ForwardReplyFrame kRefused{0, ForwardReplyFrame::Status::kRefused, {}, {}}
 
 TEST_CASE("a reply that brings the next command of its connection keeps the order") {
   Host host;
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   for (uint64_t i = 0; i < 3; ++i) add(forwarding, std::to_string(i), i);
   CHECK(forwarding.waiting() == 3);
   host.on_deliver = [&](const ReplyTarget& target) {
@@ -86,7 +113,7 @@ TEST_CASE("a reply that brings the next command of its connection keeps the orde
 
 TEST_CASE("a reply that ends its connection takes along what waits behind it") {
   Host host;
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   for (uint64_t i = 0; i < 3; ++i) add(forwarding, std::to_string(i), i);
   host.on_deliver = [&](const ReplyTarget&) { forwarding.session_closed(7); };
   host.here = true;
@@ -99,7 +126,7 @@ TEST_CASE("a reply that ends its connection takes along what waits behind it") {
 TEST_CASE("a late answer to a former life of the node is for nobody") {
   Host host;
   host.leader = {2};
-  Forwarding former(host, 5 * kSecond), now(host, 5 * kSecond);
+  Forwarding former(host.loop, host, host.relay, kWaitForLeader), now(host.loop, host, host.relay, kWaitForLeader);
   former.begin_life({1});
   now.begin_life({2});
   add(former, "a", 1);
@@ -113,7 +140,7 @@ TEST_CASE("a late answer to a former life of the node is for nobody") {
 
 TEST_CASE("what finds no leader in time is answered, what was sent to one that is lost is told apart") {
   Host host;
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
   host.clock += 5 * kSecond - 1;
   forwarding.pump_all();
@@ -140,7 +167,7 @@ TEST_CASE("what finds no leader in time is answered, what was sent to one that i
 TEST_CASE("what never left for a peer is tried again in order, writes too, until its time is over") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
   add(forwarding, "b", 2);
   REQUIRE(host.frames.size() == 2);
@@ -174,7 +201,7 @@ TEST_CASE("what never left for a peer is tried again in order, writes too, until
 TEST_CASE("a large command travels alone, by its own way, and in its turn") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   const std::string large(kLargeFrameBytes + 1, 'x');
   add(forwarding, "a", 1);
   add(forwarding, large, 2);
@@ -203,7 +230,7 @@ TEST_CASE("a large command travels alone, by its own way, and in its turn") {
 TEST_CASE("a long command has longer for its answer") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, std::string(16u << 20, 'k'), 1);
   host.clock += 20 * kSecond;
   forwarding.pump_all();
@@ -216,7 +243,7 @@ TEST_CASE("a long command has longer for its answer") {
 TEST_CASE("long commands have time as long as their leader answers one after another") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   const std::string key(16u << 20, 'k');
   // Each from a connection of its own.
   for (uint64_t session = 1; session <= 30; ++session) {
@@ -238,7 +265,7 @@ TEST_CASE("long commands have time as long as their leader answers one after ano
 TEST_CASE("what every node refuses is answered when its time is over") {
   Host host;
   host.leader = {2};  // some member of the range: this node has none, and asks one after another
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
   add_write(forwarding, "b", 2);
   for (size_t answered = 0; host.delivered.size() < 2 && host.clock < 10 * kSecond; host.clock += 20 * kMillisecond) {
@@ -253,7 +280,7 @@ TEST_CASE("what every node refuses is answered when its time is over") {
 TEST_CASE("what a leader never answers is answered by this node, unless others hear of it") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
   add_write(forwarding, "b", 2);
   add(forwarding, "c", 3);
@@ -273,7 +300,7 @@ TEST_CASE("what a leader never answers is answered by this node, unless others h
 
 TEST_CASE("what waits for a leader is not run once its client has closed the connection") {
   Host host;
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
   forwarding.client_closed(7);
   CHECK(host.delivered == std::vector<std::string>{"1 -ERR"});
@@ -299,7 +326,7 @@ TEST_CASE("what waits for a leader is not run once its client has closed the con
 TEST_CASE("what is behind a command under way goes on when the client closes its side") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
   add_write(forwarding, std::string(kLargeFrameBytes + 1, 'x'), 2);  // waits for the first
   forwarding.client_closed(7);
@@ -315,7 +342,7 @@ TEST_CASE("what is behind a command under way goes on when the client closes its
 TEST_CASE("of a connection that is gone nothing stays, and nodes that have its commands are told") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
   const std::string_view argv[] = {"FLUSHALL"};
   forwarding.add(7, RangeId{4}, {find_command("FLUSHALL"), argv, {}, 2, {ReplyTarget::Kind::kCallback, {}, 1, 5}});
@@ -328,7 +355,7 @@ TEST_CASE("of a connection that is gone nothing stays, and nodes that have its c
 TEST_CASE("a reply in pieces is put together, and a lost connection begins it again") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
   ForwardPieceFrame piece;
   const auto send = [&](uint64_t offset, std::string_view data) {
@@ -353,7 +380,7 @@ TEST_CASE("a reply in pieces is put together, and a lost connection begins it ag
 TEST_CASE("a command that no frame can carry is answered, and the next one goes") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   std::vector<std::string_view> argv(kForwardArgumentsMax + 1, "k");
   forwarding.add(7, kRange, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 1}});
   add(forwarding, "a", 2);
@@ -365,7 +392,7 @@ TEST_CASE("a command that no frame can carry is answered, and the next one goes"
 TEST_CASE("a read whose answer takes the connection along every time is given up") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
   for (int i = 0; i < 20; ++i) forwarding.peer_lost({2});
   CHECK(host.frames.size() == 16);
@@ -381,7 +408,7 @@ TEST_CASE("a read whose answer takes the connection along every time is given up
 TEST_CASE("refusals of a stream that has ended do not count for the next one") {
   Host host;
   host.leader = {2};
-  Forwarding forwarding(host, 5 * kSecond);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   RefusedStreams refused;  // of node 2
   const auto target = [&] {
     const auto frame = ForwardFrame::decode(host.frames.back());
@@ -420,15 +447,16 @@ TEST_CASE("refusals of a node's former life do not count for the next one") {
 TEST_CASE("a write is given up when the way is lost that its answer may take") {
   Host host;
   host.leader = {2};
-  host.hop = {3};
-  Forwarding forwarding(host, 5 * kSecond);
+  host.clock += kSecond;
+  host.reach_node_2_through_3(true);
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
   forwarding.peer_lost({2});
   CHECK(host.delivered.empty());
-  host.hop = {};
+  host.reach_node_2_through_3(false);
   forwarding.peer_lost({2});
   add_write(forwarding, "b", 2);
-  host.hop = {3};
+  host.reach_node_2_through_3(true);
   forwarding.relay_lost({2}, {3});
   CHECK(host.delivered == std::vector<std::string>{"1 -INDETERMINATE", "2 -INDETERMINATE"});
 }

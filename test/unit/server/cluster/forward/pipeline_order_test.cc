@@ -30,7 +30,7 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
 
 TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a forwarded read") {
   test::HarnessNode& origin = follower();
-  const Counter& sent = origin.node->shard(0).router().forwarding().metrics().forwarded;
+  const Counter& sent = origin.node->shard(0).range_router().forwarding().metrics().forwarded;
   const uint64_t before = sent.get();
   Session& session = client(origin);
   send(session, {{"GET", "a"}, {"SET", "b", "v"}, {"GET", "b"}, {"SET", "a", "v"}});

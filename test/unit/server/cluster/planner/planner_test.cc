@@ -1,4 +1,4 @@
-#include "server/cluster/planner/planner.h"
+#include "server/cluster/planner/cluster_planner.h"
 
 #include <catch2/catch.hpp>
 

@@ -20,7 +20,7 @@ TEST_CASE("of many ranges that hold the log, a few are flushed at a time") {
         ranges, [&](RangeId id) { return node.replicas().at(id)->tablet().flushed().index.value > 0; }));
   };
   REQUIRE(flushed() == 0);
-  LogPurge purge(node.shard(0));
+  LogPurge purge(node.shard(0).ranges());
   const bool above_budget = GENERATE(false, true);
   if (!above_budget) purge.flush_in_turn(ranges);
   for (size_t done = LogPurge::kFlushesAtOnce; done <= kRanges; done += LogPurge::kFlushesAtOnce) {

@@ -46,7 +46,7 @@ struct Living : test::UnwellNodes {
     return reply;
   }
   void rest() {
-    wait([&] { return directory().ordered().empty(); }, "the order");
+    wait([&] { return directory().with_orders().empty(); }, "the order");
     h.run_for(2 * kSecond);
   }
   void order(const Request& wanted) {
@@ -123,7 +123,7 @@ TEST_CASE("the commands of a connection keep their order through a split and a m
   const auto append_while_ordered = [&](const Request& request) {
     bool granted = false;
     c.nodes[0]->admin().request(request, false, [&](const std::string&) { granted = true; });
-    while (!granted || !c.directory().ordered().empty()) {
+    while (!granted || !c.directory().with_orders().empty()) {
       const std::string digit = std::to_string(expected.size() % 10);
       through.running->session->on_input(test::request({"APPEND", "foo", digit}));  // slot 12182
       expected += digit;

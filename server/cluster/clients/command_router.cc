@@ -1,0 +1,200 @@
+#include "server/cluster/clients/command_router.h"
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/wire/address.h"
+#include "server/commands/keys.h"
+#include "server/replica/commit/ack_gate.h"
+#include "server/replica/replica.h"
+#include "server/session/session.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+// A command may have come before this node knew the prefix rules. Where they part its keys, the fence refuses it.
+CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
+  if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
+  std::optional<KeyspaceId> taker;
+  bool together = true;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    const KeyspaceId own = choices.keyspace_of({0, call.place.keyspace, call.place.database}, key);
+    const bool joins = taker == own && !is_ordered(own) && sharding::key_slot(key) == call.place.slot;
+    together = together && (!taker || joins);
+    taker = own;
+  });
+  if (taker && together && consistency_refusal(consensus::protocol_of(*taker), call.target.consistency).empty())
+    call.place.keyspace = *taker;
+  return call;
+}
+}  // namespace
+
+CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
+                             SharedRows& shared_rows, SessionHub& hub)
+    : ShardPart(part),
+      host_(host),
+      ranges_(ranges),
+      range_router_(range_router),
+      shared_rows_(shared_rows),
+      hub_(hub),
+      large_commands_(node_.options.large_commands_bytes, [this](uint64_t session, size_t bytes) {
+        Session* found = hub_.find(session);
+        if (found == nullptr) return;
+        found->room_granted(bytes);
+        hub_.output_ready(session);  // its owner reads on
+      }) {
+  hub_.cluster_client_met = [this](std::string_view client, std::string_view library) {
+    for (const auto& [id, record] : node_.directory.nodes()) {
+      if (id != node_.identity.node && node_.peer(id).reachable)
+        sender_.send(id, ClusterClientFrame{client, library, hub_.cluster_clients.map()}.encode());
+    }
+  };
+}
+
+// ---- what the node is asked ----
+
+bool CommandRouter::whole() const { return node_.directory.whole(); }
+uint32_t CommandRouter::level() const { return node_.level(); }
+RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
+std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
+bool CommandRouter::has_replica(KeyPlace place) const { return ranges_.at(place) != nullptr; }
+
+bool CommandRouter::crowded() const {
+  return counters_.replica.waiting_bytes > node_.options.replica.waiting_bytes_max / 2;
+}
+
+bool CommandRouter::advertised_here(KeyPlace place, std::string* moved_to) const {
+  const NodeRecord* owner = node_.directory.other_owner(place, node_.identity.node);
+  if (owner != nullptr && moved_to != nullptr) {
+    // An IPv6 address without brackets: clients take what is behind the last colon for the port.
+    const auto [host, port] = split_address(owner->addresses.client);
+    *moved_to = host + ":" + std::to_string(port);
+  }
+  return owner == nullptr;
+}
+
+// ---- clients ----
+
+void CommandRouter::remove_session(uint64_t id) {
+  hub_.remove(id);
+  unblock(id, Unblock::kClosed);
+  range_router_.session_closed(id);
+  large_commands_.release(id);
+}
+
+void CommandRouter::client_closed(uint64_t session) {
+  range_router_.withdraw({}, session, false);
+  range_router_.forwarding().client_closed(session);
+}
+
+bool CommandRouter::leads_here(KeyPlace place) const {
+  const Replica* replica = ranges_.at(place);
+  return replica != nullptr && replica->leads() && !replica->convergent();
+}
+
+void CommandRouter::expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) {
+  expected_.clear();
+  for (size_t i = 0; i < keys.size(); ++i) {
+    Replica* replica = ranges_.at({keyspace, slots[i]});
+    if (replica == nullptr) continue;
+    expected_key_.clear();
+    sharding::append_meta_key(expected_key_, keyspace, slots[i], keys[i]);
+    expected_.emplace_back(&replica->tablet(), hash64(expected_key_));
+    expected_.back().first->expect_place(expected_.back().second);
+  }
+  for (const auto& [tablet, hash] : expected_) tablet->expect_row(hash);
+}
+
+bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
+                            RespWriter& reply) {
+  const CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command};
+  counters_.commands.add_owned();
+  if (where.consistency != Consistency::kDefault) {
+    const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);
+    if (!refusal.empty()) {
+      reply.error(refusal);
+      return true;
+    }
+  }
+  if (consensus::is_convergent(place.keyspace)) return range_router_.execute_convergent(call, reply);
+  if (range_router_.forwarding().unrouted(where.session)) {
+    range_router_.follower_reads().passed_by(where.session, {});
+    range_router_.forwarding().add_unrouted(where.session, call);
+    return false;
+  }
+  if ((spec.flags & kBlocking) != 0 && range_router_.range_at(call).value != 0 &&
+      block(call, range_router_.range_at(call))) {
+    range_router_.follower_reads().passed_by(where.session, {});
+    return false;
+  }
+  return range_router_.execute(call, reply);
+}
+
+bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
+  const CommandCall call = by_present_rules(waited, hub_.keyspaces);
+  if (range_router_.deleted(call.place.keyspace)) {
+    range_router_.deliver(call.target, kKeyspaceDeleted);
+    return true;
+  }
+  if (call.spec->place == CommandPlace::kEverywhere || call.spec->place == CommandPlace::kWalk) {
+    if (!range_router_.ranges_known(call.place.keyspace)) return false;
+    run_everywhere(call, deadline);
+    return true;
+  }
+  const RangeId range = range_router_.range_at(call);
+  if (range.value == 0) return false;
+  if (consensus::is_convergent(call.place.keyspace) || !block(call, range))
+    range_router_.route(call.target.id, range, call, deadline);
+  return true;
+}
+
+// ---- commands that wait: for an element, or for copies of their writes ----
+
+bool CommandRouter::block(const CommandCall& call, RangeId range) {
+  const auto wait = wait_of(*call.spec, call.argv);
+  if (wait) blocked_.add({node_.identity.node, node_.identity.incarnation.value, call.target.id}, call, *wait, range);
+  return wait.has_value();
+}
+
+bool CommandRouter::unblock(uint64_t session, Unblock reason) {
+  return blocked_.unblock(session, reason) || copy_waits_.unblock(session, reason);
+}
+
+bool CommandRouter::answers_early(const WrittenSlots& written) const {
+  const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(id).mode); };
+  return written.early() || weak({}) || std::ranges::any_of(written.others(), weak);
+}
+
+int64_t CommandRouter::certain_followers(const WrittenSlots& written) const {
+  if (answers_early(written)) return 0;
+  size_t fewest = node_.directory.nodes().size();
+  for (const auto& [range, bounds] : node_.directory.ranges()) {
+    if (range.value != 0) fewest = std::min(fewest, bounds.members.size());
+    if (bounds.accept_quorum != 0) fewest = std::min<size_t>(fewest, 2 * bounds.accept_quorum - 1);
+  }
+  return static_cast<int64_t>(fewest / 2);
+}
+
+bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) {
+  CopyWaits::Places ranges;
+  const auto add = [&](KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+    ranges.emplace_back(KeyPlace(keyspace, static_cast<uint16_t>(span.first_slot)),
+                        sharding::key_of_bound(span.start_key).value_or(""));
+  };
+  for (const sharding::RangeMap::Span& span : ranges_.map().spans({})) {
+    if (written.concerns(span.first_slot, span.last_slot)) add({}, span);
+  }
+  for (const KeyspaceId keyspace : written.others()) {
+    for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) add(keyspace, span);
+  }
+  CopyRequest wanted = request;
+  wanted.early = answers_early(written);
+  if (!ranges.empty()) copy_waits_.add(target_of({where.session, where.sequence}), wanted, ranges);
+  return !ranges.empty();
+}
+
+}  // namespace cairn::server

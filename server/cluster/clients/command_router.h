@@ -1,0 +1,95 @@
+// What the connections of a shard ask of their node. The RangeRouter brings their commands to the ranges.
+#pragma once
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/cluster/clients/blocked_clients.h"
+#include "server/cluster/clients/copy_waits.h"
+#include "server/cluster/state/shard_host.h"
+#include "server/session/hub.h"
+#include "server/session/parts/large_commands.h"
+
+namespace cairn::storage {
+class Tablet;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+class SharedRows;
+struct Request;
+
+class CommandRouter final : ShardPart, public CommandSink {
+ public:
+  CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
+                SharedRows& shared_rows, SessionHub& hub);
+
+  // Connections of this node. The session outlives its registration.
+  void add_session(Session& session) { hub_.add(session); }
+  void remove_session(uint64_t id);
+  uint64_t new_session_id() { return host_.new_session_id(); }
+
+  bool resume(const CommandCall& waited, Instant deadline);  // see RangeRouter::Resume
+  void tick(Instant now) { large_commands_.tick(now); }
+  void stop() { blocked_.stop(); }
+  // A command of CommandPlace::kWalk whose arguments are right. `done` gets its reply in a later turn.
+  void walk(KeyPlace place, Argv argv, ReplyDone done);
+
+  // CommandSink
+  void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) override;
+  bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
+               RespWriter& reply) override;
+  void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
+  bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;
+  void client_closed(uint64_t session) override;
+  bool unblock(uint64_t session, Unblock reason) override;
+  int64_t certain_followers(const WrittenSlots& written) const override;
+  bool await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) override;
+  bool whole() const override;
+  uint32_t level() const override;
+  RedirectMode redirect_mode() const override;
+  bool advertised_here(KeyPlace place, std::string* moved_to) const override;
+  bool has_replica(KeyPlace place) const override;
+  Topology topology() const override { return host_.topology(); }
+  void decommission(NodeId node, Done done) override;
+  void lead_one_more(Done done) override;
+  bool reserve_room(uint64_t session, size_t bytes) override { return large_commands_.reserve(session, bytes, now()); }
+  void release_room(uint64_t session) override { large_commands_.release(session); }
+  bool crowded() const override;
+  bool leads_here(KeyPlace place) const override;
+  Instant now() const override { return loop_.now(); }
+  uint64_t wall_us() const override { return loop_.own_clock().wall_ms() * 1000; }
+  InfoSections info_sections() const override { return host_.info_sections(); }
+  SessionHub& hub() override { return hub_; }
+  std::string_view requirepass() const override;
+
+ private:
+  static ReplyTarget target_of(ReplySlot where) {
+    return {{ReplyAddress::Kind::kSession, {}, where.session, where.sequence}, where.consistency};
+  }
+  bool answers_early(const WrittenSlots& written) const;
+  bool block(const CommandCall& call, RangeId range);  // false: it is no command that waits
+
+  // command_router_everywhere.cc
+  void run_everywhere(const CommandCall& call, Instant deadline);
+  void run_walk(const CommandCall& call, ReplyDone done);
+  void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed);
+  // What SCAN, KEYS, RANDOMKEY and DBSIZE go through: everything, or what is advertised here, for clients that put
+  // together what all nodes say.
+  bool asks_for_share(const CommandCall& call) const;
+  void request(const Request& request, Done done);
+
+  ShardHost& host_;
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SharedRows& shared_rows_;
+  SessionHub& hub_;
+  BlockedClients blocked_{*this, ranges_, range_router_};
+  CopyWaits copy_waits_{loop_, range_router_};
+  LargeCommands large_commands_;
+  std::vector<std::pair<const storage::Tablet*, uint64_t>> expected_;  // scratch of expect()
+  std::string expected_key_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,171 @@
+// Commands on all keys, which many ranges answer together, and requests to group 0.
+#include <algorithm>
+#include <memory>
+
+#include "server/call/outcome.h"
+#include "server/cluster/clients/ask_all.h"
+#include "server/cluster/clients/command_router.h"
+#include "server/cluster/clients/keyspace_walk.h"
+#include "server/cluster/clients/ordered_walk.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/shared_rows.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/databases.h"
+#include "server/commands/generic/scan.h"
+#include "server/replica/replica.h"
+#include "server/session/session.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr RangeId kAnyRange{~uint64_t{0}};  // for a command that finds its range by its slot
+
+KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
+  KeyspaceWalk::Slots slots;
+  for (const auto& [id, range] : directory.ranges()) {
+    if (is_default(range.keyspace_id) && directory.owner(id) == node)
+      slots.emplace_back(range.first_slot, range.last_slot);
+  }
+  std::sort(slots.begin(), slots.end());
+  return slots;
+}
+}  // namespace
+
+void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
+  const CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
+  const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);
+  if (!refusal.empty())
+    return loop_.run_later(
+        [this, target = call.target, refusal] { range_router_.deliver(target, "-" + std::string(refusal) + "\r\n"); });
+  range_router_.follower_reads().passed_by(where.session, {});
+  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(where.session)) {
+    range_router_.forwarding().add_unrouted(where.session, call);
+  } else {
+    run_everywhere(call, kNever);
+  }
+}
+
+// Of a SCAN nearly always: the cursor lies in a range that is led here, and one page of it is in memory.
+bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) {
+  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(session)) return false;
+  uint64_t cursor = 0;
+  (void)parse_scan_cursor(argv[1], cursor);
+  place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
+  Replica* replica = ranges_.at(place);
+  const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
+  if (replica == nullptr || !replica->leads() || replica->convergent() || asks_for_share(call)) return false;
+  return replica->read_at_once(call, reply);
+}
+
+bool CommandRouter::asks_for_share(const CommandCall& call) const {
+  if (whole() || !is_default(call.place.keyspace) || (call.spec->flags & kWrite) != 0 ||
+      call.spec->name == "CLUSTERSCAN")
+    return false;
+  const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
+  return session != nullptr && session->of_cluster_client();
+}
+
+// Each page is its own turn of the loop. They need no place among the commands of the connection: it sends nothing more
+// before it has the reply.
+void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
+  const auto ask = [this, client = call.target](const CommandCall& page, ReplyDone next) {
+    loop_.run_later([this, client, command = OwnedCommand(page), next = std::move(next)] {
+      std::vector<std::string_view> argv;
+      const RangeId range = range_router_.range_at(command.place(), command.key());
+      range_router_.ask(command.call(argv), range.value != 0 ? range : kAnyRange,
+                        [this, client, next](std::string_view reply) {
+                          if (range_router_.awaited(client)) next(reply);
+                        });
+    });
+  };
+  if (is_ordered(call.place.keyspace))
+    return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done))->start(call.argv, ranges_.map());
+  KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
+  if (asks_for_share(call)) slots = advertised_slots(node_.directory, node_.identity.node);
+  std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done))->start(call.argv, std::move(slots));
+}
+
+void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
+  run_walk({find_command(argv[0]), argv, place, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, std::move(done));
+}
+
+void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
+  if (call.spec->place == CommandPlace::kWalk)
+    return run_walk(call,
+                    [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
+  std::vector<KeyspaceId> keyspaces{call.place.keyspace};
+  if (call.spec->name == "FLUSHALL") {
+    for (const auto& [number, keyspace] : hub_.keyspaces.by_number) keyspaces.push_back(keyspace);
+  }
+  ask_keyspaces({call.spec, {}, call.place, call.proto, call.target}, std::move(keyspaces), deadline, false);
+}
+
+// DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys are gone already.
+void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed) {
+  const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
+  keyspaces.pop_back();
+  const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
+  AskAll all{call, std::min(deadline, now() + node_.options.wait_for_leader), {}, {}};
+  // The other keyspaces of a FLUSHALL may not know the consistency.
+  Consistency& consistency = all.call.target.consistency;
+  if (consistency == Consistency::kSession ||
+      !consistency_refusal(consensus::protocol_of(keyspace), consistency).empty())
+    consistency = Consistency::kDefault;
+  all.part_for = [=, this](const sharding::RangeMap::Span& span) -> AskAll::Part {
+    const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
+    if (share && node_.directory.owner(node_.directory.range_map().find(first)) != node_.identity.node) return {};
+    if (span.generation > 1)
+      return {counts ? &kCountGenerationCommand : &kFlushGenerationCommand, {std::to_string(span.generation)}};
+    if (!counts) return {call.spec};
+    return {is_default(keyspace) && has_databases(*this) ? &kCountDatabaseCommand : &kCountKeysCommand};
+  };
+  all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
+    const bool some = flushed || (!counts && !replies.empty());
+    if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
+      return ask_keyspaces(call, keyspaces, kNever, some);
+    if (some && outcome_of(error) == Outcome::kRangeChanged) error = kFlushedInPart;
+    if (!error.empty()) return range_router_.deliver(call.target, error);
+    int64_t sum = 0;
+    for (std::string_view reply : replies) sum += take_head(reply).number;
+    range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");
+  };
+  ask_all(loop_, ranges_, range_router_, std::move(all));
+}
+
+// ---- requests to group 0 ----
+
+void CommandRouter::request(const Request& request, Done done) {
+  if (level() < kOrdersLevel) {
+    return loop_.run_later([done = std::move(done)] {
+      done("-ERR the cluster is being upgraded; try again when its level has risen\r\n");
+    });
+  }
+  shared_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+    const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);
+    std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+    if (refused) text.replace(1, text.find(' ') - 1, "ERR");
+    loop_.run_later([done, text] { done(text); });
+  });
+}
+
+void CommandRouter::decommission(NodeId node, Done done) {
+  request({.kind = Request::Kind::kDecommission, .node = node}, std::move(done));
+}
+
+// From the node that leads most.
+void CommandRouter::lead_one_more(Done done) {
+  const NodeId self = node_.identity.node;
+  std::map<NodeId, size_t> led;
+  for (const auto& [id, row] : node_.directory.ranges()) ++led[row.preferred];
+  const sharding::RangeDescriptor* best = nullptr;
+  for (const auto& [id, row] : node_.directory.ranges()) {
+    if (row.preferred == self || row.replica_on(self).value == 0 || node_.directory.with_orders().contains(id))
+      continue;
+    if (best == nullptr || led[row.preferred] > led[best->preferred]) best = &row;
+  }
+  if (best != nullptr)
+    return request({.kind = Request::Kind::kTransfer, .range = best->id, .node = self}, std::move(done));
+  loop_.run_later([done = std::move(done)] { done("-ERR this node leads every range that it has a copy of\r\n"); });
+}
+
+}  // namespace cairn::server

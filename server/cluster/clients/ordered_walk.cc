@@ -1,0 +1,154 @@
+#include "server/cluster/clients/ordered_walk.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/call/outcome.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kOrderedItemBytes = 80;           // what a key takes here beside its bytes
+constexpr uint64_t kCursorsEnd = uint64_t{1} << 53;  // some clients keep them in doubles
+constexpr std::string_view kCursorLifeSeconds = "3600";
+
+bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
+}  // namespace
+
+void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
+  map_ = &map;
+  set_out(argv);
+  if (cursor_ != 0) return send_words({"GET", cursor_key()}, kCursorKeyspace, &OrderedWalk::resumed);
+  loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
+}
+
+void OrderedWalk::set_out(Argv argv) {
+  ScanOptions options;
+  switch (kind_) {
+    case Kind::kClusterScan:  // it goes through `default`, which is not ordered
+    case Kind::kRange: (void)parse_key_interval(argv, left_); break;
+    case Kind::kKeys:
+      pattern_ = argv[1];
+      left_.start = pattern_.substr(0, pattern_.find_first_of("*?[\\"));
+      if (const size_t last = left_.start.find_last_not_of('\xFF'); last != std::string::npos)
+        left_.end = left_.start.substr(0, last) + static_cast<char>(left_.start[last] + 1);
+      break;
+    case Kind::kRandomKey:
+      if (const auto spans = map_->spans(place_.keyspace); !spans.empty())
+        left_.start = sharding::key_of_bound(spans[loop_.random() % spans.size()].start_key).value_or("");
+      from_first_ = left_.start.empty();
+      break;
+    case Kind::kScan:
+      (void)parse_scan_cursor(argv[1], cursor_);
+      (void)parse_scan_options(argv.subspan(2), true, options);
+      left_.limit = options.count;
+      filter_by(options);
+      break;
+  }
+}
+
+std::string OrderedWalk::cursor_key() const {
+  return std::to_string(place_.keyspace.value) + ":" + std::to_string(cursor_);
+}
+
+// The first argument is the key, or what stands for it.
+void OrderedWalk::send_words(const std::vector<std::string>& words, KeyspaceId keyspace, Step next) {
+  const std::vector<std::string_view> argv(words.begin(), words.end());
+  send(argv, {keyspace, sharding::key_slot(words[1])}, [this, next](std::string_view reply) { (this->*next)(reply); });
+}
+
+void OrderedWalk::resumed(std::string_view reply) {
+  const ReplyHead position = take_head(reply);
+  if (!is_text(position)) return fail("ERR invalid cursor: in an ordered keyspace a cursor holds for an hour");
+  left_.start = position.text;
+  ask();
+}
+
+void OrderedWalk::ask() {
+  std::string place = left_.start;
+  if (left_.reverse) {
+    const auto* last = map_->span_below(place_.keyspace, left_.end ? sharding::key_bound(place_.keyspace, *left_.end)
+                                                                   : sharding::ordered_end(place_.keyspace));
+    if (last != nullptr) place = sharding::key_of_bound(last->start_key).value_or("");
+  }
+  send_words(ordered_page_words(place, left_, pattern_, type_), place_.keyspace, &OrderedWalk::page);
+}
+
+void OrderedWalk::page(std::string_view reply) {
+  (void)take_head(reply);
+  const ReplyHead looked_at = take_head(reply), next = take_head(reply), items = take_head(reply);
+  const size_t before = items_.size();
+  if (items.type == 0 || !take_items(reply, items.children)) return fail(kBadPage);
+  left_.limit -=
+      std::min(left_.limit, kind_ == Kind::kScan ? static_cast<uint64_t>(looked_at.number) : items_.size() - before);
+  ended_ = !is_text(next);
+  if (!ended_ && left_.reverse) left_.end = next.text;
+  if (!ended_ && !left_.reverse) left_.start = next.text;
+  ask_long_values();
+}
+
+bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
+  for (uint64_t left = left_.values ? count / 2 : count; left > 0; --left) {
+    const ReplyHead key = take_head(items), value = left_.values ? take_head(items) : ReplyHead();
+    if (key.type == 0 || (left_.values && value.type == 0)) return false;
+    Item& item = items_.emplace_back(std::string(key.text));
+    if (left_.values && is_text(value)) item.value = value.text;
+    item.long_value = left_.values && value.type == ':';
+    bytes_ += kOrderedItemBytes + key.bytes + value.bytes;
+  }
+  return true;
+}
+
+void OrderedWalk::ask_long_values() {
+  if (bytes_ > kReplyMax)
+    return fail(
+        "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key");
+  while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
+  if (complete_ == items_.size()) return more();
+  send_words({"GET", items_[complete_].key}, place_.keyspace, &OrderedWalk::long_value);
+}
+
+// The key may have changed since its page was read.
+void OrderedWalk::long_value(std::string_view reply) {
+  Item& item = items_[complete_++];
+  bytes_ += reply.size();
+  if (const ReplyHead value = take_head(reply); is_text(value)) item.value = value.text;
+  ask_long_values();
+}
+
+void OrderedWalk::more() {
+  if (kind_ == Kind::kRandomKey) {
+    if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return finish();
+    if (ended_) left_.start.clear();
+    return ask();
+  }
+  cursor_ = 0;
+  if (ended_) return finish();
+  if (kind_ != Kind::kScan) return left_.empty() ? finish() : ask();
+  if (scan_goes_on(left_.limit, bytes_)) return ask();
+  cursor_ = 1 + loop_.random() % (kCursorsEnd - 1);
+  send_words({"SET", cursor_key(), left_.start, "EX", std::string(kCursorLifeSeconds)}, kCursorKeyspace,
+             &OrderedWalk::finish);
+}
+
+void OrderedWalk::finish(std::string_view /*unused*/) {
+  std::string bytes;
+  RespWriter reply(bytes, proto_);
+  if (kind_ == Kind::kRandomKey) {
+    items_.empty() ? reply.null() : reply.bulk(items_[loop_.random() % items_.size()].key);
+    return done_(bytes);
+  }
+  if (kind_ == Kind::kScan) {
+    reply.array(2);
+    reply.bulk(std::to_string(cursor_));
+  }
+  reply.array(items_.size() * (left_.values ? 2 : 1));
+  for (const Item& item : items_) {
+    reply.bulk(item.key);
+    if (left_.values) item.value ? reply.bulk(*item.value) : reply.null();
+  }
+  done_(bytes);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,58 @@
+#include "server/cluster/clients/range_walk.h"
+
+#include <algorithm>
+
+#include "server/call/internal_commands.h"
+#include "server/call/outcome.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kScanTimeMax = 100 * kMillisecond;  // after it SCAN begins no further page
+constexpr uint64_t kScanBytesMax = 4U << 20;           // of keys: the same
+constexpr Duration kRangesChangeMax = 5 * kSecond;
+}  // namespace
+
+RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done)
+    : loop_(loop),
+      kind_(call.spec->name == "SCAN"          ? Kind::kScan
+            : call.spec->name == "CLUSTERSCAN" ? Kind::kClusterScan
+            : call.spec->name == "KEYS"        ? Kind::kKeys
+            : call.spec->name == "RANDOMKEY"   ? Kind::kRandomKey
+                                               : Kind::kRange),
+      place_(call.place),
+      proto_(call.proto),
+      done_(std::move(done)),
+      ask_(std::move(ask)),
+      consistency_(call.target.consistency) {}
+
+void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
+  CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};
+  // In a convergent keyspace one replica answers a page.
+  if (place.keyspace == place_.keyspace && !consensus::is_convergent(place.keyspace))
+    call.target.consistency = consistency_;
+  ask_(call, [this, self = shared_from_this(), next = std::move(next)](std::string_view reply) {
+    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;  // and this node does not know yet
+    ask_until_ = changed ? std::min(ask_until_, loop_.now() + kRangesChangeMax) : kNever;
+    if (changed && loop_.now() < ask_until_) return void(loop_.run_after(kRangesChangePause, [self] { self->ask(); }));
+    reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(reply) : next(reply);
+  });
+}
+
+void RangeWalk::filter_by(const ScanOptions& options) {
+  pattern_ = options.pattern.value_or("*");
+  if (options.type) type_ = options.type->empty() ? "none" : *options.type;  // an empty one would stand for all
+}
+
+bool RangeWalk::scan_goes_on(uint64_t keys_left, uint64_t bytes) {
+  if (keys_left == 0 || bytes >= kScanBytesMax) return false;
+  scan_until_ = std::min(scan_until_, loop_.now() + kScanTimeMax);  // most have enough with their first page
+  return loop_.now() < scan_until_;
+}
+
+void RangeWalk::fail(std::string_view error) {
+  std::string bytes;
+  RespWriter(bytes, proto_).error(error);
+  done_(bytes);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,51 @@
+// SCAN, CLUSTERSCAN, KEYS, RANDOMKEY and CAIRN.RANGE ask one range after another for pages of keys. KeyspaceWalk has
+// a cursor by slot, and OrderedWalk has one by key.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "server/call/command_call.h"
+#include "server/call/loop.h"
+#include "server/call/peers.h"
+#include "server/commands/generic/scan.h"
+
+namespace cairn::server {
+
+inline constexpr Duration kRangesChangePause = 5 * kMillisecond;  // before a changed range is asked again
+
+// A walk lives until its reply is given, or nobody wants it any more. Thread safety: on the range loop.
+class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
+ public:
+  // It runs the call in the range of its place. `done` runs in a later turn, and only if the reply is still wanted.
+  using Ask = std::function<void(const CommandCall& call, ReplyDone done)>;
+  // Requires: the arguments of `call` are right. `done` gets the reply, never inside start().
+  RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done);
+  virtual ~RangeWalk() = default;
+
+ protected:
+  enum class Kind : uint8_t { kScan, kClusterScan, kKeys, kRandomKey, kRange };
+  static constexpr uint64_t kReplyMax = 256U << 20;  // bytes
+  static constexpr std::string_view kBadPage = "ERR internal error: the keys of a range could not be read";
+
+  virtual void ask() = 0;  // for the page at the cursor
+  // `next` gets the reply. An error ends the walk instead, and after a change of the range ask() is called again.
+  void send(Argv argv, KeyPlace place, ReplyDone next);
+  void filter_by(const ScanOptions& options);
+  bool scan_goes_on(uint64_t keys_left, uint64_t bytes);
+  void fail(std::string_view error);
+
+  const Loop& loop_;
+  const Kind kind_;
+  const KeyPlace place_;
+  const int proto_;
+  const ReplyDone done_;
+  std::string pattern_ = "*", type_;
+
+ private:
+  const Ask ask_;
+  const Consistency consistency_;
+  Instant scan_until_ = kNever, ask_until_ = kNever;
+};
+
+}  // namespace cairn::server

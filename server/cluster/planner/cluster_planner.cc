@@ -1,0 +1,290 @@
+#include "server/cluster/planner/cluster_planner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "sharding/placement.h"
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kSystemVotersMax = 5;
+constexpr uint64_t kPromotionLag = 128;       // entries a learner may be behind when it becomes a voter
+constexpr Duration kOwnerBack = 3 * kSecond;  // reachable without a break for so long: advertised again
+
+constexpr size_t kSystemVotersKept = 3;  // a voter stays one unless so many others are left
+constexpr Duration kTransferPause = 2 * kSecond;
+constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
+
+// It shall not vote in group 0.
+bool unfit(const PlannerFacts& facts, NodeId node) {
+  const auto record = facts.directory->nodes().find(node);
+  if (record == facts.directory->nodes().end()) return true;
+  return record->second.leaves() || (facts.directory->level() >= kOrdersLevel && facts.is_dead(node));
+}
+
+bool keeps_up(const PlannerFacts& facts, const consensus::PeerStatus& peer) {
+  return !peer.snapshotting && !peer.suspect && facts.reaches(peer.member.node) && peer.match.value != 0 &&
+         peer.match.value + kPromotionLag >= facts.group0->commit.value;
+}
+
+void shift(consensus::Member member, std::vector<consensus::Member>& from, std::vector<consensus::Member>& to) {
+  std::erase(from, member);
+  to.insert(std::ranges::upper_bound(to, member), member);
+}
+
+// A learner that has caught up becomes a voter, up to five. A voter that leaves or is silent for long becomes a
+// learner. Both happen in one change, so that the group never has fewer voters, or a higher majority, than it needs to.
+std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) {
+  const consensus::Configuration& configuration = facts.group0->configuration;
+  consensus::ChangeConfig change{configuration.voters, configuration.learners};
+  const auto count = [&](auto holds) {
+    return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
+  };
+  const auto coming = std::ranges::find_if(facts.group0->peers, [&](const consensus::PeerStatus& peer) {
+    return !peer.voter && !unfit(facts, peer.member.node) && keeps_up(facts, peer);
+  });
+  if (coming != facts.group0->peers.end() &&
+      count([&](NodeId node) { return !unfit(facts, node); }) < kSystemVotersMax) {
+    shift(coming->member, change.learners, change.voters);
+  }
+  const auto staying = static_cast<size_t>(
+      std::ranges::count_if(facts.directory->nodes(), [](const auto& node) { return !node.second.leaves(); }));
+  const size_t others = change.voters.size() - 1;
+  const auto going = std::ranges::find_if(configuration.voters, [&](const consensus::Member& voter) {
+    const size_t heard = count([&](NodeId node) { return node != voter.node && facts.reaches(node); });
+    return voter.node != facts.self && unfit(facts, voter.node) && 2 * heard > others;
+  });
+  if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
+    shift(*going, change.voters, change.learners);
+  return change.voters == configuration.voters ? std::nullopt : std::optional(change);
+}
+
+// Every member is at least a learner of group 0. One change at a time. None: the membership is as it should be.
+std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
+  const consensus::Configuration& configuration = facts.group0->configuration;
+  if (configuration.joint()) return std::nullopt;
+  consensus::ChangeConfig change{configuration.voters, configuration.learners};
+  for (const auto& [id, record] : facts.directory->all_nodes()) {
+    const bool gone = record.membership == Membership::kGone;
+    const consensus::Member member{id, ReplicaId{id.value}};
+    if (!gone && configuration.find(id) == nullptr) {
+      shift(member, change.voters, change.learners);
+      return change;
+    }
+    if (facts.directory->cluster()->given_up.contains(id) && configuration.is_voter(id))
+      shift(member, change.voters, change.learners);
+    // As long as it is heard it may not have learnt that it is gone.
+    if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
+  }
+  return change.voters != configuration.voters ? change : voters_change(facts);
+}
+
+// The rows of a range before level 4 do not name its preferred leader: the placement of their creation does.
+std::map<RangeId, NodeId> first_preferred(const Directory& directory) {
+  std::set<NodeId> members;
+  for (const auto& [id, range] : directory.ranges()) {
+    for (const auto& [node, replica] : range.members) members.insert(node);
+  }
+  const auto placed = sharding::plan_placement(std::vector(members.begin(), members.end()),
+                                               static_cast<uint32_t>(directory.ranges().size()),
+                                               directory.cluster()->replication_factor);
+  std::map<RangeId, NodeId> preferred;
+  for (const auto& [id, range] : directory.ranges())
+    preferred.emplace(id, placed.at(preferred.size()).preferred_leader);
+  return preferred;
+}
+
+bool rows_name_preferred(const Directory& directory) { return directory.ranges().begin()->second.preferred.value != 0; }
+
+// What the slot map of each keyspace is made of.
+std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const DirectoryChange& change,
+                                                                     const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  std::vector<const sharding::RangeDescriptor*> rows;
+  for (const auto& [id, row] : directory.ranges()) {
+    if (!change.ranges.contains(id)) rows.push_back(&row);
+  }
+  for (const auto& [id, row] : change.ranges) {
+    if (row) rows.push_back(&*row);
+  }
+  std::ranges::sort(rows, {}, &sharding::RangeDescriptor::start_key);
+  const auto placed = rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : first_preferred(directory);
+  std::map<KeyspaceId, std::vector<sharding::RangeFacts>> all;
+  for (const sharding::RangeDescriptor* row : rows) {
+    std::vector<sharding::RangeFacts>& ranges = all[row->keyspace_id];
+    const bool by_key = is_ordered(row->keyspace_id);
+    const auto place = static_cast<uint32_t>(ranges.size());
+    ranges.push_back({by_key ? place : row->first_slot, by_key ? place : row->last_slot, row->id,
+                      sharding::nodes_of(row->members), placed.contains(row->id) ? placed.at(row->id) : row->preferred,
+                      consensus::is_convergent(row->keyspace_id) ? row->preferred : facts.leader_of(row->id)});
+  }
+  return all;
+}
+
+// Once, in one entry that carries each range's full initial configuration.
+PlannedStep first_ranges(const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  const ClusterRecord& cluster = *directory.cluster();
+  const size_t wanted = std::min<size_t>(cluster.initial_nodes, kSystemVotersMax);
+  if (directory.nodes().size() < cluster.initial_nodes || facts.group0->configuration.voters.size() < wanted) {
+    return PlannedStep{};
+  }
+  std::vector<NodeId> nodes;
+  for (const auto& [id, record] : directory.nodes()) nodes.push_back(id);
+  const auto placed = sharding::plan_placement(nodes, cluster.ranges, cluster.replication_factor);
+  SystemRows step;
+  step.rows.emplace_back(slot_map_row_key(), "");
+  sharding::SlotMap map;
+  map.version = 1;
+  for (size_t i = 0; i < placed.size(); ++i) {
+    const sharding::PlacedRange& place = placed[i];
+    std::vector<std::pair<NodeId, ReplicaId>> members;
+    for (const NodeId node : place.replicas) members.emplace_back(node, ReplicaId{members.size() + 1});
+    sharding::RangeDescriptor range = sharding::make_slot_range({i + 1}, "default", KeyspaceId{0}, place.first_slot,
+                                                                place.last_slot, std::move(members));
+    range.whole = cluster.whole;
+    if (cluster.level >= kOrdersLevel) range.preferred = place.preferred_leader;
+    map.owners.push_back({range.first_slot, range.last_slot, range.id, place.preferred_leader});
+    sharding::encode(step.rows.emplace_back(range_row_key(range.id), "").second, range);
+  }
+  sharding::encode(step.rows.front().second, map);
+  step.events = {fmt::format("creating {} ranges on {} nodes", placed.size(), nodes.size())};
+  return step;
+}
+
+// Nodes by how many of those that this node hears, itself among them, hear them.
+std::map<NodeId, size_t> hearers(const PlannerFacts& facts, size_t& alive) {
+  std::map<NodeId, size_t> heard_by;
+  alive = 1;
+  for (const auto& [id, node] : facts.nodes) {
+    if (!node.reachable) continue;
+    ++alive;
+    ++heard_by[id];  // by this node
+    for (const NodeId other : node.hears) {
+      if (other != id) ++heard_by[other];
+    }
+  }
+  return heard_by;
+}
+}  // namespace
+
+PlannedStep Planner::next(const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  if (!directory.cluster()) {
+    if (!facts.founding) return {};
+    const auto& [cluster, self] = *facts.founding;
+    return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
+  }
+  if (facts.given_up != nullptr && recovery_is_due(*facts.given_up, directory)) {
+    DirectoryChange change = recovery_.next(facts);
+    return change.empty() ? PlannedStep{} : rows_of(std::move(change), facts);
+  }
+  const std::optional<consensus::ChangeConfig> members = membership(facts);
+  if (directory.ranges().empty()) {
+    if (members) return *members;
+    return facts.group0->configuration.joint() ? PlannedStep{} : first_ranges(facts);
+  }
+  if (auto step = higher_level(facts)) return std::move(*step);
+  DirectoryChange change;
+  if (directory.level() >= kOrdersLevel && !directory.foreign()) {
+    if (rows_name_preferred(directory)) {
+      change = director_.next(facts);
+    } else {
+      for (const auto& [id, node] : first_preferred(directory))
+        change.ranges[id].emplace(*directory.find_range(id)).preferred = node;
+    }
+  }
+  if (SystemRows rows = rows_of(std::move(change), facts); !rows.rows.empty()) return rows;
+  if (members) return *members;
+  return other_leader(facts).value_or(PlannedStep{});
+}
+
+// A node that is drained or leaves gives up group 0 too.
+std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
+  const auto is_up = [&](NodeId node) {
+    const auto record = facts.directory->nodes().find(node);
+    return record != facts.directory->nodes().end() && record->second.membership == Membership::kUp;
+  };
+  if (is_up(facts.self) || facts.now < transfer_at_) return std::nullopt;
+  const consensus::PeerStatus* best = nullptr;
+  for (const consensus::PeerStatus& peer : facts.group0->peers) {
+    const NodeId node = peer.member.node;
+    const bool better = is_up(node) || (unfit(facts, facts.self) && !unfit(facts, node) && best == nullptr);
+    if (peer.voter && better && keeps_up(facts, peer)) best = &peer;
+  }
+  if (best == nullptr) return std::nullopt;
+  transfer_at_ = facts.now + kTransferPause;
+  return consensus::Transfer{best->member.node};
+}
+
+// Until the delay is over, an operator can go back to the older build.
+std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
+  if (facts.directory->level() >= kBuildLevel) return std::nullopt;
+  uint32_t level = kBuildLevel;
+  for (const auto& [id, record] : facts.directory->nodes()) {
+    const auto found = facts.nodes.find(id);
+    level = std::min(level, found != facts.nodes.end() ? found->second.level : kFirstLevel);
+  }
+  const std::pair readable(facts.group0->term, level);
+  if (std::exchange(readable_, readable) != readable) readable_since_ = facts.now;
+  if (level <= facts.directory->level() || facts.now - readable_since_ < facts.settings->upgrade_delay)
+    return std::nullopt;
+  ClusterRecord cluster = *facts.directory->cluster();
+  cluster.level = level;
+  return SystemRows{{{cluster_row_key(), cluster.encode()}}, {fmt::format("the cluster rises to level {}", level)}};
+}
+
+// Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk or is drained, and back
+// when that has been over for a while.
+std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  size_t alive = 0;
+  std::map<NodeId, size_t> heard_by = hearers(facts, alive);
+  std::map<NodeId, sharding::NodeFacts> states;
+  for (const auto& [id, record] : directory.nodes()) {
+    const PlannedNode& node = facts.node(id);
+    // Heard by most of those that this node hears, itself counted with those it hears.
+    const bool reached = id == facts.self || (node.reachable && !node.leaving && 2 * (heard_by[id] + 1) > alive);
+    const bool serves = reached && node.has_room && record.membership == Membership::kUp;
+    const auto [since, fresh] = serving_.try_emplace(id, std::pair(serves, facts.now));
+    if (!fresh && since->second.first != serves) since->second = {serves, facts.now};
+    states[id] = {serves, facts.now - since->second.second};
+  }
+  return states;
+}
+
+SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  const std::map<NodeId, sharding::NodeFacts> states = node_states(facts);
+  std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version};
+  for (const auto& [id, state] : states) {
+    const bool for_long = state.since >= (state.reachable ? kOwners.return_after : kOwners.down_after);
+    inputs.push_back(id.value << 2 | (state.reachable ? 2 : 0) | (for_long ? 1 : 0));
+  }
+  if (change.empty() && inputs == mapped_) return {};
+
+  SystemRows step{{}, std::move(change.events)};
+  for (const auto& [id, row] : change.ranges) {
+    if (row) sharding::encode(step.rows.emplace_back(range_row_key(id), "").second, *row);
+    if (!row) step.removed.push_back(range_row_key(id));
+  }
+  for (const NodeRecord& node : change.nodes) step.rows.emplace_back(node_row_key(node.id), node.encode());
+  if (change.cluster) step.rows.emplace_back(cluster_row_key(), change.cluster->encode());
+  for (const auto& [id, record] : change.keyspaces) {
+    if (record) step.rows.emplace_back(keyspace_row_key(id), record->encode());
+    if (!record) step.removed.insert(step.removed.end(), {keyspace_row_key(id), slot_map_row_key(id)});
+  }
+  for (const auto& [keyspace, ranges] : ranges_after(change, facts)) {
+    const auto next = sharding::next_slot_map(directory.slot_map(keyspace), ranges, states, kOwners);
+    if (!next) continue;
+    sharding::encode(step.rows.emplace_back(slot_map_row_key(keyspace), "").second, *next);
+    if (is_default(keyspace)) step.events.push_back(fmt::format("slot map version {}", next->version));
+  }
+  if (step.rows.empty()) mapped_ = std::move(inputs);
+  return step;
+}
+
+}  // namespace cairn::server

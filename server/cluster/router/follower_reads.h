@@ -1,0 +1,109 @@
+// Reads that this node's replicas answer while they follow, for connections that sent READONLY
+// (docs/decisions/follower-reads.md). Linearizable: the leader is asked how far its log is committed, once for all
+// reads of a turn, and a read runs here when that much is applied. Bounded: an answer of the leader is good for some
+// time. The consistency SESSION asks the leader only after the connection has used it, and ONE never does.
+#pragma once
+
+#include <deque>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "server/call/command_call.h"
+#include "server/call/execution.h"
+#include "server/call/read_index.h"
+#include "server/cluster/state/shard_part.h"
+
+namespace cairn::storage {
+struct FetchRequest;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+class FetchedRows;
+class RangeRouter;
+class Ranges;
+class Replica;
+class SessionHub;
+
+struct FollowerReadMetrics {
+  Counter served;     // answered here
+  Counter rounds;     // times that a leader was asked
+  Counter passed_on;  // went to the leader after all
+  KeyLookupMetrics lookups;
+};
+
+class FollowerReads : ShardPart {
+ public:
+  FollowerReads(const ShardPart& part, RangeRouter& router, Ranges& ranges, const SessionHub& hub)
+      : ShardPart(part), router_(router), ranges_(ranges), hub_(hub) {}
+
+  // True: reads of this connection for this range are under way: what it sends now must come through offer().
+  bool busy(uint64_t session, RangeId range) const {
+    return !streams_.empty() && streams_.find({session, range}) != streams_.end();
+  }
+  std::vector<uint64_t> sessions_of(RangeId range) const;  // that are busy()
+  enum class Taken : uint8_t {
+    kNo,       // to be forwarded
+    kLater,    // the reply is delivered
+    kReplied,  // into `reply`
+  };
+  // A command of a connection of this node, whose range is led elsewhere, or for which the connection is busy().
+  Taken offer(const CommandCall& call, Execution execution, RangeId range, RespWriter& reply);
+
+  // A command of the connection runs elsewhere, so it may see more than the replica here has. Range 0: in any.
+  void passed_by(uint64_t session, RangeId range);
+  bool has_sessions() const { return !seen_.empty(); }
+
+  // Reads were taken that no leader has been asked for yet.
+  bool gathering() const { return !gathered_.empty(); }
+  void ask();
+  void applied(RangeId range);  // the replica may have gone on
+  void expire();                // reads whose replica lags go to the leader
+  void session_closed(uint64_t session);
+  void fail_all(std::string_view error);  // shutdown
+  const FollowerReadMetrics& metrics() const { return metrics_; }
+
+ private:
+  struct Read;
+  using Reads = std::list<std::shared_ptr<Read>>;
+  // Of one connection for one range. Reads overtake each other; whatever else comes waits for all of them.
+  struct Stream {
+    size_t reads = 0;
+    std::deque<std::pair<OwnedCommand, Instant>> behind;  // and when they have come
+  };
+  using Key = std::pair<uint64_t, RangeId>;
+  struct Known {
+    ReadIndex index;
+    Instant asked = 0;
+  };
+
+  bool may_read_here(uint64_t session, Execution execution) const;
+  void forward(const CommandCall& call, RangeId range, Instant since);  // `since`: when the command has come
+  bool fresh(const Key& key, Execution execution, const Replica& replica, ReadIndex& index) const;
+  void answered(RangeId range, Instant asked, const Reads& reads, std::string_view reply);
+  void run(const std::shared_ptr<Read>& read);
+  // nullopt: rows are missing, or only the leader can answer.
+  std::optional<EvalStatus> evaluate(Replica& replica, const CommandCall& call, const ReadIndex& index,
+                                     const FetchedRows* fetched, RespWriter& reply, storage::FetchRequest& missing);
+  void fetch(const std::shared_ptr<Read>& read, Replica& replica, storage::FetchRequest missing);
+  void pass_on(Read& read);
+  void finish(const Key& key);
+
+  RangeRouter& router_;
+  Ranges& ranges_;
+  const SessionHub& hub_;
+  std::map<Key, Stream> streams_;
+  std::map<RangeId, Reads> gathered_;
+  std::map<RangeId, Reads> waiting_;  // for the replica to apply what they need
+  std::map<uint64_t, std::shared_ptr<Read>> fetching_;
+  uint64_t next_fetch_ = 1;
+  std::map<RangeId, Known> known_;  // newest answer by range; empty if linearizable
+  std::map<Key, LogIndex> seen_;    // by the reads of sessions
+  FollowerReadMetrics metrics_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,111 @@
+#include "server/cluster/router/peer_commands.h"
+
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/range_router.h"
+#include "server/replica/replica.h"
+#include "server/resp/reply_limit.h"
+
+namespace cairn::server {
+namespace {
+// Of frames that a peer has not taken: above it the next command of that peer waits.
+constexpr uint64_t kReplyQueueMax = 32u << 20;
+constexpr Duration kReplyQueueLook = kMillisecond;
+constexpr Duration kLongReplyLook = kMillisecond;
+// A peer that cannot read pieces drops the connection at a longer frame, and asks again.
+constexpr size_t kWholeReplyMax = kFrameBytesMax - 1024;
+constexpr std::string_view kReplyTooLongForPeer =
+    "-ERR the command was run, but its reply takes more than 83886080 bytes, which this node, of an older version than "
+    "the one that leads the key's range, cannot take: ask the other node, or for the reply in parts\r\n";
+}  // namespace
+
+void PeerCommands::connection_lost(NodeId peer, Channel channel) {
+  if (channel == Channel::kLarge) {
+    long_replies_.forget(peer);
+  } else if (channel == Channel::kData) {
+    refused_.forget(peer);
+    deferred_forwards_.erase(peer);
+  }
+}
+
+// Large replies must not pile up for a peer faster than it takes them.
+void PeerCommands::on_forward(const PeerIdentity& from, const SharedBytes& bytes) {
+  const auto deferred = deferred_forwards_.find(from.node);
+  const bool room =
+      sender_.queued(relay_.hop_back(from.node)) <= kReplyQueueMax && long_replies_.bytes() <= kReplyBytesMax;
+  if (deferred == deferred_forwards_.end() && room) return run_forward(from, bytes);
+  deferred_forwards_[from.node].emplace_back(from, bytes);
+  if (std::exchange(deferred_armed_, true)) return;
+  loop_.run_after(kReplyQueueLook, [this] {
+    deferred_armed_ = false;
+    for (const auto& [node, frames] : std::exchange(deferred_forwards_, {})) {
+      for (const auto& [sender, frame] : frames) on_forward(sender, frame);
+    }
+  });
+}
+
+// Its node tries again; what that connection sent after it comes back too (target.sequence = its session).
+void PeerCommands::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
+  refused_.refuse(target, range);
+  send_reply(target.node, ForwardReplyFrame{target.id, ForwardReplyFrame::Status::kRefused, leader, {}}.encode());
+}
+
+void PeerCommands::on_withdraw(const PeerIdentity& from, const SharedBytes& bytes) {
+  const auto frame = WithdrawFrame::decode(bytes.view());
+  if (!frame) return;
+  range_router_.withdraw(from.node, frame->session, frame->gone);
+  if (frame->gone) long_replies_.forget(from.node, frame->session);
+  const auto deferred = deferred_forwards_.find(from.node);
+  if (deferred == deferred_forwards_.end()) return;
+  if (frame->gone) {
+    std::erase_if(deferred->second, [&](const auto& waiting) {
+      const auto command = ForwardFrame::decode(waiting.second.view());
+      return command && command->session == frame->session;
+    });
+  } else {
+    deferred->second.emplace_back(from, bytes);  // again behind the commands in front of it
+  }
+}
+
+void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& bytes) {
+  if (frame_kind(bytes.view()) == static_cast<uint8_t>(FrameKind::kWithdraw)) return on_withdraw(from, bytes);
+  const auto frame = ForwardFrame::decode(bytes.view());
+  if (!frame) return;
+  relay_.command_came(from);
+  const ReplyTarget target{ReplyTarget::Kind::kPeer, from.node,    frame->request,
+                           frame->session,           frame->epoch, frame->consistency};
+  const Replica* replica = ranges_.find(frame->range);
+  const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
+  const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
+  range_router_.serve(frame->range, call, refused_.refused(target, frame->range));
+}
+
+void PeerCommands::answer(const ReplyTarget& target, std::string_view reply) {
+  const bool pieces = relay_.takes_pieces(target.node);
+  if (reply.size() > LongReplies::kPieceBytes && pieces && reply.size() <= kReplyBytesMax) {
+    long_replies_.add(target.node, target.sequence, target.id, std::string(reply));
+    if (!long_replies_armed_) send_long_replies();
+    return;
+  }
+  const std::string too_long = "-" + std::string(kReplyTooLong) + "\r\n";
+  ForwardReplyFrame frame;
+  frame.request = target.id;
+  frame.reply = reply.size() <= kWholeReplyMax ? reply : pieces ? std::string_view(too_long) : kReplyTooLongForPeer;
+  send_reply(target.node, frame.encode());
+}
+
+// What the connections have room for now, and the rest as they take it.
+void PeerCommands::send_long_replies() {
+  long_replies_.send_next([this](NodeId to) { return sender_.queued(relay_.hop_back(to), Channel::kLarge); },
+                          [this](NodeId to, std::string frame) {
+                            relay_.send({to, relay_.hop_back(to), true}, std::move(frame));
+                          });
+  long_replies_armed_ = !long_replies_.empty();
+  if (long_replies_armed_) loop_.run_after(kLongReplyLook, [this] { send_long_replies(); });
+}
+
+void PeerCommands::send_reply(NodeId to, std::string frame) {
+  const bool large = frame.size() > kLargeFrameBytes;
+  relay_.send({to, relay_.hop_back(to), large}, std::move(frame));
+}
+
+}  // namespace cairn::server

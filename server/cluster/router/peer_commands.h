@@ -1,0 +1,41 @@
+// Commands that other nodes have forwarded, and the answers to them.
+#pragma once
+
+#include <deque>
+#include <map>
+
+#include "server/cluster/forward/forwarding.h"
+#include "server/cluster/forward/long_replies.h"
+
+namespace cairn::server {
+
+class RangeRouter;
+class Ranges;
+
+class PeerCommands : ShardPart {
+ public:
+  PeerCommands(const ShardPart& part, RangeRouter& range_router, Ranges& ranges, Relay& relay)
+      : ShardPart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
+
+  void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
+  void connection_lost(NodeId peer, Channel channel);
+  void answer(const ReplyTarget& target, std::string_view reply);
+  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
+
+ private:
+  void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  void send_reply(NodeId to, std::string frame);
+  void send_long_replies();
+
+  RangeRouter& range_router_;
+  Ranges& ranges_;
+  Relay& relay_;
+  RefusedStreams refused_;
+  std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;  // their replies would pile up
+  LongReplies long_replies_;
+  bool deferred_armed_ = false, long_replies_armed_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,324 @@
+#include "server/cluster/router/range_router.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/cluster/convergent/convergent.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/commands/expire_due.h"
+#include "server/replica/replica.h"
+#include "server/session/hub.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
+constexpr std::string_view kShuttingDown = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
+constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
+}  // namespace
+
+RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
+                         Resume resume)
+    : ShardPart(part),
+      ranges_(ranges),
+      convergent_(convergent),
+      relay_(relay),
+      hub_(hub),
+      resume_(std::move(resume)),
+      forwarding_(loop_, *this, relay, node_.options.wait_for_leader) {}
+
+// ---- the way to a range ----
+
+bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
+  const uint64_t session = call.target.id;
+  const KeyPlace place = call.place;
+  const bool may_block = (call.spec->flags & kBlocking) != 0;
+  const auto passes_by = [&](RangeId range) {
+    if (follower_reads_.has_sessions()) follower_reads_.passed_by(session, range);
+  };
+  Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, ordering_key(call)) : ranges_.at(place);
+  if (may_block && range_at(call).value == 0) replica = nullptr;  // it would answer as if the time was over
+  const bool reading = replica != nullptr && follower_reads_.busy(session, replica->range());
+  if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(session, replica->range())) {
+    counters_.commands_local.add_owned();
+    passes_by(replica->range());
+    return run_here(*replica, call, reply);
+  }
+  if (replica != nullptr) {
+    const auto taken = follower_reads_.offer(call, execution_of(call), replica->range(), reply);
+    if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
+  }
+  const RangeId range = range_at(call);
+  passes_by(range);
+  if (range.value != 0) return route(session, range, call, reply);
+  if (deleted(place.keyspace)) {
+    reply.raw(kKeyspaceDeleted);
+    return true;
+  }
+  forwarding_.add_unrouted(session, call);
+  return false;
+}
+
+bool RangeRouter::execute_convergent(CommandCall call, RespWriter& reply) {
+  const uint64_t session = call.target.id;
+  const RangeId range = range_at(call);
+  if (const std::string refusal = convergent_.admit(call, range); !refusal.empty()) {
+    reply.error(refusal);
+    return true;
+  }
+  if (range.value == 0 || forwarding_.unrouted(session)) {
+    forwarding_.add_unrouted(session, call);
+    return false;
+  }
+  if (!forwarding_.busy(session, range) && !leads(range) && convergent_.is_behind(call) &&
+      convergent_.execute(call, range))
+    return false;
+  return route(session, range, call, reply);
+}
+
+bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
+  if (Replica* replica = forwarding_.busy(stream, range) ? nullptr : taker(range, call))
+    return run_here(*replica, call, reply);
+  forwarding_.add(stream, range, call, deadline);
+  return false;
+}
+
+void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline) {
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  if (route(stream, range, call, reply, deadline)) deliver(call.target, bytes);
+}
+
+void RangeRouter::serve(RangeId range, const CommandCall& call, bool behind_refusal) {
+  if (call.spec == nullptr || behind_refusal || taker(range, call) == nullptr) {
+    const Replica* replica = ranges_.find(range);
+    return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
+  }
+  if (std::string reply; execute_here(range, call, reply)) deliver(call.target, reply);
+}
+
+void RangeRouter::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
+  peer_commands_.refuse(target, range, is_convergent(range) ? convergent_.origin_after_this(range) : leader);
+}
+
+void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done) {
+  call.target.reply_to(callback(std::move(done)));
+  route(stream_of(call.target), range, call);
+}
+
+void RangeRouter::ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument) {
+  const std::string_view argv[] = {spec.name, argument};
+  ask({&spec, Argv(argv).first(argument.empty() ? 1 : 2), {}, 2, {}}, range, std::move(done));
+}
+
+void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
+  using Kind = ReplyAddress::Kind;
+  const ReplyTarget& target = call.target;
+  if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand) return;  // whoever leads next finds these keys
+  if (target.kind == Kind::kPeer) return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
+  if (target.kind == Kind::kStep) return deliver(target, kCallbackLost);
+  if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
+}
+
+Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
+  Replica* replica = ranges_.find(range);
+  if (replica != nullptr && replica->convergent())
+    return (call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.coordinates(range) : leads(range)) ? replica
+                                                                                                          : nullptr;
+  if (replica == nullptr || !replica->leads()) return nullptr;
+  if (CAIRN_PLANTED("no-bounds-check")) return replica;
+  return replica->shape().holds(call.place.slot, ordering_key(call)) || !goes_by_slot(*call.spec) ? replica : nullptr;
+}
+
+bool RangeRouter::leads(RangeId range) {
+  Replica* replica = ranges_.find(range);
+  if (replica != nullptr && replica->convergent()) return convergent_.origin(range) == node_.identity.node;
+  return replica != nullptr && replica->leads();
+}
+
+bool RangeRouter::is_convergent(RangeId range) const {
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  return row != nullptr && consensus::is_convergent(row->keyspace_id);
+}
+
+bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::string& bytes) {
+  RespWriter reply(bytes, call.proto);
+  return run_here(*ranges_.find(range), call, reply);
+}
+
+bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
+  if (replica.convergent() && convergent_.execute(call, replica.range())) return false;
+  if (replica.execute(call, reply)) {
+    hub_.served_at = replica.served_at();
+    return true;
+  }
+  if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id)) {
+    withdraw({}, call.target.id, false);
+  }
+  return false;
+}
+
+NodeId RangeRouter::leader_of(RangeId range) {
+  if (is_convergent(range)) {
+    const NodeId origin = convergent_.origin(range);
+    return origin == node_.identity.node ? NodeId{} : origin;
+  }
+  const auto takes_commands = [this](NodeId node) {
+    return node.value != 0 && node != node_.identity.node && !node_.leaving.closing(node) &&
+           relay_.hop_to(node).value != 0;
+  };
+  const auto hint = leader_hints_.find(range);
+  if (const Replica* replica = ranges_.find(range); replica != nullptr && !replica->blank()) {
+    const NodeId leader = replica->core().leader();
+    if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};  // itself: it accepts none yet
+    // Others may still follow a leader that this node is cut off from.
+    const auto cut_off = [&](NodeId node) { return !node_.peer(node).reachable && takes_commands(node); };
+    if (hint != leader_hints_.end() && cut_off(hint->second)) return hint->second;
+    for (const auto& member : replica->core().configuration().voters) {
+      if (cut_off(member.node)) return member.node;
+    }
+    return {};
+  }
+  if (hint != leader_hints_.end() && takes_commands(hint->second)) return hint->second;
+  if (const NodeId owner = node_.directory.owner(range); takes_commands(owner)) return owner;
+  const auto found = node_.directory.ranges().find(range);
+  if (found == node_.directory.ranges().end()) return {};
+  for (const auto& [node, replica] : found->second.members) {
+    if (takes_commands(node)) return node;
+  }
+  return {};
+}
+
+void RangeRouter::learn_leader(RangeId range, NodeId leader) {
+  if (is_convergent(range)) return convergent_.refused(range, leader);
+  if (leader.value != 0 && leader != node_.identity.node) {
+    leader_hints_[range] = leader;
+  } else {
+    leader_hints_.erase(range);
+  }
+}
+
+RangeId RangeRouter::range_at(KeyPlace place, std::string_view key) const {
+  const Replica* replica = ranges_.at(place);
+  return replica != nullptr ? replica->range() : ranges_.map().find(place, key);
+}
+bool RangeRouter::ranges_known(KeyspaceId keyspace) const {
+  return node_.directory_loaded && ranges_.map().covers(keyspace);
+}
+
+bool RangeRouter::deleted(KeyspaceId keyspace) const {
+  return !is_default(keyspace) && node_.directory_loaded && node_.directory.deleted(keyspace);
+}
+
+Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
+  if (range == kSystemRange) return {.range = range};
+  if (deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
+  if (!goes_by_slot(*command.spec())) {
+    const bool gone = ranges_known() && !ranges_.map().has(range);
+    return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
+  }
+  const RangeId now = range_at(command.place(), command.key());
+  if (now.value == 0) return {Destination::Kind::kUnknown};
+  // The ticket of an attempt names a term and an index of its range.
+  const bool bound = now != range && command.spec() == &kAttemptCommand;
+  return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, now};
+}
+
+// ---- the way back ----
+
+ReplyAddress RangeRouter::callback(ReplyDone done) {
+  callbacks_.emplace(next_callback_, std::move(done));
+  return {ReplyAddress::Kind::kCallback, {}, next_callback_++};
+}
+
+bool RangeRouter::awaited(const ReplyAddress& address) const {
+  return address.kind != ReplyAddress::Kind::kSession || hub_.find(address.id) != nullptr;
+}
+
+void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
+  switch (target.kind) {
+    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply);
+    case ReplyTarget::Kind::kPeer: return peer_commands_.answer(target, reply);
+    case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
+    case ReplyTarget::Kind::kCallback:
+      if (const auto done = callbacks_.extract(target.id)) done.mapped()(reply);
+  }
+}
+
+void RangeRouter::deliver_together(Instant now) { hub_.replied_at = now; }
+
+// ---- events ----
+
+void RangeRouter::session_closed(uint64_t session) {
+  forwarding_.session_closed(session);
+  follower_reads_.session_closed(session);
+  convergent_.session_closed(session);
+  withdraw({}, session, true);
+}
+
+void RangeRouter::withdraw_closed() {
+  while (!withdrawn_.empty()) {
+    const ClosedClients clients = std::exchange(withdrawn_, {});
+    for (const auto& [range, replica] : ranges_.all()) replica->withdraw(clients);
+  }
+}
+
+void RangeRouter::leader_changed(const Replica& replica) {
+  if (replica.convergent()) return forwarding_.pump_later(0);
+  if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
+  if (replica.core().leader().value != 0) leader_hints_[replica.range()] = replica.core().leader();
+  forwarding_.pump_later(0);
+}
+
+void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
+  forwarding_.ranges_changed(changed);
+  for (const RangeId range : changed) {
+    for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.outdate(session, range);
+    if (!ranges_.map().has(range)) leader_hints_.erase(range);
+  }
+  forwarding_.pump_later(0);
+}
+
+void RangeRouter::replica_removed(RangeId range) {
+  if (const auto hint = leader_hints_.find(range); hint != leader_hints_.end() && hint->second == node_.identity.node) {
+    leader_hints_.erase(hint);
+  }
+  follower_reads_.applied(range);
+}
+
+// Its clients must not get elements that nobody can bring to them.
+void RangeRouter::peer_lost(NodeId peer) {
+  for (const auto& [range, replica] : ranges_.all()) replica->dismiss_waiters(peer);
+  forwarding_.peer_lost(peer);
+  convergent_.peer_lost(peer);
+}
+
+// What has waited in a stalled replica finds no leader in time either.
+void RangeRouter::tick() {
+  const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
+  for (Replica* replica : ranges_.attended()) {
+    if (!replica->stalled(limit)) continue;
+    loop_.note(LogLevel::kWarn, replica->range(),
+               fmt::format("nothing was committed for {} ms: its commands are given up", limit / kMillisecond));
+    redispatch_by_ = loop_.now();
+    replica->give_up_pending();
+    redispatch_by_ = kNever;
+  }
+  for (Replica* replica : ranges_.attended()) replica->tick();
+  forwarding_.pump_all();
+  follower_reads_.expire();
+}
+
+void RangeRouter::fail_all() {
+  follower_reads_.fail_all(kShuttingDown);
+  forwarding_.fail_all(kShuttingDown);
+}
+
+void RangeRouter::fail_own_calls() {
+  for (auto& [id, callback] : std::exchange(callbacks_, {})) callback(kCallbackLost);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,102 @@
+// The way of a call to its range, and the way back of its reply: for this node's clients, for peers and for the node
+// itself.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "server/call/peers.h"
+#include "server/cluster/forward/forwarding.h"
+#include "server/cluster/router/follower_reads.h"
+#include "server/cluster/router/peer_commands.h"
+
+namespace cairn::server {
+
+class Convergent;
+
+class RangeRouter final : ShardPart, private ForwardingHost {
+ public:
+  // It takes up a command of a client that has waited for its range. See ForwardingHost::resume().
+  using Resume = std::function<bool(const CommandCall& call, Instant deadline)>;
+  RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
+              Resume resume);
+
+  // These two take the commands of this node's clients, as CommandSink::execute() does.
+  bool execute(const CommandCall& call, RespWriter& reply);
+  bool execute_convergent(CommandCall call, RespWriter& reply);
+  // The call runs here or is forwarded, behind the earlier ones of `stream`. Its reply is delivered.
+  void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
+  // The call of a peer runs here, or is refused.
+  void serve(RangeId range, const CommandCall& call, bool behind_refusal);
+  // `done` gets the reply of whoever leads the range, once: never inside this call unless that is here.
+  void ask(CommandCall call, RangeId range, ReplyDone done);
+  void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
+  void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
+
+  ReplyAddress callback(ReplyDone done);
+  bool awaited(const ReplyAddress& address) const;  // false: it names a connection that is gone
+  void deliver(const ReplyTarget& target, std::string_view reply) override;
+  void deliver_together(Instant now);  // see ReplicaHost
+  // Their commands leave the replicas at the end of the turn, those of all clients at once.
+  void withdraw(NodeId node, uint64_t session, bool gone) { withdrawn_[{node, session}] |= gone; }
+  void withdraw_closed();
+  void session_closed(uint64_t session);
+
+  RangeId range_at(KeyPlace place, std::string_view key) const;  // see ordering_key(); 0: not known yet
+  RangeId range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
+  bool ranges_known(KeyspaceId keyspace = {}) const;
+  bool deleted(KeyspaceId keyspace) const;
+  // The node has last heard of this leader. 0: of none.
+  NodeId last_leader(RangeId range) const { return leader_hints_.contains(range) ? leader_hints_.at(range) : NodeId{}; }
+
+  void leader_changed(const Replica& replica);
+  void ranges_changed(const std::vector<RangeId>& changed);
+  void replica_removed(RangeId range);
+  void peer_lost(NodeId peer);
+  void tick();
+  void fail_all();        // shutdown: clients
+  void fail_own_calls();  // and what the node itself has asked
+
+  Forwarding& forwarding() { return forwarding_; }
+  FollowerReads& follower_reads() { return follower_reads_; }
+  PeerCommands& peer_commands() { return peer_commands_; }
+
+ private:
+  // ForwardingHost
+  Destination destination(const OwnedCommand& command, RangeId range) override;
+  bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }
+  bool leads(RangeId range) override;
+  bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
+  NodeId leader_of(RangeId range) override;
+  void learn_leader(RangeId range, NodeId leader) override;
+  bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
+
+  // The replica here takes the call if it leads, or is the origin, and has the keys. Null: it does not.
+  Replica* taker(RangeId range, const CommandCall& call);
+  // False: the reply comes later. A client that has closed its connection does not wait for memory.
+  bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);
+  bool route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
+  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  bool is_convergent(RangeId range) const;
+
+  Ranges& ranges_;
+  Convergent& convergent_;
+  Relay& relay_;
+  SessionHub& hub_;
+  const Resume resume_;
+  Forwarding forwarding_;
+  FollowerReads follower_reads_{*this, *this, ranges_, hub_};
+  PeerCommands peer_commands_{*this, *this, ranges_, relay_};
+  std::map<RangeId, NodeId> leader_hints_;
+  ClosedClients withdrawn_;
+  Instant redispatch_by_ = kNever;  // for what a replica hands on now
+  std::map<uint64_t, ReplyDone> callbacks_;
+  uint64_t next_callback_ = 1;
+};
+
+// A call of the node's own has a stream of its own, so none waits for another.
+inline uint64_t stream_of(const ReplyAddress& address) {
+  return address.kind == ReplyAddress::Kind::kCallback ? uint64_t{1} << 63 | address.id : address.id;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,101 @@
+// The host of a shard's replicas. It gives them their turns and timers, and brings what they ask for to the part that
+// does it.
+#pragma once
+
+#include <map>
+#include <set>
+#include <vector>
+
+#include "server/cluster/router/messaging.h"
+#include "server/cluster/shard/write_admission.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+
+namespace cairn::server {
+
+class Snapshots;
+
+class ReplicaDriver final : ShardPart, public ReplicaHost {
+ public:
+  ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
+                WriteAdmission& admission, RangeRouter& range_router, Messaging& messaging, Convergent& convergent,
+                Snapshots& snapshots, Reshapes& reshapes, Repairs& repairs)
+      : ShardPart(part),
+        host_(host),
+        storage_(storage),
+        ranges_(ranges),
+        admission_(admission),
+        range_router_(range_router),
+        messaging_(messaging),
+        convergent_(convergent),
+        snapshots_(snapshots),
+        reshapes_(reshapes),
+        repairs_(repairs) {}
+
+  bool any_touched() const { return !touched_.empty(); }
+  void end_turns();  // of the replicas that were touched
+  void arm_deadline_timer();
+  void on_log_durable(LogPosition position);
+  void touch_those_with_orders();
+  void expire_keys();
+  void forget(Replica& replica);                               // it is about to be destroyed
+  uint64_t status_changes() const { return status_changes_; }  // and events of the replicas
+
+  // ReplicaHost
+  const Loop& loop() const override { return loop_; }
+  uint32_t level() const override { return node_.level(); }
+  storage::SharedLog& log() override { return storage_.log(); }
+  const consensus::LivenessView& liveness() const override { return node_; }
+  void touch(Replica& replica) override;
+  void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
+  std::shared_ptr<const Audience> audience() const override { return messaging_.shared_audience(); }
+  void send_notices(RangeId range, NodeId client_node, Notices notices) override {
+    messaging_.send(range, client_node, std::move(notices));
+  }
+  bool takes_messages() const override { return !messaging_.congested(); }
+  void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
+  void deliver(const ReplyTarget& target, std::string_view reply) override { range_router_.deliver(target, reply); }
+  void deliver_together(Instant now) override { range_router_.deliver_together(now); }
+  void redispatch(const CommandCall& call, RangeId range) override { range_router_.redispatch(call, range); }
+  void status_changed(Replica& replica) override;
+  void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
+  void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
+  void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) override;
+  void request(std::string_view encoded, const ReplyTarget& target) override { host_.request(encoded, target); }
+  void event(Replica& replica, const consensus::Event& event) override;
+  void replica_failed(Replica& replica, const Error& error) override;
+  bool has_room() const override { return admission_.has_room(); }
+  bool has_memory_for_large() const override { return admission_.has_memory_for_large(); }
+  bool has_memory() const override { return admission_.has_memory(); }
+  bool admits_writes(Replica& replica) override { return admission_.admits(replica); }
+  void wrote(Replica& replica, size_t bytes) override { admission_.wrote(replica, bytes); }
+  ReplicaMetrics& metrics() override { return counters_.replica; }
+  RowSteps& row_steps() override;
+
+ private:
+  void pursue_order(Replica& replica);
+
+  ShardHost& host_;
+  ShardStorage& storage_;
+  Ranges& ranges_;
+  WriteAdmission& admission_;
+  RangeRouter& range_router_;
+  Messaging& messaging_;
+  Convergent& convergent_;
+  Snapshots& snapshots_;
+  Reshapes& reshapes_;
+  Repairs& repairs_;
+  uint64_t status_changes_ = 0;
+  std::vector<RangeId> touched_;
+  std::set<RangeId> gathering_;  // their effects are proposed when the running log write is done
+  std::vector<Replica*> awaiting_log_;
+  std::set<std::pair<Instant, RangeId>> deadlines_;
+  std::map<RangeId, Instant> deadline_of_;
+  TimerId deadline_timer_ = 0;
+  Instant deadline_armed_ = kNever;
+  std::set<std::pair<RangeId, uint64_t>> told_;  // group 0 has heard a moment ago that these orders are carried out
+  bool expiring_ = false;                        // a timer will call expire_keys()
+  RangeId expired_last_;                         // the next pass begins behind it
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// What a shard asks of its node. Beside NodeState, this is the only way from a shard to the rest of the node.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "server/call/command_sink.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/transport.h"
+
+namespace cairn::server {
+
+class Replica;
+struct ReplyTarget;
+
+class ShardHost {
+ public:
+  virtual ~ShardHost() = default;
+
+  virtual void replica_added(Replica& replica) = 0;
+  virtual void replica_removed(RangeId range) = 0;
+  virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // for the leader of group 0
+  virtual void system_applied(std::string_view operations) = 0;                   // group 0 has applied them
+  virtual void system_replaced() = 0;                                             // by a snapshot
+
+  virtual uint64_t new_session_id() = 0;  // unique among all shards
+
+  // The shards share a disk, and the space that is kept back on it.
+  virtual bool holds_reserve() const = 0;
+  virtual bool use_reserve() = 0;  // true: the disk was full, and there is space now
+  virtual void check_reserve() = 0;
+
+  virtual void hear_links() = 0;  // takes what they have to say and did not wake the loop for
+  virtual Topology topology() const = 0;
+  virtual InfoSections info_sections() const = 0;
+
+  // Frames and calls that are about the whole node. False: the frame is not one of them.
+  virtual bool on_frame(const PeerIdentity& from, FrameKind kind, std::string_view frame) = 0;
+  virtual void on_call(std::string request, Transport::CallDone done) = 0;
+};
+
+}  // namespace cairn::server
