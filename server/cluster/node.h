@@ -82,8 +82,6 @@ class Node final : private ShardHost {
 
  private:
   // ShardHost
-  void replica_added(Replica& replica) override { shards_.replica_added(replica); }
-  void replica_removed(RangeId range) override { shards_.replica_removed(range); }
   void request(std::string_view encoded, const ReplyTarget& target) override { planner_.request(encoded, target); }
   void system_applied(std::string_view operations) override;
   void system_replaced() override;
@@ -102,7 +100,6 @@ class Node final : private ShardHost {
   void on_liveness(const PeerReport& report);
   void on_cluster_client(std::string_view frame);
   void on_leaving(const PeerIdentity& from, std::string_view frame);
-  void tell_leaving(LeavingFrame::Stage stage);
 
   // node_start.cc
   Result<void> open_storage();

@@ -1,6 +1,4 @@
 // Opening a data directory: identity, log, manifest, replicas; then joining or bootstrapping if it is new.
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "server/cluster/node.h"

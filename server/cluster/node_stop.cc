@@ -9,19 +9,13 @@ namespace cairn::server {
 
 void Node::drain(Duration limit, Task done) {
   state_.draining = true;
-  tell_leaving(LeavingFrame::Stage::kDraining);
+  shards_.send_to_all(LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
   loop_.poll_until(
       loop_.now() + limit, [this] { return !leaderships_.hand_over_all(); }, std::move(done));
 }
 
-void Node::tell_leaving(LeavingFrame::Stage stage) {
-  for (const auto& [node, report] : state_.liveness) {
-    if (report.liveness.reachable) shards_.send(node, LeavingFrame{stage}.encode());
-  }
-}
-
 void Node::leave(Duration limit, Task done) {
-  tell_leaving(LeavingFrame::Stage::kClosing);
+  shards_.send_to_all(LeavingFrame{LeavingFrame::Stage::kClosing}.encode());
   loop_.poll_until(
       loop_.now() + limit, [this] { return std::ranges::none_of(shards_, &Shard::owes_peers); }, std::move(done));
 }

@@ -40,9 +40,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
 
   void begin() {
     if (!writes_) replies_.clear();
-    error_ = range_router_.deleted(keyspace_)        ? kKeyspaceDeleted
-             : range_router_.ranges_known(keyspace_) ? ""
-                                                     : kReshaped;
+    error_ = range_router_.ranges_known(keyspace_) ? "" : kReshaped;
+    if (range_router_.deleted(keyspace_)) error_ = kKeyspaceDeleted;
     std::vector<sharding::RangeMap::Span> spans;
     for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace_)) {
       const WrittenRows::Share written = written_.share_of(keyspace_, span);

@@ -38,11 +38,9 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
     return loop_.run_later(
         [this, target = call.target, refusal] { range_router_.deliver(target, "-" + std::string(refusal) + "\r\n"); });
   range_router_.follower_reads().passed_by(where.session, {});
-  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(where.session)) {
-    range_router_.forwarding().add_unrouted(where.session, call);
-  } else {
-    run_everywhere(call, kNever);
-  }
+  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(where.session))
+    return range_router_.forwarding().add_unrouted(where.session, call);
+  run_everywhere(call, kNever);
 }
 
 // Of a SCAN nearly always: the cursor lies in a range that is led here, and one page of it is in memory.

@@ -1,7 +1,6 @@
 #include "server/cluster/clients/keyspace_walk.h"
 
 #include <algorithm>
-#include <vector>
 
 #include "server/call/outcome.h"
 #include "sharding/slot.h"
@@ -95,13 +94,11 @@ void KeyspaceWalk::take_keys(std::string_view keys, uint64_t count) {
     keys_ += keys;
     return;
   }
-  ReplyHead key;
-  for (; count > 0 && read_reply_head(keys, key) == ReplyState::kComplete; --count) {
-    if (sharding::key_slot(key.text) == *slot_) {
-      ++found_;
-      keys_ += keys.substr(0, key.bytes);
-    }
-    keys.remove_prefix(key.bytes);
+  for (std::string_view rest = keys; count > 0; --count, keys = rest) {
+    const ReplyHead key = take_head(rest);
+    if (key.type == 0 || sharding::key_slot(key.text) != *slot_) continue;
+    ++found_;
+    keys_ += keys.substr(0, key.bytes);
   }
 }
 

@@ -4,9 +4,7 @@
 
 #include <deque>
 #include <map>
-#include <memory>
 #include <optional>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -53,7 +51,6 @@ class Health : NodePart {
   // A look at all replicas, some in each tick.
   struct Survey {
     RangeId next;
-    HealthReport report;
     std::map<std::vector<HealthReport::Copy>, std::vector<RangeId>> led;
     std::map<NodeId, HealthReport::Lag> lags;
     std::map<CopyState, std::vector<RangeId>> unwell;

@@ -45,11 +45,7 @@ void RangeReports::tick(Instant now) {
     std::erase_if(facts_, [&](const auto& entry) { return !shards_.of(entry.first).ranges().map().has(entry.first); });
   }
   if (!all && frame.ranges.empty()) return;
-  const std::string bytes = frame.encode();
-  // Not by the directory: a node that joins reaches its peers before it has their rows.
-  for (const auto& [id, report] : state_.liveness) {
-    if (report.liveness.reachable) shards_.send(id, bytes);
-  }
+  shards_.send_to_all(frame.encode());
   take(state_.identity.node, std::move(frame));
 }
 

@@ -15,12 +15,6 @@ constexpr Duration kFounderYields = 5 * kSecond;         // longer than a round
 constexpr Duration kClusterIsNew = 3600 * kSecond;
 }  // namespace
 
-struct Founding::Round {
-  size_t open = 0;     // questions without an answer
-  std::string member;  // an address at which a member of a cluster has answered
-  std::string silent;  // an address at which nobody has
-};
-
 std::string Founding::claim_path() const { return storage::join_path(state_.options.data_dir, "CLAIMED"); }
 
 Result<void> Founding::load() const {

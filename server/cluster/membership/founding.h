@@ -3,7 +3,6 @@
 #pragma once
 
 #include <cstddef>
-#include <memory>
 #include <string>
 
 #include "base/clock.h"
@@ -28,7 +27,11 @@ class Founding : NodePart {
   void claimed(const std::string& cluster, NodeId caller, NodeId wanted);
 
  private:
-  struct Round;
+  struct Round {
+    size_t open = 0;     // questions without an answer
+    std::string member;  // an address at which a member of a cluster has answered
+    std::string silent;  // an address at which nobody has
+  };
   Result<void> found();
   void ask();
   void decide(const Round& round);

@@ -83,7 +83,7 @@ class Joining : NodePart {
   LifeFrame own_life(bool takes_part) const;
   bool is_this_node(const LifeReplyFrame& reply) const;  // another process that is this node, too
   void inquire(const std::string& address, const std::shared_ptr<Inquiry>& inquiry);
-  void decide(Inquiry& inquiry);
+  void decide(const Inquiry& inquiry);
   void refuse_start(const Error& why, Incarnation outlived);
   void serve_life(const LifeFrame& frame, Transport::CallDone done);
   void tell_life();

@@ -20,7 +20,6 @@ constexpr Duration kTellPause = kSecond;
 // What those say that a node asks before it takes part again.
 struct Joining::Inquiry {
   size_t open = 0;    // questions without an answer
-  bool over = false;  // decided
   std::string twin;   // where another process is this node; empty: nowhere
   Incarnation newer;  // life of this node that its directory does not know; 0: none
 };
@@ -78,8 +77,7 @@ void Joining::inquire(const std::string& address, const std::shared_ptr<Inquiry>
   });
 }
 
-void Joining::decide(Inquiry& inquiry) {
-  if (std::exchange(inquiry.over, true)) return;
+void Joining::decide(const Inquiry& inquiry) {
   const std::string& dir = state_.options.data_dir;
   if (!inquiry.twin.empty()) {
     return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value,

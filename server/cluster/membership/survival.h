@@ -2,7 +2,6 @@
 #pragma once
 
 #include <set>
-#include <vector>
 
 #include "server/cluster/duties/node_part.h"
 #include "server/cluster/planner/recovery.h"

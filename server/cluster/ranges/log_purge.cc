@@ -1,7 +1,5 @@
 #include "server/cluster/ranges/log_purge.h"
 
-#include <algorithm>
-
 #include "server/cluster/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"

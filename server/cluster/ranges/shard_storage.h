@@ -30,7 +30,7 @@ class ShardStorage : ShardPart {
   void adopt(std::unique_ptr<storage::SharedLog> log);
   void adopt(std::unique_ptr<storage::TabletStore> store);
   bool has_log() const { return log_ != nullptr; }
-  bool has_store() const { return store_ != nullptr; }
+  bool is_open() const { return store_ != nullptr; }
   storage::SharedLog& log() const { return *log_; }
   storage::TabletStore& store() const { return *store_; }
   const ShardEnvironment& env() const { return env_; }

@@ -125,7 +125,7 @@ void Snapshots::send_more(uint64_t id) {
   out.reading = true;
   if (!keeps_pace(id, length)) return;
   if (out.offset == 0) out.hash = std::make_shared<storage::FileHash>();
-  auto data = std::make_shared<Result<std::string>>(std::string(length, '\0'));
+  auto data = std::make_shared<Result<std::string>>(std::string());
   auto then = loop_.unless_stopped([this, id, data] {
     const auto found = outgoing_.find(id);
     if (found == outgoing_.end()) return;
@@ -233,25 +233,18 @@ void Snapshots::end_outgoing(uint64_t id, const std::string& failure) {
     loop_.note(LogLevel::kError, out.range,
                fmt::format("the snapshot for node {} has failed: {}", out.peer.value, failure));
   }
-  const bool ok = failure.empty();
-  const LogIndex index = out.checkpoint.position.index;
-  const Outgoing ended = std::move(outgoing_.at(id));
-  outgoing_.erase(id);
-  if (ended.sending()) storage_.store().remove_snapshot(ended.checkpoint.dir);  // leftovers go at start
-  if (Replica* replica = ranges_.find(ended.range)) {
-    logs_kept_[ended.range] = loop_.now() + (ok ? kCatchUp : 0);
-    replica->step(consensus::SnapshotSent{ended.peer, ok, index});
-  }
-  start_queued();
+  drop_outgoing(id, failure.empty(), out.checkpoint.position.index);
 }
 
-void Snapshots::drop_outgoing(uint64_t id) {
-  if (!outgoing_.contains(id)) return;
-  const Outgoing out = std::move(outgoing_.at(id));
-  outgoing_.erase(id);
-  if (out.sending()) storage_.store().remove_snapshot(out.checkpoint.dir);
-  logs_kept_[out.range] = loop_.now();
-  if (Replica* replica = ranges_.find(out.range)) replica->step(consensus::SnapshotSent{out.peer, false, {}});
+void Snapshots::drop_outgoing(uint64_t id, bool installed, LogIndex index) {
+  const auto ended = outgoing_.extract(id);
+  if (!ended) return;
+  const Outgoing& out = ended.mapped();
+  if (out.sending()) storage_.store().remove_snapshot(out.checkpoint.dir);  // leftovers go at start
+  if (Replica* replica = ranges_.find(out.range)) {
+    logs_kept_[out.range] = loop_.now() + (installed ? kCatchUp : 0);
+    replica->step(consensus::SnapshotSent{out.peer, installed, index});
+  }
   start_queued();
 }
 

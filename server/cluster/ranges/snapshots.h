@@ -125,7 +125,7 @@ class Snapshots : ShardPart {
   // Empty `failure`: it was installed.
   void end_outgoing(uint64_t id, const std::string& failure);
   // Nobody misses it: it had not begun, or the range is led elsewhere.
-  void drop_outgoing(uint64_t id);
+  void drop_outgoing(uint64_t id, bool installed = false, LogIndex index = {});
   Duration patience(const Outgoing& out) const;
   void let_logs_go(Instant now);
   void begin_incoming(NodeId from, SnapshotBeginFrame begin);

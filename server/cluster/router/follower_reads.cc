@@ -245,7 +245,7 @@ void FollowerReads::finish(const Key& key) {
   }
 }
 
-void FollowerReads::passed_by(uint64_t session, RangeId range) {
+void FollowerReads::forget_seen(uint64_t session, RangeId range) {
   if (CAIRN_PLANTED("session-forgets-writes")) return;
   if (range.value != 0) return void(seen_.erase({session, range}));
   seen_.erase(seen_.lower_bound({session, RangeId{0}}), seen_.lower_bound({session + 1, RangeId{0}}));

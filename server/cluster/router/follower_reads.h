@@ -55,8 +55,9 @@ class FollowerReads : ShardPart {
   Taken offer(const CommandCall& call, Execution execution, RangeId range, RespWriter& reply);
 
   // A command of the connection runs elsewhere, so it may see more than the replica here has. Range 0: in any.
-  void passed_by(uint64_t session, RangeId range);
-  bool has_sessions() const { return !seen_.empty(); }
+  void passed_by(uint64_t session, RangeId range) {
+    if (!seen_.empty()) forget_seen(session, range);
+  }
 
   // Reads were taken that no leader has been asked for yet.
   bool gathering() const { return !gathered_.empty(); }
@@ -91,6 +92,7 @@ class FollowerReads : ShardPart {
                                      const FetchedRows* fetched, RespWriter& reply, storage::FetchRequest& missing);
   void fetch(const std::shared_ptr<Read>& read, Replica& replica, storage::FetchRequest missing);
   void pass_on(Read& read);
+  void forget_seen(uint64_t session, RangeId range);
   void finish(const Key& key);
 
   RangeRouter& router_;

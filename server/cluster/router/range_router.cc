@@ -36,15 +36,12 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
   const uint64_t session = call.target.id;
   const KeyPlace place = call.place;
   const bool may_block = (call.spec->flags & kBlocking) != 0;
-  const auto passes_by = [&](RangeId range) {
-    if (follower_reads_.has_sessions()) follower_reads_.passed_by(session, range);
-  };
   Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, ordering_key(call)) : ranges_.at(place);
   if (may_block && range_at(call).value == 0) replica = nullptr;  // it would answer as if the time was over
   const bool reading = replica != nullptr && follower_reads_.busy(session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(session, replica->range())) {
     counters_.commands_local.add_owned();
-    passes_by(replica->range());
+    follower_reads_.passed_by(session, replica->range());
     return run_here(*replica, call, reply);
   }
   if (replica != nullptr) {
@@ -52,7 +49,7 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
   const RangeId range = range_at(call);
-  passes_by(range);
+  follower_reads_.passed_by(session, range);
   if (range.value != 0) return route(session, range, call, reply);
   if (deleted(place.keyspace)) {
     reply.raw(kKeyspaceDeleted);
@@ -80,10 +77,9 @@ bool RangeRouter::execute_convergent(CommandCall call, RespWriter& reply) {
 }
 
 bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
-  if (Replica* replica = forwarding_.busy(stream, range) ? nullptr : taker(range, call))
-    return run_here(*replica, call, reply);
-  forwarding_.add(stream, range, call, deadline);
-  return false;
+  Replica* replica = forwarding_.busy(stream, range) ? nullptr : taker(range, call);
+  if (replica == nullptr) forwarding_.add(stream, range, call, deadline);
+  return replica != nullptr && run_here(*replica, call, reply);
 }
 
 void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline) {
@@ -155,9 +151,8 @@ bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter
     hub_.served_at = replica.served_at();
     return true;
   }
-  if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id)) {
+  if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id))
     withdraw({}, call.target.id, false);
-  }
   return false;
 }
 
@@ -170,23 +165,23 @@ NodeId RangeRouter::leader_of(RangeId range) {
     return node.value != 0 && node != node_.identity.node && !node_.leaving.closing(node) &&
            relay_.hop_to(node).value != 0;
   };
-  const auto hint = leader_hints_.find(range);
+  const NodeId hint = last_leader(range);
   if (const Replica* replica = ranges_.find(range); replica != nullptr && !replica->blank()) {
     const NodeId leader = replica->core().leader();
     if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};  // itself: it accepts none yet
     // Others may still follow a leader that this node is cut off from.
     const auto cut_off = [&](NodeId node) { return !node_.peer(node).reachable && takes_commands(node); };
-    if (hint != leader_hints_.end() && cut_off(hint->second)) return hint->second;
+    if (cut_off(hint)) return hint;
     for (const auto& member : replica->core().configuration().voters) {
       if (cut_off(member.node)) return member.node;
     }
     return {};
   }
-  if (hint != leader_hints_.end() && takes_commands(hint->second)) return hint->second;
+  if (takes_commands(hint)) return hint;
   if (const NodeId owner = node_.directory.owner(range); takes_commands(owner)) return owner;
-  const auto found = node_.directory.ranges().find(range);
-  if (found == node_.directory.ranges().end()) return {};
-  for (const auto& [node, replica] : found->second.members) {
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  if (row == nullptr) return {};
+  for (const auto& [node, replica] : row->members) {
     if (takes_commands(node)) return node;
   }
   return {};
@@ -283,9 +278,7 @@ void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
 }
 
 void RangeRouter::replica_removed(RangeId range) {
-  if (const auto hint = leader_hints_.find(range); hint != leader_hints_.end() && hint->second == node_.identity.node) {
-    leader_hints_.erase(hint);
-  }
+  if (last_leader(range) == node_.identity.node) leader_hints_.erase(range);
   follower_reads_.applied(range);
 }
 

@@ -7,10 +7,12 @@
 
 namespace cairn::server {
 
-Shard::Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node)
+Shard::Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node,
+             std::map<RangeId, Replica*>& all_replicas)
     : env_(std::move(env)),
       host_(host),
       node_(node),
+      all_replicas_(all_replicas),
       storage_(part_, env_, number),
       range_router_(part_, ranges_, convergent_, relay_, hub_,
                     [this](const CommandCall& call, Instant deadline) { return router_.resume(call, deadline); }) {
@@ -75,7 +77,7 @@ void Shard::stop() {
 // ---- replicas ----
 
 void Shard::replica_added(Replica& replica) {
-  host_.replica_added(replica);
+  all_replicas_[replica.range()] = &replica;
   if (!is_default(replica.keyspace())) follow_keyspace(replica);
   follow_durability(replica);
 }
@@ -83,7 +85,7 @@ void Shard::replica_added(Replica& replica) {
 void Shard::replica_removed(Replica& replica) {
   const RangeId range = replica.range();
   driver_.forget(replica);
-  host_.replica_removed(range);
+  all_replicas_.erase(range);
   repairs_.forget(range);
   convergent_.forget(range);
   range_router_.replica_removed(range);

@@ -18,8 +18,9 @@ namespace cairn::server {
 // It joins its parts, and hands them the events of its data transport and of its node. Thread safety: on its loop.
 class Shard final : public TransportEvents, private RangeEvents, private ConvergentHost {
  public:
-  // `host` and `node` outlive the shard.
-  Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node);
+  // The references outlive the shard. It lists its replicas in `all_replicas`.
+  Shard(size_t number, ShardEnvironment env, ShardHost& host, const NodeState& node,
+        std::map<RangeId, Replica*>& all_replicas);
   ~Shard() override { loop_.stop(); }
 
   Result<void> open();  // recovers the log, the tablets and the replicas
@@ -83,6 +84,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   const ShardEnvironment env_;
   ShardHost& host_;
   const NodeState& node_;
+  std::map<RangeId, Replica*>& all_replicas_;
   Loop loop_{env_, node_.time};
   ShardMetrics counters_;
   FrameSender sender_{*env_.data, counters_.frames};

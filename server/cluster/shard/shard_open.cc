@@ -15,6 +15,7 @@ constexpr uint64_t kExpiredGraceMs = 60'000;  // leaders delete what has expired
 }  // namespace
 
 Result<void> Shard::open() {
+  const ShardPaths& paths = storage_.paths();
   storage::LogRecovery recovery;
   storage::SharedLog::Environment log_env;
   log_env.fs = env_.fs;
@@ -28,7 +29,7 @@ Result<void> Shard::open() {
   log_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
   log_env.make_room = [this] { return host_.use_reserve(); };
   log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { purge_.flush_in_turn(ranges); };
-  CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, storage_.paths().log, node_.options.log, &recovery));
+  CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
   storage_.adopt(std::move(recovered));
   repairs_.log_damaged = recovery.set_aside;
   if (recovery.suspect) {
@@ -36,7 +37,7 @@ Result<void> Shard::open() {
         LogLevel::kError,
         fmt::format("the log is damaged below what was acknowledged: {}. It is kept in {}/{}, and the replicas of "
                     "this node are filled again by the leaders of their ranges",
-                    recovery.damage, storage_.paths().log, storage::kDamagedSegments));
+                    recovery.damage, paths.log, storage::kDamagedSegments));
   } else if (recovery.torn_tail) {
     loop_.note(LogLevel::kInfo,
                "the last write to the log is incomplete: cut off. A leader that has heard it acknowledged "
@@ -50,9 +51,7 @@ Result<void> Shard::open() {
   store_env.clock = env_.clock;
   store_env.reader = env_.reader;
   store_env.cached_reader = env_.cached_reader;
-  store_env.wait_log_durable = [this](RangeId, LogIndex, Task when_durable) {
-    storage_.when_log_durable(std::move(when_durable));
-  };
+  store_env.wait_log_durable = [this](RangeId, LogIndex, Task task) { storage_.when_log_durable(std::move(task)); };
   store_env.on_no_space = [this] { return host_.use_reserve(); };
   store_env.on_flushed = [this](RangeId range) {
     if (loop_.stopped()) return;
@@ -75,14 +74,14 @@ Result<void> Shard::open() {
   options.expiry = &row_expiry;
   options.expired_grace_ms = kExpiredGraceMs;
   options.classify = &classify_row;
-  CAIRN_TRY(auto opened, storage::TabletStore::open(store_env, storage_.paths().manifest, storage_.paths().sstables,
-                                                    storage_.paths().snapshots, options));
+  CAIRN_TRY(auto opened,
+            storage::TabletStore::open(store_env, paths.manifest, paths.sstables, paths.snapshots, options));
   storage_.adopt(std::move(opened));
   return ranges_.recover(recovery);
 }
 
 void Shard::options_changed() {
-  if (!storage_.has_store()) return;
+  if (!storage_.is_open()) return;
   follow_keyspaces();
   store().set_scrub_rate(node_.options.store.scrub_bytes_per_second);
   store().set_delete_rate(node_.options.store.delete_bytes_per_second);

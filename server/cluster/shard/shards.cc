@@ -10,10 +10,15 @@ namespace cairn::server {
 Shards::Shards(const std::vector<ShardEnvironment>& environments, ShardHost& host, const NodeState& state)
     : state_(state) {
   for (const ShardEnvironment& env : environments)
-    shards_.push_back(std::make_unique<Shard>(shards_.size(), env, host, state));
+    shards_.push_back(std::make_unique<Shard>(shards_.size(), env, host, state, replicas_));
 }
 
-void Shards::replica_added(Replica& replica) { replicas_[replica.range()] = &replica; }
+// It does not go by the directory: a node that joins reaches its peers before it has their rows.
+void Shards::send_to_all(const std::string& frame) const {
+  for (const auto& [id, report] : state_.liveness) {
+    if (report.liveness.reachable) send(id, frame);
+  }
+}
 
 std::vector<Replica*> Shards::attended() const {
   std::vector<Replica*> all;

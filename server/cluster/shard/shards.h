@@ -19,10 +19,9 @@ class Shards {
   Shard& of(RangeId range) const { return *shards_[state_.shard_number(range)]; }
   Shard& system() const { return of(kSystemRange); }
   void send(NodeId to, std::string frame) const { system().sender().send(to, std::move(frame)); }
+  void send_to_all(const std::string& frame) const;  // that the links reach
 
   const std::map<RangeId, Replica*>& replicas() const { return replicas_; }
-  void replica_added(Replica& replica);
-  void replica_removed(RangeId range) { replicas_.erase(range); }
   Replica* find_replica(RangeId range) const { return of(range).ranges().find(range); }
   Replica* system_replica() const { return find_replica(kSystemRange); }
   std::vector<Replica*> attended() const;  // see Ranges
@@ -36,8 +35,8 @@ class Shards {
 
  private:
   const NodeState& state_;
-  std::vector<std::unique_ptr<Shard>> shards_;
   std::map<RangeId, Replica*> replicas_;
+  std::vector<std::unique_ptr<Shard>> shards_;
 };
 
 }  // namespace cairn::server

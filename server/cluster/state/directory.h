@@ -9,7 +9,6 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "base/types.h"
 #include "server/cluster/state/keyspace_record.h"

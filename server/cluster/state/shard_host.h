@@ -11,15 +11,12 @@
 
 namespace cairn::server {
 
-class Replica;
 struct ReplyTarget;
 
 class ShardHost {
  public:
   virtual ~ShardHost() = default;
 
-  virtual void replica_added(Replica& replica) = 0;
-  virtual void replica_removed(RangeId range) = 0;
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // for the leader of group 0
   virtual void system_applied(std::string_view operations) = 0;                   // group 0 has applied them
   virtual void system_replaced() = 0;                                             // by a snapshot
