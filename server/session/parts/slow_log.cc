@@ -1,5 +1,7 @@
 #include "server/session/parts/slow_log.h"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 #include "base/codec.h"
@@ -17,8 +19,8 @@ void pack_arguments(Argv argv, std::string& out, size_t arguments_max) {
     if (argument.size() <= kArgumentBytesMax) {
       put_bytes(out, argument);
     } else {
-      put_bytes(out, std::string(argument.substr(0, kArgumentBytesMax)) + "... (" +
-                         std::to_string(argument.size() - kArgumentBytesMax) + " more bytes)");
+      put_bytes(out, fmt::format("{}... ({} more bytes)", argument.substr(0, kArgumentBytesMax),
+                                 argument.size() - kArgumentBytesMax));
     }
   }
   if (cut) put_bytes(out, "... (" + std::to_string(argv.size() - whole) + " more arguments)");
