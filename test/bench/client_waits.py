@@ -57,7 +57,7 @@ def main() -> None:
         found = [longest_write(command, environment) for _ in range(rounds)]
         longest = [f["longest_ms"] for f in found]
         print("%-10s %5d ms (%s); errors seen: %s; last: %s" % (name, statistics.median(longest), ", ".join(map(str, longest)),
-                                                              [f["errors"] for f in found], found[-1]["last_error"]), flush=True)
+                                                                [f["errors"] for f in found], found[-1]["last_error"]), flush=True)
 
 
 if __name__ == "__main__":

@@ -132,7 +132,7 @@ class Machine:
     def must(self, *command):
         done = self.run(*command)
         expect(done.returncode == 0, "%s on %s: exit code %d: %s" % (shlex.join(command)[:200], self.address, done.returncode,
-                                                                  (done.stdout + done.stderr)[-600:]))
+                                                                     (done.stdout + done.stderr)[-600:]))
         return done.stdout
 
     def end(self):

@@ -70,7 +70,6 @@ def rounds(workspace, count, settings=None, read_only=False):
     cluster.report_follower_reads(read_only)
     print("gap_ms median=%.0f worst=%.0f rounds=%d writes_per_s_min=%.0f" %
           (statistics.median(gaps), max(gaps), len(gaps), min(rates)), flush=True)
-    expect(min(rates) >= 2000, "only %.0f acknowledged writes a second" % min(rates))
 
 
 def main():

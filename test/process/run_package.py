@@ -72,8 +72,8 @@ def set_up(machine, number, secrets):
 
 def active(machine):
     state = machine.run("systemctl", "is-active", "cairn").stdout.strip()
-    expect(state in ("active", "activating"), "cairn.service of %s is %s: %s" % (machine.address, state,
-                                                                                machine.run("journalctl", "--no-pager", "-n", "20", "-u", "cairn").stdout))
+    journal = machine.run("journalctl", "--no-pager", "-n", "20", "-u", "cairn").stdout
+    expect(state in ("active", "activating"), "cairn.service of %s is %s: %s" % (machine.address, state, journal))
     return state == "active"
 
 

@@ -41,7 +41,8 @@ def large_range(workspace, mebibytes):
         writer.join()
     taken = [metrics(n.admin) for n in cluster.nodes]
     sent, failed = (int(sum(m['cairn_consensus_snapshots_total{direction="out",result="%s"}' % r] for m in taken)) for r in ("ok", "failed"))
-    print("  %d MiB in %.1f s, %d snapshots, %d failed, %d MB written meanwhile" % (mebibytes, time.monotonic() - began, sent, failed, written[0] * VALUE // 10**6))
+    print("  %d MiB in %.1f s, %d snapshots, %d failed, %d MB written meanwhile" % (
+        mebibytes, time.monotonic() - began, sent, failed, written[0] * VALUE // 10**6))
     expect(failed == 0 and sent <= 2, "%d snapshots were sent, %d have failed" % (sent, failed))
 
 

@@ -44,6 +44,7 @@ def loading(workspace):
     # The same connection goes on when the node is there.
     asked = connect(node.client)
     asked("AUTH", "secret-word")
+
     def served():
         answer = asked("GET", "k7")
         early = isinstance(answer, Error) and (answer == LOADING or answer.startswith("CLUSTERDOWN"))

@@ -12,7 +12,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
-from differential import Client, start_redis
+from differential import Client, start_redis  # noqa: E402
 
 INTERPRETERS = {".py": sys.executable, ".rb": "ruby", ".php": "php", ".js": "node"}
 DROPPED = r"EVAL.*|SCRIPT|PUBLISH|.*SUBSCRIBE|INFO|CLIENT|TIME|PING|HELLO|SELECT|QUIT|MULTI|EXEC"

@@ -20,6 +20,7 @@ async function middleware(i) {
   const url = await listen(express()
     .use(rateLimit({ store, limit: LIMIT, windowMs: 3600000, keyGenerator: (request) => request.path }))
     .use((request, response) => response.end())
+    // eslint-disable-next-line no-unused-vars -- Express knows a handler of errors by its four parameters.
     .use((cause, request, response, next) => response.status(500).end(cause.message)));
   return async (user) => {
     const response = await fetch(`${url}/${user}`);

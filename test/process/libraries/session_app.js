@@ -14,6 +14,7 @@ async function server(i) {
     })
     .get("/logout", (request, response, next) => request.session.destroy((cause) => (cause ? next(cause) : response.end())))
     .get("/me", (request, response) => response.end(request.session.user ?? "nobody"))
+    // eslint-disable-next-line no-unused-vars -- Express knows a handler of errors by its four parameters.
     .use((cause, request, response, next) => (response.headersSent ? say("error", cause.message)
                                                                    : response.status(500).end(cause.message))));
 }

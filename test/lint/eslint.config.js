@@ -1,0 +1,9 @@
+// The usual rules of ESLint. scripts/check_new names the files.
+const js = require("@eslint/js");
+const globals = require("globals");
+
+module.exports = [
+  js.configs.recommended,
+  { files: ["server/**"], languageOptions: { sourceType: "script", globals: globals.browser } },
+  { files: ["test/**"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
+];
