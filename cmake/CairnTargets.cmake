@@ -45,16 +45,25 @@ if(CAIRN_UNITY)
   target_precompile_headers(cairn_common_headers PRIVATE ${CMAKE_SOURCE_DIR}/cmake/common_headers.h)
 endif()
 
-# cairn_unity(TARGET)
+# cairn_cold(TARGET)
+# No command of a client runs through this target, so it is compiled quickly and not well.
+function(cairn_cold target)
+  target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Og -Wno-maybe-uninitialized>)
+endfunction()
+
+# cairn_unity(TARGET [header...])
 # With CAIRN_UNITY the compiler reads several files of a folder at once, and their common headers only once. So a name in
-# an unnamed namespace must be unique in its folder.
+# an unnamed namespace must be unique in its folder. The headers are precompiled together with the common ones.
 function(cairn_unity target)
   if(NOT CAIRN_UNITY)
     return()
   endif()
-  set(files_at_once 20)
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
-  target_precompile_headers(${target} REUSE_FROM cairn_common_headers)
+  if(ARGN)
+    target_precompile_headers(${target} PRIVATE ${CMAKE_SOURCE_DIR}/cmake/common_headers.h ${ARGN})
+  else()
+    target_precompile_headers(${target} REUSE_FROM cairn_common_headers)
+  endif()
   get_target_property(type ${target} TYPE)
   if(type STREQUAL "EXECUTABLE")
     target_compile_options(${target} PRIVATE -fPIC)  # as the precompiled headers
@@ -66,6 +75,10 @@ function(cairn_unity target)
     cmake_path(GET source PARENT_PATH folder)
     cmake_path(RELATIVE_PATH folder BASE_DIRECTORY ${CMAKE_SOURCE_DIR})
     string(MAKE_C_IDENTIFIER ${folder} folder)
+    set(files_at_once 20)
+    if(folder MATCHES "^(server_cluster|test_sim)")
+      set(files_at_once 7)  # these files take longest
+    endif()
     list(LENGTH seen_in_${folder} place)
     list(APPEND seen_in_${folder} ${source})
     math(EXPR group "${place} / ${files_at_once}")
@@ -121,7 +134,7 @@ function(cairn_test name dir)
     add_executable(${name} ${sources})
     target_link_libraries(${name} PRIVATE ${ARGN} Catch2::Catch2WithMain)
     target_compile_definitions(${name} PRIVATE CAIRN_TEST_DATA="${CMAKE_SOURCE_DIR}/test/data")
-    target_compile_options(${name} PRIVATE -Og)  # optimizing the assertions takes longer than running them
+    cairn_cold(${name})  # optimizing the assertions takes longer than running them
     cairn_unity(${name})
     set_property(GLOBAL APPEND PROPERTY CAIRN_TESTS ${name})
   endif()

@@ -3,8 +3,15 @@ cairn_library(cairn_server_core
   DIRS resp lua commands call session replica cluster
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO)
 
-file(GLOB_RECURSE shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc net/*.cc http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
-if(shell_sources AND NOT CAIRN_FUZZ)
+if(NOT CAIRN_FUZZ)
+  file(GLOB shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc net/*.cc)
+  add_library(cairn_server_shell STATIC ${shell_sources})
+  target_compile_definitions(cairn_server_shell PUBLIC BOOST_ASIO_SEPARATE_COMPILATION BOOST_BEAST_SEPARATE_COMPILATION
+    BOOST_ASIO_NO_DEPRECATED BOOST_ASIO_DISABLE_BOOST_DATE_TIME)
+  target_link_libraries(cairn_server_shell PUBLIC cairn_server_core cairn_config spdlog::spdlog fmt::fmt PkgConfig::URING
+    OpenSSL::Crypto Threads::Threads)
+  cairn_unity(cairn_server_shell)
+
   set(embedded kSchemasJson=admin/schemas.json kConsoleHtml=admin/console/index.html kConsoleCss=admin/console/console.css
     kConsoleJs=admin/console/console.js kConsoleIcon=admin/console/icon.svg
     kProtocolsHtml=admin/console/protocols.html kProtocolsJs=admin/console/protocols.js
@@ -16,14 +23,16 @@ if(shell_sources AND NOT CAIRN_FUZZ)
     COMMAND ${CMAKE_COMMAND} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/embedded.cc -DHEADER=server/http/embedded.h
       "-DITEMS=${embedded}" -P ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake
     DEPENDS ${embedded_files} ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake VERBATIM)
-  add_library(cairn_server_shell STATIC ${shell_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
-  target_compile_definitions(cairn_server_shell PUBLIC BOOST_ASIO_SEPARATE_COMPILATION BOOST_BEAST_SEPARATE_COMPILATION
-    BOOST_ASIO_NO_DEPRECATED BOOST_ASIO_DISABLE_BOOST_DATE_TIME)
-  target_link_libraries(cairn_server_shell PUBLIC cairn_server_core cairn_config spdlog::spdlog fmt::fmt
-    nlohmann_json::nlohmann_json PkgConfig::URING CLI11::CLI11 yaml-cpp OpenSSL::Crypto Threads::Threads)
-  cairn_unity(cairn_server_shell)
+  file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
+  add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
+  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell nlohmann_json::nlohmann_json CLI11::CLI11 yaml-cpp)
+  cairn_unity(cairn_server_admin <boost/asio/io_context.hpp> <boost/asio/ip/tcp.hpp> <nlohmann/json.hpp>)
+  cairn_cold(cairn_server_admin)
+
   add_executable(cairnd main.cc)
-  target_link_libraries(cairnd PRIVATE cairn_server_shell)
+  # mold takes the first copy of an inline function, so the optimized libraries come first.
+  target_link_libraries(cairnd PRIVATE cairn_server_core cairn_storage cairn_consensus cairn_sharding cairn_base
+    cairn_server_shell cairn_server_admin)
   if(JEMALLOC_FOUND AND NOT CAIRN_SANITIZE)
     target_link_libraries(cairnd PRIVATE PkgConfig::JEMALLOC)
   endif()
