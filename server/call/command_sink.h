@@ -31,6 +31,7 @@ struct ReplySlot {
   uint64_t session = 0;   // Session::id()
   uint64_t sequence = 0;  // chosen by the session, given back unchanged
   Consistency consistency = Consistency::kDefault;
+  Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
 };
 
 // Why a blocking command ends without what it waits for.

@@ -1,5 +1,6 @@
 // The commands that nodes send to each other, by name.
-#include <initializer_list>
+#include <algorithm>
+#include <array>
 
 #include "base/checksum.h"
 #include "base/codec.h"
@@ -18,35 +19,28 @@ namespace cairn::server {
 namespace {
 EvalStatus run_probe(EvalContext& context, Argv argv) {
   context.rows.put(kProbeRow, argv.size() > 1 ? argv[1] : std::string_view());
-  context.reply.ok();
-  return EvalStatus::kDone;
+  return answer_ok(context);
 }
 EvalStatus run_put_row(EvalContext& context, Argv argv) {
   context.rows.put(argv[1], argv[2]);
-  context.reply.ok();
-  return EvalStatus::kDone;
+  return answer_ok(context);
 }
 EvalStatus run_swap_row(EvalContext& context, Argv argv) {
   const RowResult present = context.rows.get(argv[1]);
   if (present.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-  if (std::to_string(hash64(present.value)) != argv[2]) {
-    context.reply.integer(0);
-    return EvalStatus::kDone;
-  }
+  if (std::to_string(hash64(present.value)) != argv[2]) return answer(context, int64_t{0});
   context.rows.put(argv[1], argv[3]);
-  context.reply.ok();
-  return EvalStatus::kDone;
+  return answer_ok(context);
 }
 EvalStatus run_flush(EvalContext& context, Argv /*argv*/) {
   context.rows.clear_all();
-  context.reply.ok();
-  return EvalStatus::kDone;
+  return answer_ok(context);
 }
 EvalStatus run_step(EvalContext& context, Argv argv) {
   if (!context.rows.steps->run(get_fixed<uint64_t>(argv[2].data()), context.rows)) return EvalStatus::kNeedsRows;
   return answer_ok(context);
 }
-constexpr CommandSpec step_command(std::string_view name, uint32_t flags) {
+constexpr CommandSpec step_command(std::string_view name, uint64_t flags) {
   CommandSpec spec = internal_command(name, 3, flags, &run_step, true);
   spec.last_key = 1;
   return spec;
@@ -55,42 +49,30 @@ constexpr CommandSpec step_command(std::string_view name, uint32_t flags) {
 }  // namespace
 
 // Those without a function are answered by Replica::execute.
-const CommandSpec kCountKeysCommand = internal_command(
-    "\x01"
-    "COUNT",
-    1, kReadOnly, nullptr);
+const CommandSpec kCountKeysCommand = internal_command("\001COUNT", 1, kReadOnly, nullptr);
 const CommandSpec kRangeStatusCommand = internal_command("\x01STATUS", 1, kReadOnly, nullptr);
 const CommandSpec kReadIndexCommand = internal_command("\x01READINDEX", 1, kReadOnly, nullptr);
-const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite, &run_probe);
-const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite, &run_put_row);
-const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite, &run_swap_row, true);
+const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite | kForRange | kForOneReplica, &run_probe);
+const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite | kForRange, &run_put_row);
+const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | kForRange, &run_swap_row, true);
 const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
-const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite, &run_flush);
+const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite | kForRange, &run_flush);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
 const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
 const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
 
-bool goes_by_slot(const CommandSpec& spec) {
-  if (spec.place == CommandPlace::kEverywhere || spec.evaluate == nullptr) return false;
-  return &spec != &kProbeCommand && &spec != &kPutRowCommand && &spec != &kSwapRowCommand &&
-         &spec != &kFlushGenerationCommand;
-}
-
-const CommandSpec* find_internal_command(std::string_view name) {
-  for (const CommandSpec* spec :
-       {&kCountKeysCommand,    &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,
-        &kPutRowCommand,       &kScanRangeCommand,       &kWatchCommand,           &kExecCommand,
-        &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
-        &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
-        &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand,
-        &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand}) {
-    if (spec->name == name) return spec;
-  }
-  return find_queued_command(name);
-}
-
 const CommandSpec* find_any_command(std::string_view name) {
-  return is_internal(name) ? find_internal_command(name) : find_command(name);
+  // These may come from another node, and so may the commands that a transaction holds.
+  static constexpr std::array kBetweenNodes{
+      &kCountKeysCommand,    &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,
+      &kPutRowCommand,       &kScanRangeCommand,       &kWatchCommand,           &kExecCommand,
+      &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
+      &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
+      &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand,
+      &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand};
+  if (!is_internal(name)) return find_command(name);
+  const auto* const found = std::ranges::find(kBetweenNodes, name, &CommandSpec::name);
+  return found != kBetweenNodes.end() ? *found : find_queued_command(name);
 }
 
 std::string ReadIndex::encode() const {

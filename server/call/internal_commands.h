@@ -17,7 +17,6 @@ namespace cairn::server {
 
 inline constexpr std::string_view kProbeRow = "\xff\xff\xff\xff\x01probe";
 
-const CommandSpec* find_internal_command(std::string_view name);
 extern const CommandSpec kCountKeysCommand;    // reply: integer, keys of the range
 extern const CommandSpec kRangeStatusCommand;  // reply: bulk, encoded RangeStatus, from the confirmed leader
 extern const CommandSpec kProbeCommand;        // writes one row outside the users' keys
@@ -29,8 +28,6 @@ extern const CommandSpec kReadIndexCommand;    // reply: bulk, encoded ReadIndex
 extern const CommandSpec kCountGenerationCommand;
 extern const CommandSpec kFlushGenerationCommand;
 extern const CommandSpec kRequestCommand;  // argv: name, an encoded OperatorRequest; of the system range
-// False: the command is for a range, whatever its slot.
-bool goes_by_slot(const CommandSpec& spec);
 // Any command or none of Redis' by name, then the internal ones.
 const CommandSpec* find_any_command(std::string_view name);
 

@@ -11,6 +11,7 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view kInvalidCursor = "ERR invalid cursor";
 inline constexpr std::string_view kNotAFloat = "ERR value is not a valid float";
 inline constexpr std::string_view kWouldBeInfinite = "ERR increment would produce NaN or Infinity";
 
@@ -40,5 +41,23 @@ struct Positions {
 bool parse_float(std::string_view text, long double& value);
 // Up to 17 digits behind the point, none of them a trailing zero.
 std::string format_float(long double value);
+
+inline bool is_flush_mode(Argv options) {
+  return options.empty() || (options.size() == 1 &&
+                             (equals_ignoring_case(options[0], "SYNC") || equals_ignoring_case(options[0], "ASYNC")));
+}
+
+inline constexpr uint64_t kScanPageKeysMax = 1000;  // that one evaluation looks at
+struct ScanOptions {
+  uint64_t count = 10;
+  std::optional<std::string_view> pattern;
+  std::optional<std::string_view> type;  // SCAN and CLUSTERSCAN
+  std::optional<uint16_t> slot;          // CLUSTERSCAN
+};
+uint64_t rows_to_look_at(const ScanOptions& options);  // for one page
+// Both answer an empty text, or the error in Redis' words. Cursors are read as strtoul() does.
+std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor);
+// `options`: what follows the cursor. `with_type`: TYPE is one of them.
+std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed);
 
 }  // namespace cairn::server

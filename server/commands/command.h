@@ -63,7 +63,23 @@ enum class CommandPlace : uint8_t {
   kHome,        // on the home of its channel: PUBLISH
 };
 
-enum CommandFlag : uint32_t {
+// What tells apart commands that take the same way.
+enum class CommandForm : uint8_t {
+  kPlain,
+  kGet,
+  // These concern all keys of a keyspace, and FLUSHALL those of all keyspaces.
+  kScan,
+  kClusterScan,
+  kKeys,
+  kRandomKey,
+  kKeyInterval,
+  kKeyCount,
+  kAllKeyspaces,
+  kScriptBySha,
+  kFunction,  // It waits until the node's libraries are those of the cluster.
+};
+
+enum CommandFlag : uint64_t {
   kWrite = 1u << 0,
   kReadOnly = 1u << 1,
   kDenyOom = 1u << 2,
@@ -72,8 +88,6 @@ enum CommandFlag : uint32_t {
   kNoAuth = 1u << 5,  // allowed before AUTH
   kLoading = 1u << 6,
   kStale = 1u << 7,
-  kDangerous = 1u << 8,
-  kConnectionCategory = 1u << 9,
   kNoScript = 1u << 10,
   kAllowBusy = 1u << 11,
   kSkipSlowlog = 1u << 12,
@@ -86,6 +100,19 @@ enum CommandFlag : uint32_t {
   // COMMAND does not show these. While such a command waits in a range, later ones of its connection wait too.
   kRunsScripts = 1u << 19,    // it may use keys that it does not name
   kSendsMessages = 1u << 20,  // it may publish
+  // COMMAND shows none of the rest either.
+  kAsksForKeys = 1u << 21,  // It writes, and its keys count as hits and misses like those of a read.
+  kWorksLong = 1u << 22,    // A few words may make it work for long.
+  kNeedsRules = 1u << 23,   // It has no keys, and yet waits until the node knows the prefix rules.
+  kNeedsNode = 1u << 24,    // A node that loads refuses it, although Redis allows it then.
+  kListens = 1u << 25,      // The connection gets more than replies afterwards.
+  kInRange = 1u << 26,      // The subcommand of a connection's command runs on the leader of a range.
+  // These are for internal commands.
+  kCarriesTransaction = 1u << 27,  // Its keys are the watched ones and those of its commands.
+  kCarriesAttempt = 1u << 28,      // Its keys are those of the blocking command behind its ticket.
+  kPlacedByArgument = 1u << 29,    // Its first argument finds the range of an ordered keyspace, and is no key.
+  kForRange = 1u << 30,            // It is meant for a range, whatever its slot is.
+  kForOneReplica = 1u << 31,       // It asks no quorum in a convergent range.
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.
@@ -120,12 +147,10 @@ enum class SessionCommand : uint8_t {
   kContainer,  // nothing but the answers of its subcommands
   kAuth,
   kClient,
-  kCluster,
   kConfig,
   kHello,
+  kPing,
   kQuit,
-  kReadonly,
-  kReadwrite,
   kReset,
   kSelect,
   kSubscription,
@@ -160,14 +185,35 @@ struct MovableKeys {
   int at = 0;
 };
 
+// A command leaves this state of its key in a convergent keyspace. A write without one is refused there.
+enum class MergeEffect : uint8_t {
+  kNone,
+  kReplace,
+  kDelete,
+  kExpire,
+  kIncrement,
+  kDecrement,
+  kSetFields,
+  kCountField,
+  kAddMembers,
+  kRemoveNames,
+  kShowSiblings,
+  kResolve
+};
+// Its reply depends on these elements of the key.
+enum class MergeNeeds : uint8_t { kAll, kNone, kFirstName, kEveryName, kEveryOtherName };
+
 struct CommandSpec {
   std::string_view name;  // upper case
   int arity = 0;          // as COMMAND says: exact, or minus the least number of arguments; the name counts
-  uint32_t flags = 0;
+  uint64_t flags = 0;
   int first_key = 0;  // position of the first key; 0 = none
   int last_key = 0;   // negative: from the end
   int step = 0;
   MovableKeys movable_keys = {};
+  CommandForm form = CommandForm::kPlain;
+  MergeEffect effect = MergeEffect::kNone;
+  MergeNeeds needs = MergeNeeds::kAll;
   uint32_t categories = 0;  // bits of kAclCategories (command_table.cc)
   CommandPlace place = CommandPlace::kConnection;
   EvaluateFn evaluate = nullptr;  // kRange and kScatter
@@ -187,29 +233,37 @@ struct CommandSpec {
 
 // Commands that only nodes send to each other, through the same path as those of clients. Their names begin with \x01,
 // which no client's command does. `keys`: all arguments are keys.
-constexpr CommandSpec internal_command(std::string_view name, int arity, uint32_t flags, EvaluateFn evaluate,
+constexpr CommandSpec internal_command(std::string_view name, int arity, uint64_t flags, EvaluateFn evaluate,
                                        bool keys = false) {
-  CommandSpec spec;
-  spec.name = name;
-  spec.arity = arity;
-  spec.flags = flags;
-  spec.first_key = spec.step = keys ? 1 : 0;
-  spec.last_key = keys ? -1 : 0;
-  spec.place = CommandPlace::kRange;
-  spec.evaluate = evaluate;
-  return spec;
+  return {.name = name,
+          .arity = arity,
+          .flags = flags,
+          .first_key = keys ? 1 : 0,
+          .last_key = keys ? -1 : 0,
+          .step = keys ? 1 : 0,
+          .place = CommandPlace::kRange,
+          .evaluate = evaluate};
 }
 inline bool is_internal(std::string_view name) { return name.starts_with('\x01'); }
+inline bool is_exec(const CommandSpec& spec) { return (spec.flags & kCarriesTransaction) != 0; }
+inline bool is_attempt(const CommandSpec& spec) { return (spec.flags & kCarriesAttempt) != 0; }
+inline bool goes_by_slot(const CommandSpec& spec) {
+  return spec.place != CommandPlace::kEverywhere && spec.evaluate != nullptr && (spec.flags & kForRange) == 0;
+}
+inline bool has_subcommands(const CommandSpec& spec) {
+  return spec.session == SessionCommand::kContainer || spec.session == SessionCommand::kClient ||
+         spec.session == SessionCommand::kConfig;
+}
 // A command of clients that asks for its keys: one that changes nothing, or GETSET, GETDEL, GETEX.
 inline bool asks_for_keys(const CommandSpec& spec) {
-  return ((spec.flags & kReadOnly) != 0 && !is_internal(spec.name)) || spec.name.starts_with("GET");
+  return ((spec.flags & kReadOnly) != 0 && !is_internal(spec.name)) || (spec.flags & kAsksForKeys) != 0;
 }
 
 struct SubcommandSpec {
   std::string_view container;  // upper case
   std::string_view name;       // upper case
   int arity = 0;               // counts container and name
-  uint32_t flags = 0;
+  uint64_t flags = 0;
   uint32_t categories = 0;
   std::string_view tips = {};
   std::string_view arguments = {};  // as in argument_docs.h
@@ -224,6 +278,8 @@ std::span<const CommandSpec> command_table();        // sorted by name
 std::span<const SubcommandSpec> subcommand_table();  // sorted by container and name
 // Case-insensitive. Null: unknown.
 const CommandSpec* find_command(std::string_view name);
+// A transaction may hold the commands of clients, and those that carry a script. Null: unknown.
+const CommandSpec* find_queued_command(std::string_view name);
 // Case-insensitive in `name`; `container` in upper case. Null: unknown.
 const SubcommandSpec* find_subcommand(std::string_view container, std::string_view name);
 std::string_view first_key(const CommandSpec& spec, Argv argv);  // empty: it has none
@@ -231,5 +287,24 @@ inline bool arity_matches(int arity, size_t arguments) {
   return arity >= 0 ? arguments == static_cast<size_t>(arity) : arguments >= static_cast<size_t>(-arity);
 }
 bool equals_ignoring_case(std::string_view text, std::string_view upper);  // `upper` is in upper case
+
+// The words of a command, and their rows in the tables.
+struct Invocation {
+  const CommandSpec* spec = nullptr;
+  const SubcommandSpec* subcommand = nullptr;
+  Argv argv;
+
+  bool known() const {
+    return spec != nullptr && (subcommand != nullptr || !has_subcommands(*spec) || argv.size() == 1);
+  }
+  // These require known().
+  bool has_arity() const { return arity_matches(subcommand != nullptr ? subcommand->arity : spec->arity, argv.size()); }
+  uint64_t flags() const { return subcommand != nullptr ? subcommand->flags : spec->flags; }
+};
+inline Invocation look_up(Argv argv) {
+  const CommandSpec* spec = find_command(argv[0]);
+  const bool nested = spec != nullptr && has_subcommands(*spec) && argv.size() > 1;
+  return {spec, nested ? find_subcommand(spec->name, argv[1]) : nullptr, argv};
+}
 
 }  // namespace cairn::server

@@ -5,9 +5,9 @@
 #include <optional>
 
 #include "base/codec.h"
+#include "server/commands/arguments.h"
 #include "server/commands/expire_due.h"
 #include "server/commands/keys.h"
-#include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
 #include "sharding/range_descriptor.h"
@@ -84,10 +84,7 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
 }
 
 EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
-  const auto is_mode = [](std::string_view word) {
-    return equals_ignoring_case(word, "ASYNC") || equals_ignoring_case(word, "SYNC");
-  };
-  if (argv.size() > 2 || (argv.size() == 2 && !is_mode(argv[1]))) return fail(ctx, kSyntaxError);
+  if (!is_flush_mode(argv.subspan(1))) return fail(ctx, kSyntaxError);
   if (!has_databases(ctx)) return fail(ctx, kNoSuchDatabase);
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
@@ -98,11 +95,6 @@ EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   ctx.rows.remove_prefix(prefix);
   all->ids.at(ctx.database).value = kDatabaseOfDefault | all->next++;
   return change_databases(ctx, *all, only_database(ctx.database));
-}
-
-EvalStatus count_database(EvalContext& ctx, Argv /*argv*/) {
-  const CommandSpec& spec = *find_command("DBSIZE");
-  return evaluate_keyless(ctx, spec, {&spec.name, 1}, true);
 }
 
 // The leader names keys that are due by the id in their rows.
@@ -210,6 +202,5 @@ std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_
 }
 
 const CommandSpec kSwapDatabasesCommand = internal_command("\x01SWAPDB", 3, kWrite, &swap_databases);
-const CommandSpec kCountDatabaseCommand = internal_command("\x01KEYCOUNT", 1, kReadOnly, &count_database);
 
 }  // namespace cairn::server

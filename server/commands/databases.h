@@ -49,6 +49,6 @@ EvalStatus evaluate_select(EvalContext& ctx, Argv argv);
 std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);
 
 extern const CommandSpec kSwapDatabasesCommand;  // arguments as SWAPDB
-extern const CommandSpec kCountDatabaseCommand;  // reply: integer
+extern const CommandSpec kCountDatabaseCommand;  // reply: integer; scripting/keyless_commands.cc counts
 
 }  // namespace cairn::server

@@ -1,6 +1,6 @@
 #include "server/commands/expire_due.h"
 
-#include "server/commands/hash/field_expiries.h"
+#include "server/commands/field_expiries.h"
 #include "server/commands/key_access.h"
 
 namespace cairn::server {
@@ -16,9 +16,6 @@ EvalStatus expire_due(EvalContext& ctx, Argv argv) {
 }
 }  // namespace
 
-const CommandSpec kExpireDueCommand = internal_command(
-    "\x01"
-    "EXPIREDUE",
-    -2, kWrite, &expire_due, true);
+const CommandSpec kExpireDueCommand = internal_command("\001EXPIREDUE", -2, kWrite, &expire_due, true);
 
 }  // namespace cairn::server

@@ -85,6 +85,7 @@ EvalStatus evaluate_slot_keys(EvalContext& ctx, Argv argv) {
 }  // namespace
 
 const CommandSpec kMemoryUsageCommand = internal_command("\x01MEMORY", 2, kReadOnly, &evaluate_memory_usage, true);
-const CommandSpec kSlotKeysCommand = internal_command("\x01SLOTKEYS", 2, kReadOnly, &evaluate_slot_keys);
+const CommandSpec kSlotKeysCommand =
+    internal_command("\x01SLOTKEYS", 2, kReadOnly | kForOneReplica, &evaluate_slot_keys);
 
 }  // namespace cairn::server

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
-#include "server/commands/hash/field_expiries.h"
+#include "server/commands/field_expiries.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/rows/row_page.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "server/commands/command.h"
-#include "server/commands/messages/events.h"
+#include "server/commands/events.h"
 #include "server/commands/rows/row_format.h"
 
 namespace cairn::server {

@@ -1,6 +1,5 @@
 #include "server/commands/keys.h"
 
-#include "server/commands/generic/ordered_page.h"
 #include "server/resp/number.h"
 #include "sharding/slot.h"
 
@@ -38,7 +37,7 @@ bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place) {
 }
 
 std::string_view first_key(const CommandSpec& spec, Argv argv) {
-  if (&spec == &kOrderedPageCommand && argv.size() > 1) return argv[1];
+  if ((spec.flags & kPlacedByArgument) != 0 && argv.size() > 1) return argv[1];
   std::optional<std::string_view> first;
   for_each_key(spec, argv, [&](std::string_view key) { first = first.value_or(key); });
   return first.value_or("");

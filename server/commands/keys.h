@@ -7,7 +7,6 @@
 
 #include "base/key_place.h"
 #include "server/commands/command.h"
-#include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
@@ -52,7 +51,7 @@ void for_each_key(const KeyPositions& keys, Argv argv, Fn fn) {
 // EXEC has the keys of its commands and the watched ones.
 template <class Fn>
 void for_each_key(const CommandSpec& spec, Argv argv, Fn fn) {
-  if ((spec.flags & kBlocking) != 0 && is_internal(spec.name)) {  // see blocking/attempt.h
+  if (is_attempt(spec)) {  // see blocking/attempt.h
     const CommandSpec* inner = argv.size() > 2 ? find_command(argv[2]) : nullptr;
     if (inner != nullptr) for_each_key(key_positions(*inner), argv.subspan(2), fn);
     return;

@@ -29,7 +29,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
     {.name = "HELLO", .arity = -1, .flags = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, .categories = kAclFast | kAclConnection, .session = SessionCommand::kHello,
      .arguments = "[arguments={protover:int [AUTH username_password={username password}] [SETNAME clientname]}]",
      .summary = "Chooses the protocol, authenticates and names the connection", .since = "6.0.0"},
-    {.name = "PING", .arity = -1, .flags = kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
+    {.name = "PING", .arity = -1, .flags = kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kPing,
      .tips = "request_policy:all_shards response_policy:all_succeeded", .arguments = "[message]",
      .summary = "Answers PONG or its argument", .since = "1.0.0"},
     {.name = "QUIT", .arity = -1, .flags = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, .categories = kAclFast | kAclConnection, .session = SessionCommand::kQuit,
@@ -43,7 +43,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
 });
 
 inline constexpr auto kConsistencyCommands = std::to_array<CommandSpec>({
-    {.name = "CAIRN.CONSISTENCY", .arity = -1, .flags = kNoScript | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
+    {.name = "CAIRN.CONSISTENCY", .arity = -1, .flags = kNoScript | kFast | kNeedsRules, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "[levels={level [write_level]}]", .summary = "Chooses the consistency of this connection, or shows it", .since = "7.0.0",
      .differs = "Not in Redis. [Consistency](consistency.md)"},
     {.name = "CAIRN.WITH", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
@@ -52,11 +52,11 @@ inline constexpr auto kConsistencyCommands = std::to_array<CommandSpec>({
 });
 
 inline constexpr auto kSiblingCommands = std::to_array<CommandSpec>({
-    {.name = "CAIRN.SIBLINGS", .arity = 2, .flags = kReadOnly | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .categories = kAclRead | kAclString | kAclSlow,
+    {.name = "CAIRN.SIBLINGS", .arity = 2, .flags = kReadOnly | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kShowSiblings, .needs = MergeNeeds::kNone, .categories = kAclRead | kAclString | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &refuse_siblings, .key_flags = "RO access", .arguments = "key:key",
      .summary = "Returns a context and the concurrent values of a string", .since = "7.0.0",
      .differs = "Not in Redis. [Siblings](convergent.md#siblings)"},
-    {.name = "CAIRN.RESOLVE", .arity = 4, .flags = kWrite | kDenyOom | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .categories = kAclWrite | kAclString | kAclSlow,
+    {.name = "CAIRN.RESOLVE", .arity = 4, .flags = kWrite | kDenyOom | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kResolve, .needs = MergeNeeds::kNone, .categories = kAclWrite | kAclString | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &refuse_siblings, .key_flags = "RW update", .arguments = "key:key context value",
      .summary = "Replaces the values of a context by one", .since = "7.0.0",
      .differs = "Not in Redis. [Siblings](convergent.md#siblings)"},
@@ -83,11 +83,11 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .summary = "Commands about server parameters", .since = "2.0.0",
      .differs = "Only this node; [configuration](configuration.md#change-a-running-node). The password is not "
                 "shown"},
-    {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .categories = kAclKeyspace | kAclRead | kAclFast,
+    {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
      .summary = "Number of keys", .since = "1.0.0",
      .differs = "[SCAN](clients.md#scan) says which keys a cluster client gets"},
-    {.name = "FLUSHALL", .arity = -1, .flags = kWrite,
+    {.name = "FLUSHALL", .arity = -1, .flags = kWrite, .form = CommandForm::kAllKeyspaces,
      .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kEverywhere,
      .evaluate = &evaluate_flush, .tips = "request_policy:all_shards response_policy:all_succeeded",
      .arguments = "[async=(ASYNC@4.0.0|SYNC@6.2.0)]",
@@ -132,20 +132,20 @@ inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
     {.name = "ASKING", .arity = 1, .flags = kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Accepted for cluster clients; slots never move half-way here", .since = "3.0.0",
      .differs = "Slots never move half-way"},
-    {.name = "CLUSTER", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kCluster,
+    {.name = "CLUSTER", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the cluster and its slots", .since = "3.0.0",
      .differs = "Every node is a master. ADDSLOTS, REPLICATE, RESET, SETSLOT and the "
                 "like are refused: the cluster does this itself. With `cluster.sharding: whole` CLUSTER is an "
                 "error, as in a standalone Redis"},
-    {.name = "CLUSTERSCAN", .arity = -2, .flags = kReadOnly, .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kWalk,
+    {.name = "CLUSTERSCAN", .arity = -2, .flags = kReadOnly, .form = CommandForm::kClusterScan, .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kWalk,
      .tips = "nondeterministic_output", .arguments = "cursor [MATCH pattern:pattern] [COUNT count:int] [TYPE type] [SLOT slot:int]",
      .summary = "Keys of the whole cluster, a part with each call", .since = "9.1.0",
      .differs = "Not in Redis; Valkey has it. [SCAN](clients.md#scan)"},
-    {.name = "READONLY", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kReadonly,
+    {.name = "READONLY", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Reads of this connection may be answered by followers", .since = "3.0.0",
      .differs = "[Reads from followers](clients.md#redirection-and-reads-from-followers). Answers OK in every "
                 "mode"},
-    {.name = "READWRITE", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kReadwrite,
+    {.name = "READWRITE", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Takes READONLY back", .since = "3.0.0",
      .differs = "Answers OK in every mode"},
 });
@@ -161,7 +161,7 @@ inline constexpr auto kTransactionsCommands = std::to_array<CommandSpec>({
      .differs = "[Transactions](clients.md#transactions)"},
     {.name = "UNWATCH", .arity = 1, .flags = kNoScript | kLoading | kStale | kFast | kAllowBusy, .categories = kAclFast | kAclTransaction, .session = SessionCommand::kOther,
      .summary = "Forgets the watched keys", .since = "2.2.0"},
-    {.name = "WATCH", .arity = -2, .flags = kNoScript | kLoading | kStale | kFast | kAllowBusy, .first_key = 1, .last_key = -1, .step = 1,
+    {.name = "WATCH", .arity = -2, .flags = kNoScript | kLoading | kStale | kFast | kAllowBusy | kNeedsNode, .first_key = 1, .last_key = -1, .step = 1,
      .categories = kAclFast | kAclTransaction, .session = SessionCommand::kWatch,
      .key_flags = "RO", .arguments = "key:key...",
      .summary = "Lets EXEC run only if the keys are unchanged by then", .since = "2.2.0",

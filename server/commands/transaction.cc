@@ -3,7 +3,6 @@
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
-#include "server/commands/scripting/script_call.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -144,30 +143,17 @@ std::optional<WatchMark> WatchMark::decode(std::string_view bytes) {
   return mark;
 }
 
-bool is_exec(const CommandSpec& spec) { return spec.evaluate == &exec; }
-
-const CommandSpec& exec_command(uint32_t flags) {
+const CommandSpec& exec_command(uint64_t flags) {
   if ((flags & (kRunsScripts | kSendsMessages)) != 0) return kExecScriptingCommand;
   if ((flags & kWrite) == 0) return kExecReadingCommand;
   return (flags & kDenyOom) == 0 ? kExecDeletingCommand : kExecCommand;
 }
 
 const CommandSpec kWatchCommand = internal_command("\x01WATCH", -2, kReadOnly, &watch, true);
-const CommandSpec kExecCommand = internal_command(
-    "\x01"
-    "EXEC",
-    -2, kWrite | kDenyOom, &exec);
-const CommandSpec kExecDeletingCommand = internal_command(
-    "\x01"
-    "EXECDEL",
-    -2, kWrite, &exec);
-const CommandSpec kExecScriptingCommand = internal_command(
-    "\x01"
-    "EXECLUA",
-    -2, kWrite | kDenyOom | kRunsScripts | kSendsMessages, &exec);
-const CommandSpec kExecReadingCommand = internal_command(
-    "\x01"
-    "EXECGET",
-    -2, kReadOnly, &exec);
+const CommandSpec kExecCommand = internal_command("\001EXEC", -2, kWrite | kDenyOom | kCarriesTransaction, &exec);
+const CommandSpec kExecDeletingCommand = internal_command("\001EXECDEL", -2, kWrite | kCarriesTransaction, &exec);
+const CommandSpec kExecScriptingCommand =
+    internal_command("\001EXECLUA", -2, kWrite | kDenyOom | kRunsScripts | kSendsMessages | kCarriesTransaction, &exec);
+const CommandSpec kExecReadingCommand = internal_command("\001EXECGET", -2, kReadOnly | kCarriesTransaction, &exec);
 
 }  // namespace cairn::server

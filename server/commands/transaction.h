@@ -40,7 +40,7 @@ extern const CommandSpec kExecCommand;
 extern const CommandSpec kExecDeletingCommand;
 extern const CommandSpec kExecReadingCommand;
 extern const CommandSpec kExecScriptingCommand;   // with scripts or messages
-const CommandSpec& exec_command(uint32_t flags);  // `flags`: those of all its commands, or-ed
+const CommandSpec& exec_command(uint64_t flags);  // `flags`: those of all its commands, or-ed
 
 // For one argument: key and mark of each, or the words of a command.
 inline void append_words(std::string& out, Argv words) {
@@ -53,7 +53,5 @@ inline bool read_words(std::string_view bytes, std::vector<std::string_view>& wo
   while (!in.at_end() && in.ok()) words.push_back(in.bytes());
   return in.ok();
 }
-
-bool is_exec(const CommandSpec& spec);
 
 }  // namespace cairn::server

@@ -307,7 +307,7 @@ Counter* ClientServer::broken_limit(Connection& connection, Instant now) {
   const auto over = [&](Duration limit, Instant since) { return limit != 0 && now > since && now - since >= limit; };
   if (over_output_limit(connection, now)) return &limits.output_buffer;
   if (!session.authenticated() && over(options_.login_timeout, session.created())) return &limits.login;
-  if (session.outstanding_commands() == 0 && !session.postponed() && !session.listens() &&
+  if (session.outstanding_commands() == 0 && !session.postponed() && !session.client().listens() &&
       over(options_.idle_timeout, session.last_input())) {
     return &limits.idle;
   }
@@ -328,7 +328,7 @@ bool ClientServer::over_output_limit(Connection& connection, Instant now) {
   if (!connection.session.authenticated() && held > options_.unauthenticated_output) return true;
   if (options_.output_hard != 0 && held > options_.output_hard) return true;
   const SharedSettings& shared = router_.hub().settings;
-  const bool listens = connection.session.listens();
+  const bool listens = connection.session.client().listens();
   const uint64_t soft = listens ? shared.listener_output_soft : options_.output_soft;
   if (soft == 0 || held <= soft) {
     connection.soft_since = 0;

@@ -83,7 +83,7 @@ std::vector<LoadedClient> LoadingServer::stop() {
   std::vector<LoadedClient> clients;
   for (const auto& [id, connection] : connections_) {
     if (connection->fd < 0) continue;
-    clients.push_back({std::exchange(connection->fd, -1), id, connection->session.session().peer_address(),
+    clients.push_back({std::exchange(connection->fd, -1), id, connection->session.session().client().peer_address,
                        connection->session.take()});
     sink_.hub().remove(id);
   }

@@ -13,7 +13,7 @@
 
 #include "server/net/readiness.h"
 #include "server/runtime/event_loop.h"
-#include "server/session/loading_session.h"
+#include "server/session/answers/loading_session.h"
 
 namespace cairn::server {
 

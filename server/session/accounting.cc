@@ -1,8 +1,8 @@
-// How long a connection's commands took and how they ended: for INFO, SLOWLOG and LATENCY.
+#include "server/session/accounting.h"
+
 #include <algorithm>
 
 #include "server/resp/reply_parser.h"
-#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -30,9 +30,8 @@ void pack_transaction(const std::vector<QueuedCommand>& commands, std::string& o
   const std::vector<std::string_view> shown(texts.begin(), texts.end());
   pack_arguments(shown, out, kWaitingArguments);
 }
-}  // namespace
 
-void Session::pack_for_log(const Account& account, std::string& out) const {
+void pack_for_log(const Account& account, std::string& out) {
   if (account.commands != nullptr) return pack_transaction(*account.commands, out);
   if (account.spec->session != SessionCommand::kConfig || account.argv.size() < 4) {
     return pack_arguments(account.argv, out);
@@ -41,15 +40,15 @@ void Session::pack_for_log(const Account& account, std::string& out) const {
   for (size_t i = 3; i < shown.size(); i += 2) shown[i] = "(redacted)";
   pack_arguments(shown, out);
 }
+}  // namespace
 
-void Session::note_time() {
-  const Instant served = hub_.served_at;
-  const Instant now = served > started_ ? served : sink_.now();  // earlier: it was another command
+void Accounts::note_time(Instant served_at) {
+  const Instant now = served_at > started_ ? served_at : sink_.now();  // earlier: it was another command
   worked_ += now - std::min(now, started_);
   started_ = now;
 }
 
-void Session::begin_trace(CommandTrace& trace, const Account& account) const {
+void Accounts::begin_trace(CommandTrace& trace, const Account& account) const {
   trace.spec = account.spec;
   trace.subcommand = account.subcommand;
   trace.arrived = last_input_;
@@ -61,30 +60,41 @@ void Session::begin_trace(CommandTrace& trace, const Account& account) const {
   for (const QueuedCommand& command : *account.commands) trace.inner.push_back({command.spec, command.subcommand});
 }
 
-void Session::account(const CommandTrace& trace, std::string_view reply, Duration took) {
+void Accounts::account(const CommandTrace& trace, std::string_view reply, Duration took) {
   const bool failed = is_error(reply);
-  SessionHub& hub = hub_;
-  const bool timing = hub.settings.timing();
-  if (CommandStats* stats = options_.stats; stats != nullptr) {
-    CommandStats::Entry& entry = stats->of(*trace.spec, trace.subcommand);
+  const bool timing = hub_.settings.timing();
+  if (stats_ != nullptr) {
+    CommandStats::Entry& entry = stats_->of(*trace.spec, trace.subcommand);
     if (failed) {
       entry.failed.add();
-      stats->count_error(reply);
+      stats_->count_error(reply);
     }
-    if (timing) stats->took(entry, took, hub.settings.latency_tracking);
+    if (timing) stats_->took(entry, took, hub_.settings.latency_tracking);
     if (!trace.inner.empty()) account_inner(trace, reply, took);
   }
-  if (timing && hub.settings.notable(took)) {
-    hub.answered(*this, *trace.spec, trace.arguments, took, sink_.wall_us() / 1'000'000);
+  if (timing && hub_.settings.notable(took)) log_slow(trace, took);
+}
+
+void Accounts::log_slow(const CommandTrace& trace, Duration took) {
+  const SharedSettings& settings = hub_.settings;
+  const uint64_t second = sink_.wall_us() / 1'000'000;
+  if (settings.latency_threshold_ms() != 0 && took >= settings.latency_threshold_ms() * kMillisecond) {
+    hub_.latency.record((trace.spec->flags & kFast) != 0 ? "fast-command" : "command", second, took / kMillisecond);
   }
+  if (settings.slowlog_slower_than == kNever || took < settings.slowlog_slower_than) return;
+  // Passwords have no place in a log.
+  if (trace.spec->session == SessionCommand::kAuth || trace.spec->session == SessionCommand::kHello) return;
+  if (settings.slowlog_max_len == 0) return;
+  hub_.slow_log.add({0, second, took / kMicrosecond, trace.arguments, client_.peer_address, client_.name},
+                    settings.slowlog_max_len);
 }
 
 // Each command of a transaction has its call and its error, and an equal share of the time.
-void Session::account_inner(const CommandTrace& trace, std::string_view replies, Duration took) {
+void Accounts::account_inner(const CommandTrace& trace, std::string_view replies, Duration took) {
   ReplyHead head;
   if (!replies.starts_with('*') || read_reply_head(replies, head) != ReplyState::kComplete || head.number < 0) return;
   replies.remove_prefix(head.bytes);
-  CommandStats& stats = *options_.stats;
+  CommandStats& stats = *stats_;
   const SharedSettings& settings = hub_.settings;
   for (const CommandTrace::Inner& command : trace.inner) {
     size_t length = 0;
@@ -100,10 +110,10 @@ void Session::account_inner(const CommandTrace& trace, std::string_view replies,
   }
 }
 
-void Session::answered(const Account& account, std::string_view reply) {
+void Accounts::answered(const Account& account, std::string_view reply, Instant served_at) {
   begin_trace(trace_, account);
   const Instant began = started_;
-  note_time();
+  note_time(served_at);
   const Duration took = started_ - std::min(started_, began);
   const SharedSettings& settings = hub_.settings;
   if (settings.slowlog_slower_than != kNever && took >= settings.slowlog_slower_than) {
@@ -112,8 +122,7 @@ void Session::answered(const Account& account, std::string_view reply) {
   this->account(trace_, reply, took);
 }
 
-void Session::answered_later(const Account& account, uint64_t sequence, bool commits) {
-  CommandTrace& trace = replies_.trace(sequence);
+void Accounts::answered_later(const Account& account, CommandTrace& trace, bool commits) {
   begin_trace(trace, account);
   note_time();
   if (commits) trace.handed_over = started_;
@@ -126,23 +135,28 @@ void Session::answered_later(const Account& account, uint64_t sequence, bool com
   }
 }
 
-void Session::late_reply(const CommandTrace& trace, std::string_view reply) {
-  if (blocked_) return unblocked(trace, reply);
+void Accounts::late_reply(const CommandTrace& trace, std::string_view reply, Instant at) {
   if (!hub_.settings.timing()) return account(trace, reply, 0);
-  const Instant together = hub_.replied_at;
-  const Instant now = together != 0 ? together : sink_.now();
+  const Instant now = at != 0 ? at : sink_.now();
   const Duration took = reply_times_.took(trace.arrived, trace.started, now);
   if (trace.handed_over == 0) return account(trace, reply, took);
   const Duration waited = now - std::min(now, trace.handed_over);
-  if (options_.stats != nullptr) {
-    options_.stats->commit_waits.add_owned();
-    options_.stats->commit_wait_us.add_owned(waited / kMicrosecond);
+  if (stats_ != nullptr) {
+    stats_->commit_waits.add_owned();
+    stats_->commit_wait_us.add_owned(waited / kMicrosecond);
   }
   const uint64_t spike_ms = hub_.settings.latency_threshold_ms();
   if (spike_ms != 0 && waited >= spike_ms * kMillisecond) {
     hub_.latency.record("commit", sink_.wall_us() / 1'000'000, waited / kMillisecond);
   }
   account(trace, reply, trace.handed_over - trace.started);
+}
+
+// The time that it waited is neither slow nor idle. The trace ends here.
+void Accounts::unblocked(CommandTrace& trace, std::string_view reply) {
+  input_came();
+  account(trace, reply, 0);
+  trace.spec = nullptr;
 }
 
 }  // namespace cairn::server

@@ -2,7 +2,8 @@
 
 #include <algorithm>
 
-#include "server/session/session.h"
+#include "server/session/hub.h"
+#include "server/session/parts/client_state.h"
 
 namespace cairn::server {
 
@@ -44,17 +45,17 @@ void note_map_asked(ClientState& client, SessionHub& hub, Instant now) {
   }
 }
 
-bool Session::of_cluster_client() const {
-  return client_.asked_for_map ||
-         (!client_.plain_client && hub_.cluster_clients.knows(client_.host(), client_.library_name, sink_.now()));
+bool is_cluster_client(const ClientState& client, const SessionHub& hub, Instant now) {
+  return client.asked_for_map ||
+         (!client.plain_client && hub.cluster_clients.knows(client.host(), client.library_name, now));
 }
 
 // Whoever has the map of this node sends nothing to the wrong node: this connection does not go by the map.
-bool Session::follows_old_map() {
-  if (!of_cluster_client()) return false;
-  const uint64_t map = hub_.cluster_clients.map_of(client_.host(), client_.library_name);
-  client_.plain_client = client_.plain_client || map == hub_.cluster_clients.map();
-  return !client_.plain_client && map < hub_.cluster_clients.map();
+bool follows_old_map(ClientState& client, const SessionHub& hub, Instant now) {
+  if (!is_cluster_client(client, hub, now)) return false;
+  const uint64_t map = hub.cluster_clients.map_of(client.host(), client.library_name);
+  client.plain_client = client.plain_client || map == hub.cluster_clients.map();
+  return !client.plain_client && map < hub.cluster_clients.map();
 }
 
 }  // namespace cairn::server

@@ -2,9 +2,23 @@
 
 #include <algorithm>
 
+#include "server/commands/databases.h"
+#include "server/resp/number.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
+
+bool has_databases(const CommandSink& sink) { return sink.whole() && sink.level() >= kOrdersLevel; }
+
+std::optional<Selection> find_selection(CommandSink& sink, std::string_view text) {
+  int64_t number = 0;
+  if (!parse_integer(text, number) || number < 0 || number > INT32_MAX) return std::nullopt;
+  if (number == 0 || (number < kDatabases && has_databases(sink)))
+    return Selection{static_cast<uint32_t>(number), {}, static_cast<uint8_t>(number)};
+  const auto& known = sink.hub().keyspaces.by_number;
+  const auto found = known.find(static_cast<uint32_t>(number));
+  return found == known.end() ? std::nullopt : std::optional(Selection{found->first, found->second});
+}
 
 Result<void> FixedParameters::set(const Changes& changes) {
   for (const auto& [name, value] : changes) {
@@ -33,10 +47,10 @@ void SessionHub::remove(uint64_t id) {
   listeners.forget(id);
 }
 
-void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply) {
+void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at) {
   Session* session = find(id);
   if (session == nullptr) return;
-  session->deliver(sequence, reply);
+  session->deliver(sequence, reply, at);
   if (output_ready) output_ready(id);
 }
 
@@ -87,19 +101,6 @@ size_t SessionHub::blocked() const {
 size_t SessionHub::postponed() const {
   return static_cast<size_t>(
       std::count_if(sessions_.begin(), sessions_.end(), [](const auto& entry) { return entry.second->postponed(); }));
-}
-
-void SessionHub::answered(const Session& session, const CommandSpec& spec, std::string_view packed_arguments,
-                          Duration took, uint64_t second) {
-  if (settings.latency_threshold_ms() != 0 && took >= settings.latency_threshold_ms() * kMillisecond) {
-    latency.record((spec.flags & kFast) != 0 ? "fast-command" : "command", second, took / kMillisecond);
-  }
-  if (settings.slowlog_slower_than == kNever || took < settings.slowlog_slower_than) return;
-  // Passwords have no place in a log.
-  if (spec.session == SessionCommand::kAuth || spec.session == SessionCommand::kHello) return;
-  if (settings.slowlog_max_len == 0) return;
-  slow_log.add({0, second, took / kMicrosecond, std::string(packed_arguments), session.peer_address(), session.name()},
-               settings.slowlog_max_len);
 }
 
 }  // namespace cairn::server

@@ -76,9 +76,8 @@ class SessionHub {
   ClusterClients cluster_clients;
   Listeners listeners{*this};
   ScriptCache scripts;
-  KeyspaceChoices keyspaces;  // as the directory has them
-  Instant served_at = 0;      // when the clock was asked for the newest reply that came at once from a range
-  Instant replied_at = 0;     // of the replies that come just now; 0: each has a time of its own
+  KeyspaceChoices keyspaces;                  // as the directory has them
+  Instant served_at = 0, replied_at = 0;
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
   Peers* peers = nullptr;                     // the node sets these two when it has loaded
@@ -97,8 +96,8 @@ class SessionHub {
   void remove(uint64_t id);
   const std::unordered_map<uint64_t, Session*>& sessions() const { return sessions_; }
   Session* find(uint64_t id) const;
-  void deliver(uint64_t id, uint64_t sequence, std::string_view reply);  // unless the client is gone
-  std::vector<Session*> in_order() const;                                // by id
+  void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
+  std::vector<Session*> in_order() const;                                                // by id
 
   // Commands wait from now on: writes, or all but those about connections. A pause replaces the one before.
   void pause(PauseMode mode, Instant until, Instant now);
@@ -109,10 +108,6 @@ class SessionHub {
   }
   size_t blocked() const;    // by a command or by a pause
   size_t postponed() const;  // connections that wait for the end of a pause
-
-  // A command of `session` was answered after `took`, which is notable, at `second` since 1970.
-  void answered(const Session& session, const CommandSpec& spec, std::string_view packed_arguments, Duration took,
-                uint64_t second);
 
  private:
   mutable FixedParameters fixed_;

@@ -108,10 +108,10 @@ void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, boo
   for (const uint64_t id : sessions) {
     Session* session = hub_.find(id);
     if (session == nullptr || (foreign && session->of_cluster_client())) continue;
-    SharedBytes& bytes = by_proto[session->proto() - 2];
+    SharedBytes& bytes = by_proto[session->client().proto - 2];
     if (bytes.size() == 0) {
       std::string text;
-      RespWriter push(text, session->proto());
+      RespWriter push(text, session->client().proto);
       push.push(words.size());
       for (const std::string_view word : words) push.bulk(word);
       bytes = SharedBytes(std::move(text));

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "base/assert.h"
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 
 namespace cairn::server {
 namespace {
@@ -14,8 +14,8 @@ struct Answers {
   std::vector<AnswerFn> of_subcommand = std::vector<AnswerFn>(subcommand_table().size());
 
   Answers() {
-    for (const auto family : {connection_answers(), client_answers(), config_answers(), node_answers(),
-                              subscription_answers(), tracking_answers(), script_answers(), consistency_answers()}) {
+    for (const auto family : {connection_answers(), client_answers(), cluster_answers(), config_answers(),
+                              node_answers(), subscription_answers(), tracking_answers(), script_answers()}) {
       for (const auto& [name, answer] : family) *place(name) = answer;
     }
   }

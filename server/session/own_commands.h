@@ -21,8 +21,9 @@ struct LateAnswer {
 
 // One such command. Its name, its subcommand and the number of its arguments are right.
 struct OwnCall {
-  Session& session;
+  const Session& session;
   ClientState& client;
+  const WrittenSlots& written;
   CommandSink& sink;
   SessionHub& hub;
   CommandStats* stats;  // may be null
@@ -48,12 +49,20 @@ struct OwnCommand {
 // A table for each family.
 std::span<const OwnCommand> connection_answers();    // connection_commands.cc
 std::span<const OwnCommand> client_answers();        // client_commands.cc
+std::span<const OwnCommand> cluster_answers();       // cluster_reply.cc
 std::span<const OwnCommand> config_answers();        // config_commands.cc
 std::span<const OwnCommand> node_answers();          // node_commands.cc
 std::span<const OwnCommand> subscription_answers();  // subscription_commands.cc
 std::span<const OwnCommand> tracking_answers();      // tracking_commands.cc
 std::span<const OwnCommand> script_answers();        // script_commands.cc
-std::span<const OwnCommand> consistency_answers();   // session_consistency.cc
+
+// The node's table has these from the files *_reply.cc.
+void answer_acl(const OwnCall& call);
+void answer_latency(const OwnCall& call);
+void answer_lolwut(const OwnCall& call);
+void answer_memory(const OwnCall& call);
+void answer_slowlog(const OwnCall& call);
+uint64_t info_number(const InfoSections& sections, std::string_view name);  // 0: there is no such field
 
 // False: an error was written.
 bool set_client_name(const OwnCall& call, std::string_view name);

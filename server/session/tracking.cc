@@ -161,7 +161,7 @@ void Tracking::invalidate(Session& session, Key key, bool behind_replies) {
           .name = key != nullptr ? *key : "",
           .sender = session.id(),
           .number = target});
-  } else if (session.proto() == 3) {
+  } else if (session.client().proto == 3) {
     session.push(invalidation(3, key), behind_replies);
   }
 }
@@ -169,7 +169,8 @@ void Tracking::invalidate(Session& session, Key key, bool behind_replies) {
 bool Tracking::redirected(uint64_t target, Key key) {
   Session* session = hub_.find(target);
   if (session == nullptr) return false;
-  if (session->proto() == 3 || session->subscribed()) session->push(invalidation(session->proto(), key), true);
+  if (session->client().proto == 3 || session->client().subscribed)
+    session->push(invalidation(session->client().proto, key), true);
   return true;
 }
 
@@ -178,7 +179,7 @@ void Tracking::redirect_broken(uint64_t id, uint64_t target) {
   Session* session = hub_.find(id);
   if (mode == nullptr || session == nullptr || mode->redirect != target) return;
   mode->redirect_broken = true;
-  if (session->proto() != 3 || !mode->confirmed) return;
+  if (session->client().proto != 3 || !mode->confirmed) return;
   std::string text;
   RespWriter push(text, 3);
   push.push(2);

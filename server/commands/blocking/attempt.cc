@@ -88,7 +88,9 @@ std::optional<Attempt> Attempt::parse(Argv argv) {
   return Attempt{*ticket, spec, argv.subspan(2), *wait};
 }
 
-const CommandSpec kAttemptCommand = internal_command("\x01TRY", -3, kWrite | kBlocking, &evaluate_first_look);
-const CommandSpec kWakeCommand = internal_command("\x01WAKE", -3, kWrite | kBlocking, &evaluate_later_look);
+const CommandSpec kAttemptCommand =
+    internal_command("\x01TRY", -3, kWrite | kBlocking | kCarriesAttempt, &evaluate_first_look);
+const CommandSpec kWakeCommand =
+    internal_command("\x01WAKE", -3, kWrite | kBlocking | kCarriesAttempt, &evaluate_later_look);
 
 }  // namespace cairn::server

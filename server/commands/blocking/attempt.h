@@ -6,7 +6,7 @@
 
 #include "base/codec.h"
 #include "base/types.h"
-#include "server/commands/blocking/wait.h"
+#include "server/commands/collection/wait.h"
 
 namespace cairn::server {
 
@@ -60,7 +60,6 @@ inline std::string verdict_text(Verdict verdict) { return {static_cast<char>(ver
 extern const CommandSpec kAttemptCommand;
 // The same, of the leader itself: it looks at one key for a client that waits.
 extern const CommandSpec kWakeCommand;
-inline bool is_attempt(const CommandSpec& spec) { return &spec == &kAttemptCommand || &spec == &kWakeCommand; }
 
 // Views into the arguments of either command.
 struct Attempt {

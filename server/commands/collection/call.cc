@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/commands/blocking/wait.h"
+#include "server/commands/collection/wait.h"
 #include "server/commands/transaction.h"
 #include "server/resp/number.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
-#include "server/commands/generic/scan.h"
+#include "server/commands/arguments.h"
 #include "server/commands/rows/glob.h"
 
 namespace cairn::server {

@@ -1,8 +1,8 @@
 // OBJECT. It names the encodings that Redis 7.0 would use, not Cairn's own.
 #include "server/commands/collection/collection.h"
-#include "server/commands/command_info.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_access.h"
+#include "server/commands/info/command_info.h"
 #include "server/resp/number.h"
 
 namespace cairn::server {

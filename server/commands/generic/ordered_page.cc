@@ -131,6 +131,6 @@ std::vector<std::string> ordered_page_words(std::string_view place, const KeyInt
 }
 
 const CommandSpec kOrderedPageCommand =
-    internal_command("\x01ORDERED", kOrderedPageWords, kReadOnly, &evaluate_ordered_page);
+    internal_command("\x01ORDERED", kOrderedPageWords, kReadOnly | kPlacedByArgument, &evaluate_ordered_page);
 
 }  // namespace cairn::server

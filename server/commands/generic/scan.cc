@@ -2,15 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
-#include <cerrno>
 #include <charconv>
-#include <cstdlib>
 #include <functional>
 #include <vector>
 
 #include "base/codec.h"
-#include "server/commands/arguments.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/hash/hash_commands.h"
 #include "server/commands/hash/hash_elements.h"
@@ -23,12 +19,10 @@
 namespace cairn::server {
 namespace {
 
-constexpr uint64_t kPageBytesMax = 1u << 20;   // of one evaluation, but for its last row
-constexpr uint64_t kMetaBytesRead = 64;        // of a meta row: its type, expiry and numbers
-constexpr uint64_t kMatchWorkMax = 4'000'000;  // bytes of pattern that a page may be held against
-constexpr uint64_t kRowsExpected = 64;         // memory is taken for at once
+constexpr uint64_t kPageBytesMax = 1u << 20;  // of one evaluation, but for its last row
+constexpr uint64_t kMetaBytesRead = 64;       // of a meta row: its type, expiry and numbers
+constexpr uint64_t kRowsExpected = 64;        // memory is taken for at once
 constexpr std::string_view kEveryKey = "*";
-constexpr std::string_view kInvalidCursor = "ERR invalid cursor";
 constexpr std::string_view kInvalidSlot = "ERR Invalid slot";
 // A SCAN that asks for more has turns of the loop of its own.
 constexpr uint64_t kCountAtOnceMax = 100;
@@ -310,44 +304,6 @@ bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row
   return matches(options.pattern, key);
 }
 
-uint64_t rows_to_look_at(const ScanOptions& options) {
-  const uint64_t affordable = options.pattern ? kMatchWorkMax / (options.pattern->size() + 1) + 1 : kScanPageKeysMax;
-  return std::min({options.count, affordable, kScanPageKeysMax});
-}
-
-std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor) {
-  // What our own cursors are; the rest is as strtoull() has it.
-  const char* behind = text.data() + text.size();
-  if (const auto [at, error] = std::from_chars(text.data(), behind, cursor); at == behind && error == std::errc())
-    return "";
-  const std::string terminated(text);
-  char* end = nullptr;
-  errno = 0;
-  cursor = std::strtoull(terminated.c_str(), &end, 10);
-  const bool blank = !terminated.empty() && std::isspace(static_cast<unsigned char>(terminated[0]));
-  return blank || *end != '\0' || errno == ERANGE ? kInvalidCursor : "";
-}
-
-std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed) {
-  for (size_t i = 0; i < options.size(); i += 2) {
-    if (i + 1 == options.size()) return kSyntaxError;
-    const std::string_view value = options[i + 1];
-    if (equals_ignoring_case(options[i], "COUNT")) {
-      int64_t count = 0;
-      if (!parse_integer(value, count)) return kNotAnInteger;
-      if (count < 1) return kSyntaxError;
-      parsed.count = static_cast<uint64_t>(count);
-    } else if (equals_ignoring_case(options[i], "MATCH")) {
-      parsed.pattern = value;
-    } else if (with_type && equals_ignoring_case(options[i], "TYPE")) {
-      parsed.type = value;
-    } else {
-      return kSyntaxError;
-    }
-  }
-  return {};
-}
-
 std::string cluster_scan_cursor(uint64_t cursor) {
   if (cursor == 0) return "0";
   return "0-{" + std::string(tag_of_slot(static_cast<uint16_t>(cursor >> 32))) + "}-" + std::to_string(cursor);
@@ -386,9 +342,9 @@ std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& pa
 std::string_view scan_error(const CommandSpec& spec, Argv argv) {
   uint64_t cursor = 0;
   ScanOptions options;
-  if (spec.name == "CLUSTERSCAN") return parse_cluster_scan(argv, cursor, options);
-  if (KeyInterval interval; spec.name == "CAIRN.RANGE") return parse_key_interval(argv, interval);
-  if (spec.name != "SCAN") return {};
+  if (spec.form == CommandForm::kClusterScan) return parse_cluster_scan(argv, cursor, options);
+  if (KeyInterval interval; spec.form == CommandForm::kKeyInterval) return parse_key_interval(argv, interval);
+  if (spec.form != CommandForm::kScan) return {};
   const std::string_view error = parse_scan_cursor(argv[1], cursor);
   return error.empty() ? parse_scan_options(argv.subspan(2), true, options) : error;
 }
@@ -411,7 +367,7 @@ EvalStatus evaluate_hscan(EvalContext& ctx, Argv argv) {
   return answer_fields(ctx, 0, fields);
 }
 
-const CommandSpec kScanRangeCommand = internal_command("\x01SCAN", 5, kReadOnly, &scan_range);
+const CommandSpec kScanRangeCommand = internal_command("\x01SCAN", 5, kReadOnly | kForOneReplica, &scan_range);
 const CommandSpec kScanAtOnceCommand = internal_command("\x01SCANNOW", -2, kReadOnly, &scan_at_once);
 
 }  // namespace cairn::server

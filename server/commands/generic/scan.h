@@ -4,33 +4,18 @@
 // hash32 of the field for HSCAN (docs/decisions/scan-cursors.md).
 #pragma once
 
-#include <optional>
 #include <string>
 #include <string_view>
 
-#include "server/commands/command.h"
+#include "server/commands/arguments.h"
 
 namespace cairn::server {
 
 inline constexpr uint64_t kScanCursorEnd = uint64_t{16384} << 32;  // behind every position of a key
-inline constexpr uint64_t kScanPageKeysMax = 1000;                 // that one evaluation looks at
-
-struct ScanOptions {
-  uint64_t count = 10;
-  std::optional<std::string_view> pattern;
-  std::optional<std::string_view> type;  // SCAN and CLUSTERSCAN
-  std::optional<uint16_t> slot;          // CLUSTERSCAN
-};
 
 // True: `key` is the user key of a meta row that is to be shown. A key that is due is left to those who ask for it.
 bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
               std::string& key);
-uint64_t rows_to_look_at(const ScanOptions& options);  // for one page
-
-// Both answer an empty text, or the error in Redis' words. Cursors are read as strtoul() does.
-std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor);
-// `options`: what follows the cursor. `with_type`: TYPE is one of them.
-std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed);
 
 // CLUSTERSCAN's cursor, as Valkey 9.1 has it: FINGERPRINT-{TAG}-POSITION. Clients send it where the slot of the tag is.
 // Ours have SCAN's cursor as their position and need no fingerprint.

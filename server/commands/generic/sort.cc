@@ -4,8 +4,8 @@
 #include <cmath>
 
 #include "server/commands/databases.h"
+#include "server/commands/field_expiries.h"
 #include "server/commands/generic/value_commands.h"
-#include "server/commands/hash/field_expiries.h"
 #include "server/commands/hash/hash_access.h"
 #include "server/commands/list/list_rows.h"
 #include "server/commands/set/set_rows.h"

@@ -2,7 +2,7 @@
 #include <cmath>
 
 #include "server/commands/arguments.h"
-#include "server/commands/hash/field_expiries.h"
+#include "server/commands/field_expiries.h"
 #include "server/commands/hash/hash_access.h"
 #include "server/commands/hash/hash_commands.h"
 

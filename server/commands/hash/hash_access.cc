@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/commands/hash/field_expiries.h"
+#include "server/commands/field_expiries.h"
 #include "server/commands/row_order.h"
 
 namespace cairn::server {

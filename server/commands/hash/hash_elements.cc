@@ -82,13 +82,6 @@ void put_element(EvalContext& ctx, KeyAccess& key, MetaRow& hash, std::string_vi
   ctx.rows.put(key.element_key(hash.version, name), row);
 }
 
-void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value) {
-  if (!value.chunked) return;
-  std::string prefix;
-  sharding::append_element_chunk_prefix(prefix, key.key_prefix(), hash.version, value.version);
-  ctx.rows.remove_prefix(prefix);
-}
-
 Answered visit_elements(EvalContext& ctx, HashRows& hash, Values values, const std::function<void(size_t)>& on_count,
                         const std::function<void(std::string_view name, std::string_view value)>& on_field) {
   if (!ctx.rows.work.spend(hash.meta.count)) return EvalStatus::kNeedsRows;

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <utility>
 
-#include "server/commands/key_access.h"
+#include "server/commands/field_expiries.h"
 
 namespace cairn::server {
 
@@ -25,8 +25,6 @@ bool is_long_value(const EvalContext& ctx, const MetaRow& hash, std::string_view
 // Writes the element row of a field; `hash` takes note of a long value. What the field held before keeps its chunk
 // rows.
 void put_element(EvalContext& ctx, KeyAccess& key, MetaRow& hash, std::string_view name, std::string_view value);
-// Deletes the chunk rows of a value that is replaced or deleted.
-void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value);
 
 // All rows of a hash; for evaluations that look at other keys too.
 struct HashRows {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/commands/collection/call.h"
-#include "server/commands/hash/field_expiries.h"
+#include "server/commands/field_expiries.h"
 #include "server/commands/hash/hash_access.h"
 
 namespace cairn::server {

@@ -1,4 +1,4 @@
-#include "server/commands/messages/events.h"
+#include "server/commands/events.h"
 
 #include <algorithm>
 

@@ -53,23 +53,22 @@ class KeyPages {
 };
 
 EvalStatus list_keys(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
-  if (const std::string_view error = spec.name == "DBSIZE" ? "" : scan_error(spec, argv); !error.empty())
-    return fail(ctx, error);
+  if (const std::string_view error = scan_error(spec, argv); !error.empty()) return fail(ctx, error);
   ScanOptions options{.count = ~uint64_t{0}, .pattern = {}, .type = {}, .slot = {}};
   uint64_t cursor = 0;
-  if (spec.name == "KEYS") options.pattern = argv[1];
-  if (spec.name == "SCAN") {
+  if (spec.form == CommandForm::kKeys) options.pattern = argv[1];
+  if (spec.form == CommandForm::kScan) {
     (void)parse_scan_cursor(argv[1], cursor);
     (void)parse_scan_options(argv.subspan(2), true, options = {});
   }
   KeyPages pages(ctx, cursor, options);
   do {
     if (!pages.read(options.count - pages.looked_at)) return EvalStatus::kNeedsRows;
-    if (spec.name == "DBSIZE") pages.keys.clear();
+    if (spec.form == CommandForm::kKeyCount) pages.keys.clear();
     if (!ctx.reply.has_room(pages.keys.size())) return refuse_long_reply(ctx);
   } while (pages.cursor != 0 && pages.looked_at < options.count);
-  if (spec.name == "DBSIZE") return answer(ctx, static_cast<int64_t>(pages.found));
-  if (spec.name == "SCAN") {
+  if (spec.form == CommandForm::kKeyCount) return answer(ctx, static_cast<int64_t>(pages.found));
+  if (spec.form == CommandForm::kScan) {
     ctx.reply.array(2);
     ctx.reply.bulk(std::to_string(pages.cursor));
   }
@@ -98,17 +97,23 @@ void write_time(EvalContext& ctx) {
   ctx.reply.bulk(std::to_string(us % 1'000'000));
 }
 
+EvalStatus count_database(EvalContext& ctx, Argv argv) { return list_keys(ctx, *find_command("DBSIZE"), argv); }
+
 }  // namespace
+
+const CommandSpec kCountDatabaseCommand = internal_command("\x01KEYCOUNT", 1, kReadOnly | kWorksLong, &count_database);
 
 EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv, bool whole) {
   const std::string_view name = spec.name;
+  const CommandForm form = spec.form;
   const auto is = [&](std::string_view container, std::string_view subcommand) {
     return name == container && equals_ignoring_case(argv[1], subcommand);
   };
-  if (name == "KEYS" || name == "SCAN" || name == "DBSIZE" || name == "RANDOMKEY") {
+  if (form == CommandForm::kKeys || form == CommandForm::kScan || form == CommandForm::kKeyCount ||
+      form == CommandForm::kRandomKey) {
     if (!whole)
       return fail(ctx, "ERR " + std::string(name) + " concerns all ranges: a script needs `cluster.sharding: whole`");
-    return name == "RANDOMKEY" ? random_key(ctx) : list_keys(ctx, spec, argv);
+    return form == CommandForm::kRandomKey ? random_key(ctx) : list_keys(ctx, spec, argv);
   }
   if (is("MEMORY", "USAGE")) return kMemoryUsageCommand.evaluate(ctx, argv.subspan(1, 2));
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));

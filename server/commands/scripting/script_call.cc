@@ -15,7 +15,7 @@ EvalStatus evaluate_script(EvalContext& ctx, Argv argv) {
   return run_script(ctx, *call);
 }
 
-constexpr CommandSpec carrier(std::string_view name, uint32_t flags) {
+constexpr CommandSpec carrier(std::string_view name, uint64_t flags) {
   CommandSpec spec = internal_command(name, -4, flags | kRunsScripts, &evaluate_script);
   spec.movable_keys = {MovableKeys::Kind::kCounted, kKeyCountAt};
   return spec;
@@ -55,13 +55,5 @@ const CommandSpec kScriptCommand = carrier("\x01SCRIPT", kWrite | kDenyOom);
 const CommandSpec kScriptDeletingCommand = carrier("\x01SCRIPTDEL", kWrite);
 const CommandSpec kScriptReadingCommand = carrier("\x01SCRIPTGET", kReadOnly);
 const CommandSpec kKillScriptsCommand = internal_command("\x01KILLSCRIPTS", 1, kReadOnly, nullptr);
-
-const CommandSpec* find_queued_command(std::string_view name) {
-  if (!is_internal(name)) return find_command(name);
-  for (const CommandSpec* spec : {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand}) {
-    if (spec->name == name) return spec;
-  }
-  return nullptr;
-}
 
 }  // namespace cairn::server

@@ -44,7 +44,4 @@ inline constexpr std::string_view kRunsInSlot = "-\x01SLOT ";
 // For the leader of a range: ends its long scripts. Reply: their number.
 extern const CommandSpec kKillScriptsCommand;
 
-// Among the commands of a transaction: one of clients, or one of the three above. Null: unknown.
-const CommandSpec* find_queued_command(std::string_view name);
-
 }  // namespace cairn::server

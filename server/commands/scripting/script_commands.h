@@ -21,7 +21,10 @@ constexpr CommandSpec script_command(std::string_view name, std::string_view arg
   spec.arguments = arguments;
   spec.summary = summary;
   spec.since = since;
-  if (!name.starts_with("EVALSHA")) {
+  if (name.starts_with("FCALL")) spec.form = CommandForm::kFunction;
+  if (name.starts_with("EVALSHA")) {
+    spec.form = CommandForm::kScriptBySha;
+  } else {
     spec.key_notes = reads ? "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"
                            : "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE";
   }
@@ -36,7 +39,7 @@ inline constexpr auto kScriptCommands = std::to_array<CommandSpec>({
     script_command("EVAL_RO", "script numkeys:int [key:key]... [arg]...", "Runs a Lua script that only reads", "7.0.0"),
     script_command("FCALL", "function numkeys:int [key:key]... [arg]...", "Runs a function", "7.0.0"),
     script_command("FCALL_RO", "function numkeys:int [key:key]... [arg]...", "Runs a function that only reads", "7.0.0"),
-    {.name = "FUNCTION", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
+    {.name = "FUNCTION", .arity = -2, .flags = 0, .form = CommandForm::kFunction, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about libraries of functions", .since = "7.0.0",
      .differs = "Libraries belong to the whole cluster. [Scripts](scripts.md)"},
     {.name = "SCRIPT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,

@@ -1,6 +1,5 @@
 #include "server/commands/scripting/script_run.h"
 
-#include "server/commands/command_info.h"
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
@@ -41,14 +40,15 @@ class ScriptRun final : private lua::Host {
     if (!spend(kStepsOfCommand)) return false;
     RespWriter reply(text, proto);
     const size_t start = reply.size(), written = ctx_.rows.written().bytes;
-    const CommandSpec* spec = find_command(argv[0]);
-    if (const std::string_view error = objection(spec, argv); !error.empty()) {
+    const Invocation command = look_up(argv);
+    const CommandSpec* spec = command.spec;
+    if (const std::string_view error = objection(command); !error.empty()) {
       reply.error(error);
       return true;
     }
     show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
-    if (!use_keys(*spec, argv, inner.slot)) return false;
+    if (!use_keys(command, inner.slot)) return false;
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;
@@ -75,7 +75,7 @@ class ScriptRun final : private lua::Host {
   }
 
   std::string check_command(Argv argv) override {
-    return find_in_table(find_command(argv[0]), argv) ? "" : "ERR Invalid command passed to redis.acl_check_cmd()";
+    return look_up(argv).known() ? "" : "ERR Invalid command passed to redis.acl_check_cmd()";
   }
 
   uint64_t random() override { return ctx_.rows.random(); }
@@ -85,19 +85,10 @@ class ScriptRun final : private lua::Host {
   // Its transaction runs in a keyspace that has no keys of the selected one.
   bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
 
-  // Arity and flags of the command or of its subcommand.
-  static std::optional<std::pair<int, uint32_t>> find_in_table(const CommandSpec* spec, Argv argv) {
-    if (spec == nullptr) return std::nullopt;
-    if (!has_subcommands(*spec) || argv.size() == 1) return std::pair(spec->arity, spec->flags);
-    const SubcommandSpec* sub = find_subcommand(spec->name, argv[1]);
-    return sub == nullptr ? std::nullopt : std::optional(std::pair(sub->arity, sub->flags));
-  }
-
-  std::string_view objection(const CommandSpec* spec, Argv argv) const {
-    const auto found = find_in_table(spec, argv);
-    if (!found) return "ERR Unknown Redis command called from script";
-    const auto [arity, flags] = *found;
-    if (!arity_matches(arity, argv.size())) return "ERR Wrong number of args calling Redis command from script";
+  std::string_view objection(const Invocation& command) const {
+    if (!command.known()) return "ERR Unknown Redis command called from script";
+    if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
+    const uint64_t flags = command.flags();
     if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
@@ -111,9 +102,11 @@ class ScriptRun final : private lua::Host {
   }
 
   // `slot` becomes that of the command's first key. False: the run ends.
-  bool use_keys(const CommandSpec& spec, Argv argv, uint16_t& slot) {
+  bool use_keys(const Invocation& command, uint16_t& slot) {
+    const CommandSpec& spec = *command.spec;
+    const Argv argv = command.argv;
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
-    const SubcommandSpec* sub = spec.name == "MEMORY" ? find_subcommand(spec.name, argv[1]) : nullptr;
+    const SubcommandSpec* sub = (command.flags() & kInRange) != 0 ? command.subcommand : nullptr;
     bool first = true, free = true, elsewhere = false, foreign = false;
     const bool ordered = is_ordered(ctx_.keyspace);
     for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {

@@ -1,5 +1,5 @@
 // XGROUP.
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/stream/group_rows.h"
 #include "server/commands/stream/stream_commands.h"
 

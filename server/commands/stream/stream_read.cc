@@ -1,7 +1,7 @@
 // XREAD and XREADGROUP.
 #include <algorithm>
 
-#include "server/commands/blocking/wait.h"
+#include "server/commands/collection/wait.h"
 #include "server/commands/stream/group_rows.h"
 #include "server/commands/stream/stream_commands.h"
 

@@ -1,7 +1,7 @@
 // All commands in one table, made of those of the families: dispatch, COMMAND and docs/commands.md lean on it.
 #include <algorithm>
 #include <array>
-#include <bit>
+#include <numeric>
 
 #include "server/commands/bitmap/bitmap_commands.h"
 #include "server/commands/command.h"
@@ -13,6 +13,7 @@
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
 #include "server/commands/list/list_commands.h"
 #include "server/commands/messages/message_commands.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/commands/scripting/script_commands.h"
 #include "server/commands/session_commands.h"
 #include "server/commands/set/set_commands.h"
@@ -23,50 +24,51 @@
 namespace cairn::server {
 namespace {
 
+struct Family {
+  std::string_view group;
+  std::span<const CommandSpec> commands;
+  uint32_t level = kFirstLevel;
+};
+constexpr auto kFamilies = std::to_array<Family>({
+    {"string", kStringCommands},
+    {"bitmap", kBitmapCommands},
+    {"hash", kHashCommands},
+    {"list", kListCommands, kCollectionsLevel},
+    {"set", kSetCommands, kCollectionsLevel},
+    {"sorted-set", kSortedSetCommands, kCollectionsLevel},
+    {"stream", kStreamCommands, kCollectionsLevel},
+    {"geo", kGeoCommands, kCollectionsLevel},
+    {"hyperloglog", kHyperloglogCommands, kCollectionsLevel},
+    {"hash", kHashExpiryCommands, kCollectionsLevel},
+    {"generic", kValueCommands, kCollectionsLevel},
+    {"pubsub", kMessageCommands, kCollectionsLevel},
+    {"server", kMonitorCommands, kCollectionsLevel},
+    {"server", kMigrationCommands, kCollectionsLevel},
+    {"scripting", kScriptCommands, kCollectionsLevel},
+    {"generic", kOrderedCommands, kOrdersLevel},
+    {"connection", kConsistencyCommands, kProtocolsLevel},
+    {"string", kSiblingCommands, kProtocolsLevel},
+    {"generic", kWaitCommands},
+    {"generic", kGenericCommands},
+    {"connection", kConnectionCommands},
+    {"server", kServerCommands},
+    {"cluster", kClusterCommands},
+    {"transactions", kTransactionsCommands},
+});
+
 // Sorted by name.
 constexpr auto kCommands = [] {
-  std::array<CommandSpec, kStringCommands.size() + kBitmapCommands.size() + kHashCommands.size() +
-                              kGenericCommands.size() + kConnectionCommands.size() + kServerCommands.size() +
-                              kClusterCommands.size() + kTransactionsCommands.size() + kListCommands.size() +
-                              kSetCommands.size() + kSortedSetCommands.size() + kStreamCommands.size() +
-                              kGeoCommands.size() + kHyperloglogCommands.size() + kHashExpiryCommands.size() +
-                              kValueCommands.size() + kWaitCommands.size() + kMessageCommands.size() +
-                              kMonitorCommands.size() + kScriptCommands.size() + kMigrationCommands.size() +
-                              kOrderedCommands.size() + kConsistencyCommands.size() + kSiblingCommands.size()>
-      all{};
+  constexpr auto kAdd = [](size_t sum, const Family& family) { return sum + family.commands.size(); };
+  std::array<CommandSpec, std::accumulate(kFamilies.begin(), kFamilies.end(), size_t{0}, kAdd)> all{};
   size_t count = 0;
-  const auto add = [&](std::string_view group, const auto& commands, uint32_t level = kFirstLevel) {
+  for (const auto& [group, commands, level] : kFamilies) {
     for (const CommandSpec& spec : commands) {
       all[count] = spec;
       all[count].level = level;
       if (spec.movable_keys.kind != MovableKeys::Kind::kNone) all[count].flags |= kMovableKeys;
       all[count++].group = group;
     }
-  };
-  add("string", kStringCommands);
-  add("bitmap", kBitmapCommands);
-  add("hash", kHashCommands);
-  add("list", kListCommands, kCollectionsLevel);
-  add("set", kSetCommands, kCollectionsLevel);
-  add("sorted-set", kSortedSetCommands, kCollectionsLevel);
-  add("stream", kStreamCommands, kCollectionsLevel);
-  add("geo", kGeoCommands, kCollectionsLevel);
-  add("hyperloglog", kHyperloglogCommands, kCollectionsLevel);
-  add("hash", kHashExpiryCommands, kCollectionsLevel);
-  add("generic", kValueCommands, kCollectionsLevel);
-  add("pubsub", kMessageCommands, kCollectionsLevel);
-  add("server", kMonitorCommands, kCollectionsLevel);
-  add("server", kMigrationCommands, kCollectionsLevel);
-  add("scripting", kScriptCommands, kCollectionsLevel);
-  add("generic", kOrderedCommands, kOrdersLevel);
-  add("connection", kConsistencyCommands, kProtocolsLevel);
-  add("string", kSiblingCommands, kProtocolsLevel);
-  add("generic", kWaitCommands);
-  add("generic", kGenericCommands);
-  add("connection", kConnectionCommands);
-  add("server", kServerCommands);
-  add("cluster", kClusterCommands);
-  add("transactions", kTransactionsCommands);
+  }
   std::ranges::sort(all, {}, &CommandSpec::name);
   return all;
 }();
@@ -131,6 +133,14 @@ const CommandSpec* find_command(std::string_view name) {
   for (size_t bucket = bucket_of(name); kIndex[bucket] != kFree; bucket = (bucket + 1) % kBuckets) {
     const CommandSpec& spec = kCommands[kIndex[bucket]];
     if (equals_ignoring_case(name, spec.name)) return &spec;
+  }
+  return nullptr;
+}
+
+const CommandSpec* find_queued_command(std::string_view name) {
+  if (!is_internal(name)) return find_command(name);
+  for (const CommandSpec* spec : {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand}) {
+    if (spec->name == name) return spec;
   }
   return nullptr;
 }

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "base/version.h"
-#include "server/commands/argument_docs.h"
-#include "server/commands/command_info.h"
+#include "server/commands/info/argument_docs.h"
+#include "server/commands/info/command_info.h"
 
 namespace cairn::server {
 namespace {
@@ -110,8 +110,7 @@ std::string commands_page() {
     by_family_and_scope[fmt::format("{} | {}", spec.group, scope(spec))].push_back(spec.name);
     differences += difference(name, spec);
     std::vector<std::string_view> below;
-    for (const SubcommandSpec& sub : subcommand_table()) {
-      if (sub.container != name) continue;
+    for (const SubcommandSpec& sub : subcommands_of(spec)) {
       below.push_back(sub.name);
       differences += difference(name + " " + std::string(sub.name), sub);
     }

@@ -1,6 +1,7 @@
 // ACL and LOLWUT as far as there is something to say: one user, who may do everything.
-#include "server/commands/command_info.h"
-#include "server/session/answers/node_commands.h"
+#include "base/version.h"
+#include "server/commands/info/command_info.h"
+#include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -22,44 +23,45 @@ void answer_user(std::string_view name, bool password, RespWriter& reply) {
 
 void answer_dry_run(std::string_view user, Argv command, RespWriter& reply) {
   if (user != kDefaultUser) return reply.error(quoted_error("ERR User '", user, "' not found"));
-  const CommandSpec* spec = find_command(command[0]);
-  const bool nested = spec != nullptr && has_subcommands(*spec) && command.size() > 1;
-  const SubcommandSpec* sub = nested ? find_subcommand(spec->name, command[1]) : nullptr;
-  if (spec == nullptr || (nested && sub == nullptr))
-    return reply.error(quoted_error("ERR Command '", command[0], "' not found"));
-  if (arity_matches(nested ? sub->arity : spec->arity, command.size())) return reply.ok();
-  reply.error("ERR wrong number of arguments for '" + full_name(*spec, sub) + "' command");
+  const Invocation asked = look_up(command);
+  if (!asked.known()) return reply.error(quoted_error("ERR Command '", command[0], "' not found"));
+  asked.has_arity() ? reply.ok() : reply.error(wrong_arity_text(asked));
 }
 
 }  // namespace
 
-void answer_acl(std::string_view subcommand, Argv argv, bool password, RespWriter& reply) {
-  if (subcommand == "WHOAMI") return reply.bulk("default");
-  if (subcommand == "GETUSER") return answer_user(argv[2], password, reply);
-  if (subcommand == "DRYRUN") return answer_dry_run(argv[2], argv.subspan(3), reply);
-  if (subcommand == "USERS") {
-    reply.array(1);
-    return reply.bulk("default");
+void answer_acl(const OwnCall& call) {
+  const bool password = !call.sink.requirepass().empty();
+  if (call.subcommand_name() == "WHOAMI") return call.reply.bulk("default");
+  if (call.subcommand_name() == "GETUSER") return answer_user(call.argv[2], password, call.reply);
+  if (call.subcommand_name() == "DRYRUN") return answer_dry_run(call.argv[2], call.argv.subspan(3), call.reply);
+  if (call.subcommand_name() == "USERS") {
+    call.reply.array(1);
+    return call.reply.bulk("default");
   }
-  if (subcommand == "LIST") {  // the password's hash stays here: one administrator's password is everybody's
-    reply.array(1);
-    return reply.bulk(password ? "user default on #(set) ~* &* +@all" : "user default on nopass ~* &* +@all");
+  if (call.subcommand_name() ==
+      "LIST") {  // the password's hash stays here: one administrator's password is everybody's
+    call.reply.array(1);
+    return call.reply.bulk(password ? "user default on #(set) ~* &* +@all" : "user default on nopass ~* &* +@all");
   }
-  if (argv.size() > 3) return reply.error(odd_arguments("ACL", argv[1]));  // CAT
-  if (argv.size() == 2) {
+  if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));  // CAT
+  if (call.argv.size() == 2) {
     const auto categories = acl_categories();
-    reply.array(categories.size());
-    for (const std::string_view category : categories) reply.bulk(category);
+    call.reply.array(categories.size());
+    for (const std::string_view category : categories) call.reply.bulk(category);
     return;
   }
-  const auto names = commands_of_category(argv[2]);
-  if (!names) return reply.error(quoted_error("ERR Unknown category '", argv[2]));
-  reply.array(names->size());
-  for (const std::string& name : *names) reply.bulk(name);
+  const auto names = commands_of_category(call.argv[2]);
+  if (!names) return call.reply.error(quoted_error("ERR Unknown category '", call.argv[2]));
+  call.reply.array(names->size());
+  for (const std::string& name : *names) call.reply.bulk(name);
 }
 
 // A pile of stones, drawn from the node's id: every node has one of its own.
-void answer_lolwut(std::string_view run_id, std::string_view version, RespWriter& reply) {
+void answer_lolwut(const OwnCall& call) {
+  const Topology topology = call.sink.topology();
+  const auto self = std::ranges::find(topology.nodes, topology.self, &TopologyNode::id);
+  const std::string run_id = self != topology.nodes.end() ? self->hex_id : "";
   uint64_t state = 0x9E3779B97F4A7C15ull;
   for (const char c : run_id) state = (state ^ static_cast<uint8_t>(c)) * 0x100000001B3ull;
   const auto next = [&](size_t below) {
@@ -75,7 +77,7 @@ void answer_lolwut(std::string_view run_id, std::string_view version, RespWriter
     text += std::string(left, ' ') + "'" + std::string(width, next(3) == 0 ? '~' : '_') + "'\n";
     width = std::min(kWidth - 4, width + 2 + next(4));
   }
-  reply.verbatim(text + "\nCairn ver. " + std::string(version) + "\n");
+  call.reply.verbatim(text + "\nCairn ver. " + std::string(kVersion) + "\n");
 }
 
 }  // namespace cairn::server

@@ -1,7 +1,7 @@
 // CLIENT: this connection and the others of its node.
 #include <optional>
 
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 #include "server/resp/number.h"
 #include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
@@ -11,7 +11,7 @@ namespace cairn::server {
 namespace {
 
 bool is_of_type(const Session& session, std::string_view type) {
-  return equals_ignoring_case(type, session.subscribed() ? "PUBSUB" : "NORMAL");
+  return equals_ignoring_case(type, session.client().subscribed ? "PUBSUB" : "NORMAL");
 }
 bool is_client_type(std::string_view type) {
   return equals_ignoring_case(type, "NORMAL") || equals_ignoring_case(type, "MASTER") ||
@@ -29,7 +29,7 @@ struct KillFilter {
 
   bool matches(const Session& session, uint64_t me) const {
     return (!type || is_of_type(session, *type)) && (!id || session.id() == *id) &&
-           (!peer || session.peer_address() == *peer) && (!local || session.local_address() == *local) &&
+           (!peer || session.client().peer_address == *peer) && (!local || session.client().local_address == *local) &&
            !(skip_me && session.id() == me);
   }
 };
@@ -227,7 +227,7 @@ std::string Session::client_line() const {
   if (flags.empty()) flags = "N";
   std::string line = "id=" + std::to_string(client_.id) + " addr=" + client_.peer_address +
                      " laddr=" + client_.local_address + " fd=" + std::to_string(options_.fd) +
-                     " name=" + client_.name + " age=" + seconds(created_) + " idle=" + seconds(last_input_) +
+                     " name=" + client_.name + " age=" + seconds(created_) + " idle=" + seconds(last_input()) +
                      " flags=" + flags + " db=" + std::to_string(client_.selected.number) +
                      " sub=" + subscriptions(Topic::kChannel) + " psub=" + subscriptions(Topic::kPattern) +
                      " ssub=" + subscriptions(Topic::kShardChannel) + " multi=";
@@ -245,20 +245,6 @@ std::string Session::client_line() const {
           " resp=" + std::to_string(client_.proto);
   line += " lib-name=" + client_.library_name + " lib-ver=" + client_.library_version;
   return line;
-}
-
-void Session::switch_replies(std::string_view subcommand, Argv argv) {
-  if (subcommand != "REPLY") return;
-  if (equals_ignoring_case(argv[2], "ON")) {
-    client_.replies_off = false;
-    replies_.set_muted(false);
-  } else if (equals_ignoring_case(argv[2], "OFF")) {
-    client_.replies_off = true;
-    replies_.set_muted(true);
-  } else if (equals_ignoring_case(argv[2], "SKIP")) {
-    client_.skip_next = !client_.replies_off;
-    replies_.set_muted(true);
-  }
 }
 
 }  // namespace cairn::server

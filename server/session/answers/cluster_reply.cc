@@ -1,19 +1,14 @@
-#include "server/session/answers/cluster_reply.h"
-
+// CLUSTER is answered from the advertised topology.
 #include <algorithm>
 
 #include "server/commands/key_access.h"
+#include "server/session/own_commands.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
 
-const TopologyNode* self_of(const Topology& topology) {
-  for (const TopologyNode& node : topology.nodes) {
-    if (node.id == topology.self) return &node;
-  }
-  return nullptr;
-}
+constexpr std::string_view kNoClusterSupport = "ERR This instance has cluster support disabled";
 
 // Every node is a master of the slots it is advertised for, and none is anybody's replica: clients cannot
 // deal with an address in two roles.
@@ -149,8 +144,7 @@ void answer_meet(const Topology& topology, Argv argv, RespWriter& reply) {
   reply.error("ERR a node joins when it is started with --join and the peer address of a member");
 }
 
-}  // namespace
-
+// Null: an error was written.
 const TopologyNode* named_node(const Topology& topology, std::string_view hex, RespWriter& reply) {
   for (const TopologyNode& node : topology.nodes) {
     if (node.hex_id == hex) return &node;
@@ -159,28 +153,61 @@ const TopologyNode* named_node(const Topology& topology, std::string_view hex, R
   return nullptr;
 }
 
-void answer_cluster(std::string_view subcommand, Argv argv, const Topology& topology, RespWriter& reply) {
+void forget(const OwnCall& call) {
+  const Topology topology = call.sink.topology();
+  if (!topology.cluster_mode) return call.reply.error(kNoClusterSupport);
+  const TopologyNode* node = named_node(topology, call.argv[2], call.reply);
+  if (node == nullptr) return;
+  if (node->id == topology.self) return call.reply.error("ERR a node cannot forget itself; ask another one");
+  call.answer_later([&sink = call.sink, id = node->id](ReplyDone done) { sink.decommission(id, std::move(done)); });
+}
+
+// No option skips the agreement of the majority.
+void failover(const OwnCall& call) {
+  const auto is_option = [](std::string_view word) {
+    return equals_ignoring_case(word, "FORCE") || equals_ignoring_case(word, "TAKEOVER");
+  };
+  if (call.sink.whole()) return call.reply.error(kNoClusterSupport);
+  if (call.argv.size() > 3 || (call.argv.size() == 3 && !is_option(call.argv[2])))
+    return call.reply.error(kSyntaxError);
+  call.answer_later([&sink = call.sink](ReplyDone done) { sink.lead_one_more(std::move(done)); });
+}
+
+void cluster(const OwnCall& call) {
+  const std::string_view subcommand = call.subcommand_name();
+  if (subcommand == "SLOTS" || subcommand == "SHARDS" || subcommand == "NODES") {
+    note_map_asked(call.client, call.hub, call.sink.now());
+  }
+  const Topology topology = call.sink.topology();
+  RespWriter& reply = call.reply;
   if (!topology.cluster_mode) return reply.error(kNoClusterSupport);
   if (subcommand == "SLOTS") return answer_slots(topology, reply);
   if (subcommand == "SHARDS") return answer_shards(topology, reply);
   if (subcommand == "NODES") return answer_nodes(topology, reply);
   if (subcommand == "INFO") return answer_info(topology, reply);
-  if (subcommand == "MEET") return answer_meet(topology, argv, reply);
+  if (subcommand == "MEET") return answer_meet(topology, call.argv, reply);
   if (subcommand == "LINKS") return answer_links(topology, reply);
   if (subcommand == "REPLICAS" || subcommand == "SLAVES") {
-    if (named_node(topology, argv[2], reply) != nullptr) reply.array(0);
+    if (named_node(topology, call.argv[2], reply) != nullptr) reply.array(0);
     return;
   }
   if (subcommand == "COUNT-FAILURE-REPORTS") {
-    if (const TopologyNode* node = named_node(topology, argv[2], reply)) {
+    if (const TopologyNode* node = named_node(topology, call.argv[2], reply)) {
       reply.integer(node->id == topology.self || node->connected ? 0 : 1);
     }
     return;
   }
-  if (subcommand == "KEYSLOT") return reply.integer(sharding::key_slot(argv[2]));
-  const TopologyNode* self = self_of(topology);  // MYID, MYSHARDID
-  if (self == nullptr) return reply.error("CLUSTERDOWN this node is not a member of its cluster yet");
+  if (subcommand == "KEYSLOT") return reply.integer(sharding::key_slot(call.argv[2]));
+  const auto self = std::ranges::find(topology.nodes, topology.self, &TopologyNode::id);  // MYID, MYSHARDID
+  if (self == topology.nodes.end()) return reply.error("CLUSTERDOWN this node is not a member of its cluster yet");
   reply.bulk(self->hex_id);
 }
+
+constexpr OwnCommand kClusterAnswers[] = {
+    {"CLUSTER", cluster}, {"CLUSTER FAILOVER", failover}, {"CLUSTER FORGET", forget}};
+
+}  // namespace
+
+std::span<const OwnCommand> cluster_answers() { return kClusterAnswers; }
 
 }  // namespace cairn::server

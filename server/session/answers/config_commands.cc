@@ -1,7 +1,8 @@
 // CONFIG: the parameters of this node.
 #include <set>
 
-#include "server/commands/messages/events.h"
+#include "base/ascii.h"
+#include "server/commands/events.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
@@ -38,10 +39,7 @@ void set(const OwnCall& call) {
   std::set<std::string> seen;
   std::optional<uint32_t> events;
   for (size_t i = 2; i < call.argv.size(); i += 2) {
-    std::string name(call.argv[i]);
-    for (char& c : name) {
-      if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + 32);
-    }
+    std::string name = ascii_lower(call.argv[i]);
     if (!seen.insert(name).second) {
       return call.reply.error(quoted_error("ERR CONFIG SET failed (possibly related to argument '", call.argv[i],
                                            "') - duplicate parameter"));

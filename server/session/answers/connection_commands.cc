@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/version.h"
+#include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/own_commands.h"
@@ -166,11 +167,49 @@ void unwatch(const OwnCall& call) {
   call.reply.ok();
 }
 
+constexpr std::string_view kUnknownLevel =
+    "ERR the consistency is one of DEFAULT, STRONG, ALL, QUORUM, LOCAL, THREE, TWO, ONE and SESSION";
+
+void answer_consistency(const OwnCall& call) {
+  if (call.argv.size() == 1) {
+    call.reply.array(2);
+    call.reply.bulk(to_string(call.client.reads));
+    return call.reply.bulk(to_string(call.client.writes));
+  }
+  if (call.argv.size() > 3) return call.reply.error("ERR wrong number of arguments for 'cairn.consistency' command");
+  const auto reads = parse_consistency(call.argv[1]), writes = parse_consistency(call.argv.back());
+  if (!reads || !writes) return call.reply.error(kUnknownLevel);
+  // Prefix rules may give the keys of this connection to any keyspace. Each command is checked again.
+  for (const Consistency level : {*reads, *writes}) {
+    const std::string_view refusal = consistency_refusal(consensus::protocol_of(call.client.selected.keyspace), level);
+    if (!refusal.empty() && call.hub.keyspaces.rules.empty()) return call.reply.error(refusal);
+  }
+  call.client.reads = *reads;
+  call.client.writes = *writes;
+  call.reply.ok();
+}
+
+// One that is right never comes here: the session runs its command.
+void refuse_with(const OwnCall& call) {
+  if (!parse_consistency(call.argv[1])) return call.reply.error(kUnknownLevel);
+  call.reply.error("ERR CAIRN.WITH stands once before a command; in a transaction only before EXEC");
+}
+
 constexpr OwnCommand kConnectionAnswers[] = {
-    {"ASKING", asking}, {"AUTH", auth},         {"ECHO", [](const OwnCall& c) { c.reply.bulk(c.argv[1]); }},
-    {"HELLO", hello},   {"PING", ping},         {"QUIT", quit},
-    {"RESET", reset},   {"READONLY", readonly}, {"READWRITE", readwrite},
-    {"SELECT", select}, {"SWAPDB", swapdb},     {"UNWATCH", unwatch},
+    {"ASKING", asking},
+    {"AUTH", auth},
+    {"ECHO", [](const OwnCall& c) { c.reply.bulk(c.argv[1]); }},
+    {"HELLO", hello},
+    {"PING", ping},
+    {"QUIT", quit},
+    {"RESET", reset},
+    {"READONLY", readonly},
+    {"READWRITE", readwrite},
+    {"SELECT", select},
+    {"SWAPDB", swapdb},
+    {"UNWATCH", unwatch},
+    {"CAIRN.CONSISTENCY", answer_consistency},
+    {"CAIRN.WITH", refuse_with},
 };
 
 }  // namespace

@@ -4,8 +4,9 @@
 #include <array>
 #include <cstdio>
 
+#include "base/ascii.h"
 #include "base/version.h"
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 
 namespace cairn::server {
 namespace {
@@ -66,12 +67,7 @@ void add_stats(InfoSections& sections, const CommandStats& stats) {
     times.emplace_back("latency_percentiles_usec_" + name,
                        "p50=" + quantile(0.5) + ",p99=" + quantile(0.99) + ",p99.9=" + quantile(0.999));
   };
-  for (const CommandSpec& spec : command_table()) {
-    add(spec, nullptr);
-    for (const SubcommandSpec& sub : subcommand_table()) {
-      if (sub.container == spec.name) add(spec, &sub);
-    }
-  }
+  for (const auto& [spec, sub, words] : with_subcommands(command_table())) add(*spec, sub);
   for (const auto& [kind, count] : stats.errors)
     errors.emplace_back("errorstat_" + kind, "count=" + std::to_string(count));
   section_of(sections, "commandstats") = std::move(calls);
@@ -111,13 +107,7 @@ std::string info_text(InfoSections sections, Argv wanted, bool whole, const Comm
   if (stats != nullptr) add_stats(sections, *stats);
 
   const auto asked = [&](std::string_view name) {
-    return std::any_of(wanted.begin(), wanted.end(), [&](std::string_view text) {
-      if (text.size() != name.size()) return false;
-      for (size_t i = 0; i < text.size(); ++i) {
-        if ((text[i] >= 'A' && text[i] <= 'Z' ? text[i] + 32 : text[i]) != name[i]) return false;
-      }
-      return true;
-    });
+    return std::ranges::any_of(wanted, [&](std::string_view text) { return ascii_lower(text) == name; });
   };
   const bool all = asked("all") || asked("everything");
   const bool by_default = all || wanted.empty() || asked("default");

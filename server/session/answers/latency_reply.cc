@@ -1,8 +1,8 @@
 // LATENCY: the monitor of spikes, and the histograms of commands.
 #include <algorithm>
 
-#include "server/commands/command_info.h"
-#include "server/session/answers/node_commands.h"
+#include "server/commands/info/command_info.h"
+#include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -99,41 +99,23 @@ std::string doctor(const SessionHub& hub) {
          "(cairn_consensus_commit_duration_seconds).\n";
 }
 
-struct Histogram {
-  std::string name;
-  const LatencyHistogram* times;
-};
-
-void add_histograms(const CommandStats& stats, const CommandSpec& spec, const SubcommandSpec* only,
-                    std::vector<Histogram>& out) {
-  const auto add = [&](const SubcommandSpec* sub) {
-    if (const auto& times = stats.of(spec, sub).times) out.push_back({full_name(spec, sub), times.get()});
-  };
-  if (only != nullptr) return add(only);
-  add(nullptr);
-  for (const SubcommandSpec& sub : subcommand_table()) {
-    if (sub.container == spec.name) add(&sub);
-  }
-}
-
 void answer_histogram(Argv names, const CommandStats* stats, RespWriter& reply) {
-  std::vector<Histogram> found;
-  if (stats != nullptr && names.empty()) {
-    for (const CommandSpec& spec : command_table()) add_histograms(*stats, spec, nullptr, found);
-  } else if (stats != nullptr) {
-    for (const std::string_view name : names) {
-      const SubcommandSpec* sub = nullptr;
-      if (const CommandSpec* spec = find_full(name, &sub)) add_histograms(*stats, *spec, sub, found);
+  std::vector<std::pair<std::string, const LatencyHistogram*>> found;
+  for (const Invocation& named : stats != nullptr ? find_named(names) : std::vector<Invocation>()) {
+    for (const auto& [spec, sub, words] : with_subcommands({named.spec, 1})) {
+      const auto& times = stats->of(*spec, sub).times;
+      if (times && (named.subcommand == nullptr || named.subcommand == sub))
+        found.emplace_back(full_name(*spec, sub), times.get());
     }
   }
   reply.map(found.size());
-  for (const Histogram& histogram : found) {
-    reply.bulk(histogram.name);
+  for (const auto& [name, times] : found) {
+    reply.bulk(name);
     reply.map(2);
     reply.bulk("calls");
-    reply.integer(static_cast<int64_t>(histogram.times->count()));
+    reply.integer(static_cast<int64_t>(times->count()));
     reply.bulk("histogram_usec");
-    const auto buckets = histogram.times->by_powers_of_two();
+    const auto buckets = times->by_powers_of_two();
     reply.map(buckets.size());
     for (const auto& [us, count] : buckets) {
       reply.integer(static_cast<int64_t>(us));
@@ -144,18 +126,17 @@ void answer_histogram(Argv names, const CommandStats* stats, RespWriter& reply) 
 
 }  // namespace
 
-void answer_latency(std::string_view subcommand, Argv argv, SessionHub& hub, const CommandStats* stats,
-                    uint64_t second_now, RespWriter& reply) {
-  if (subcommand == "LATEST") return answer_latest(hub.latency, reply);
-  if (subcommand == "HISTORY") return answer_history(hub.latency, argv[2], reply);
-  if (subcommand == "RESET") return answer_reset(hub.latency, argv.subspan(2), reply);
-  if (subcommand == "HISTOGRAM") return answer_histogram(argv.subspan(2), stats, reply);
-  if (subcommand == "DOCTOR") return reply.verbatim(doctor(hub));
-  const auto event = hub.latency.events().find(argv[2]);  // GRAPH
-  if (event == hub.latency.events().end()) {
-    return reply.error(quoted_error("ERR No samples available for event '", argv[2]));
+void answer_latency(const OwnCall& call) {
+  if (call.subcommand_name() == "LATEST") return answer_latest(call.hub.latency, call.reply);
+  if (call.subcommand_name() == "HISTORY") return answer_history(call.hub.latency, call.argv[2], call.reply);
+  if (call.subcommand_name() == "RESET") return answer_reset(call.hub.latency, call.argv.subspan(2), call.reply);
+  if (call.subcommand_name() == "HISTOGRAM") return answer_histogram(call.argv.subspan(2), call.stats, call.reply);
+  if (call.subcommand_name() == "DOCTOR") return call.reply.verbatim(doctor(call.hub));
+  const auto event = call.hub.latency.events().find(call.argv[2]);  // GRAPH
+  if (event == call.hub.latency.events().end()) {
+    return call.reply.error(quoted_error("ERR No samples available for event '", call.argv[2]));
   }
-  reply.verbatim(graph_of(event->first, event->second, second_now));
+  call.reply.verbatim(graph_of(event->first, event->second, call.sink.wall_us() / 1'000'000));
 }
 
 }  // namespace cairn::server

@@ -1,7 +1,8 @@
 // SCRIPT and FUNCTION.
-#include "server/commands/command_info.h"
+#include "server/commands/arguments.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
 #include "server/commands/scripting/libraries.h"
 #include "server/session/own_commands.h"
@@ -13,11 +14,6 @@ namespace {
 
 constexpr uint16_t kLibrariesRdbVersion = 10;
 constexpr std::string_view kLibrariesTooLarge = "ERR the libraries take more than 8388608 bytes together";
-
-bool is_flush_mode(Argv options) {
-  return options.empty() || (options.size() == 1 &&
-                             (equals_ignoring_case(options[0], "SYNC") || equals_ignoring_case(options[0], "ASYNC")));
-}
 
 std::string bulk_text(std::string_view bytes) {
   std::string text;

@@ -1,8 +1,8 @@
 #include <vector>
 
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 #include "server/resp/number.h"
-#include "server/session/answers/node_commands.h"
+#include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -22,21 +22,21 @@ void write_entry(const SlowLog::Entry& entry, RespWriter& reply) {
 
 }  // namespace
 
-void answer_slowlog(std::string_view subcommand, Argv argv, SessionHub& hub, RespWriter& reply) {
-  const auto& entries = hub.slow_log.entries();
-  if (subcommand == "LEN") return reply.integer(static_cast<int64_t>(entries.size()));
-  if (subcommand == "RESET") {
-    hub.slow_log.clear();
-    return reply.ok();
+void answer_slowlog(const OwnCall& call) {
+  const auto& entries = call.hub.slow_log.entries();
+  if (call.subcommand_name() == "LEN") return call.reply.integer(static_cast<int64_t>(entries.size()));
+  if (call.subcommand_name() == "RESET") {
+    call.hub.slow_log.clear();
+    return call.reply.ok();
   }
-  if (argv.size() > 3) return reply.error(odd_arguments("SLOWLOG", argv[1]));
+  if (call.argv.size() > 3) return call.reply.error(odd_arguments("SLOWLOG", call.argv[1]));
   int64_t count = 10;
-  if (argv.size() == 3 && (!parse_integer(argv[2], count) || count < -1)) {
-    return reply.error("ERR count should be greater than or equal to -1");
+  if (call.argv.size() == 3 && (!parse_integer(call.argv[2], count) || count < -1)) {
+    return call.reply.error("ERR count should be greater than or equal to -1");
   }
   const size_t shown = count < 0 ? entries.size() : std::min(entries.size(), static_cast<size_t>(count));
-  reply.array(shown);
-  for (size_t i = 0; i < shown; ++i) write_entry(entries[i], reply);
+  call.reply.array(shown);
+  for (size_t i = 0; i < shown; ++i) write_entry(entries[i], call.reply);
 }
 
 }  // namespace cairn::server

@@ -1,6 +1,6 @@
 // SUBSCRIBE and its kin, PUBSUB and MONITOR.
 #include "base/ascii.h"
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/own_commands.h"
 #include "server/session/session.h"

@@ -23,6 +23,7 @@ struct ClientState {
   Selection selected;
   bool authenticated = false;
   bool closing = false;  // the connection ends behind the replies so far; nothing more is read
+  bool killed = false;   // it ends now
   std::string name;
   std::string library_name, library_version;
   bool read_only = false;  // READONLY: followers may answer its reads
@@ -38,10 +39,14 @@ struct ClientState {
   bool asked_for_map = false;
   bool plain_client = false;  // named a library that asked for the map, and does not go by it
 
+  bool listens() const { return subscribed || monitor; }
   std::string_view host() const { return std::string_view(peer_address).substr(0, peer_address.rfind(':')); }
 };
 
 // The client has asked for the slot map.
 void note_map_asked(ClientState& client, SessionHub& hub, Instant now);
+bool is_cluster_client(const ClientState& client, const SessionHub& hub, Instant now);
+// The connection has not asked for the map, and belongs to a client that has, before the map changed.
+bool follows_old_map(ClientState& client, const SessionHub& hub, Instant now);
 
 }  // namespace cairn::server

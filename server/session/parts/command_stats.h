@@ -79,12 +79,8 @@ struct CommandStats {
 
  private:
   static size_t place(const CommandSpec& spec, const SubcommandSpec* subcommand) {
-    return subcommand != nullptr ? kCommandsMax + position(subcommand, subcommand_table())
-                                 : position(&spec, command_table());
-  }
-  template <class T>
-  static size_t position(const T* entry, std::span<const T> table) {
-    return static_cast<size_t>(entry - table.data());
+    if (subcommand == nullptr) return static_cast<size_t>(&spec - command_table().data());
+    return kCommandsMax + static_cast<size_t>(subcommand - subcommand_table().data());
   }
 };
 

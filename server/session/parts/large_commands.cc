@@ -32,4 +32,49 @@ void LargeCommands::grant_front() {
   granted_(next.session, next.bytes);
 }
 
+bool Upload::seek_room() {
+  const size_t bytes = parser_.announced();
+  if (room_ == Room::kSlow) {
+    count_slow(arrived());
+    if (all_slow_bytes_ <= kSlowUploadBytesMax) return false;
+    count_slow(0);
+    room_ = Room::kNone;  // such senders hold too much: on with room like everybody else
+  }
+  if (room_ != Room::kNone || bytes <= kLargeCommandBytes) return false;
+  room_ = Room::kWanted;
+  if (!sink_.reserve_room(session_, bytes)) return true;
+  granted(bytes);
+  return false;
+}
+
+void Upload::granted(size_t bytes) {
+  room_ = Room::kFilling;
+  seen_.reset();
+  (void)input_.space(bytes - std::min(bytes, arrived()));
+}
+
+// Its command was answered, or never came to its end.
+void Upload::leave_room(bool answered) {
+  if ((room_ == Room::kFilling || room_ == Room::kSlow) && parser_.announced() <= kLargeCommandBytes)
+    room_ = Room::kAnswering;
+  if (room_ == Room::kAnswering && answered) release();
+}
+
+void Upload::release() {
+  room_ = Room::kNone;
+  count_slow(0);
+  sink_.release_room(session_);
+}
+
+bool Upload::watch() {
+  if (room_ != Room::kFilling) return false;
+  const std::optional<size_t> before = std::exchange(seen_, arrived());
+  if (!before || arrived() >= *before + kUploadPaceBytes) return false;
+  if (all_slow_bytes_ + arrived() > kSlowUploadBytesMax) return true;
+  room_ = Room::kSlow;
+  count_slow(arrived());
+  sink_.release_room(session_);
+  return false;
+}
+
 }  // namespace cairn::server

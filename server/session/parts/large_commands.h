@@ -7,7 +7,9 @@
 #include <functional>
 #include <map>
 
-#include "base/types.h"
+#include "server/call/command_sink.h"
+#include "server/resp/parser.h"
+#include "server/session/parts/input_buffer.h"
 
 namespace cairn::server {
 
@@ -57,6 +59,38 @@ class LargeCommands {
   size_t bytes_ = 0;
   std::map<uint64_t, size_t> held_;
   std::deque<Waiting> waiting_;
+};
+
+// A session has room for one large command at a time, until that has its reply.
+class Upload {
+ public:
+  Upload(uint64_t session, CommandSink& sink, const RequestParser& parser, InputBuffer& input, size_t& all_slow_bytes)
+      : session_(session), sink_(sink), parser_(parser), input_(input), all_slow_bytes_(all_slow_bytes) {}
+
+  bool has_begun() const { return room_ != Room::kNone; }
+  bool wanted() const { return room_ == Room::kWanted; }
+  bool waits() const { return wanted() || (room_ == Room::kAnswering && parser_.announced() > kLargeCommandBytes); }
+  bool slow() const { return slow_bytes_ > 0; }
+
+  bool seek_room();  // true: it has asked for room, and none is there
+  void granted(size_t bytes);
+  void leave_room(bool answered);
+  void release();
+  bool watch();  // true: it comes slowly, and slow senders hold too much already
+  void count_slow(size_t bytes) { all_slow_bytes_ += bytes - std::exchange(slow_bytes_, bytes); }
+
+ private:
+  enum class Room : uint8_t { kNone, kWanted, kFilling, kSlow, kAnswering };
+  size_t arrived() const { return input_.size() + parser_.taken(); }
+
+  const uint64_t session_;
+  CommandSink& sink_;
+  const RequestParser& parser_;
+  InputBuffer& input_;
+  size_t& all_slow_bytes_;
+  Room room_ = Room::kNone;
+  std::optional<size_t> seen_;  // when watch() looked last
+  size_t slow_bytes_ = 0;       // in all_slow_bytes_
 };
 
 }  // namespace cairn::server

@@ -81,43 +81,42 @@ std::string& ReplyQueue::target(uint64_t sequence) {
 bool ReplyQueue::is_open(uint64_t sequence) const { return contains(sequence) && !at(sequence).done; }
 
 void ReplyQueue::finish(uint64_t sequence) {
-  if (!is_open(sequence)) return;
-  complete(sequence);
+  if (is_open(sequence)) complete(sequence, 0);
 }
 
-bool ReplyQueue::deliver(uint64_t sequence, std::string_view bytes) {
+bool ReplyQueue::deliver(uint64_t sequence, std::string_view bytes, Instant when) {
   if (!is_open(sequence) || at(sequence).scatter != nullptr) return false;
-  if (at(sequence).parent == kNoParent) tell(at(sequence), bytes);
+  if (at(sequence).parent == kNoParent) tell(at(sequence), bytes, when);
   target(sequence).append(bytes);
   late_bytes_ = std::max(bytes.size(), late_bytes_ - late_bytes_ / 4);
-  complete(sequence);
+  complete(sequence, when);
   return true;
 }
 
-void ReplyQueue::tell(Slot& slot, std::string_view reply) {
-  if (slot.trace.spec != nullptr) observer_.late_reply(slot.trace, reply);
+void ReplyQueue::tell(Slot& slot, std::string_view reply, Instant when) {
+  if (slot.trace.spec != nullptr) observer_.late_reply(slot.trace, reply, when);
   slot.trace.spec = nullptr;
 }
 
-void ReplyQueue::complete(uint64_t sequence) {
-  Slot& slot = at(sequence);
+void ReplyQueue::close(Slot& slot) {
   slot.done = true;
   --waiting_;
   if (slot.muted && slot.parent == kNoParent) slot.bytes.clear();
-  if (slot.parent != kNoParent) take_part(*at(slot.parent).scatter, slot.bytes, slot.parent);
   reply_bytes_ += slot.bytes.size() - slot.counted;
   slot.counted = slot.bytes.size();
-  request_bytes_ -= slot.request_bytes;
-  slot.request_bytes = 0;
-  if (slot.parent != kNoParent) {
-    Slot& parent = at(slot.parent);
-    if (--parent.scatter->parts_left == 0) merge(slot.parent);
-  }
+  request_bytes_ -= std::exchange(slot.request_bytes, 0);
+}
+
+void ReplyQueue::complete(uint64_t sequence, Instant when) {
+  Slot& slot = at(sequence);
+  if (slot.parent != kNoParent) take_part(*at(slot.parent).scatter, slot.bytes, slot.parent);
+  close(slot);
+  if (slot.parent != kNoParent && --at(slot.parent).scatter->parts_left == 0) merge(slot.parent, when);
   drain();
 }
 
 // What would become too long together is dropped while it comes.
-void ReplyQueue::take_part(Scatter& scatter, std::string& bytes, uint64_t parent) {
+void ReplyQueue::take_part(Gathering& scatter, std::string& bytes, uint64_t parent) {
   const bool fitted = scatter.bytes <= kReplyBytesMax;
   scatter.bytes += bytes.size();
   if (scatter.bytes <= kReplyBytesMax) return;
@@ -155,16 +154,14 @@ void ReplyQueue::trim() {
   spare_scatters_.clear();
 }
 
-uint64_t ReplyQueue::open_scatter(const CommandSpec& spec, std::vector<uint32_t>& part_of_key, uint32_t parts,
-                                  size_t request_bytes) {
-  std::unique_ptr<Scatter> scatter;
+uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes) {
+  std::unique_ptr<Gathering> scatter;
   if (spare_scatters_.empty()) {
-    scatter = std::make_unique<Scatter>();
+    scatter = std::make_unique<Gathering>();
   } else {
     scatter = std::move(spare_scatters_.back());
     spare_scatters_.pop_back();
   }
-  scatter->spec = &spec;
   scatter->part_of_key.swap(part_of_key);
   scatter->parts = parts;
   scatter->parts_left = parts;
@@ -177,9 +174,9 @@ uint64_t ReplyQueue::open_scatter(const CommandSpec& spec, std::vector<uint32_t>
 
 // The first error by the order of keys wins. Otherwise arrays (MGET) are put together in the order of the
 // keys and counts are added up.
-void ReplyQueue::merge(uint64_t parent) {
+void ReplyQueue::merge(uint64_t parent, Instant when) {
   Slot& slot = at(parent);
-  Scatter& scatter = *slot.scatter;
+  Gathering& scatter = *slot.scatter;
   const bool too_long = scatter.bytes > kReplyBytesMax;
   const auto bad = [&](uint32_t part) {
     const std::string& bytes = at(parent + 1 + part).bytes;
@@ -226,14 +223,11 @@ void ReplyQueue::merge(uint64_t parent) {
     }
     reply.integer(sum);
   }
-  if (!good) {
+  if (!good || slot.bytes.empty()) {
     slot.bytes.clear();
     reply.error(kBadPart);
-  } else if (slot.bytes.empty()) {
-    reply.error(kBadPart);
   }
-  tell(slot, slot.bytes);
-  if (slot.muted) slot.bytes.clear();
+  tell(slot, slot.bytes, when);
   for (uint32_t i = 0; i < scatter.parts; ++i) {
     Slot& part = at(parent + 1 + i);
     reply_bytes_ -= part.counted;
@@ -246,12 +240,7 @@ void ReplyQueue::merge(uint64_t parent) {
   } else {
     slot.scatter.reset();
   }
-  reply_bytes_ += slot.bytes.size() - slot.counted;
-  slot.counted = slot.bytes.size();
-  request_bytes_ -= slot.request_bytes;
-  slot.request_bytes = 0;
-  slot.done = true;
-  --waiting_;
+  close(slot);
 }
 
 }  // namespace cairn::server

@@ -13,8 +13,7 @@
 namespace cairn::server {
 
 // How the replies of the parts of a scattered command become one.
-struct Scatter {
-  const CommandSpec* spec = nullptr;
+struct Gathering {
   std::vector<uint32_t> part_of_key;  // in the order of the keys
   uint32_t parts = 0;
   uint32_t parts_left = 0;
@@ -41,7 +40,7 @@ class ReplyObserver {
  public:
   virtual ~ReplyObserver() = default;
   // The reply of a command that was traced has come; not called for replies that were there at once.
-  virtual void late_reply(const CommandTrace& trace, std::string_view reply) = 0;
+  virtual void late_reply(const CommandTrace& trace, std::string_view reply, Instant at) = 0;
 };
 
 // A ring of slots, one for each command whose reply cannot leave yet and one for each part of a scattered
@@ -80,14 +79,13 @@ class ReplyQueue {
   // The reply of `sequence` is complete in its target.
   void finish(uint64_t sequence);
   // The reply of `sequence`, from elsewhere. Unknown or answered before: ignored, false.
-  bool deliver(uint64_t sequence, std::string_view bytes);
+  bool deliver(uint64_t sequence, std::string_view bytes, Instant when = 0);
   // True until its reply is complete.
   bool is_open(uint64_t sequence) const;
 
   // A scattered command: a parent slot followed by `parts` part slots (parent + 1 ...). The parent's reply is
   // merged when the last part has come.
-  uint64_t open_scatter(const CommandSpec& spec, std::vector<uint32_t>& part_of_key, uint32_t parts,
-                        size_t request_bytes);
+  uint64_t open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes);
 
   // Gives its memory back. Requires: empty().
   void trim();
@@ -101,7 +99,7 @@ class ReplyQueue {
     size_t counted = 0;        // of `bytes`, in reply_bytes_
     size_t request_bytes = 0;  // in request_bytes_
     uint64_t parent = kNoParent;
-    std::unique_ptr<Scatter> scatter;
+    std::unique_ptr<Gathering> scatter;
     CommandTrace trace;
     bool done = false;
     bool muted = false;
@@ -113,11 +111,12 @@ class ReplyQueue {
   bool contains(uint64_t sequence) const { return sequence - head_ < count_; }
   void grow();
   [[gnu::always_inline]] inline void prefetch(uint64_t sequence) const;
-  void complete(uint64_t sequence);
+  void complete(uint64_t sequence, Instant when);
+  void close(Slot& slot);
   void drain();
-  void take_part(Scatter& scatter, std::string& bytes, uint64_t parent);
-  void merge(uint64_t parent);
-  void tell(Slot& slot, std::string_view reply);
+  void take_part(Gathering& scatter, std::string& bytes, uint64_t parent);
+  void merge(uint64_t parent, Instant when);
+  void tell(Slot& slot, std::string_view reply, Instant when);
 
   std::string& output_;
   ReplyObserver& observer_;
@@ -130,7 +129,7 @@ class ReplyQueue {
   size_t request_bytes_ = 0;
   size_t waiting_ = 0;  // slots without a reply
   size_t late_bytes_ = 512 * 1024;
-  std::vector<std::unique_ptr<Scatter>> spare_scatters_;
+  std::vector<std::unique_ptr<Gathering>> spare_scatters_;
 };
 
 }  // namespace cairn::server

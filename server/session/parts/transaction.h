@@ -25,8 +25,6 @@ struct QueuedCommand {
   bool own() const { return !in_range() || spec->session == SessionCommand::kSelect; }  // the connection answers it
 };
 
-inline constexpr std::string_view kSeveralSlots = "CROSSSLOT Keys in request don't hash to the same slot";
-
 // Thread safety: none; part of its session.
 class Transaction {
  public:

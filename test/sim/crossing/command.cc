@@ -6,7 +6,7 @@
 #include <array>
 
 #include "base/assert.h"
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/keys.h"
 #include "server/resp/reply_parser.h"
 

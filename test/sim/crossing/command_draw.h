@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "server/commands/argument_docs.h"
+#include "server/commands/info/argument_docs.h"
 #include "test/sim/crossing/command.h"
 
 namespace cairn::sim::crossing {

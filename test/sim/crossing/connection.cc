@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/resp/reply_parser.h"
-#include "server/session/loading_session.h"
+#include "server/session/answers/loading_session.h"
 #include "test/sim/client.h"
 
 namespace cairn::sim::crossing {

@@ -1,8 +1,8 @@
 // The short form in which the command tables describe arguments.
 #include <catch2/catch.hpp>
 
-#include "server/commands/argument_docs.h"
 #include "server/commands/command.h"
+#include "server/commands/info/argument_docs.h"
 
 using namespace cairn::server;
 

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "server/commands/command.h"
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/keys.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/own_commands.h"

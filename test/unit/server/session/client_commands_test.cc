@@ -269,6 +269,21 @@ TEST_CASE("SLOWLOG keeps what was slow, shortened, without secrets") {
   CHECK(h({"SLOWLOG", "GET", "-1"}).find("(redacted)") != std::string::npos);
 }
 
+TEST_CASE("a late reply that brings its time along is accounted for by that time") {
+  SessionHarness h;
+  h.sink.late = true;
+  h.sink.shared.settings.slowlog_slower_than = 0;
+  h.session->on_input(request({"GET", "a"}) + request({"MGET", "a", "b"}));
+  h.sink.clock = kSecond;
+  Instant at = 0;
+  for (const auto& late : std::exchange(h.sink.queue, {}))
+    h.session->deliver(late.where.sequence, late.bytes, at += kMillisecond);
+  const auto& entries = h.sink.shared.slow_log.entries();  // the newest first
+  REQUIRE(entries.size() == 2);
+  CHECK(entries[1].us == 1000);
+  CHECK(entries[0].us == 2000);  // until its second part
+}
+
 TEST_CASE("times, errors and late failures are in INFO and LATENCY") {
   SessionHarness h;
   h.sink.late = true;

@@ -1,7 +1,7 @@
 // A connection that began while its node loaded gets one reply for each command, and keeps what it has chosen.
 #include <catch2/catch.hpp>
 
-#include "server/session/loading_session.h"
+#include "server/session/answers/loading_session.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;

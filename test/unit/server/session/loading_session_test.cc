@@ -1,8 +1,8 @@
 // What a client gets while the node loads its data, and what the session that follows knows of it.
 #include <catch2/catch.hpp>
 
-#include "server/commands/command_info.h"
-#include "server/session/loading_session.h"
+#include "server/commands/info/command_info.h"
+#include "server/session/answers/loading_session.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;
@@ -110,8 +110,8 @@ TEST_CASE("a connection goes on where it was when the node is there") {
   rest.client.id = n.session->id();
   LoadingSession::go_on(std::move(rest), *n.session);
   CHECK(n.take().empty());
-  CHECK(n.session->proto() == 3);
-  CHECK(n.session->name() == "second");
+  CHECK(n.session->client().proto == 3);
+  CHECK(n.session->client().name == "second");
   n.session->on_input(half.substr(12) + (in_transaction ? request({"EXEC"}) : ""));
   const std::string expected = in_transaction ? "+QUEUED\r\n*2\r\n+OK\r\n:2\r\n" : ":1\r\n";
   std::string got;

@@ -1,7 +1,7 @@
 // A password is changed without an error for anybody: for a while two of them open a connection.
 #include <catch2/catch.hpp>
 
-#include "server/session/loading_session.h"
+#include "server/session/answers/loading_session.h"
 #include "test/support/node_harness.h"
 #include "test/support/session_harness.h"
 

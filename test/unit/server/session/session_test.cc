@@ -75,13 +75,13 @@ TEST_CASE("HELLO") {
   CHECK(h({"HELLO", "2", "AUTH", "a"}) == "-ERR Syntax error in HELLO option 'AUTH'\r\n");
   CHECK(h({"HELLO", "2", "SETNAME", "a b"}) ==
         "-ERR Client names cannot contain spaces, newlines or special characters.\r\n");
-  CHECK(h.session->proto() == 3);
+  CHECK(h.session->client().proto == 3);
   CHECK(h({"HELLO", "2", "AUTH", "default", "x", "SETNAME", "bob"}).starts_with("*14"));
-  CHECK(h.session->name() == "bob");
+  CHECK(h.session->client().name == "bob");
   h.sink.is_whole = true;
   CHECK(h({"HELLO", "2"}).find("standalone") != std::string::npos);
   CHECK(h({"RESET"}) == "+RESET\r\n");
-  CHECK(h.session->name().empty());
+  CHECK(h.session->client().name.empty());
 }
 
 TEST_CASE("authentication") {

@@ -1,11 +1,10 @@
-#include "server/session/loading_session.h"
+#include "server/session/answers/loading_session.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>
 
-#include "server/commands/command_info.h"
 #include "server/session/parts/wording.h"
 
 namespace cairn::server {
@@ -14,33 +13,17 @@ namespace {
 // Stands for a command that is refused, so that it is answered in its order and as the connection wants.
 constexpr std::string_view kAnyCommand = "*2\r\n$3\r\nGET\r\n$1\r\nx\r\n";
 
-const SubcommandSpec* subcommand_of(const CommandSpec& spec, Argv argv) {
-  return has_subcommands(spec) && argv.size() > 1 ? find_subcommand(spec.name, argv[1]) : nullptr;
-}
-
-bool answers_while_loading(const CommandSpec& spec, const SubcommandSpec* subcommand) {
-  // There are no keys to watch; a pause would end with the loading.
-  if (spec.session == SessionCommand::kWatch) return false;
-  if ((spec.flags & kPubsub) != 0 || spec.name == "PUBSUB") return false;
-  if (subcommand != nullptr && spec.session == SessionCommand::kClient &&
-      (subcommand->name == "PAUSE" || subcommand->name == "UNPAUSE")) {
-    return false;
-  }
-  if (subcommand != nullptr && spec.name == "CONFIG" && (subcommand->name == "SET" || subcommand->name == "REWRITE"))
-    return false;
-  return ((subcommand != nullptr ? subcommand->flags : spec.flags) & kLoading) != 0;
+bool answers_while_loading(const Invocation& command) {
+  return (command.flags() & kLoading) != 0 && ((command.spec->flags | command.flags()) & kNeedsNode) == 0;
 }
 
 // A client that connects again asks for these at once, and few try again after an error. A node that loads knows
 // neither its keyspaces nor its functions, so it cannot accept a command that names one.
 bool waits_for_the_node(Argv argv, bool in_transaction) {
-  const CommandSpec* spec = find_command(argv[0]);
-  if (spec == nullptr) return false;
-  if (spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
-  if (in_transaction && (spec->name.starts_with("FCALL") || spec->name == "FUNCTION")) return true;
-  const SubcommandSpec* subcommand = subcommand_of(*spec, argv);
-  return spec->session == SessionCommand::kSubscription || spec->name == "MONITOR" ||
-         (subcommand != nullptr && subcommand->name == "TRACKING");
+  const Invocation command = look_up(argv);
+  if (command.spec == nullptr) return false;
+  if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
+  return (in_transaction && command.spec->form == CommandForm::kFunction) || (command.flags() & kListens) != 0;
 }
 
 // The parser takes no part of an unfinished command out of the input, which the next session reads from its start.
@@ -89,7 +72,7 @@ void LoadingSession::on_input(std::string_view bytes) {
       break;
     }
     waits_ = step.status == ParseStatus::kCommand && session_.authenticated() &&
-             waits_for_the_node(parser_.argv(), session_.client_.transaction.open());
+             waits_for_the_node(parser_.argv(), session_.client().transaction.open());
     if (waits_) break;
     const std::string_view command = std::string_view(input_).substr(0, step.consumed);
     if (step.status == ParseStatus::kCommand) run(command);
@@ -99,16 +82,14 @@ void LoadingSession::on_input(std::string_view bytes) {
 
 void LoadingSession::run(std::string_view command) {
   const Argv argv = parser_.argv();
-  const CommandSpec* spec = find_command(argv[0]);
-  const SubcommandSpec* subcommand = spec == nullptr ? nullptr : subcommand_of(*spec, argv);
-  const bool valid = spec != nullptr && arity_matches(spec->arity, argv.size()) &&
-                     (subcommand != nullptr ? arity_matches(subcommand->arity, argv.size())
-                                            : !has_subcommands(*spec) || argv.size() == 1);
-  const Transaction& transaction = session_.client_.transaction;
+  const Invocation asked = look_up(argv);
+  const CommandSpec* spec = asked.spec;
+  const bool valid = asked.known() && asked.has_arity();
+  const Transaction& transaction = session_.client().transaction;
   // A transaction would queue the stand-in, but it does not queue WATCH, or the EXEC behind a CAIRN.WITH.
   const bool as_it_is = valid && transaction.open() &&
                         (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
-  const bool refused = valid && !as_it_is && session_.authenticated() && !answers_while_loading(*spec, subcommand);
+  const bool refused = valid && !as_it_is && session_.authenticated() && !answers_while_loading(asked);
   pass_on(refused ? kAnyCommand : command);
   if (transaction.commands().size() > queued_.size()) {
     queued_.emplace_back(argv.begin(), argv.end());
@@ -127,22 +108,15 @@ void LoadingSession::pass_on(std::string_view command) {
 }
 
 LoadingSession::Rest LoadingSession::take() {
-  Rest rest{session_.client_, std::move(queued_), std::move(input_), std::move(output_)};
+  Rest rest{session_.client(), std::move(queued_), std::move(input_), std::move(output_)};
   const Transaction before = std::exchange(rest.client.transaction, {});
   if (before.open()) rest.client.transaction.begin();
   if (before.failed()) rest.client.transaction.fail();
   return rest;
 }
 
-// No command that has had its reply goes through the input again, where it could wait and get a second one.
 void LoadingSession::go_on(Rest rest, Session& next) {
-  next.client_ = std::move(rest.client);
-  next.parser_.set_authenticated(next.client_.authenticated);
-  for (const std::vector<std::string>& words : rest.queued) {
-    const std::vector<std::string_view> argv(words.begin(), words.end());
-    next.client_.skip_next = !next.client_.replies_off;
-    next.execute(find_command(argv[0]), argv);
-  }
+  next.take_over(std::move(rest.client), rest.queued);
   if (!rest.output.empty()) next.output().append(std::move(rest.output));
   next.on_input(rest.input);
 }

@@ -1,4 +1,4 @@
-#include "server/commands/command_info.h"
+#include "server/commands/info/command_info.h"
 
 #include <algorithm>
 #include <array>
@@ -7,16 +7,16 @@
 #include <vector>
 
 #include "base/ascii.h"
-#include "server/commands/argument_docs.h"
+#include "server/commands/info/argument_docs.h"
+#include "server/commands/info/refusals.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
-#include "server/commands/refusals.h"
 #include "server/commands/rows/glob.h"
 
 namespace cairn::server {
 namespace {
 
-using Named = std::pair<uint32_t, std::string_view>;
+using Named = std::pair<uint64_t, std::string_view>;
 // In the order in which Redis lists them.
 constexpr auto kFlagNames = std::to_array<Named>({
     {kWrite, "write"},
@@ -62,7 +62,7 @@ constexpr auto kCategoryNames = std::to_array<Named>({
 });
 
 template <size_t N>
-void write_bits(RespWriter& reply, uint32_t bits, const std::array<Named, N>& names) {
+void write_bits(RespWriter& reply, uint64_t bits, const std::array<Named, N>& names) {
   reply.set(static_cast<size_t>(std::ranges::count_if(names, [&](const Named& named) { return bits & named.first; })));
   for (const auto& [bit, name] : names) {
     if (bits & bit) reply.status(name);
@@ -104,6 +104,12 @@ void write_key_step(RespWriter& reply, std::string_view step, std::string_view t
   }
 }
 
+void write_key_flags(RespWriter& reply, std::string_view words) {
+  const auto flags = split(words, ' ');
+  reply.set(flags.size());
+  for (const std::string_view flag : flags) reply.status(flag);
+}
+
 // The two steps follow.
 void begin_key_spec(RespWriter& reply, std::string_view notes, std::string_view flag_words) {
   reply.map(notes.empty() ? 3 : 4);
@@ -112,9 +118,7 @@ void begin_key_spec(RespWriter& reply, std::string_view notes, std::string_view 
     reply.bulk(notes);
   }
   reply.bulk("flags");
-  const auto flags = split(flag_words, ' ');
-  reply.set(flags.size());
-  for (const std::string_view flag : flags) reply.status(flag);
+  write_key_flags(reply, flag_words);
 }
 
 void write_movable_steps(RespWriter& reply, MovableKeys movable, bool last) {
@@ -170,14 +174,6 @@ void write_subcommand(RespWriter& reply, const CommandSpec& spec, const Subcomma
   reply.set(0);
 }
 
-std::vector<const SubcommandSpec*> subcommands_of(const CommandSpec& spec) {
-  std::vector<const SubcommandSpec*> out;
-  for (const SubcommandSpec& sub : subcommand_table()) {
-    if (sub.container == spec.name) out.push_back(&sub);
-  }
-  return out;
-}
-
 void write_info(RespWriter& reply, const CommandSpec& spec) {
   reply.array(10);
   reply.bulk(ascii_lower(spec.name));
@@ -193,7 +189,7 @@ void write_info(RespWriter& reply, const CommandSpec& spec) {
   const auto subs = subcommands_of(spec);
   if (subs.empty()) return reply.set(0);
   reply.array(subs.size());  // Redis answers a set only where there are none
-  for (const SubcommandSpec* sub : subs) write_subcommand(reply, spec, *sub);
+  for (const SubcommandSpec& sub : subs) write_subcommand(reply, spec, sub);
 }
 
 // `entries`: of the map, beyond what is written here.
@@ -233,46 +229,35 @@ void write_command_docs(RespWriter& reply, const CommandSpec& spec) {
   if (subs.empty()) return;
   reply.bulk("subcommands");
   reply.map(subs.size());
-  for (const SubcommandSpec* sub : subs) write_subcommand_docs(reply, spec, *sub);
+  for (const SubcommandSpec& sub : subs) write_subcommand_docs(reply, spec, sub);
+}
+
+Invocation find_full(std::string_view name) {
+  const size_t bar = name.find('|');
+  const CommandSpec* spec = find_command(name.substr(0, bar));
+  if (spec == nullptr || bar == std::string_view::npos) return {spec, nullptr, {}};
+  const SubcommandSpec* subcommand = find_subcommand(spec->name, name.substr(bar + 1));
+  return {subcommand != nullptr ? spec : nullptr, subcommand, {}};
 }
 
 void answer_info(Argv names, RespWriter& reply) {
-  if (names.empty()) {
-    reply.array(command_table().size());
-    for (const CommandSpec& spec : command_table()) write_info(reply, spec);
-    return;
-  }
-  reply.array(names.size());
-  for (const std::string_view name : names) {
-    const SubcommandSpec* sub = nullptr;
-    const CommandSpec* spec = find_full(name, &sub);
+  std::vector<Invocation> rows = names.empty() ? find_named({}) : std::vector<Invocation>();
+  for (const std::string_view name : names) rows.push_back(find_full(name));
+  reply.array(rows.size());
+  for (const auto& [spec, sub, words] : rows) {
     if (spec == nullptr) {
       reply.null_array();
-    } else if (sub != nullptr) {
-      write_subcommand(reply, *spec, *sub);
     } else {
-      write_info(reply, *spec);
+      sub != nullptr ? write_subcommand(reply, *spec, *sub) : write_info(reply, *spec);
     }
   }
 }
 
 void answer_docs(Argv names, RespWriter& reply) {
-  std::vector<std::pair<const CommandSpec*, const SubcommandSpec*>> found;
-  if (names.empty()) {
-    for (const CommandSpec& spec : command_table()) found.emplace_back(&spec, nullptr);
-  }
-  for (const std::string_view name : names) {
-    const SubcommandSpec* sub = nullptr;
-    if (const CommandSpec* spec = find_full(name, &sub)) found.emplace_back(spec, sub);
-  }
-  reply.map(found.size());
-  for (const auto& [spec, sub] : found) {
-    if (sub != nullptr) {
-      write_subcommand_docs(reply, *spec, *sub);
-    } else {
-      write_command_docs(reply, *spec);
-    }
-  }
+  const std::vector<Invocation> rows = find_named(names);
+  reply.map(rows.size());
+  for (const auto& [spec, sub, words] : rows)
+    sub != nullptr ? write_subcommand_docs(reply, *spec, *sub) : write_command_docs(reply, *spec);
 }
 
 void answer_list(Argv argv, RespWriter& reply) {
@@ -287,19 +272,11 @@ void answer_list(Argv argv, RespWriter& reply) {
   if (!kind.empty() && !by_pattern && !by_category && !equals_ignoring_case(kind, "MODULE")) {
     return reply.error(kSyntaxError);
   }
-  const std::string category = "@" + ascii_lower(pattern);
   std::vector<std::string> names;
-  const auto add = [&](std::string name, uint32_t categories) {
-    const bool in_category = std::ranges::any_of(kCategoryNames, [&](const Named& named) {
-      return (categories & named.first) != 0 && named.second == category;
-    });
-    if (kind.empty() || (by_pattern && glob_matches(pattern, name)) || (by_category && in_category)) {
-      names.push_back(std::move(name));
-    }
-  };
-  for (const CommandSpec& spec : command_table()) {
-    add(ascii_lower(spec.name), spec.categories);
-    for (const SubcommandSpec* sub : subcommands_of(spec)) add(full_name(spec, sub), sub->categories);
+  if (by_category) names = commands_of_category(pattern).value_or(names);
+  for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
+    std::string name = full_name(*spec, sub);
+    if (kind.empty() || (by_pattern && glob_matches(pattern, name))) names.push_back(std::move(name));
   }
   reply.set(names.size());
   for (const std::string& name : names) reply.bulk(name);
@@ -318,17 +295,14 @@ std::string_view resolve_flags(std::string_view flags, Argv command) {
 
 // GETKEYS, and GETKEYSANDFLAGS `with_flags`.
 void answer_getkeys(Argv command, bool with_flags, RespWriter& reply) {
-  const CommandSpec* spec = find_command(command[0]);
-  const bool container = spec != nullptr && has_subcommands(*spec) && command.size() > 1;
-  const SubcommandSpec* sub = container ? find_subcommand(spec->name, command[1]) : nullptr;
-  if (spec == nullptr || (container && sub == nullptr)) return reply.error("ERR Invalid command specified");
+  const Invocation asked = look_up(command);
+  const auto& [spec, sub, words] = asked;
+  if (!asked.known()) return reply.error("ERR Invalid command specified");
   const KeyPositions keys = sub != nullptr ? key_positions(*sub) : key_positions(*spec);
   if (!keys.any() || keys.flags == "not_key") return reply.error("ERR The command has no key arguments");
-  if (!arity_matches(sub != nullptr ? sub->arity : spec->arity, command.size())) {
-    return reply.error("ERR Invalid number of arguments specified for command");
-  }
+  if (!asked.has_arity()) return reply.error("ERR Invalid number of arguments specified for command");
   std::vector<std::string_view> found;
-  for_each_key(keys, command, [&](std::string_view key) { found.push_back(key); });
+  for_each_key(keys, words, [&](std::string_view key) { found.push_back(key); });
   if (found.empty() && (spec->flags & kNoMandatoryKeys) == 0)
     return reply.error("ERR Invalid arguments specified for command");
   const auto specs = split(keys.flags, '|');
@@ -336,33 +310,34 @@ void answer_getkeys(Argv command, bool with_flags, RespWriter& reply) {
   for (size_t i = 0; i < found.size(); ++i) {
     if (with_flags) reply.array(2);
     reply.bulk(found[i]);
-    if (!with_flags) continue;
-    const auto flags = split(resolve_flags(i == 0 ? specs.front() : specs.back(), command), ' ');
-    reply.set(flags.size());
-    for (const std::string_view flag : flags) reply.status(flag);
+    if (with_flags) write_key_flags(reply, resolve_flags(i == 0 ? specs.front() : specs.back(), command));
   }
 }
 
 }  // namespace
 
-// "name" or "container|subcommand".
-const CommandSpec* find_full(std::string_view name, const SubcommandSpec** subcommand) {
-  const size_t bar = name.find('|');
-  const CommandSpec* spec = find_command(name.substr(0, bar));
-  *subcommand = nullptr;
-  if (spec == nullptr || bar == std::string_view::npos) return spec;
-  *subcommand = find_subcommand(spec->name, name.substr(bar + 1));
-  return *subcommand == nullptr ? nullptr : spec;
+std::span<const SubcommandSpec> subcommands_of(const CommandSpec& spec) {
+  return std::ranges::equal_range(subcommand_table(), spec.name, {}, &SubcommandSpec::container);
 }
 
-bool has_subcommands(const CommandSpec& spec) {
-  switch (spec.session) {
-    case SessionCommand::kContainer:
-    case SessionCommand::kClient:
-    case SessionCommand::kCluster:
-    case SessionCommand::kConfig: return true;
-    default: return false;
+std::vector<Invocation> with_subcommands(std::span<const CommandSpec> commands) {
+  std::vector<Invocation> rows;
+  for (const CommandSpec& spec : commands) {
+    rows.push_back({&spec, nullptr, {}});
+    for (const SubcommandSpec& sub : subcommands_of(spec)) rows.push_back({&spec, &sub, {}});
   }
+  return rows;
+}
+
+std::vector<Invocation> find_named(Argv names) {
+  std::vector<Invocation> rows;
+  if (names.empty()) {
+    for (const CommandSpec& spec : command_table()) rows.push_back({&spec, nullptr, {}});
+  }
+  for (const std::string_view name : names) {
+    if (const Invocation row = find_full(name); row.spec != nullptr) rows.push_back(row);
+  }
+  return rows;
 }
 
 std::vector<std::string_view> acl_categories() {
@@ -375,11 +350,8 @@ std::optional<std::vector<std::string>> commands_of_category(std::string_view ca
   for (const auto& [bit, name] : kCategoryNames) {
     if (ascii_lower(category) != name.substr(1)) continue;
     std::vector<std::string> out;
-    for (const CommandSpec& spec : command_table()) {
-      if (spec.categories & bit) out.push_back(ascii_lower(spec.name));
-      for (const SubcommandSpec* sub : subcommands_of(spec)) {
-        if (sub->categories & bit) out.push_back(full_name(spec, sub));
-      }
+    for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
+      if (((sub != nullptr ? sub->categories : spec->categories) & bit) != 0) out.push_back(full_name(*spec, sub));
     }
     return out;
   }
@@ -390,6 +362,10 @@ std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand)
   std::string name = ascii_lower(spec.name);
   if (subcommand != nullptr) name += "|" + ascii_lower(subcommand->name);
   return name;
+}
+
+std::string wrong_arity_text(const Invocation& command) {
+  return "ERR wrong number of arguments for '" + full_name(*command.spec, command.subcommand) + "' command";
 }
 
 std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view subcommand) {
@@ -416,10 +392,10 @@ void answer_help(const CommandSpec& spec, RespWriter& reply) {
   const auto subs = subcommands_of(spec);
   reply.array(2 * subs.size() + 1);
   reply.status(std::string(spec.name) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
-  for (const SubcommandSpec* sub : subs) {
-    const std::string arguments = arguments_text(parse_arguments(sub->arguments));
-    reply.status(arguments.empty() ? std::string(sub->name) : std::string(sub->name) + " " + arguments);
-    reply.status("    " + std::string(sub->summary));
+  for (const SubcommandSpec& sub : subs) {
+    const std::string arguments = arguments_text(parse_arguments(sub.arguments));
+    reply.status(arguments.empty() ? std::string(sub.name) : std::string(sub.name) + " " + arguments);
+    reply.status("    " + std::string(sub.summary));
   }
 }
 

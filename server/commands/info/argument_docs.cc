@@ -1,4 +1,4 @@
-#include "server/commands/argument_docs.h"
+#include "server/commands/info/argument_docs.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "server/commands/blocking/wait.h"
+#include "server/commands/collection/wait.h"
 
 #include <cmath>
 

@@ -14,6 +14,9 @@ inline bool has_due_fields(const EvalContext& ctx, const MetaRow& hash) {
   return hash.first_due.ms != 0 && hash.first_due.ms <= ctx.rows.now_ms();
 }
 
+// Deletes the chunk rows of a value that is replaced or deleted.
+void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value);
+
 // After fields were deleted, perhaps the last one.
 inline void announce_deleted_fields(EvalContext& ctx, const KeyAccess& hash, std::string_view event) {
   notify(ctx, kHashEvent, event, hash.user_key());

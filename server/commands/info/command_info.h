@@ -11,12 +11,14 @@
 
 namespace cairn::server {
 
-// "get", "client|id" to the table's rows, whatever the case; `subcommand` is set to null for a whole command. Null:
-// unknown.
-const CommandSpec* find_full(std::string_view name, const SubcommandSpec** subcommand);
-bool has_subcommands(const CommandSpec& spec);
+std::span<const SubcommandSpec> subcommands_of(const CommandSpec& spec);
+// These return rows of the tables, without words. Each of `commands` is followed by its subcommands.
+std::vector<Invocation> with_subcommands(std::span<const CommandSpec> commands);
+// A name is "get" or "client|id", whatever the case. Unknown ones are left out, and no names mean all commands.
+std::vector<Invocation> find_named(Argv names);
 // "get", "client|id"; `subcommand` may be null.
 std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand);
+std::string wrong_arity_text(const Invocation& command);
 // "ERR unknown subcommand 'x'. Try CLIENT HELP.", or why Cairn has no such subcommand.
 std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view subcommand);
 std::string odd_arguments(std::string_view container, std::string_view subcommand);

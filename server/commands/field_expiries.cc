@@ -1,4 +1,4 @@
-#include "server/commands/hash/field_expiries.h"
+#include "server/commands/field_expiries.h"
 
 #include <bit>
 #include <utility>
@@ -6,13 +6,19 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
-#include "server/commands/hash/hash_elements.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {
 namespace {
 constexpr char kByNamePart = 'f', kByTimePart = 't';
+}
+
+void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value) {
+  if (!value.chunked) return;
+  std::string prefix;
+  sharding::append_element_chunk_prefix(prefix, key.key_prefix(), hash.version, value.version);
+  ctx.rows.remove_prefix(prefix);
 }
 
 std::string FieldExpiries::prefix(char part) const {

@@ -1,9 +1,9 @@
-// A command whose keys are in several slots becomes one command for each slot.
+#include "server/session/scatter.h"
+
 #include <algorithm>
 #include <map>
 #include <tuple>
 
-#include "server/session/session.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -28,25 +28,27 @@ void sort_by_slot(const std::vector<uint16_t>& slots, std::vector<uint64_t>& ord
 
 }  // namespace
 
-bool Session::order_by_slot(Argv keys) {
-  if (is_whole(selection().keyspace)) return false;
+bool Scatter::order_by_slot(Argv keys) {
+  const KeyspaceId keyspace = sender_.places().selection().keyspace;
+  if (sender_.places().is_whole(keyspace)) return false;
   slots_.clear();
   for (const std::string_view key : keys) slots_.push_back(sharding::key_slot(key));
   if (std::ranges::adjacent_find(slots_, std::not_equal_to()) == slots_.end()) return false;
-  if (keys.size() <= kKeysExpected) sink_.expect(selection().keyspace, keys, slots_);
+  if (keys.size() <= kKeysExpected) sink_.expect(keyspace, keys, slots_);
   sort_by_slot(slots_, order_);
   return true;
 }
 
 // The keys may be in several keyspaces. Each key of an ordered one is a part.
-bool Session::order_by_place(Argv keys) {
+bool Scatter::order_by_place(Argv keys) {
   std::map<std::tuple<KeyspaceId, uint16_t, std::string_view>, uint64_t> parts;
   order_.clear();
   for (const std::string_view key : keys) {
-    const KeyPlace place = place_of(key);
-    const auto [part, fresh] = parts.try_emplace(
-        {place.keyspace, is_whole(place.keyspace) ? 0 : place.slot, is_ordered(place.keyspace) ? key : ""},
-        parts.size());
+    const KeyPlace place = sender_.places().of(key);
+    const auto [part, fresh] =
+        parts.try_emplace({place.keyspace, sender_.places().is_whole(place.keyspace) ? 0 : place.slot,
+                           is_ordered(place.keyspace) ? key : ""},
+                          parts.size());
     if (fresh) places_.push_back(place);
     order_.push_back(part->second << 32 | order_.size());
   }
@@ -54,16 +56,15 @@ bool Session::order_by_place(Argv keys) {
   return parts.size() > 1;
 }
 
-void Session::execute_scattered(const CommandSpec& spec, Argv argv) {
+void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) {
+  const KeyPlaces& places = sender_.places();
   const size_t keys = argv.size() - 1;
-  const bool by_slot = hub_.keyspaces.rules.empty() && !is_ordered(selection().keyspace);
+  const bool by_slot = places.by_slot_alone();
   places_.clear();
   if (keys == 1 || !(by_slot ? order_by_slot(argv.subspan(1)) : order_by_place(argv.subspan(1)))) {
-    const KeyPlace first = place_of(argv[1]);
-    if (redirected(spec, first)) return;
-    const uint64_t sequence = replies_.open(bytes_of(argv));
-    time_reply(spec, sequence);
-    return hand_over(spec, argv, first, sequence);
+    const KeyPlace first = places.of(argv[1]);
+    if (!sender_.redirected(spec, first)) sender_.send(spec, argv, first, {{&spec, nullptr, argv}});
+    return;
   }
   part_of_key_.assign(keys, 0);
   uint32_t parts = 0;
@@ -72,43 +73,38 @@ void Session::execute_scattered(const CommandSpec& spec, Argv argv) {
     part_of_key_[order_[i] & 0xFFFFFFFF] = parts;
   }
   ++parts;
-  const uint64_t parent = replies_.open_scatter(spec, part_of_key_, parts, bytes_of(argv));
-  time_reply(spec, parent);
-  answered_later({&spec, nullptr, argv, nullptr}, parent);
-  scattering_ = {.spec = &spec, .input = input_.view().data(), .parent = parent};
-  hand_over_parts();
+  parent_ = replies_.open_scatter(part_of_key_, parts, bytes_of(argv));
+  accounts_.time_reply(spec, parent_);
+  accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(parent_));
+  spec_ = &spec;
+  input_ = input.data();
+  next_ = part_ = 0;
+  go_on(argv, input);
 }
 
-void Session::hand_over_parts() {
+void Scatter::go_on(Argv argv, std::string_view input) {
   constexpr uint32_t kPartsAtOnce = 32;  // between two looks at the clock
-  const CommandSpec& spec = *scattering_.spec;
-  const Argv argv = words();
+  const CommandSpec& spec = *spec_;
   // The input may have moved; the words of an inline command are not in it.
-  const char* input = input_.view().data();
-  const bool in_input = argv[0].data() >= scattering_.input && argv[0].data() < scattering_.input + input_.size();
+  const bool in_input = argv[0].data() >= input_ && argv[0].data() < input_ + input.size();
   const auto word = [&](size_t i) {
-    return in_input ? std::string_view(input + (argv[i].data() - scattering_.input), argv[i].size()) : argv[i];
+    return in_input ? std::string_view(input.data() + (argv[i].data() - input_), argv[i].size()) : argv[i];
   };
-  size_t& next = scattering_.next;
-  while (next < order_.size()) {
+  while (next_ < order_.size()) {
     part_argv_.clear();
     part_argv_.push_back(word(0));
-    const uint64_t part = order_[next] >> 32;
-    while (next < order_.size() && order_[next] >> 32 == part) {
-      part_argv_.push_back(word(1 + (order_[next++] & 0xFFFFFFFF)));
+    const uint64_t part = order_[next_] >> 32;
+    while (next_ < order_.size() && order_[next_] >> 32 == part) {
+      part_argv_.push_back(word(1 + (order_[next_++] & 0xFFFFFFFF)));
     }
     const KeyPlace place =
-        places_.empty() ? KeyPlace(selection().keyspace, static_cast<uint16_t>(part)) : places_[part];
-    hand_over(spec, part_argv_, place, scattering_.parent + 1 + scattering_.part, {});
-    if (++scattering_.part % kPartsAtOnce != 0) continue;
-    note_time();
-    if (used_up() && next < order_.size()) return;
+        places_.empty() ? KeyPlace(sender_.places().selection().keyspace, static_cast<uint16_t>(part)) : places_[part];
+    sender_.hand_over(spec, part_argv_, place, parent_ + 1 + part_, {});
+    if (++part_ % kPartsAtOnce != 0) continue;
+    accounts_.note_time();
+    if (accounts_.used_up() && next_ < order_.size()) return;
   }
-  if (const size_t consumed = std::exchange(scattering_, {}).consumed; consumed > 0) {
-    input_.consume(consumed);
-    parser_.done();
-    output_.set_aside();
-  }
+  spec_ = nullptr;
   if (order_.size() > kScratchKeysKept) {
     // An assigned {} would keep their memory.
     std::vector<uint64_t>().swap(order_);

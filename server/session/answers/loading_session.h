@@ -64,12 +64,11 @@ class LoadingSession {
   bool wants_close() const { return session_.wants_close(); }  // once output() is sent
   Session& session() { return session_; }
 
-  using Queued = std::vector<std::vector<std::string>>;
   struct Rest {
-    ClientState client;  // its transaction has no commands
-    Queued queued;       // the commands of that transaction; the client has had their replies
-    std::string input;   // not answered yet
-    std::string output;  // not sent yet
+    ClientState client;      // its transaction has no commands
+    Session::Queued queued;  // the commands of that transaction; the client has had their replies
+    std::string input;       // not answered yet
+    std::string output;      // not sent yet
   };
   Rest take();
   // The connection goes on in `next`, a new session of the node.
@@ -84,8 +83,8 @@ class LoadingSession {
   Session session_;
   RequestParser parser_;
   std::string input_, output_;
-  bool waits_ = false;  // the next command is too large, or only the session that follows can answer it
-  Queued queued_;       // since MULTI; `session_` has stand-ins for most of them
+  bool waits_ = false;      // the next command is too large, or only the session that follows can answer it
+  Session::Queued queued_;  // since MULTI; `session_` has stand-ins for most of them
   size_t queued_bytes_ = 0;
 };
 

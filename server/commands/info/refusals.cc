@@ -1,4 +1,4 @@
-#include "server/commands/refusals.h"
+#include "server/commands/info/refusals.h"
 
 #include "server/commands/command.h"
 

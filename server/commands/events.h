@@ -1,0 +1,43 @@
+// Keyspace notifications: the classes of `notify-keyspace-events`, and how an evaluator sends one.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+enum EventClass : uint32_t {
+  kOnKeyspaceChannel = 1u << 0,  // K
+  kOnEventChannel = 1u << 1,     // E
+  kGenericEvent = 1u << 2,       // g
+  kStringEvent = 1u << 3,        // $
+  kListEvent = 1u << 4,          // l
+  kSetEvent = 1u << 5,           // s
+  kHashEvent = 1u << 6,          // h
+  kSortedSetEvent = 1u << 7,     // z
+  kExpiredEvent = 1u << 8,       // x
+  kEvictedEvent = 1u << 9,       // e; nothing is ever evicted
+  kStreamEvent = 1u << 10,       // t
+  kModuleEvent = 1u << 11,       // d; there are no modules
+  kNewKeyEvent = 1u << 12,       // n
+  kKeyMissEvent = 1u << 13,      // m
+};
+std::optional<uint32_t> parse_event_classes(std::string_view letters);  // none: a letter is unknown
+std::string event_classes_text(uint32_t classes);                       // as CONFIG GET answers
+
+void send_event(EvalContext& ctx, std::string_view event, std::string_view key);
+
+// Whether one of these classes is on, and somebody may listen.
+inline bool notifies(const EvalContext& ctx, uint32_t classes) { return (ctx.rows.events & classes) != 0; }
+
+// The notification leaves when the evaluation's effects are committed, and never if it is undone.
+inline void notify(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
+  if (notifies(ctx, of)) [[unlikely]]
+    send_event(ctx, event, key);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,51 @@
+#include "server/session/parts/key_places.h"
+
+#include <algorithm>
+
+#include "server/commands/keys.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kSeveralSlots = "CROSSSLOT Keys in request don't hash to the same slot";
+constexpr std::string_view kKeysApart =
+    "CROSSSLOT the keys are in different keyspaces, or they are several keys of an ordered keyspace";
+}  // namespace
+
+std::optional<KeyPlace> KeyPlaces::of_keys(const CommandSpec& spec, Argv argv) const {
+  std::optional<KeyPlace> place;
+  std::string_view first;
+  bool one = true;
+  for_each_key(spec, argv, [&](std::string_view key) {
+    if (!place) {
+      place = of(first = key);
+    } else if (!choices_.rules.empty() || !is_whole(place->keyspace)) {
+      one = one && (is_ordered(place->keyspace) ? key == first : together(*place, of(key)));
+    }
+  });
+  // Where malformed arguments name no key, any range can answer the error.
+  if (!place) return client_.transaction.open() ? client_.transaction.place().value_or(of({})) : of({});
+  if (reads_by_pattern(spec)) {
+    one = one && patterns_stay_in_keyspace(spec, argv, place->keyspace) &&
+          (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
+  }
+  return one ? place : std::nullopt;
+}
+
+// The range refuses those keys of a pattern that a longer prefix takes away.
+bool KeyPlaces::patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
+  return std::ranges::all_of(pattern_heads(spec, argv),
+                             [&](std::string_view head) { return of(head).keyspace == keyspace; });
+}
+
+std::string_view KeyPlaces::apart_error(const CommandSpec& spec, Argv argv) const {
+  std::optional<KeyPlace> place = client_.transaction.place();
+  bool by_slot = true;
+  for_each_key(spec, argv, [&](std::string_view key) {
+    if (!place) place = of(key);
+    by_slot = by_slot && of(key).keyspace == place->keyspace && !is_ordered(place->keyspace);
+  });
+  by_slot = by_slot && (!place || patterns_stay_in_keyspace(spec, argv, place->keyspace));
+  return by_slot ? kSeveralSlots : kKeysApart;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,38 @@
+// The keys of a connection have their places by its SELECT and by the prefix rules (docs/keyspaces.md).
+#pragma once
+
+#include "server/call/command_sink.h"
+#include "server/session/parts/client_state.h"
+
+namespace cairn::server {
+
+class KeyPlaces {
+ public:
+  KeyPlaces(const ClientState& client, const CommandSink& sink, const KeyspaceChoices& choices)
+      : client_(client), sink_(sink), choices_(choices) {}
+
+  const Selection& selection() const {
+    return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
+  }
+  KeyPlace of(std::string_view key) const {
+    return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
+  }
+  std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const;  // none: they are in several
+  std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
+  bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }
+  bool is_whole(KeyspaceId keyspace) const {
+    return is_default(keyspace) ? sink_.whole() : (keyspace.value & kWholeKeyspace) != 0;
+  }
+  bool together(KeyPlace a, KeyPlace b) const {
+    return a.keyspace == b.keyspace && (a.slot == b.slot || is_whole(a.keyspace));
+  }
+
+ private:
+  bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
+
+  const ClientState& client_;
+  const CommandSink& sink_;
+  const KeyspaceChoices& choices_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,153 @@
+#include "server/session/sender.h"
+
+#include "server/call/outcome.h"
+#include "server/commands/keys.h"
+#include "server/commands/messages/publish.h"
+#include "server/session/own_commands.h"
+
+namespace cairn::server {
+
+bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
+  if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
+    client_.closing = client_.killed = true;  // its owner closes it
+    if (hub_.output_ready) hub_.output_ready(client_.id);
+    return false;
+  }
+  if (barrier_.kind < Barrier::Kind::kBlocked || barrier_.sequence != sequence)
+    return replies_.deliver(sequence, bytes, at);
+  if (const Barrier::Rewrite rewrite = std::exchange(barrier_, {Barrier::Kind::kAlone}).rewrite) {
+    const std::optional<std::string> reply = rewrite(sequence, bytes);
+    return reply && deliver(sequence, *reply, at);
+  }
+  accounts_.unblocked(replies_.trace(sequence), bytes);
+  if (bytes.starts_with('-') && bytes.substr(1).starts_with(kClientClosed))
+    client_.closing = true;  // what it sent next counted on an element
+  return replies_.deliver(sequence, bytes, at);
+}
+
+void CommandSender::answer_error(std::string_view text) {
+  RespWriter reply(replies_.immediate(), client_.proto);
+  const size_t start = reply.size();
+  reply.error(text);
+  if (accounts_.stats() != nullptr) accounts_.stats()->count_error(std::string_view(reply.buffer()).substr(start));
+  replies_.settle();
+}
+
+void CommandSender::refuse(std::string_view error) {
+  client_.transaction.fail();
+  answer_error(error);
+}
+
+void CommandSender::write_answer(const Invocation& command, std::string& target, LateAnswer* late) {
+  RespWriter reply(target, client_.proto);
+  const auto& [spec, subcommand, argv] = command;
+  const AnswerFn answer = find_answer(*spec, subcommand);
+  if (answer == nullptr) return reply.error("ERR internal error: this command has no answer");
+  answer({session_, client_, written_, sink_, hub_, accounts_.stats(), *spec, subcommand, argv, reply, late});
+}
+
+void CommandSender::answer_own(const Invocation& command) {
+  std::string& target = replies_.immediate();
+  const size_t start = target.size();
+  LateAnswer late;
+  write_answer(command, target, &late);
+  if (!late.start) accounts_.answered({command}, std::string_view(target).substr(std::min(start, target.size())));
+  replies_.settle();
+  if (!late.start) return;
+  const uint64_t sequence = replies_.open(bytes_of(command.argv));
+  accounts_.answered_later({command}, replies_.trace(sequence));
+  if (late.alone) barrier_.kind = Barrier::Kind::kAlone;
+  late.start([&hub = hub_, id = client_.id, sequence](std::string_view text) { hub.deliver(id, sequence, text); });
+}
+
+bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
+  const RedirectMode mode = sink_.redirect_mode();
+  const bool asks = mode == RedirectMode::kAuto && !client_.cluster_client;
+  if (mode == RedirectMode::kNever || (asks && hub_.cluster_clients.empty()) || sink_.whole() ||
+      !is_default(place.keyspace))
+    return false;
+  if (sink_.advertised_here(place, &moved_to_) || (asks && !follows_old_map(client_, hub_, sink_.now()))) return false;
+  const bool reads = (spec.flags & kReadOnly) != 0 && &spec != &kWatchCommand;
+  if (client_.read_only && reads && sink_.has_replica(place)) return false;
+  answer_error("MOVED " + std::to_string(place.slot) + " " + moved_to_);
+  return true;
+}
+
+ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
+  if (&spec == &kPublishCommand) return {client_.id, sequence, Consistency::kDefault};  // a message has no copies
+  const bool writes = (spec.flags & kWrite) != 0;
+  const Consistency level = with_.value_or(writes ? client_.writes : client_.reads);
+  if (writes && level == Consistency::kOne) written_.add_early();
+  return {client_.id, sequence, level, served_at};
+}
+
+// A script counts as a read of the keys that it names.
+void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence) {
+  Tracking& tracking = hub_.listeners.tracking;
+  const Tracking::Mode* mode = tracking.find(client_.id);
+  if (mode == nullptr || !mode->reads || &spec == &kWatchCommand) return;
+  if (is_exec(spec)) {
+    std::vector<std::string_view> words;
+    for (const std::string_view command : argv.subspan(2)) {
+      if (read_words(command, words)) track_reads(*find_queued_command(words[0]), words, sequence);
+    }
+  } else if ((spec.flags & (kReadOnly | kRunsScripts)) != 0) {
+    for_each_key(spec, argv, [&](std::string_view key) { tracking.read(client_.id, sequence, key); });
+  }
+}
+
+void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence,
+                              const Account& account) {
+  if (spec.flags & kWrite) written_.add(place);
+  if (hub_.listeners.tracking.connections() != 0) track_reads(spec, argv, sequence);
+  std::string& target = replies_.target(sequence);
+  const size_t start = target.size();
+  RespWriter reply(target, client_.proto);
+  Instant served_at = 0;
+  if (!sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply)) {
+    // Nothing half-written may stay. (If the reply was delivered inside the call the slot is gone, and
+    // `target` too.)
+    if (replies_.is_open(sequence)) {
+      target.resize(start);
+      if (account.spec != nullptr) {
+        accounts_.answered_later(account, replies_.trace(sequence),
+                                 (spec.flags & kWrite) != 0 && sink_.leads_here(place));
+      }
+    }
+    return;
+  }
+  if (account.spec != nullptr) accounts_.answered(account, std::string_view(target).substr(start), served_at);
+  replies_.finish(sequence);
+}
+
+uint64_t CommandSender::open(const CommandSpec& spec, Argv argv) {
+  const uint64_t sequence = replies_.open(bytes_of(argv));
+  accounts_.time_reply(spec, sequence);
+  return sequence;
+}
+
+void CommandSender::send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
+  hand_over(spec, argv, place, open(*account.spec, argv), account);
+}
+
+void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
+                                   Barrier::Rewrite rewrite) {
+  const uint64_t sequence = open(*account.spec, argv);
+  barrier_ = {.kind = Barrier::Kind::kRewritten, .sequence = sequence, .rewrite = std::move(rewrite)};
+  written_.add(place);
+  track_reads(spec, argv, sequence);
+  std::string bytes;
+  RespWriter reply(bytes, client_.proto);
+  const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence), client_.proto, reply);
+  if (replies_.is_open(sequence)) accounts_.answered_later(account, replies_.trace(sequence));
+  if (replied) deliver(sequence, bytes);
+}
+
+void CommandSender::send_to_range(const CommandSpec& spec, Argv argv) {
+  const auto place = places_.of_keys(spec, argv);
+  if (!place) return answer_error(places_.apart_error(spec, argv));
+  if (redirected(spec, *place) || (reads_by_pattern(spec) && !run_alone(spec, argv))) return;
+  send(spec, argv, *place, {{&spec, nullptr, argv}});
+}
+
+}  // namespace cairn::server

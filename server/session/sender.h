@@ -1,0 +1,106 @@
+// The sender brings each admitted command of a connection to where it runs, and keeps what later ones wait for.
+#pragma once
+
+#include "server/session/accounting.h"
+#include "server/session/parts/key_places.h"
+
+namespace cairn::server {
+
+class Session;
+struct LateAnswer;
+
+// Later commands wait at a barrier until all replies have come: what one connection sends happens in its order.
+struct Barrier {
+  enum class Kind : uint8_t {
+    kNone,
+    kScans,      // SCANs change nothing, so further ones may join them.
+    kHeld,       // `spec` waits with its `words` too, and then runs alone.
+    kAlone,      // A command runs that may touch any key, or changes what later ones mean.
+    kBlocked,    // The command of `sequence` blocks the connection.
+    kRewritten,  // The reply of `sequence` passes `rewrite`.
+  };
+  // It returns what the client gets, or nothing if another reply will come.
+  using Rewrite = std::function<std::optional<std::string>(uint64_t sequence, std::string_view reply)>;
+
+  Kind kind = Kind::kNone;
+  const CommandSpec* spec = nullptr;
+  std::vector<std::string> words = {};
+  uint64_t sequence = 0;
+  Rewrite rewrite = {};
+};
+
+// Thread safety: none; part of its session, which it only shows to the connection's own commands.
+class CommandSender {
+ public:
+  CommandSender(const Session& session, ClientState& client, CommandSink& sink, ReplyQueue& replies, Accounts& accounts)
+      : session_(session),
+        client_(client),
+        sink_(sink),
+        hub_(sink.hub()),
+        replies_(replies),
+        accounts_(accounts),
+        places_(client, sink, hub_.keyspaces) {}
+
+  const KeyPlaces& places() const { return places_; }
+  Barrier::Kind barrier() const { return barrier_.kind; }
+  Barrier lift_barrier() { return std::exchange(barrier_, {}); }
+  // CAIRN.WITH has chosen this for the command that runs.
+  std::optional<Consistency> with() const { return with_; }
+  void set_with(std::optional<Consistency> consistency) { with_ = consistency; }
+  bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);  // false: no reply has become complete
+
+  // A command takes one of these ways.
+  void answer_own(const Invocation& command);
+  void send_to_range(const CommandSpec& spec, Argv argv);
+  void send_everywhere(const CommandSpec& spec, Argv argv);
+  void send_blocking(const CommandSpec& spec, Argv argv);
+  void send_swap(const CommandSpec& spec, Argv argv);
+  void send_script(const CommandSpec& spec, Argv argv);
+  void send_message(const CommandSpec& spec, Argv argv);
+
+  // The ways are made of these steps.
+  void answer_error(std::string_view text);
+  void refuse(std::string_view error);  // the command, and its transaction
+  void write_answer(const Invocation& command, std::string& target, LateAnswer* late = nullptr);
+  bool redirected(const CommandSpec& spec, KeyPlace place);  // true: MOVED was answered
+  bool run_alone(const CommandSpec& spec, Argv argv);        // false: it is held until the earlier replies have come
+  void send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account);
+  void send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
+                      Barrier::Rewrite rewrite);
+  // The sink gets one command under `sequence`, which was just opened.
+  void hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account);
+  std::string queued_script(const QueuedCommand& command, KeyPlace place);
+
+ private:
+  uint64_t open(const CommandSpec& spec, Argv argv);
+  ReplySlot slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
+  void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
+  std::optional<std::string> send_script_on(std::vector<std::string>& script, KeyPlace place, uint64_t sequence,
+                                            std::string_view reply);
+
+  const Session& session_;
+  ClientState& client_;
+  CommandSink& sink_;
+  SessionHub& hub_;
+  ReplyQueue& replies_;
+  Accounts& accounts_;
+  KeyPlaces places_;
+  Barrier barrier_;
+  std::optional<Consistency> with_;
+  WrittenSlots written_;
+  std::string moved_to_;  // scratch
+};
+
+// A command takes about so much memory.
+inline size_t bytes_of(Argv argv) {
+  size_t bytes = 0;
+  for (const std::string_view argument : argv) bytes += argument.size() + 16;
+  return bytes;
+}
+bool blocks(const CommandSpec& spec, Argv argv);
+
+// These subcommands run on the leader of a range: MEMORY USAGE, CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
+bool runs_in_range(const Invocation& command, const CommandSink& sink);
+void send_subcommand(const Invocation& command, CommandSender& sender, ReplyQueue& replies);
+
+}  // namespace cairn::server

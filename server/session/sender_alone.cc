@@ -1,0 +1,101 @@
+// Some commands run alone: they begin when all earlier ones are answered, and later ones wait for them.
+#include <algorithm>
+
+#include "consensus/protocol.h"
+#include "server/commands/collection/wait.h"
+#include "server/commands/databases.h"
+#include "server/commands/generic/scan.h"
+#include "server/resp/number.h"
+#include "server/session/sender.h"
+
+namespace cairn::server {
+
+std::string_view CopyRequest::parse(Argv argv) {
+  with_local = argv.size() == 4;
+  int64_t local = 0;
+  if (with_local && !parse_integer(argv[1], local)) return kNotAnInteger;
+  if (local < 0 || local > 1) return "ERR value is out of range, value must between 0 and 1";
+  needs_local = local == 1;
+  const bool number = parse_integer(argv[argv.size() - 2], followers);
+  if (with_local && (!number || followers < 0)) return "ERR value is out of range, must be positive";
+  return number ? parse_timeout_ms(argv.back(), timeout_ms) : kNotAnInteger;
+}
+
+void CopyRequest::answer(int64_t reached, RespWriter& reply, bool on_own_disk) const {
+  if (with_local) {
+    reply.array(2);
+    reply.integer(on_own_disk ? 1 : 0);
+  }
+  reply.integer(reached);
+}
+
+bool blocks(const CommandSpec& spec, Argv argv) {
+  return spec.session == SessionCommand::kWait ? CopyRequest().parse(argv).empty() : wait_of(spec, argv).has_value();
+}
+
+void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
+  const bool for_copies = spec.session == SessionCommand::kWait;
+  const auto place = places_.of_keys(spec, argv);
+  if (!place) return answer_error(places_.apart_error(spec, argv));
+  if ((!for_copies && redirected(spec, *place)) || !run_alone(spec, argv)) return;
+  const uint64_t sequence = replies_.open(bytes_of(argv));
+  accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
+  barrier_ = {.kind = Barrier::Kind::kBlocked, .sequence = sequence};
+  std::string text;
+  RespWriter reply(text, client_.proto);
+  if (for_copies) {
+    CopyRequest request{.certain = sink_.certain_followers(written_)};
+    request.parse(argv);
+    if (std::ranges::any_of(written_.others(), [](KeyspaceId id) { return consensus::is_convergent(id); })) {
+      reply.error("ERR this connection has written to a keyspace without one leader; ask for copies with CAIRN.WITH");
+    } else if (!sink_.await_copies(request, written_, {client_.id, sequence})) {
+      request.answer(request.certain, reply);
+    }
+  } else {
+    written_.add(*place);
+    sink_.execute(spec, argv, *place, slot_for(spec, sequence), client_.proto, reply);
+  }
+  if (!text.empty()) deliver(sequence, text);
+}
+
+bool CommandSender::run_alone(const CommandSpec& spec, Argv argv) {
+  if (!replies_.empty() && barrier_.kind == Barrier::Kind::kNone) {
+    barrier_ = {Barrier::Kind::kHeld, &spec, {argv.begin(), argv.end()}};
+    return false;
+  }
+  barrier_.kind = spec.form == CommandForm::kScan ? Barrier::Kind::kScans : Barrier::Kind::kAlone;
+  return true;
+}
+
+void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
+  if ((spec.flags & kWrite) != 0 && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
+  if (const std::string_view error = scan_error(spec, argv); !error.empty()) return answer_error(error);
+  const bool by_order = spec.form == CommandForm::kKeyInterval;
+  KeyPlace place{by_order ? places_.of(argv[1]).keyspace : client_.selected.keyspace, 0, client_.selected.database};
+  if (by_order && !is_ordered(place.keyspace))
+    return answer_error("ERR CAIRN.RANGE needs a keyspace with the sharding range: SELECT one");
+  if (spec.form == CommandForm::kClusterScan && is_ordered(place.keyspace))
+    return answer_error("ERR an ordered keyspace has no slots: use SCAN or CAIRN.RANGE");
+  if (!run_alone(spec, argv)) return;
+  if (spec.form == CommandForm::kAllKeyspaces) place = {};
+  if (spec.flags & kWrite) written_.add_all(place.keyspace);
+  const uint64_t sequence = open(spec, argv);
+  if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault) {
+    std::string& target = replies_.target(sequence);
+    const size_t start = target.size();
+    if (RespWriter reply(target, client_.proto); sink_.scan_at_once(argv, place, client_.id, reply)) {
+      accounts_.answered({{&spec, nullptr, argv}}, std::string_view(target).substr(start));
+      return replies_.finish(sequence);
+    }
+  }
+  accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
+  sink_.execute_everywhere(spec, argv, place, slot_for(spec, sequence), client_.proto);
+}
+
+void CommandSender::send_swap(const CommandSpec& spec, Argv argv) {
+  if (!run_alone(spec, argv)) return;
+  const std::array words{kSwapDatabasesCommand.name, argv[1], argv[2]};
+  hand_over(kSwapDatabasesCommand, words, {}, open(spec, argv), {{&spec, nullptr, argv}});
+}
+
+}  // namespace cairn::server

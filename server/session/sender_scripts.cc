@@ -1,0 +1,141 @@
+// EVAL and its kin, and PUBLISH: the session turns them into the commands that travel to a leader.
+#include <charconv>
+
+#include "server/commands/key_access.h"
+#include "server/commands/keys.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/scripting/libraries.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/resp/number.h"
+#include "server/session/sender.h"
+
+namespace cairn::server {
+namespace {
+
+Error script_error(std::string_view text) { return {ErrorCode::kInvalidArgument, std::string(text)}; }
+
+struct FoundProgram {
+  lua::Program program;
+  uint8_t flags = 0;
+  bool declares_flags = true;
+};
+
+Result<FoundProgram> find_program(SessionHub& hub, const CommandSpec& spec, std::string_view word) {
+  if (spec.form == CommandForm::kFunction) {
+    const auto [library, function] = hub.shared->libraries().find(word);
+    if (function == nullptr) return script_error("ERR Function not found");
+    return FoundProgram{{library->text, library->sha, function->name}, function->flags};
+  }
+  CAIRN_TRY(const ScriptCache::Script* script,
+            spec.form == CommandForm::kScriptBySha ? hub.scripts.find(word) : hub.scripts.load(word));
+  if (script == nullptr) return script_error("NOSCRIPT No matching script. Please use EVAL.");
+  return FoundProgram{{script->text, script->sha, {}}, script->flags, script->text.starts_with("#!")};
+}
+
+std::string_view check_key_count(Argv argv, bool function) {
+  int64_t keys = 0;
+  if (!parse_integer(argv[2], keys)) return function ? "ERR Bad number of keys provided" : kNotAnInteger;
+  if (keys > std::ssize(argv) - 3) return "ERR Number of keys can't be greater than number of args";
+  return keys < 0 ? "ERR Number of keys can't be negative" : "";
+}
+
+// `words` point into `argv`, `header` and the hub.
+Result<const CommandSpec*> resolve_script(SessionHub& hub, const KeyPlaces& places, const CommandSpec& spec, Argv argv,
+                                          const Selection& selected, KeyspaceId keyspace, uint8_t options,
+                                          std::string& header, std::vector<std::string_view>& words) {
+  const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
+  const std::string_view bad_count = check_key_count(argv, function);
+  // Redis looks for a function, and at the length of a SHA-1, before it looks at the number.
+  if (!bad_count.empty() && !function && (spec.form != CommandForm::kScriptBySha || argv[1].size() == 40))
+    return script_error(bad_count);
+  CAIRN_TRY(const FoundProgram found, find_program(hub, spec, argv[1]));
+  if (!bad_count.empty()) return script_error(bad_count);
+  if ((found.flags & lua::kNoCluster) != 0 && !whole)
+    return script_error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+  const bool only_reads = (spec.flags & kReadOnly) != 0, no_writes = (found.flags & lua::kNoWrites) != 0;
+  if (only_reads && found.declares_flags && !no_writes)
+    return script_error("ERR Can not execute a script with write flag using *_ro command.");
+
+  if (only_reads || no_writes) options |= ScriptCall::kOnlyReads;
+  if (whole) options |= ScriptCall::kAnySlot;
+  const bool confined = keyspace != selected.keyspace;
+  if (confined) options |= ScriptCall::kConfined;
+  const CommandSpec* carrier = (options & ScriptCall::kOnlyReads) != 0 ? &kScriptReadingCommand
+                               : (found.flags & lua::kAllowOom) != 0   ? &kScriptDeletingCommand
+                                                                       : &kScriptCommand;
+  header = ScriptCall{options, found.program, confined ? hub.keyspaces.prefixes_of(selected, keyspace) : ""}.header();
+  words.reserve(argv.size() + 1);
+  words = {carrier->name, header, found.program.text};
+  words.insert(words.end(), argv.begin() + 2, argv.end());
+  return carrier;
+}
+
+}  // namespace
+
+void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
+  const auto place = places_.of_keys(spec, argv);
+  const bool whole = place && places_.is_whole(place->keyspace);
+  const bool keyless = argv[2] == "0", unplaced = keyless && !whole && !is_ordered(places_.selection().keyspace);
+  std::string header;
+  std::vector<std::string_view> words;
+  const Account account{{&spec, nullptr, argv}};
+  const auto carrier = resolve_script(hub_, places_, spec, argv, places_.selection(),
+                                      place ? place->keyspace : places_.selection().keyspace,
+                                      unplaced ? ScriptCall::kUnplaced : 0, header, words);
+  if (!carrier) {
+    if (accounts_.stats() != nullptr) accounts_.stats()->of(spec).failed.add();
+    return answer_error(carrier.error().message);
+  }
+  if (!place) return answer_error(places_.apart_error(spec, argv));
+  if (!keyless && redirected(spec, *place)) return;
+  if (!unplaced) return send(**carrier, words, *place, account);
+  auto rewrite = [this, script = std::vector<std::string>(words.begin(), words.end()), place = *place](
+                     uint64_t sequence, std::string_view reply) mutable {
+    return send_script_on(script, place, sequence, reply);
+  };
+  send_rewritten(**carrier, words, *place, account, std::move(rewrite));
+}
+
+// A script without keys may name the slot of the first one that it uses, and is sent there.
+std::optional<std::string> CommandSender::send_script_on(std::vector<std::string>& script, KeyPlace place,
+                                                         uint64_t sequence, std::string_view reply) {
+  if (!reply.starts_with(kRunsInSlot)) return std::string(reply);
+  std::from_chars(reply.begin() + kRunsInSlot.size(), reply.end(), place.slot);
+  place.slot %= sharding::kSlots;
+  script[1][0] = static_cast<char>(script[1][0] & ~ScriptCall::kUnplaced);
+  written_.add(place);
+  const std::vector<std::string_view> words(script.begin(), script.end());
+  const ReplySlot where{client_.id, sequence, with_.value_or(client_.writes)};
+  std::string bytes;
+  RespWriter at_once(bytes, client_.proto);
+  if (!sink_.execute(*find_queued_command(words[0]), words, place, where, client_.proto, at_once)) return std::nullopt;
+  return bytes;
+}
+
+// The words of a queued script as they travel in EXEC. Where it cannot run, they answer the error in its place.
+std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place) {
+  std::vector<std::string_view> argv, words;
+  (void)read_words(command.words, argv);
+  std::string header, out;
+  const auto carrier =
+      resolve_script(hub_, places_, *command.spec, argv, command.selected, place.keyspace, 0, header, words);
+  if (!carrier) {
+    header = ScriptCall{ScriptCall::kFailed, {}}.header();
+    words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};
+  }
+  append_words(out, words);
+  return out;
+}
+
+void CommandSender::send_message(const CommandSpec& spec, Argv argv) {
+  Notice message = message_of(argv);
+  const KeyPlace home{{}, home_slot(message)};
+  if (spec.first_key != 0 && redirected(spec, home)) return;
+  hub_.peers->stamp(message, client_.id);
+  std::string encoded;
+  message.encode(encoded);
+  const std::string_view words[] = {kPublishCommand.name, encoded};
+  send(kPublishCommand, words, home, {{&spec, nullptr, argv}});
+}
+
+}  // namespace cairn::server

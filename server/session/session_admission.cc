@@ -1,0 +1,209 @@
+// Every command of a connection passes Session::execute() before it runs or is queued.
+#include <algorithm>
+
+#include "server/commands/info/command_info.h"
+#include "server/commands/info/refusals.h"
+#include "server/session/parts/wording.h"
+#include "server/session/session.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kScansAtOnce = 16;  // of one connection; each may gather some MiB
+
+// A CAIRN.WITH has a consistency if its command may run.
+std::optional<Consistency> prefixed_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
+  if (argv.size() < 3 || sink.level() < kProtocolsLevel) return std::nullopt;
+  const CommandSpec* inner = find_command(argv[2]);
+  const SessionCommand kind = inner != nullptr ? inner->session : SessionCommand::kNone;
+  if (kind == SessionCommand::kWith || (client.transaction.open() && kind != SessionCommand::kExec))
+    return std::nullopt;
+  return parse_consistency(argv[1]);
+}
+
+bool is_paused(const SessionHub& hub, const ClientState& client, const CommandSpec& spec) {
+  const auto pauses = [&](const QueuedCommand& command) { return hub.pauses(*command.spec); };
+  return hub.pauses(spec) ||
+         (spec.session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), pauses));
+}
+
+// A subscriber of RESP2 could not tell other replies from messages.
+bool subscribers_may_run(const CommandSpec& spec) {
+  return spec.session == SessionCommand::kPing || spec.session == SessionCommand::kSubscription ||
+         spec.session == SessionCommand::kQuit || spec.session == SessionCommand::kReset;
+}
+
+std::string unknown_command_text(Argv argv) {
+  if (const auto refusal = find_refusal(argv[0])) return std::string(*refusal);
+  // Arguments are shown until 128 bytes are together, each cut to what is left of them.
+  std::string arguments;
+  for (size_t i = 1; i < argv.size() && arguments.size() < 128; ++i) {
+    arguments += '\'';
+    arguments += until_zero(argv[i]).substr(0, 128 - (arguments.size() - 1));
+    arguments += "' ";
+  }
+  return "ERR unknown command '" + std::string(until_zero(argv[0]).substr(0, 128)) +
+         "', with args beginning with: " + arguments;
+}
+
+// The commands of a transaction are shown when it runs.
+void show_to_monitors(Listeners& listeners, uint64_t wall_us, const ClientState& client, const Invocation& command) {
+  const auto show = [&](const Invocation& shown) {
+    if ((shown.flags() & kAdmin) == 0) listeners.show(wall_us, client.selected.number, client.peer_address, shown.argv);
+  };
+  if (command.spec->session == SessionCommand::kExec && !client.transaction.failed()) {
+    std::vector<std::string_view> words;
+    for (const QueuedCommand& queued : client.transaction.commands()) {
+      if (read_words(queued.words, words)) show({queued.spec, queued.subcommand, words});
+    }
+  }
+  show(command);
+}
+
+// CLIENT CACHING holds for the next command, or for the next transaction.
+void begin_tracked(Tracking::Mode* mode, const CommandSpec& spec) {
+  if (mode == nullptr) return;
+  mode->reads = !mode->broadcast && (mode->opt_in ? mode->caching : !(mode->opt_out && mode->caching));
+  if (spec.session != SessionCommand::kMulti && spec.session != SessionCommand::kClient) mode->caching = false;
+}
+
+// CLIENT REPLY says whether its own answer is sent, too.
+void switch_replies(ClientState& client, ReplyQueue& replies, std::string_view mode) {
+  if (equals_ignoring_case(mode, "ON")) {
+    client.replies_off = false;
+    replies.set_muted(false);
+  } else if (equals_ignoring_case(mode, "OFF")) {
+    client.replies_off = true;
+    replies.set_muted(true);
+  } else if (equals_ignoring_case(mode, "SKIP")) {
+    client.skip_next = !client.replies_off;
+    replies.set_muted(true);
+  }
+}
+
+}  // namespace
+
+// This says why the client may not run the command, whatever the state of the node is. Empty: it may.
+std::string Session::objection(const Invocation& command) const {
+  if (!command.known()) return unknown_subcommand_text(*command.spec, command.argv[1]);
+  if (!command.has_arity()) return wrong_arity_text(command);
+  if (!authenticated() && (command.spec->flags & kNoAuth) == 0) return "NOAUTH Authentication required.";
+  return {};
+}
+
+// FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
+// refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
+// key.
+bool Session::needs_shared_values(const CommandSpec& spec, Argv argv) const {
+  if (spec.form == CommandForm::kFunction) return true;
+  if (spec.session == SessionCommand::kSelect)
+    return argv.size() == 2 && sink_.level() >= kOrdersLevel && !find_selection(sink_, argv[1]);
+  if (hub_.keyspaces.known || sink_.level() < kOrdersLevel) return false;
+  if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
+  return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
+         client_.transaction.open() || sender_.with();
+}
+
+// False: the command waits. It stays in the input, and is parsed again.
+bool Session::admit(Argv argv) {
+  Invocation command = look_up(argv);
+  const bool scan = command.spec != nullptr && command.spec->form == CommandForm::kScan;
+  if (sender_.barrier() == Barrier::Kind::kScans && (!scan || replies_.size() >= kScansAtOnce)) return false;
+  const bool prefixed = command.spec != nullptr && command.spec->session == SessionCommand::kWith;
+  sender_.set_with(prefixed ? prefixed_consistency(client_, sink_, argv) : std::nullopt);
+  if (sender_.with()) command = look_up(words());
+  const CommandSpec* spec = command.spec;
+  std::string_view refusal;  // if it would have to wait, and cannot
+  if (spec != nullptr && is_paused(hub_, client_, *spec) && objection(command).empty()) {
+    postponed_ = !client_ended_;
+    refusal = kClientClosed;
+  } else if (spec != nullptr && needs_shared_values(*spec, command.argv) && spec->level <= sink_.level() &&
+             objection(command).empty() && hub_.shared != nullptr) {  // null: the node loads
+    const SharedValues::Currency currency = hub_.shared->currency();
+    postponed_ = currency == SharedValues::Currency::kAsking;
+    if (currency != SharedValues::Currency::kCurrent) {
+      refusal =
+          "CLUSTERDOWN this node cannot tell whether its functions and keyspaces are current; the command was not "
+          "applied";
+    }
+  }
+  if (postponed_) return false;
+  std::shared_ptr<LongCommand>& shared = hub_.long_command;
+  if (parser_.long_command()) shared = parser_.long_command();
+  execute(command, refusal);
+  if (shared) shared.reset();
+  return true;
+}
+
+void Session::execute(const Invocation& command, std::string_view refusal) {
+  replies_.set_muted(client_.replies_off || std::exchange(client_.skip_next, false));
+  CommandStats* stats = options_.stats;
+  if (stats != nullptr) stats->commands.add_owned();
+  const auto& [spec, subcommand, argv] = command;
+  if (spec == nullptr) {
+    // A web page that makes a browser send HTTP to this port must not get a command of its body executed.
+    if (equals_ignoring_case(argv[0], "POST") || equals_ignoring_case(argv[0], "HOST:")) {
+      client_.closing = true;
+      return;
+    }
+    if (stats != nullptr) stats->unknown.add();
+    return sender_.refuse(unknown_command_text(argv));
+  }
+  const SessionCommand own = spec->session;
+  // An EXEC that is refused ends its transaction.
+  const auto reject = [&](std::string_view text) {
+    if (stats != nullptr) stats->of(*command.spec, refusal.empty() ? command.subcommand : nullptr).rejected.add();
+    if (own == SessionCommand::kExec) client_.transaction.end();
+    if (own != SessionCommand::kExec || !refusal.empty()) return sender_.refuse(text);
+    sender_.refuse("EXECABORT Transaction discarded because of: " +
+                   std::string(text.substr(text.starts_with("ERR ") ? 4 : 0)));
+  };
+  if (!refusal.empty()) return reject(refusal);
+  if (const std::string error = objection(command); !error.empty()) return reject(error);
+  if (spec->level > kFirstLevel && spec->level > sink_.level()) {
+    return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
+                                     : needs_level(spec->name));
+  }
+  if (client_.subscribed && client_.proto == 2 && !subscribers_may_run(*spec)) {
+    return reject("ERR Can't execute '" + full_name(*spec, subcommand) +
+                  "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");
+  }
+  last_command_ = spec;
+  last_subcommand_ = subcommand;
+  if (client_.transaction.open() && !TransactionCommands::takes(*spec) && own != SessionCommand::kQuit &&
+      own != SessionCommand::kReset) {
+    return transactions_.queue(command);
+  }
+  if (stats != nullptr) stats->of(*spec, subcommand).calls.add_owned();
+  Listeners& listeners = hub_.listeners;
+  if (listeners.monitored()) show_to_monitors(listeners, sink_.wall_us(), client_, command);
+  if (listeners.tracking.connections() != 0) begin_tracked(listeners.tracking.find(client_.id), *spec);
+  if (own == SessionCommand::kClient && subcommand->name == "REPLY") switch_replies(client_, replies_, argv[2]);
+  if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
+  dispatch(command);
+}
+
+void Session::dispatch(const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  const Argv argv = command.argv;
+  if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
+  if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
+  if (command.subcommand != nullptr && runs_in_range(command, sink_))
+    return send_subcommand(command, sender_, replies_);
+  if (((spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait) && blocks(spec, argv)) {
+    sender_.send_blocking(spec, argv);
+    if (client_ended_ || !may_block_) stop_blocking();
+    return;
+  }
+  switch (spec.place) {
+    case CommandPlace::kRange: return sender_.send_to_range(spec, argv);
+    case CommandPlace::kScatter: return scatter_.begin(spec, argv, input_.view());
+    case CommandPlace::kEverywhere:
+    case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);
+    case CommandPlace::kScript: return sender_.send_script(spec, argv);
+    case CommandPlace::kHome: return sender_.send_message(spec, argv);
+    case CommandPlace::kConnection: return sender_.answer_own(command);
+  }
+}
+
+}  // namespace cairn::server

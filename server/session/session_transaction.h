@@ -1,0 +1,35 @@
+// MULTI, EXEC, DISCARD and WATCH work on the Transaction of a client (docs/decisions/transactions.md).
+#pragma once
+
+#include "server/session/sender.h"
+
+namespace cairn::server {
+
+class TransactionCommands {
+ public:
+  TransactionCommands(ClientState& client, CommandSink& sink, CommandSender& sender, ReplyQueue& replies,
+                      Accounts& accounts, size_t bytes_max)
+      : client_(client), sink_(sink), sender_(sender), replies_(replies), accounts_(accounts), bytes_max_(bytes_max) {}
+
+  static bool takes(const CommandSpec& spec) { return spec.session >= SessionCommand::kMulti; }
+  void execute(const CommandSpec& spec, Argv argv);
+  void queue(const Invocation& command);
+
+ private:
+  void watch(const CommandSpec& spec, Argv argv);
+  void exec(const CommandSpec& spec);
+  bool too_much(Argv argv);
+  bool concerns_databases(const CommandSpec& spec, Argv argv);
+  std::optional<KeyPlace> join(const CommandSpec& spec, Argv argv);
+  void hand_over_halves(const CommandSpec& spec, Argv argv, KeyPlace place);
+  void answer_status(std::string_view text);
+
+  ClientState& client_;
+  CommandSink& sink_;
+  CommandSender& sender_;
+  ReplyQueue& replies_;
+  Accounts& accounts_;
+  const size_t bytes_max_;
+};
+
+}  // namespace cairn::server
