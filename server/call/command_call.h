@@ -31,6 +31,7 @@ struct ReplyTarget {
   uint64_t sequence = 0;  // kPeer: the session over there
   uint64_t epoch = 0;     // kPeer: of its stream
   Consistency consistency = Consistency::kDefault;
+  Instant replied_at = 0;  // The reply brings its time along, if the clock was read for it anyway.
 
   // For a call that the node makes on behalf of this one: the reply goes to a callback, and what the client has
   // demanded stays.
@@ -52,6 +53,7 @@ struct CommandCall {
   uint8_t proto = 2;
   ReplyTarget target;
   const std::shared_ptr<LongCommand>* whole = nullptr;  // what `argv` points into, if that can be shared
+  Instant* served_at = nullptr;                         // see ReplySlot
 };
 
 // What finds the range beside the place: in an ordered keyspace the one key of the command.

@@ -133,9 +133,7 @@ void Replica::batch_committed() {
   const Instant now = host_.loop().now();
   host_.metrics().commit_duration.record_owned(now - batch.proposed_at);
   pending_bytes_ -= batch.bytes;
-  host_.deliver_together(now);
-  gate_.committed();
-  host_.deliver_together(0);
+  gate_.committed(now);
 }
 
 void Replica::batch_applied(uint64_t batch) {

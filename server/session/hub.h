@@ -77,7 +77,6 @@ class SessionHub {
   Listeners listeners{*this};
   ScriptCache scripts;
   KeyspaceChoices keyspaces;                  // as the directory has them
-  Instant served_at = 0, replied_at = 0;
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
   Peers* peers = nullptr;                     // the node sets these two when it has loaded

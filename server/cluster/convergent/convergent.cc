@@ -27,8 +27,7 @@ constexpr std::string_view kSessionEnded =
 
 // They look at one replica.
 bool is_for_one_replica(const CommandSpec& spec) {
-  return spec.evaluate == nullptr || &spec == &kScanRangeCommand || &spec == &kProbeCommand ||
-         &spec == &kSlotKeysCommand;
+  return spec.evaluate == nullptr || (spec.flags & kForOneReplica) != 0;
 }
 }  // namespace
 

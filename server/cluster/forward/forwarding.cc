@@ -46,7 +46,7 @@ Duration longest_work(const CommandSpec& spec) {
   if ((spec.flags & kRunsScripts) != 0) return kScriptTimeMax;
   if ((spec.flags & kWrite) == 0) return 0;
   const bool on_collections = spec.level >= kCollectionsLevel && (spec.flags & kFast) == 0;
-  return on_collections || spec.name == "COPY" || spec.name.starts_with("RENAME") ? kLargeAnswerMax : 0;
+  return on_collections || (spec.flags & kWorksLong) != 0 ? kLargeAnswerMax : 0;
 }
 }  // namespace
 

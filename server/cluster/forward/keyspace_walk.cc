@@ -20,10 +20,10 @@ constexpr std::string_view kTooManyKeys =
 
 void KeyspaceWalk::start(KeyspaceWalkHost& host, uint64_t id, KeyPlace place, Slots slots, const CommandSpec& spec,
                          Argv argv, int proto, Done done, Consistency level) {
-  const Kind kind = spec.name == "SCAN"          ? Kind::kScan
-                    : spec.name == "CLUSTERSCAN" ? Kind::kClusterScan
-                    : spec.name == "KEYS"        ? Kind::kKeys
-                                                 : Kind::kRandomKey;
+  const Kind kind = spec.form == CommandForm::kScan          ? Kind::kScan
+                    : spec.form == CommandForm::kClusterScan ? Kind::kClusterScan
+                    : spec.form == CommandForm::kKeys        ? Kind::kKeys
+                                                             : Kind::kRandomKey;
   const std::shared_ptr<KeyspaceWalk> walk(new KeyspaceWalk(host, id, std::move(slots), kind, proto, std::move(done)));
   walk->place_ = place;
   walk->level_ = level;

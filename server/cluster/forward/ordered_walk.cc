@@ -35,10 +35,10 @@ OrderedWalk::OrderedWalk(const Hosts& hosts, uint64_t id, const CommandCall& cal
       proto_(call.proto),
       level_(call.target.consistency),
       done_(std::move(done)) {
-  const std::string_view name = call.spec->name;
-  if (name == "SCAN") kind_ = Kind::kScan;
-  if (name == "KEYS") kind_ = Kind::kKeys;
-  if (name == "RANDOMKEY") kind_ = Kind::kRandomKey;
+  const CommandForm form = call.spec->form;
+  if (form == CommandForm::kScan) kind_ = Kind::kScan;
+  if (form == CommandForm::kKeys) kind_ = Kind::kKeys;
+  if (form == CommandForm::kRandomKey) kind_ = Kind::kRandomKey;
   set_out(call.argv);
 }
 

@@ -184,7 +184,7 @@ void CommandRouter::room_granted(uint64_t session, size_t bytes) {
 
 void CommandRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
-    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply);
+    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
     case ReplyTarget::Kind::kPeer: return reply_to_peer(target, reply);
     case ReplyTarget::Kind::kStep: return shard_.convergent_.step_done(target.id, reply);
     case ReplyTarget::Kind::kCallback: {
@@ -250,7 +250,7 @@ bool CommandRouter::execute_here(RangeId range, const CommandCall& call, std::st
 bool CommandRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
   if (replica.convergent() && shard_.convergent_.execute(call, replica.range())) return false;
   if (replica.execute(call, reply)) {
-    hub_.served_at = replica.served_at();
+    if (call.served_at != nullptr) *call.served_at = replica.served_at();
     return true;
   }
   if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id)) {
@@ -387,7 +387,8 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
                          place,
                          static_cast<uint8_t>(proto),
                          {ReplyTarget::Kind::kSession, {}, where.session, where.sequence, 0, where.consistency},
-                         &hub_.long_command};
+                         &hub_.long_command,
+                         where.served_at};
   shard_.metrics_.commands.add_owned();
   if (where.consistency != Consistency::kDefault) {
     const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);

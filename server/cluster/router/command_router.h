@@ -67,7 +67,6 @@ class CommandRouter final : public CommandSink,
 
   // What replicas give back.
   void deliver(const ReplyTarget& target, std::string_view reply) override;
-  void deliver_together(Instant now) { hub_.replied_at = now; }
   void redispatch(const CommandCall& call, RangeId range);
   void leader_changed(const Replica& replica);
   void ranges_changed(const std::vector<RangeId>& changed);  // sorted: those that have lost slots

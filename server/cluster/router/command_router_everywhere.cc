@@ -99,7 +99,7 @@ void CommandRouter::ask_range(Argv argv, KeyPlace place, Consistency level,
 
 bool CommandRouter::asks_for_share(const CommandCall& call) const {
   if (whole() || !is_default(call.place.keyspace) || (call.spec->flags & kWrite) != 0 ||
-      call.spec->name == "CLUSTERSCAN")
+      call.spec->form == CommandForm::kClusterScan)
     return false;
   const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
   return session != nullptr && session->of_cluster_client();
@@ -155,7 +155,7 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   const auto all = std::make_shared<Everywhere>();
   all->command = OwnedCommand(call);
   all->keyspaces = {call.place.keyspace};
-  if (call.spec->name == "FLUSHALL") {
+  if (call.spec->form == CommandForm::kAllKeyspaces) {
     for (const auto& [number, keyspace] : hub_.keyspaces.by_number) all->keyspaces.push_back(keyspace);
   }
   all->share = asks_for_share(call);

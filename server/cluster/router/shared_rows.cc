@@ -4,7 +4,7 @@
 
 #include "base/checksum.h"
 #include "server/cluster/shard/shard.h"
-#include "server/commands/messages/events.h"
+#include "server/commands/events.h"
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
 

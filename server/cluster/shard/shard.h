@@ -108,7 +108,6 @@ class Shard final : public TransportEvents, private ReplicaHost, private Snapsho
   bool takes_messages() const override { return !messaging_.congested(); }
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { router_.deliver(target, reply); }
-  void deliver_together(Instant now) override { router_.deliver_together(now); }
   void redispatch(const CommandCall& call, RangeId range) override { router_.redispatch(call, range); }
   void status_changed(Replica& replica) override;
   const consensus::LivenessView& liveness() const override { return node_; }

@@ -69,8 +69,6 @@ class ReplicaHost {
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                     const consensus::Message& message) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  // The next replies come together, and take until `now`; 0: no more of them.
-  virtual void deliver_together(Instant now) { (void)now; }
   // A command that certainly had no effect here: to whoever leads now. Called in order of arrival.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration

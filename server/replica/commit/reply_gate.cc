@@ -76,13 +76,13 @@ void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now) {
   commands_.clear();
 }
 
-void ReplyGate::committed() {
+void ReplyGate::committed(Instant now) {
   Batch batch = std::move(proposed_.front());
   proposed_.pop_front();
   if (!batch.after_applied.empty())
     unapplied_.push_back({batch.number, batch.index, 0, std::move(batch.after_applied)});
-  pass(std::move(batch));
-  release_rounds();
+  pass(std::move(batch), now);
+  release_rounds(now);
 }
 
 void ReplyGate::applied(uint64_t batch) {
@@ -109,28 +109,29 @@ void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
 }
 
 // The batch is committed. Its replies that need more stay behind.
-void ReplyGate::pass(Batch batch) {
+void ReplyGate::pass(Batch batch, Instant now) {
   if (watchful_) {
     reach_ = rule_.reach(core_, in_memory_);
     Batch kept{.index = batch.index, .since = batch.since};
     take_out(batch, kept.replies, [&](const Reply& reply) { return is_short(reply, batch.index); });
     if (!kept.replies.empty()) short_.push_back(std::move(kept));
   }
-  for (Reply& reply : batch.replies) leave(reply);
+  for (Reply& reply : batch.replies) leave(reply, now);
 }
 
-void ReplyGate::leave(Reply& reply) {
+void ReplyGate::leave(Reply& reply, Instant now) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
+  reply.target.replied_at = now;
   if (!reply.retry || reply.number != 0) host_.metrics().writes_acked.add_owned();
   host_.deliver(reply.target, reply.text);
 }
 
-void ReplyGate::release_rounds() {
+void ReplyGate::release_rounds(Instant now) {
   while (!rounds_.empty() && rounds_.begin()->first <= done_round_) {
     std::vector<Reply> replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
     host_.metrics().reads_by_index.add_owned(replies.size());
-    for (Reply& reply : replies) leave(reply);
+    for (Reply& reply : replies) leave(reply, now);
   }
 }
 

@@ -76,12 +76,12 @@ class ReplyGate {
 
   // Each batch goes through these in turn.
   void proposed(uint64_t batch, LogIndex index, Instant now);
-  void committed();  // the oldest proposed one
+  void committed(Instant now);  // the oldest proposed one
   void applied(uint64_t batch);
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
-  void release_rounds();
+  void release_rounds(Instant now = 0);
 
   void open();    // lets out what has reached its durability
   void expire();  // answers the writes that have not reached it in time
@@ -113,8 +113,8 @@ class ReplyGate {
   bool is_short(const Reply& reply, LogIndex committed) const;
   template <class Test>
   static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
-  void pass(Batch batch);
-  void leave(Reply& reply);
+  void pass(Batch batch, Instant now = 0);
+  void leave(Reply& reply, Instant now = 0);  // 0: the clock was not read
   void sort_out_uncommitted(Leftovers& left);
 
   ReplicaHost& host_;

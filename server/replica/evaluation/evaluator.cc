@@ -21,7 +21,7 @@ constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
-  const bool may_be_long = is_exec(spec) || (spec.flags & kRunsScripts) != 0 || &spec == &kCountDatabaseCommand;
+  const bool may_be_long = is_exec(spec) || (spec.flags & (kRunsScripts | kWorksLong)) != 0;
   return !is_internal(spec.name) || may_be_long ? WorkBudget(units) : WorkBudget();
 }
 }  // namespace

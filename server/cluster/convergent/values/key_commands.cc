@@ -25,77 +25,13 @@ namespace {
 using consensus::Part;
 using consensus::Stamp;
 using consensus::Versioned;
-
-enum class Effect : uint8_t {
-  kNone,
-  kReplace,
-  kDelete,
-  kExpire,
-  kIncrement,
-  kDecrement,
-  kSetFields,
-  kCountField,
-  kAddMembers,
-  kRemoveNames,
-  kShowSiblings,
-  kResolve,
-};
-// The elements that a reply depends on.
-enum class Needs : uint8_t { kAll, kNone, kFirstName, kEveryName, kEveryOtherName };
-struct Meaning {
-  std::string_view name;
-  Effect effect = Effect::kNone;
-  Needs needs = Needs::kAll;
-};
-
-constexpr auto kMeanings = std::to_array<Meaning>({
-    {"SET", Effect::kReplace, Needs::kNone},
-    {"GET"},
-    {"DEL", Effect::kDelete, Needs::kNone},
-    {"INCR", Effect::kIncrement},
-    {"SETEX", Effect::kReplace, Needs::kNone},
-    {"PSETEX", Effect::kReplace, Needs::kNone},
-    {"UNLINK", Effect::kDelete, Needs::kNone},
-    {"INCRBY", Effect::kIncrement},
-    {"DECR", Effect::kDecrement},
-    {"DECRBY", Effect::kDecrement},
-    {"EXPIRE", Effect::kExpire, Needs::kNone},
-    {"PEXPIRE", Effect::kExpire, Needs::kNone},
-    {"EXPIREAT", Effect::kExpire, Needs::kNone},
-    {"PEXPIREAT", Effect::kExpire, Needs::kNone},
-    {"PERSIST", Effect::kExpire, Needs::kNone},
-    {"HSET", Effect::kSetFields, Needs::kEveryOtherName},
-    {"HMSET", Effect::kSetFields, Needs::kEveryOtherName},
-    {"HINCRBY", Effect::kCountField, Needs::kFirstName},
-    {"HDEL", Effect::kRemoveNames, Needs::kEveryName},
-    {"SADD", Effect::kAddMembers, Needs::kEveryName},
-    {"SREM", Effect::kRemoveNames, Needs::kEveryName},
-    {"CAIRN.SIBLINGS", Effect::kShowSiblings, Needs::kNone},
-    {"CAIRN.RESOLVE", Effect::kResolve, Needs::kNone},
-    {"HGET", Effect::kNone, Needs::kFirstName},
-    {"HEXISTS", Effect::kNone, Needs::kFirstName},
-    {"HSTRLEN", Effect::kNone, Needs::kFirstName},
-    {"HMGET", Effect::kNone, Needs::kEveryName},
-    {"SISMEMBER", Effect::kNone, Needs::kFirstName},
-    {"SMISMEMBER", Effect::kNone, Needs::kEveryName},
-    {"EXISTS", Effect::kNone, Needs::kNone},
-    {"TOUCH", Effect::kNone, Needs::kNone},
-    {"TYPE", Effect::kNone, Needs::kNone},
-    {"TTL", Effect::kNone, Needs::kNone},
-    {"PTTL", Effect::kNone, Needs::kNone},
-    {"EXPIRETIME", Effect::kNone, Needs::kNone},
-    {"PEXPIRETIME", Effect::kNone, Needs::kNone},
-});
-
-Meaning meaning_of(const CommandSpec& spec) {
-  const auto* const found = std::ranges::find(kMeanings, spec.name, &Meaning::name);
-  return found != kMeanings.end() ? *found : Meaning{spec.name};
-}
+using Effect = MergeEffect;
+using Needs = MergeNeeds;
 
 // It would write only if the key is in some state, and no replica can know that for all.
 bool has_condition(const CommandSpec& spec, Argv argv) {
-  if (meaning_of(spec).effect == Effect::kExpire) return argv.size() > 3;
-  if (spec.name != "SET") return false;
+  if (spec.effect == Effect::kExpire) return argv.size() > 3;
+  if (spec.effect != Effect::kReplace || spec.arity > 0) return false;  // only SET has options
   return std::ranges::any_of(argv.subspan(3), [](std::string_view word) {
     return std::ranges::any_of(std::array{"NX", "XX", "GET", "KEEPTTL"},
                                [&](std::string_view option) { return equals_ignoring_case(word, option); });
@@ -149,7 +85,6 @@ class KeyCommand {
   KeyCommand(const CommandSpec& spec, Argv argv, Versioned state, const KeyContext& context, RespWriter& reply)
       : spec_(spec),
         argv_(argv),
-        meaning_(meaning_of(spec)),
         state_(std::move(state)),
         context_(context),
         reply_(reply),
@@ -163,26 +98,26 @@ class KeyCommand {
     // A write removes what is hidden, or that would show again later.
     std::erase_if(state_.parts,
                   [&](const Part& part) { return !type_ || (part.is_value() && type_of(part.kind) != type_); });
-    const size_t step = meaning_.needs == Needs::kEveryOtherName ? 2 : 1;
-    const size_t end = meaning_.needs == Needs::kFirstName ? 3 : argv.size();
-    for (size_t i = 2; meaning_.needs >= Needs::kFirstName && i < end; i += step) names_.insert(argv[i]);
+    const size_t step = spec_.needs == Needs::kEveryOtherName ? 2 : 1;
+    const size_t end = spec_.needs == Needs::kFirstName ? 3 : argv.size();
+    for (size_t i = 2; spec_.needs >= Needs::kFirstName && i < end; i += step) names_.insert(argv[i]);
     meta_key_ = meta_key_of({}, key_);
   }
 
   // Null: the state stays.
   const Versioned* run() {
-    if (meaning_.effect == Effect::kShowSiblings || meaning_.effect == Effect::kResolve) return handle_siblings();
-    if (meaning_.needs == Needs::kAll && siblings().size() > 1) {
+    if (spec_.effect == Effect::kShowSiblings || spec_.effect == Effect::kResolve) return handle_siblings();
+    if (spec_.needs == Needs::kAll && siblings().size() > 1) {
       reply_.error(
           "SIBLINGS the key has concurrent values: CAIRN.SIBLINGS key shows them, and CAIRN.RESOLVE key "
           "context value replaces them");
       return nullptr;
     }
-    if (meaning_.effect != Effect::kReplace) lay_out();
+    if (spec_.effect != Effect::kReplace) lay_out();
     const size_t start = reply_.size();
     evaluate(spec_, argv_, reply_);
     const bool failed = reply_.buffer()[start] == '-';
-    return !failed && meaning_.effect != Effect::kNone && take_effect() ? &state_ : nullptr;
+    return !failed && spec_.effect != Effect::kNone && take_effect() ? &state_ : nullptr;
   }
 
  private:
@@ -205,7 +140,7 @@ class KeyCommand {
     bool stands_for_others = false;
     for (const Part& part : state_.parts) {
       if (part.kind == Part::Kind::kExpiry) continue;
-      const bool needed = meaning_.needs == Needs::kAll || names_.contains(part.name);
+      const bool needed = spec_.needs == Needs::kAll || names_.contains(part.name);
       if (needed || !std::exchange(stands_for_others, true)) elements[part.name].take(part);
     }
     const std::string_view collection = type_ == ValueType::kHash ? "HSET" : "SADD";
@@ -222,7 +157,7 @@ class KeyCommand {
   bool take_effect() {
     MetaRow meta;
     const bool exists = decode_meta_row(rows_.get(meta_key_).value, meta);
-    switch (meaning_.effect) {
+    switch (spec_.effect) {
       case Effect::kReplace: return exists ? replace(meta) : erase();
       case Effect::kDelete: return erase();
       case Effect::kExpire: return type_ && (exists ? expire(meta.expire_ms) : erase());
@@ -282,7 +217,7 @@ class KeyCommand {
   bool add_elements() {
     std::erase_if(state_.parts,
                   [&](const Part& part) { return part.kind != Part::Kind::kExpiry && names_.contains(part.name); });
-    const bool fields = meaning_.effect == Effect::kSetFields;
+    const bool fields = spec_.effect == Effect::kSetFields;
     std::map<std::string_view, std::string_view> last;
     for (size_t i = 2; i < argv_.size(); i += fields ? 2 : 1) last[argv_[i]] = fields ? argv_[i + 1] : "";
     for (const auto& [name, value] : last)
@@ -304,7 +239,7 @@ class KeyCommand {
       reply_.error(context_.siblings ? kWrongType : "ERR this keyspace keeps no siblings: the last writer wins");
       return nullptr;
     }
-    if (meaning_.effect == Effect::kResolve) return resolve();
+    if (spec_.effect == Effect::kResolve) return resolve();
     std::string context;
     Shown counts;
     for (const Part& part : state_.parts) {
@@ -360,7 +295,6 @@ class KeyCommand {
 
   const CommandSpec& spec_;
   const Argv argv_;
-  const Meaning meaning_;
   Versioned state_;
   const KeyContext& context_;
   RespWriter& reply_;
@@ -383,7 +317,7 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   const bool of_client = !is_internal(spec.name) || &spec == &kMemoryUsageCommand;
   const bool reads =
       (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));
-  const bool expressed = of_client && (reads || meaning_of(spec).effect != Effect::kNone);
+  const bool expressed = of_client && (reads || spec.effect != Effect::kNone);
   if (expressed && !has_condition(spec, argv)) return {};
   std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
   if (is_internal(spec.name)) what = "this command";
@@ -392,22 +326,20 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   return fmt::format("ERR {} cannot be expressed as a merge, and this keyspace has no single leader", what);
 }
 
-bool is_blind(const CommandSpec& spec, bool siblings) {
-  return !siblings && meaning_of(spec).effect == Effect::kReplace;
-}
+bool is_blind(const CommandSpec& spec, bool siblings) { return !siblings && spec.effect == Effect::kReplace; }
 
 std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
                        RespWriter& reply) {
   Stamp stamp;
   std::string_view text;
   const bool plain = is_replaced_row(row, stamp, text);
-  if (plain && spec.name == "GET") {
+  if (plain && spec.form == CommandForm::kGet) {
     reply.bulk(text);
     return {};
   }
   const size_t start = reply.size();
   std::string next;
-  if ((plain || row.empty()) && spec.name == "SET" && argv.size() == 3 && !context.siblings) {
+  if ((plain || row.empty()) && spec.effect == Effect::kReplace && argv.size() == 3 && !context.siblings) {
     consensus::StampClock clock;
     clock.observe(std::max(context.after, stamp.time));
     next = replaced_row({clock.next(context.now_ms), context.actor}, argv[2]);
