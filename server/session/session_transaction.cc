@@ -116,14 +116,14 @@ void TransactionCommands::queue(const Invocation& command) {
     return sender_.refuse("ERR " + std::string(spec.name) + " concerns all ranges and cannot be part of a transaction");
   }
   // They are answered elsewhere or later, or have no reply that EXEC could give.
-  const bool reply = subcommand != nullptr && spec.session == SessionCommand::kClient && subcommand->name == "REPLY";
-  if (reply || runs_in_range(command, sink_)) {
-    return sender_.refuse("ERR " + std::string(spec.name) + " " + std::string(subcommand->name) +
+  const std::string_view second = subcommand != nullptr ? subcommand->name : "";
+  if ((spec.session == SessionCommand::kClient && second == "REPLY") || runs_in_range(command, sink_)) {
+    return sender_.refuse("ERR " + std::string(spec.name) + " " + std::string(second) +
                           " cannot be part of a transaction");
   }
   if (too_much(argv)) return client_.transaction.fail();
   // A script that it loads may run later in the same transaction.
-  if (spec.name == "SCRIPT" && subcommand->name == "LOAD") (void)sink_.hub().scripts.load(argv[2]);
+  if (spec.name == "SCRIPT" && second == "LOAD") (void)sink_.hub().scripts.load(argv[2]);
   bool has_keys = false;
   if (spec.place != CommandPlace::kConnection) for_each_key(spec, argv, [&](std::string_view) { has_keys = true; });
   if (has_keys) {
