@@ -39,6 +39,7 @@ struct ReplyAddress {
 // What the client demands stands beside the address, so it stays when the node takes the reply of a call for itself.
 struct ReplyTarget : ReplyAddress {
   Consistency consistency = Consistency::kDefault;
+  Instant replied_at = 0;  // The reply brings its time along, if the clock was read for it anyway.
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }
 };
@@ -56,6 +57,7 @@ struct CommandCall {
   uint8_t proto = 2;
   ReplyTarget target;
   const std::shared_ptr<LongCommand>* whole = nullptr;  // what `argv` points into, if that can be shared
+  Instant* served_at = nullptr;                         // see ReplySlot
 };
 
 // What finds the range beside the place: in an ordered keyspace the one key of the command.

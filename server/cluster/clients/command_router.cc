@@ -111,7 +111,8 @@ void CommandRouter::expect(KeyspaceId keyspace, Argv keys, std::span<const uint1
 
 bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                             RespWriter& reply) {
-  const CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command};
+  const CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
+                         where.served_at};
   counters_.commands.add_owned();
   if (where.consistency != Consistency::kDefault) {
     const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);

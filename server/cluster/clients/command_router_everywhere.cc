@@ -57,7 +57,7 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
 
 bool CommandRouter::asks_for_share(const CommandCall& call) const {
   if (whole() || !is_default(call.place.keyspace) || (call.spec->flags & kWrite) != 0 ||
-      call.spec->name == "CLUSTERSCAN")
+      call.spec->form == CommandForm::kClusterScan)
     return false;
   const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
   return session != nullptr && session->of_cluster_client();
@@ -92,7 +92,7 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
     return run_walk(call,
                     [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
   std::vector<KeyspaceId> keyspaces{call.place.keyspace};
-  if (call.spec->name == "FLUSHALL") {
+  if (call.spec->form == CommandForm::kAllKeyspaces) {
     for (const auto& [number, keyspace] : hub_.keyspaces.by_number) keyspaces.push_back(keyspace);
   }
   ask_keyspaces({call.spec, {}, call.place, call.proto, call.target}, std::move(keyspaces), deadline, false);

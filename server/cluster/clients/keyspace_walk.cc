@@ -41,18 +41,18 @@ uint64_t KeyspaceWalk::random_position() const {
 }
 
 void KeyspaceWalk::set_out(Argv argv) {
-  if (kind_ == Kind::kKeys) {
+  if (form_ == CommandForm::kKeys) {
     pattern_ = argv[1];
     cursor_ = from(0);
     return;
   }
-  if (kind_ == Kind::kRandomKey) {
+  if (form_ == CommandForm::kRandomKey) {
     cursor_ = begin_ = random_position();
     count_ = kRandomPage;
     return;
   }
   ScanOptions options;
-  if (kind_ == Kind::kClusterScan) {
+  if (form_ == CommandForm::kClusterScan) {
     (void)parse_cluster_scan(argv, cursor_, options);
     slot_ = options.slot;
     if (slot_) slots_ = {{*slot_, *slot_}};
@@ -103,7 +103,7 @@ void KeyspaceWalk::take_keys(std::string_view keys, uint64_t count) {
 }
 
 void KeyspaceWalk::more(uint64_t looked_at) {
-  if (kind_ == Kind::kRandomKey) {
+  if (form_ == CommandForm::kRandomKey) {
     const bool end = cursor_ == 0;
     if (found_ > 0 || (wrapped_ && (end || cursor_ > begin_))) return finish();
     wrapped_ = wrapped_ || end;
@@ -111,7 +111,7 @@ void KeyspaceWalk::more(uint64_t looked_at) {
     return ask();
   }
   if (cursor_ == 0) return finish();
-  if (kind_ == Kind::kKeys) return keys_.size() > kReplyMax ? fail(kTooManyKeys) : ask();
+  if (form_ == CommandForm::kKeys) return keys_.size() > kReplyMax ? fail(kTooManyKeys) : ask();
   count_ -= std::min(count_, looked_at);
   scan_goes_on(count_, keys_.size()) ? ask() : finish();
 }
@@ -120,7 +120,7 @@ void KeyspaceWalk::finish() {
   std::string bytes;
   bytes.reserve(keys_.size() + 64);
   RespWriter reply(bytes, proto_);
-  if (kind_ == Kind::kRandomKey) {
+  if (form_ == CommandForm::kRandomKey) {
     std::string_view keys = keys_;
     ReplyHead key;
     for (uint64_t left = found_ == 0 ? 0 : 1 + loop_.random() % found_; left > 0; --left) key = take_head(keys);
@@ -128,9 +128,9 @@ void KeyspaceWalk::finish() {
     found_ == 0 ? reply.null() : reply.bulk(key.text);
     return done_(bytes);
   }
-  if (kind_ != Kind::kKeys) {
+  if (form_ != CommandForm::kKeys) {
     reply.array(2);
-    reply.bulk(kind_ == Kind::kScan ? std::to_string(cursor_) : cluster_scan_cursor(cursor_));
+    reply.bulk(form_ == CommandForm::kScan ? std::to_string(cursor_) : cluster_scan_cursor(cursor_));
   }
   reply.array(found_);
   reply.raw(keys_);

@@ -25,26 +25,25 @@ void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
 
 void OrderedWalk::set_out(Argv argv) {
   ScanOptions options;
-  switch (kind_) {
-    case Kind::kClusterScan:  // it goes through `default`, which is not ordered
-    case Kind::kRange: (void)parse_key_interval(argv, left_); break;
-    case Kind::kKeys:
+  switch (form_) {
+    case CommandForm::kKeys:
       pattern_ = argv[1];
       left_.start = pattern_.substr(0, pattern_.find_first_of("*?[\\"));
       if (const size_t last = left_.start.find_last_not_of('\xFF'); last != std::string::npos)
         left_.end = left_.start.substr(0, last) + static_cast<char>(left_.start[last] + 1);
       break;
-    case Kind::kRandomKey:
+    case CommandForm::kRandomKey:
       if (const auto spans = map_->spans(place_.keyspace); !spans.empty())
         left_.start = sharding::key_of_bound(spans[loop_.random() % spans.size()].start_key).value_or("");
       from_first_ = left_.start.empty();
       break;
-    case Kind::kScan:
+    case CommandForm::kScan:
       (void)parse_scan_cursor(argv[1], cursor_);
       (void)parse_scan_options(argv.subspan(2), true, options);
       left_.limit = options.count;
       filter_by(options);
       break;
+    default: (void)parse_key_interval(argv, left_);  // CAIRN.RANGE
   }
 }
 
@@ -80,8 +79,8 @@ void OrderedWalk::page(std::string_view reply) {
   const ReplyHead looked_at = take_head(reply), next = take_head(reply), items = take_head(reply);
   const size_t before = items_.size();
   if (items.type == 0 || !take_items(reply, items.children)) return fail(kBadPage);
-  left_.limit -=
-      std::min(left_.limit, kind_ == Kind::kScan ? static_cast<uint64_t>(looked_at.number) : items_.size() - before);
+  left_.limit -= std::min(
+      left_.limit, form_ == CommandForm::kScan ? static_cast<uint64_t>(looked_at.number) : items_.size() - before);
   ended_ = !is_text(next);
   if (!ended_ && left_.reverse) left_.end = next.text;
   if (!ended_ && !left_.reverse) left_.start = next.text;
@@ -118,14 +117,14 @@ void OrderedWalk::long_value(std::string_view reply) {
 }
 
 void OrderedWalk::more() {
-  if (kind_ == Kind::kRandomKey) {
+  if (form_ == CommandForm::kRandomKey) {
     if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return finish();
     if (ended_) left_.start.clear();
     return ask();
   }
   cursor_ = 0;
   if (ended_) return finish();
-  if (kind_ != Kind::kScan) return left_.empty() ? finish() : ask();
+  if (form_ != CommandForm::kScan) return left_.empty() ? finish() : ask();
   if (scan_goes_on(left_.limit, bytes_)) return ask();
   cursor_ = 1 + loop_.random() % (kCursorsEnd - 1);
   send_words({"SET", cursor_key(), left_.start, "EX", std::string(kCursorLifeSeconds)}, kCursorKeyspace,
@@ -135,11 +134,11 @@ void OrderedWalk::more() {
 void OrderedWalk::finish(std::string_view /*unused*/) {
   std::string bytes;
   RespWriter reply(bytes, proto_);
-  if (kind_ == Kind::kRandomKey) {
+  if (form_ == CommandForm::kRandomKey) {
     items_.empty() ? reply.null() : reply.bulk(items_[loop_.random() % items_.size()].key);
     return done_(bytes);
   }
-  if (kind_ == Kind::kScan) {
+  if (form_ == CommandForm::kScan) {
     reply.array(2);
     reply.bulk(std::to_string(cursor_));
   }

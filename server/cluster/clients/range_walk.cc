@@ -14,11 +14,7 @@ constexpr Duration kRangesChangeMax = 5 * kSecond;
 
 RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done)
     : loop_(loop),
-      kind_(call.spec->name == "SCAN"          ? Kind::kScan
-            : call.spec->name == "CLUSTERSCAN" ? Kind::kClusterScan
-            : call.spec->name == "KEYS"        ? Kind::kKeys
-            : call.spec->name == "RANDOMKEY"   ? Kind::kRandomKey
-                                               : Kind::kRange),
+      form_(call.spec->form),
       place_(call.place),
       proto_(call.proto),
       done_(std::move(done)),

@@ -24,7 +24,6 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   virtual ~RangeWalk() = default;
 
  protected:
-  enum class Kind : uint8_t { kScan, kClusterScan, kKeys, kRandomKey, kRange };
   static constexpr uint64_t kReplyMax = 256U << 20;  // bytes
   static constexpr std::string_view kBadPage = "ERR internal error: the keys of a range could not be read";
 
@@ -36,7 +35,7 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   void fail(std::string_view error);
 
   const Loop& loop_;
-  const Kind kind_;
+  const CommandForm form_;
   const KeyPlace place_;
   const int proto_;
   const ReplyDone done_;

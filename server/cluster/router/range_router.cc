@@ -148,7 +148,7 @@ bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::stri
 bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
   if (replica.convergent() && convergent_.execute(call, replica.range())) return false;
   if (replica.execute(call, reply)) {
-    hub_.served_at = replica.served_at();
+    if (call.served_at != nullptr) *call.served_at = replica.served_at();
     return true;
   }
   if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id))
@@ -235,15 +235,13 @@ bool RangeRouter::awaited(const ReplyAddress& address) const {
 
 void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
-    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply);
+    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
     case ReplyTarget::Kind::kPeer: return peer_commands_.answer(target, reply);
     case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
     case ReplyTarget::Kind::kCallback:
       if (const auto done = callbacks_.extract(target.id)) done.mapped()(reply);
   }
 }
-
-void RangeRouter::deliver_together(Instant now) { hub_.replied_at = now; }
 
 // ---- events ----
 

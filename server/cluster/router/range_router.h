@@ -36,7 +36,6 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   ReplyAddress callback(ReplyDone done);
   bool awaited(const ReplyAddress& address) const;  // false: it names a connection that is gone
   void deliver(const ReplyTarget& target, std::string_view reply) override;
-  void deliver_together(Instant now);  // see ReplicaHost
   // Their commands leave the replicas at the end of the turn, those of all clients at once.
   void withdraw(NodeId node, uint64_t session, bool gone) { withdrawn_[{node, session}] |= gone; }
   void withdraw_closed();

@@ -6,7 +6,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
-#include "server/commands/messages/events.h"
+#include "server/commands/events.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
 

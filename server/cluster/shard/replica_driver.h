@@ -55,7 +55,6 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   bool takes_messages() const override { return !messaging_.congested(); }
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { range_router_.deliver(target, reply); }
-  void deliver_together(Instant now) override { range_router_.deliver_together(now); }
   void redispatch(const CommandCall& call, RangeId range) override { range_router_.redispatch(call, range); }
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
