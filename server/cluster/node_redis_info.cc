@@ -26,8 +26,8 @@ struct ClientTotals {
     connected += hub.sessions().size();
     blocked += hub.blocked();
     for (const auto& [range, replica] : shard.ranges().all()) {
-      waiters += replica->waiters();
-      long_scripts += replica->long_scripts();
+      waiters += replica->backlog().waiters;
+      long_scripts += replica->backlog().long_scripts;
     }
     tracked += hub.listeners.tracking.connections();
     tracked_keys += hub.listeners.tracking.keys();

@@ -98,6 +98,12 @@ class Tablet {
   // Brings the keys of at most `rows_max` rows that have expired by `now_ms`, each once; true: there may be more (with
   // 0 also those that a scan has yet to find). Whoever leads deletes them if they still have expired. Call it often.
   virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) = 0;
+  // Some row that has expired by `now_ms` is still to be taken, or a scan has yet to find out. It takes none, but
+  // counts as a call of take_due().
+  bool has_due(uint64_t now_ms) {
+    std::vector<std::string> none;
+    return take_due(now_ms, 0, none);
+  }
 
   // A key with about half of the bytes of its SSTables below it. It need not be a row's. Empty: there is no SSTable.
   virtual std::string middle_key() const { return {}; }

@@ -4,6 +4,7 @@
 
 #include "server/cluster/convergent/values/versioned_row.h"
 #include "server/commands/rows/row_format.h"
+#include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
 #include "test/support/row_audit.h"

@@ -15,7 +15,7 @@ SurvivingReplica survivor_of(const Replica& replica, NodeId self) {
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
   SurvivingReplica survivor{State::kUseless, replica.shape()};
-  if (!replica.sound() || replica.core().suspect() || !configuration.is_voter(self)) return survivor;
+  if (!replica.applier().sound() || replica.core().suspect() || !configuration.is_voter(self)) return survivor;
   const bool has_all = replica.core().may_propose() && replica.applied() == replica.core().last_index();
   survivor.state = has_all || replica.leads() ? State::kLeads : State::kFollows;
   survivor.shape.members.clear();

@@ -35,7 +35,7 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   const auto stream = streams_.find(key);
   const bool wait = stream != streams_.end() && !stream->second.behind.empty();
   Replica* replica = host_.find_replica(range);
-  const bool possible = replica != nullptr && replica->may_follow() && execution != Execution::kOnLeader &&
+  const bool possible = replica != nullptr && replica->applier().may_follow() && execution != Execution::kOnLeader &&
                         host_.may_read_here(call.target.id, execution) && !host_.forwarding_busy(call.target.id, range);
   if (wait || (stream != streams_.end() && !possible)) {
     stream->second.behind.emplace_back(call, host_.now());
@@ -165,7 +165,7 @@ void FollowerReads::expire() {
 void FollowerReads::run(const std::shared_ptr<Read>& read) {
   Replica* replica = host_.find_replica(read->range);
   // One that leads by now has effects of its own that a reader must see.
-  if (replica == nullptr || !replica->may_follow() || replica->leads()) return pass_on(*read);
+  if (replica == nullptr || !replica->applier().may_follow() || replica->leads()) return pass_on(*read);
   if (!replica->shape().holds(read->command.place().slot, read->command.key()) &&
       !CAIRN_PLANTED("follower-read-after-split"))
     return pass_on(*read);

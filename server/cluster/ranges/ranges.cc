@@ -371,7 +371,7 @@ void Ranges::reconcile() {
   for (const auto& [id, replica] : replicas_) {
     if (!is_needless(*replica)) {
       forget_removed(*replica);
-    } else if (replica->changes_tablet()) {
+    } else if (replica->applier().changes_tablet()) {
       reconciled_ = 0;
     } else {
       needless.push_back(id);

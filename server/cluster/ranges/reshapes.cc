@@ -36,7 +36,7 @@ void Reshapes::split(Replica& parent, const sharding::RangeDescriptor& order, co
   auto done = [this, alive = shard_.alive_, &parent, right = std::move(right), both,
                began = shard_.now()](const Result<void>& result) {
     if (!*alive || shard_.stopped_) return;
-    parent.end_reshape();
+    parent.applier().end_reshape();
     if (!result) {
       return shard_.note(LogLevel::kError, fmt::format("range {}: the split has failed: {}", parent.range().value,
                                                        to_string(result.error())));
@@ -60,12 +60,13 @@ bool Reshapes::makes(const sharding::RangeDescriptor& row) {
   std::vector<Replica*> parents;
   for (const auto& [range, serial] : row.made_from) {
     Replica* parent = shard_.ranges_.find(range);
-    if (parent == nullptr || !parent->sound() || parent->shape().serial != serial || parent->changes_tablet())
+    if (parent == nullptr || !parent->applier().sound() || parent->shape().serial != serial ||
+        parent->applier().changes_tablet())
       return false;
     parents.push_back(parent);
   }
   merges_[row.id] = Merge::kUnderWay;
-  for (Replica* parent : parents) parent->begin_reshape();
+  for (Replica* parent : parents) parent->applier().begin_reshape();
   shard_.ranges_.record(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
   storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
@@ -90,8 +91,8 @@ void Reshapes::merged(const sharding::RangeDescriptor& row, const Result<void>& 
   }
   shard_.note(LogLevel::kError,
               fmt::format("range {}: the merge has failed: {}", row.id.value, to_string(result.error())));
-  shard_.ranges_.find(left)->end_reshape();
-  shard_.ranges_.find(right)->end_reshape();
+  shard_.ranges_.find(left)->applier().end_reshape();
+  shard_.ranges_.find(right)->applier().end_reshape();
   shard_.run_after(kMergeAgainAfter, [this, id = row.id, damaged = result.error().code == ErrorCode::kCorruption] {
     merges_.erase(id);
     if (damaged) merges_[id] = Merge::kDamaged;  // it begins blank

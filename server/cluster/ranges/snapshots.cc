@@ -26,7 +26,8 @@ bool may_send(const Replica* replica) {
   const consensus::ReplicatedLog& core = replica->core();
   const bool left = std::ranges::count(core.configuration().voters, replica->id(), &consensus::Member::replica) == 0;
   return core.role() == consensus::Role::kLeader ||
-         (left && replica->sound() && consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos);
+         (left && replica->applier().sound() &&
+          consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos);
 }
 
 }  // namespace

@@ -137,9 +137,9 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
   const bool of_anybody = consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos;
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
-  if (replica->changes_tablet()) return "the range is being split or replaced here";
+  if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
   if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
-  if (!replica->may_install(begin.position)) return "what is here is as new";
+  if (!replica->applier().may_install(begin.position)) return "what is here is as new";
   if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
   return "";
 }
@@ -254,10 +254,10 @@ void Snapshots::received_all(uint64_t key) {
   Incoming& incoming = incoming_.at(key);
   const SnapshotBeginFrame& begin = incoming.begin;
   Replica* replica = host_.find_replica(begin.range);
-  if (replica == nullptr || replica->id() != begin.to || !replica->may_install(begin.position))
+  if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install(begin.position))
     return end_incoming(key, why_refused(begin));
   incoming.installing = true;
-  replica->begin_install();
+  replica->applier().begin_install();
   storage::SnapshotMarkRecord mark;
   mark.start = {begin.position.index, begin.position.term, begin.configuration};
   mark.snapshot_id = incoming.snapshot_id;
@@ -275,7 +275,8 @@ void Snapshots::received_all(uint64_t key) {
                               return;
                             }
                             if (Replica* replica = host_.find_replica(incoming.begin.range)) {
-                              replica->end_install(true, incoming.begin.position, incoming.begin.configuration);
+                              replica->applier().end_install(true, incoming.begin.position,
+                                                             incoming.begin.configuration);
                               host_.snapshot_installed(*replica);
                             }
                             metrics_.received.add_owned();

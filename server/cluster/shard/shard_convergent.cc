@@ -22,7 +22,7 @@ void Shard::pass_on(CommandCall call, RangeId range, std::function<void(std::str
 }
 
 void Shard::renew(RangeId range) {
-  if (ranges_.find(range)->changes_tablet()) return;
+  if (ranges_.find(range)->applier().changes_tablet()) return;
   metrics_.repairs.add_owned();
   ranges_.destroy(range);
 }

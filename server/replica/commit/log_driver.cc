@@ -2,8 +2,9 @@
 
 #include <utility>
 
-#include "server/replica/commit/replica_host.h"
+#include "server/replica/commit/replica_state.h"
 #include "storage/log/shared_log.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
@@ -19,80 +20,94 @@ storage::LogEntry stored(const consensus::Entry& entry) {
 }
 }  // namespace
 
-void LogDriver::give(const consensus::Input& input) { core_->step(host_.loop().now(), input, *out_); }
+LogDriver::LogDriver(const ReplicaState& replica, LogDriverOwner& owner, std::unique_ptr<consensus::ReplicatedLog> core)
+    : replica_(replica), owner_(owner), core_(std::move(core)), applied_reported_(replica.tablet.applied().index) {}
 
-std::optional<consensus::ProposalResult> LogDriver::propose(Instant now, const consensus::Propose& proposal) {
+void LogDriver::step(const consensus::Input& input) {
+  core_->step(replica_.loop.now(), input, *out_);
+  replica_.touch();  // its deadline may have moved
+  carry_out();
+}
+
+std::optional<LogIndex> LogDriver::propose(Instant now, consensus::Proposal proposal) {
   out_->proposed.reset();
-  core_->step(now, proposal, *out_);
-  return std::exchange(out_->proposed, std::nullopt);
+  core_->step(now, consensus::Propose{std::move(proposal)}, *out_);
+  const auto result = std::exchange(out_->proposed, std::nullopt);
+  return result && result->accepted ? std::optional(result->index) : std::nullopt;
+}
+
+void LogDriver::snapshot_installed(const consensus::SnapshotInstalled& installed) {
+  applied_reported_ = replica_.tablet.applied().index;  // this input says it
+  step(installed);
+}
+
+void LogDriver::send(NodeId to, const consensus::Message& message) const {
+  replica_.host.send(to, replica_.range, replica_.id, {}, message);
 }
 
 void LogDriver::write(const consensus::Output& out) {
-  storage::SharedLog& log = host_.log();
+  storage::SharedLog& log = replica_.host.log();
   for (const consensus::LogOp& op : out.writes) {
     if (const auto* append = std::get_if<consensus::AppendOp>(&op)) {
-      log.append(range_, stored(append->entry));
+      log.append(replica_.range, stored(append->entry));
     } else if (const auto* slot = std::get_if<consensus::PutSlotOp>(&op)) {
-      log.put_slot(range_, stored(slot->entry));
+      log.put_slot(replica_.range, stored(slot->entry));
     } else if (const auto* hard = std::get_if<consensus::HardStateOp>(&op)) {
-      log.hard_state(range_,
+      log.hard_state(replica_.range,
                      {hard->state.term, hard->state.voted_for, hard->state.voted_incarnation, hard->state.commit});
     } else if (std::holds_alternative<consensus::SuspectOp>(op)) {
-      log.suspect(range_);
+      log.suspect(replica_.range);
     } else if (const auto* compact = std::get_if<consensus::CompactOp>(&op)) {
-      log.compact_to(range_, {compact->index, compact->term, compact->configuration});
+      log.compact_to(replica_.range, {compact->index, compact->term, compact->configuration});
     }
   }
   if (out.writes.empty()) return;
   handed_out_.push_back({log.end(), out.writes_up_to});
-  if (handed_out_.size() == 1) owner_.await_log();
+  if (handed_out_.size() == 1) replica_.host.await_log(replica_.self);
 }
 
 void LogDriver::send_durable(consensus::Envelope envelope) {
   const auto* reply = paces_replies_ ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
   if (reply == nullptr || !reply->ok) {
     send_paused();
-    return host_.send(envelope.to, range_, id_, {}, envelope.message);
+    return send(envelope.to, envelope.message);
   }
   // The reply to an append that came twice says less than the one before it.
   const auto* paused = paused_reply_ ? &std::get<consensus::AppendReply>(paused_reply_->message) : nullptr;
   if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_paused();
   paused_reply_ = std::make_unique<consensus::Envelope>(std::move(envelope));
-  if (host_.loop().now() >= pause_until_) send_paused();
+  if (replica_.loop.now() >= pause_until_) send_paused();
 }
 
 void LogDriver::send_paused() {
   if (!paused_reply_) return;
   const auto envelope = std::move(paused_reply_);
-  pause_until_ = host_.loop().now() + kReplyPause;
-  host_.send(envelope->to, range_, id_, {}, envelope->message);
+  pause_until_ = replica_.loop.now() + kReplyPause;
+  send(envelope->to, envelope->message);
 }
 
 void LogDriver::carry_out() {
   if (std::exchange(carrying_out_, true)) return;
-  if (paused_reply_ && host_.loop().now() >= pause_until_) send_paused();
+  if (paused_reply_ && replica_.loop.now() >= pause_until_) send_paused();
   while (!content(*out_)) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
     if (out.status_changed) owner_.core_changed();
-    for (const consensus::Envelope& envelope : out.send_now) {
-      host_.send(envelope.to, range_, id_, {}, envelope.message);
-    }
+    for (const consensus::Envelope& envelope : out.send_now) send(envelope.to, envelope.message);
     write(out);
     for (consensus::GatedMessage& gated : out.send_after) {
       if (gated.gate <= durable_seq_) {
         send_durable(std::move(gated.envelope));
       } else {
         const auto* reply = tells_in_memory_ ? std::get_if<consensus::AppendReply>(&gated.envelope.message) : nullptr;
-        if (reply != nullptr && reply->ok)
-          host_.send(gated.envelope.to, range_, id_, {}, consensus::InMemory{reply->term, reply->match});
+        if (reply != nullptr && reply->ok) send(gated.envelope.to, consensus::InMemory{reply->term, reply->match});
         gated_.push_back(std::move(gated));
       }
     }
     owner_.committed(out.committed);
     for (const consensus::ReadReady& ready : out.reads) owner_.read_ready(ready);
-    for (const consensus::NeedSnapshot& need : out.need_snapshot) owner_.need_snapshot(need);
-    for (const consensus::Event& event : out.events) owner_.happened(event);
+    for (const consensus::NeedSnapshot& need : out.need_snapshot) replica_.host.need_snapshot(replica_.self, need);
+    for (const consensus::Event& event : out.events) replica_.host.event(replica_.self, event);
     out.clear();
     (void)report_applied();
   }
@@ -104,28 +119,27 @@ void LogDriver::rest() {
 }
 
 bool LogDriver::report_applied() {
-  const LogIndex applied = owner_.applied();
+  const LogIndex applied = replica_.tablet.applied().index;
   if (applied <= applied_reported_) return false;
   applied_reported_ = applied;
-  give(consensus::Applied{applied});
+  core_->step(replica_.loop.now(), consensus::Applied{applied}, *out_);
   return true;
 }
 
-bool LogDriver::durable(LogPosition position) {
+void LogDriver::durable(LogPosition position) {
   WriteSeq reached = durable_seq_;
   while (!handed_out_.empty() && handed_out_.front().position <= position) {
     reached = handed_out_.front().seq;
     handed_out_.pop_front();
   }
-  if (!handed_out_.empty()) owner_.await_log();
-  if (reached == durable_seq_) return false;
+  if (!handed_out_.empty()) replica_.host.await_log(replica_.self);
+  if (reached == durable_seq_) return;
   durable_seq_ = reached;
   while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
     send_durable(std::move(gated_.front().envelope));
     gated_.pop_front();
   }
-  give(consensus::StorageDone{reached});
-  return true;
+  step(consensus::StorageDone{reached});
 }
 
 }  // namespace cairn::server

@@ -34,8 +34,6 @@ class Outbox {
     }
   }
 
-  void clear() { parcels_.clear(); }
-
  private:
   LazyQueue<Parcel> parcels_;
 };

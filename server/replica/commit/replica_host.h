@@ -76,7 +76,7 @@ class ReplicaHost {
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order
-  // The replica has reached an entry that splits it. The host splits the tablet, and calls Replica::end_reshape().
+  // The replica has reached an entry that splits it. The host splits the tablet, and calls Applier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // of an operator, to group 0
   virtual void event(Replica& replica, const consensus::Event& event) = 0;

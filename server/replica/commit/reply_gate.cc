@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/outcome.h"
-#include "server/replica/commit/replica_host.h"
+#include "server/replica/commit/replica_state.h"
 
 namespace cairn::server {
 namespace {
@@ -61,7 +61,7 @@ void ReplyGate::add(Reply reply, uint64_t batch) {
 
 void ReplyGate::add_committed(Reply reply, LogIndex index) {
   watchful_ = true;
-  short_.push_back({.index = index, .since = host_.loop().now()});
+  short_.push_back({.index = index, .since = replica_.loop.now()});
   short_.back().replies.push_back(std::move(reply));
 }
 
@@ -90,7 +90,7 @@ void ReplyGate::applied(uint64_t batch) {
   Batch done = std::move(unapplied_.front());
   unapplied_.pop_front();
   if (CAIRN_PLANTED("long-write-skips-gate")) return leave(done.replies.front());
-  done.since = host_.loop().now();  // a large entry is slow on all disks
+  done.since = replica_.loop.now();  // a large entry is slow on all disks
   pass(std::move(done));
 }
 
@@ -111,7 +111,7 @@ void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
 // The batch is committed. Its replies that need more stay behind.
 void ReplyGate::pass(Batch batch) {
   if (watchful_) {
-    reach_ = rule_.reach(core_, in_memory_);
+    reach_ = rule_.reach(replica_.core(), in_memory_);
     Batch kept{.index = batch.index, .since = batch.since};
     take_out(batch, kept.replies, [&](const Reply& reply) { return is_short(reply, batch.index); });
     if (!kept.replies.empty()) short_.push_back(std::move(kept));
@@ -121,22 +121,22 @@ void ReplyGate::pass(Batch batch) {
 
 void ReplyGate::leave(Reply& reply) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
-  if (!reply.retry || reply.number != 0) host_.metrics().writes_acked.add_owned();
-  host_.deliver(reply.target, reply.text);
+  if (!reply.retry || reply.number != 0) replica_.metrics.writes_acked.add_owned();
+  replica_.host.deliver(reply.target, reply.text);
 }
 
 void ReplyGate::release_rounds() {
   while (!rounds_.empty() && rounds_.begin()->first <= done_round_) {
     std::vector<Reply> replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
-    host_.metrics().reads_by_index.add_owned(replies.size());
+    replica_.metrics.reads_by_index.add_owned(replies.size());
     for (Reply& reply : replies) leave(reply);
   }
 }
 
 void ReplyGate::open() {
   if (!holds_writes()) return;
-  reach_ = rule_.reach(core_, in_memory_);
+  reach_ = rule_.reach(replica_.core(), in_memory_);
   std::vector<Reply> leaving;
   const auto look_at = [&](Batch& batch) {
     const auto modes =
@@ -150,14 +150,14 @@ void ReplyGate::open() {
   for (Batch& batch : short_) look_at(batch);
   while (!short_.empty() && short_.front().replies.empty()) short_.pop_front();
   // Without a lease another leader may exist already, and all these writes would be lost.
-  if (core_.may_serve(host_.loop().now())) {
+  if (replica_.core().may_serve(replica_.loop.now())) {
     for (Batch& batch : proposed_) look_at(batch);
   }
   for (Reply& reply : leaving) leave(reply);
 }
 
 void ReplyGate::expire() {
-  const Instant now = host_.loop().now();
+  const Instant now = replica_.loop.now();
   std::vector<Reply> late;
   for (auto* batches : {&short_, &proposed_}) {
     for (Batch& batch : *batches) {
@@ -167,9 +167,9 @@ void ReplyGate::expire() {
     }
   }
   for (const Reply& reply : late) {
-    host_.metrics().indeterminate.add_owned();
-    host_.deliver(reply.target, fmt::format("{}{} was not reached; the write may have been applied\r\n",
-                                            kShortOfDurability, to_string(mode_of(reply))));
+    replica_.metrics.indeterminate.add_owned();
+    replica_.host.deliver(reply.target, fmt::format("{}{} was not reached; the write may have been applied\r\n",
+                                                    kShortOfDurability, to_string(mode_of(reply))));
   }
 }
 
@@ -234,24 +234,25 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   // No command runs before these are applied, whoever leads.
   for (Batch& batch : std::exchange(unapplied_, {})) {
     take_out(batch, left.done, [&](const Reply& reply) { return !is_short(reply, batch.index); });
-    if (!batch.replies.empty()) short_.push_back({0, batch.index, host_.loop().now(), std::move(batch.replies)});
+    if (!batch.replies.empty()) short_.push_back({0, batch.index, replica_.loop.now(), std::move(batch.replies)});
   }
   if (same_term) return left;
   for (const Batch& batch : std::exchange(short_, {})) {
     for (const Reply& reply : batch.replies) left.unknown.push_back(reply.target);
   }
-  in_memory_.clear();
-  reach_ = {};
   return left;
 }
 
 void ReplyGate::answer(Leftovers& left) {
   for (Reply& reply : left.done) leave(reply);
   for (const ReplyTarget& target : left.unknown) {
-    host_.metrics().indeterminate.add_owned();
-    host_.deliver(target, kIndeterminate);
+    replica_.metrics.indeterminate.add_owned();
+    replica_.host.deliver(target, kIndeterminate);
   }
-  for (const ReplyTarget& target : left.overtaken) host_.deliver(target, kOvertaken);
+  for (const ReplyTarget& target : left.overtaken) replica_.host.deliver(target, kOvertaken);
+  std::ranges::stable_sort(left.again, {}, &std::pair<uint64_t, OwnedCommand>::first);
+  std::vector<std::string_view> argv;
+  for (const auto& [order, command] : left.again) replica_.host.redispatch(command.call(argv), replica_.range);
 }
 
 }  // namespace cairn::server

@@ -17,7 +17,7 @@
 
 namespace cairn::server {
 
-class ReplicaHost;
+struct ReplicaState;
 
 // Whoever receives a reply may send the next command at once, which may even end the leadership. Thread safety: on the
 // range loop.
@@ -52,8 +52,7 @@ class ReplyGate {
     std::vector<ReplyTarget> overtaken;  // they had no effect, but would now run behind later writes of their client
   };
 
-  // Both outlive the gate.
-  ReplyGate(ReplicaHost& host, const consensus::ReplicatedLog& core) : host_(host), core_(core) {}
+  ReplyGate(const ReplicaState& replica, const AckGate& rule) : replica_(replica) { set_rule(rule); }
 
   void set_rule(const AckGate& rule);
   const AckGate& rule() const { return rule_; }
@@ -92,7 +91,7 @@ class ReplyGate {
 
   // `same_term`: the core goes on leading, so committed writes stay until they have their copies.
   Leftovers end_leadership(bool same_term);
-  void answer(Leftovers& left);  // all but those that run again
+  void answer(Leftovers& left);  // and hands on those that run again
 
  private:
   using Connection = std::pair<NodeId, uint64_t>;
@@ -117,8 +116,7 @@ class ReplyGate {
   void leave(Reply& reply);
   void sort_out_uncommitted(Leftovers& left);
 
-  ReplicaHost& host_;
-  const consensus::ReplicatedLog& core_;
+  const ReplicaState& replica_;
   AckGate rule_;
   bool watchful_ = false;
   AckGate::Reach reach_ = {};  // at the last look; a core that no longer leads cannot tell

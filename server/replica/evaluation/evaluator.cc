@@ -26,20 +26,6 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
 }
 }  // namespace
 
-void Evaluator::begin_leadership(Term term, uint64_t leadership, uint64_t version_counter) {
-  term_ = term;
-  leadership_ = leadership;
-  version_counter_ = version_counter;
-}
-
-void Evaluator::end_leadership() {
-  epochs_.changed(DataEpochs::kAll, ++evaluation_);
-  overlay_.drop();
-  watched_.clear();
-  batch_.reset();
-  proposed_batch_ = 0;
-}
-
 storage::WriteBatch& Evaluator::open_batch() {
   if (batch_.bytes().empty()) put_u64(batch_.mutable_bytes(), 0);  // for DataEntry::finish()
   return batch_;
@@ -73,8 +59,7 @@ void Evaluator::begin(EvaluationState* state) {
 
 // Steps do not bound the time: one instruction of Lua may read a long string.
 bool Evaluator::script_may_go_on() {
-  if (!clock_) return true;
-  const Instant now = clock_();
+  const Instant now = loop_.now();
   if (!scripts_began_) scripts_began_ = now;
   return now < *scripts_began_ + kScriptTimeOnLoop || work.expect(WorkBudget::kBackground);
 }

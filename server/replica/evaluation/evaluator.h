@@ -12,6 +12,7 @@
 
 #include "base/random.h"
 #include "server/call/command_call.h"
+#include "server/call/loop.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/data_epochs.h"
 #include "server/replica/evaluation/evaluation_state.h"
@@ -39,19 +40,23 @@ struct Evaluation {
   KeyLookups lookups;
 };
 
-// Batches are numbered from 1, and each becomes one log entry. Thread safety: on the loop of the tablet.
+// Batches are numbered from 1, and each becomes one log entry. Pending effects and watches end with the evaluator.
+// Thread safety: on the loop of the tablet.
 class Evaluator final : private RowView {
  public:
-  // `tablet`, `bounds` and `options` outlive the evaluator. `seeds` gives random numbers.
+  // The references outlive the evaluator. `leadership` tells the evaluators of one term apart.
   Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
-            std::function<uint64_t()> seeds)
-      : bounds_(bounds), options_(options), seeds_(std::move(seeds)), committed_(tablet) {
+            const Loop& loop, Term term, uint64_t leadership, uint64_t evaluation)
+      : bounds_(bounds),
+        options_(options),
+        loop_(loop),
+        committed_(tablet),
+        term_(term),
+        leadership_(leadership),
+        evaluation_(evaluation) {
     range = &bounds;
   }
-
-  // Call it before the first command of a leadership. `leadership` tells those of one term apart.
-  void begin_leadership(Term term, uint64_t leadership, uint64_t version_counter);
-  void end_leadership();  // forgets all pending effects and watches
+  uint64_t evaluations() const { return evaluation_; }
 
   // `state`: from the command's earlier evaluations; null in the first one. `now_ms` judges expiry.
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
@@ -72,9 +77,7 @@ class Evaluator final : private RowView {
   Notices take_notices() { return std::exchange(notices, {}); }
 
   // Before the first evaluation. `may_use` says whether the script that runs may use a key.
-  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use,
-               std::function<Instant()> clock) {
-    clock_ = std::move(clock);
+  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use) {
     audience = &listening;
     may_use_ = std::move(may_use);
   }
@@ -93,14 +96,14 @@ class Evaluator final : private RowView {
   uint64_t batch_number() const { return batch_number_; }
   std::string take_batch();  // with only the last write of each row
   // The log has taken a payload. Returns the number of its batch.
-  uint64_t proposed() { return proposed_batch_ = batch_number_++; }
+  uint64_t proposed() { return batch_number_++; }
   // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
   void set_level(uint32_t of_cluster) { level = of_cluster; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
-  // Only effects that stay in a batch count. The end of a leadership changes all databases.
+  // Only effects that stay in a batch count.
   const DataEpochs& epochs() const { return epochs_; }
 
  private:
@@ -143,25 +146,23 @@ class Evaluator final : private RowView {
   void begin(EvaluationState* state);
   void note_changes(std::string_view operations);
   BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
-  uint64_t newest_batch() const { return batch_.empty() ? proposed_batch_ : batch_number_; }
+  uint64_t newest_batch() const { return batch_.empty() ? batch_number_ - 1 : batch_number_; }
 
   const sharding::RangeDescriptor& bounds_;
   const ReplicaOptions& options_;
-  const std::function<uint64_t()> seeds_;
+  const Loop& loop_;
   CommittedRows committed_;
   Overlay overlay_;
   WatchTable watched_;
   storage::WriteBatch batch_;
-  uint64_t batch_number_ = 1;    // of batch_
-  uint64_t proposed_batch_ = 0;  // the newest one of this leadership; 0: none
+  uint64_t batch_number_ = 1;  // of batch_
   uint64_t version_counter_ = 0;
   DataEpochs epochs_;  // by the numbers of evaluations
-  Term term_;
+  const Term term_;
   std::function<bool(std::string_view)> may_use_;
   uint64_t script_us_ = 0;
-  std::function<Instant()> clock_;
   std::optional<Instant> scripts_began_;  // in this evaluation
-  uint64_t leadership_ = 0;
+  const uint64_t leadership_;
 
   // The present evaluation
   uint64_t evaluation_ = 1;  // its number

@@ -70,7 +70,7 @@ bool Evaluator::changed_since(std::string_view key_prefix, const Moment& moment)
 
 uint64_t Evaluator::random() {
   if (!random_) {
-    if (seed_ == 0) seed_ = seeds_() | 1;
+    if (seed_ == 0) seed_ = loop_.random() | 1;
     random_.emplace(seed_);
   }
   return random_->next();

@@ -60,8 +60,7 @@ class Overlay {
 
   // The tablet has every operation up to `position`.
   void applied(BatchPosition position);
-  // Leadership is gone.
-  void drop();
+  void drop();  // everything
 
  private:
   struct Write : Row {

@@ -12,7 +12,7 @@ TEST_CASE_METHOD(test::QuietRange, "blocked clients keep their order when the le
   std::vector<Session*> blocked;
   const auto block = [&](Session& session) {
     send(*blocked.emplace_back(&session), {{"BLPOP", "list", "0"}});
-    REQUIRE(h.run_until([&] { return replica(first).waiters() == blocked.size(); }));
+    REQUIRE(h.run_until([&] { return replica(first).backlog().waiters == blocked.size(); }));
   };
   for (test::HarnessNode* node : others) {  // each node learns the term
     REQUIRE(ask(client(*node), {"BLPOP", "list", "0.01"}) == "*-1\r\n");
@@ -33,7 +33,7 @@ TEST_CASE_METHOD(test::QuietRange, "blocked clients keep their order when the le
     for (size_t i = sessions.size(); i-- > 0;) block(*sessions[i]);
   }
   cut_off(first);
-  const auto has_all = [&](test::HarnessNode* node) { return replica(*node).waiters() == blocked.size(); };
+  const auto has_all = [&](test::HarnessNode* node) { return replica(*node).backlog().waiters == blocked.size(); };
   REQUIRE(h.run_until([&] { return std::ranges::any_of(others, has_all); }));
   REQUIRE(ask(client(*others[0]), numbered({"RPUSH", "list"}, 6)) == ":6\r\n");
   for (size_t i = 0; i < blocked.size(); ++i)

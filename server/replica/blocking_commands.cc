@@ -1,6 +1,8 @@
-// Blocking commands on the leader (docs/decisions/blocking.md).
+#include "server/replica/blocking_commands.h"
+
 #include "base/plant.h"
-#include "server/replica/replica.h"
+#include "server/replica/command_runner.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
@@ -15,24 +17,25 @@ bool has_taken(const Evaluation& result, std::string_view reply) {
 }
 }  // namespace
 
-bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply,
+                                WaitingCommand* waiting) {
   const size_t start = reply.size();
   const auto answer = [&](std::string_view text, uint64_t batch = 0) {
     reply.raw(text);
-    return settle_read(call, reply, start, next_order_++, batch);
+    return runner.batches().settle_read(call, reply, start, runner.batches().next_order(), batch);
   };
   auto attempt = Attempt::parse(call.argv);
   if (!attempt) return answer("-" + std::string(kMalformedAttempt) + "\r\n");
-  if (call.spec == &kWakeCommand) return evaluate_wake(call, *attempt, waiting);
+  if (call.spec == &kWakeCommand) return evaluate_wake(runner, call, *attempt, waiting);
   Ticket& ticket = attempt->ticket;
-  const Receipt* receipt = receipts_.find(ticket.client);
+  const Receipt* receipt = replica_.receipts.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) {
-    repeat_receipt(call, *receipt);
+    runner.batches().repeat(call, *receipt);
     return false;
   }
-  if (ticket.term != leading_term_.value) {
+  if (ticket.term != term_.value) {
     std::string verdict = verdict_text(Verdict::kTerm);
-    put_varint(verdict, leading_term_.value);
+    put_varint(verdict, term_.value);
     return answer(verdict);
   }
   if (!waiters_.admit(ticket) || (receipt != nullptr && receipt->command > ticket.command))
@@ -44,74 +47,66 @@ bool Replica::evaluate_attempt(const CommandCall& call, RespWriter& reply, Waiti
       ticket.arrival_us = earlier->ticket.arrival_us;
       ticket.unserved_to = Ticket::kNeverServed;
     }
-    waiters_.dismiss(*earlier, applied());
+    waiters_.dismiss(*earlier, replica_.tablet.applied().index);
   }
-  if (!receipts_.complete_for(ticket)) return answer(verdict_text(Verdict::kUnknown));
-  if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(host_.loop().wall_ms());
+  if (!replica_.receipts.complete_for(ticket)) return answer(verdict_text(Verdict::kUnknown));
+  if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(replica_.loop.wall_ms());
 
   const bool waits = ticket.mode == Ticket::Mode::kWait;
   if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
     return add_waiter(call, *attempt, true, reply);
   if (ticket.waited || ticket.mode == Ticket::Mode::kWithdraw)
-    return answer(verdict_text(Verdict::kNothing), newest_batch());
-  const Evaluation result = run_evaluator(call, reply, waiting);
+    return answer(verdict_text(Verdict::kNothing), runner.batches().newest());
+  const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);
   if (waits && found_nothing(result, text)) {
     reply.rollback(start);
     return add_waiter(call, *attempt, false, reply);
   }
-  if (has_taken(result, text)) receipts_.add(ticket, text, evaluator_.batch_number());
-  return conclude(call, reply, start, result, waiting);
+  if (has_taken(result, text)) replica_.receipts.add(ticket, text, runner.evaluator().batch_number());
+  return runner.conclude(call, reply, start, result, waiting);
 }
 
-// The reply tells of a write, so it waits for the same durability as the first one.
-void Replica::repeat_receipt(const CommandCall& call, const Receipt& receipt) {
-  ReplyGate::Reply reply(call, receipt.reply, next_order_++, 0);
-  reply.writes = true;
-  if (receipt.batch > done_batch_) return gate_.add(std::move(reply), receipt.batch);
-  gate_.add_committed(std::move(reply), receipt.batch != 0 ? core().commit_index() : receipt.index);
-}
-
-bool Replica::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
-  const bool full = waiters_.bytes() >= options_.waiting_bytes_max;
+bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
+  const bool full = waiters_.bytes() >= replica_.options.waiting_bytes_max;
   full ? reply.error("BUSY too many clients are blocked in this range")
-       : waiters_.add(call, attempt, look, host_.loop().now());
+       : waiters_.add(call, attempt, look, replica_.loop.now());
   return full;
 }
 
 // Nobody waits for the reply of `call` itself. What it finds answers the attempt that is in the queue.
-bool Replica::evaluate_wake(const CommandCall& call, const Attempt& wake, WaitingCommand* waiting) {
+bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
+                                     WaitingCommand* waiting) {
   Waiter* waiter = waiters_.find(wake.ticket.client);
   if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return false;
   std::string text;
   RespWriter reply(text, call.proto);
-  const Evaluation result = run_evaluator(call, reply, waiting);
+  const Evaluation result = runner.run_evaluator(call, reply, waiting);
   if (result.outcome == Evaluation::Outcome::kTooLong) {  // the client's attempt goes to the background, with this key
     const std::string ticket = waiter->ticket.encode();
     std::vector<std::string_view> words{kAttemptCommand.name, ticket};
     words.insert(words.end(), wake.argv.begin(), wake.argv.end());
     const CommandCall attempt{&kAttemptCommand, words, call.place, call.proto, waiters_.remove(*waiter).target()};
-    if (conclude(attempt, reply, 0, result, waiting)) host_.deliver(attempt.target, text);
+    if (runner.conclude(attempt, reply, 0, result, waiting)) replica_.host.deliver(attempt.target, text);
     if (waiting != nullptr) waiting->command = OwnedCommand(attempt);
     return false;
   }
-  if (result.outcome != Evaluation::Outcome::kReplied) return conclude(call, reply, 0, result, waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied) return runner.conclude(call, reply, 0, result, waiting);
   if (found_nothing(result, text)) {
     waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
     return false;
   }
-  if (has_taken(result, text)) receipts_.add(waiter->ticket, text, evaluator_.batch_number());
+  if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
-  if (conclude(attempt.call(argv), reply, 0, result, nullptr)) host_.deliver(attempt.target(), text);
+  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr)) replica_.host.deliver(attempt.target(), text);
   return false;
 }
 
-// Runs behind the command that has changed a key, so that the push and the pop share a log entry.
-void Replica::serve_waiters() {
-  if (std::exchange(serving_waiters_, true)) return;
+void BlockingCommands::serve_woken(CommandRunner& runner) {
+  serving_ = true;
   answer_dismissed();
-  for (size_t served = 0; served < kWakesAtOnce && leads(); ++served) {
+  for (size_t served = 0; served < kWakesAtOnce && runner.leads(); ++served) {
     const auto [waiter, key] = waiters_.next_woken();
     if (waiter == nullptr) break;
     const OwnedCommand command = waiter->command;  // the waiter may leave while it runs
@@ -123,30 +118,24 @@ void Replica::serve_waiters() {
     words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});
     std::string unused;  // if the wake is refused, the next renewal looks again
     RespWriter reply(unused, call.proto);
-    execute({&kWakeCommand, words, call.place, call.proto, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, reply);
+    runner.execute({&kWakeCommand, words, call.place, call.proto, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, reply);
   }
-  serving_waiters_ = false;
-  if (waiters_.has_work() && leads()) go_on_later();
+  serving_ = false;
+  if (waiters_.has_work() && runner.leads()) runner.go_on_later();
 }
 
-void Replica::answer_dismissed() {
-  for (const auto& [target, reply] : waiters_.take_dismissed()) host_.deliver(target, reply);
+void BlockingCommands::answer_dismissed() {
+  for (const auto& [target, reply] : waiters_.take_dismissed()) replica_.host.deliver(target, reply);
 }
 
-void Replica::dismiss_waiters(NodeId node) {
-  waiters_.dismiss_all(applied(), node);
-  if (waiters_.has_work()) host_.touch(*this);
+void BlockingCommands::dismiss(NodeId node) {
+  waiters_.dismiss_all(replica_.tablet.applied().index, node);
+  if (waiters_.has_work()) replica_.touch();
 }
 
-void Replica::tick() {
-  if (!unapplied_.empty() && !changes_tablet()) apply_later();  // a split has failed
-  if (gate_.watchful() && (gate_.holds_writes() || transfer_)) {
-    gate_.expire();
-    host_.touch(*this);
-  }
-  if (!long_scripts_.empty()) watch_scripts();
-  waiters_.expire(host_.loop().now(), applied());
-  if (waiters_.has_work()) host_.touch(*this);
+void BlockingCommands::expire() {
+  waiters_.expire(replica_.loop.now(), replica_.tablet.applied().index);
+  if (waiters_.has_work()) replica_.touch();
 }
 
 }  // namespace cairn::server

@@ -1,0 +1,327 @@
+// Commands that wait: for rows from disk, for memory, for the log, or for another one that shares a key.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/plant.h"
+#include "server/call/command_sink.h"
+#include "server/commands/databases.h"
+#include "server/replica/leadership.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kMisconf =
+    "MISCONF the disk of the node that leads this range is full: writes are refused until there is space";
+constexpr std::string_view kCopiesFull =
+    "MISCONF the disks of other nodes with copies of this range are full: writes are refused until there is space";
+constexpr std::string_view kCannotWrite =
+    "MISCONF rows of this range cannot be written to disk: writes are refused until they can";
+constexpr std::string_view kTooMuchFetched =
+    "-ERR the command needs more than 536870912 bytes at once that are not in memory; ask for less\r\n";
+// For a command that cannot leave the loop, and asks for other rows each time.
+constexpr uint32_t kFetchRoundsMax = 10'000;
+constexpr std::string_view kTooManyFetches =
+    "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
+// Each may bring strings of 32 MiB, or a whole hash; the others wait.
+constexpr size_t kPageFetchesMax = 16;
+// Of waiting commands that can go on; then others have their turn.
+constexpr Duration kSliceMax = 4 * kMillisecond;
+constexpr size_t kCommandsAtOnce = 1000;
+constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the command
+}  // namespace
+
+CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
+    : replica_(replica),
+      leadership_(leadership),
+      evaluator_(replica.tablet, replica.shape, replica.options, replica.loop, leadership.term(), ++replica.leaderships,
+                 replica.evaluations),
+      batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }) {
+  evaluator_.connect(*replica.audience, [this](std::string_view key) { return queues_.may_use(evaluating_, key); });
+  if (replica.convergent()) evaluator_.connect(replica.host.row_steps());
+}
+
+void CommandRunner::end(ReplyGate::Leftovers& left) {
+  replica_.receipts.forget_pending();
+  if (!ended()) ++replica_.leaderships, replica_.evaluations = evaluator_.evaluations() + 1;
+  life_.end();
+  for (auto& [id, waiting] : queues_.take_all()) {
+    long_commands_.discard(waiting);
+    if (!waiting.proposed) left.again.emplace_back(waiting.order, std::move(waiting.command));
+  }
+  for (auto& [order, command] : std::exchange(counting_, {})) left.again.emplace_back(order, std::move(command));
+}
+
+bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
+
+bool CommandRunner::can_store() const {
+  return replica_.host.has_room() && replica_.tablet.writable() && !replica_.copies_full;
+}
+
+bool CommandRunner::log_is_full() const {
+  return long_commands_.has_ready() ||
+         !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
+}
+
+bool CommandRunner::idle() const {
+  return queues_.all().empty() && staged_rows_.swept() && replica_.tablet.row_sum().expiring == 0;
+}
+
+Replica::Backlog CommandRunner::backlog() const {
+  return {batches_.pending_bytes(), long_commands_.script_count(), leadership_.blocking().waiters().size(),
+          staged_rows_.writes_chunks()};
+}
+
+std::string CommandRunner::waiting_text() const {
+  const auto fetches = [](const auto& waiting) { return waiting.second.waits_for == WaitsFor::kRows; };
+  const ReplyGate& gate = leadership_.gate();
+  return fmt::format("batch {} done {} rounds {} (asked {}, done {}) rows {} (fetching {})", evaluator_.batch_number(),
+                     batches_.done(), gate.rounds(), replica_.last_round, gate.done_round(), queues_.all().size(),
+                     std::ranges::count_if(queues_.all(), fetches));
+}
+
+void CommandRunner::go_on() {
+  long_commands_.propose_ready();
+  if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
+  if (queues_.held(WaitsFor::kMemory) > 0 && replica_.host.admits_writes(replica_.self) &&
+      replica_.host.has_memory_for_large())
+    resume_held();
+  staged_rows_.serve();
+  leadership_.blocking().serve(*this);
+}
+
+// Null: too many wait already, and `reply` says so.
+WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& reply) {
+  WaitingCommand* waiting = queues_.add(call);
+  if (waiting == nullptr) {
+    reply.error(kBusy);
+    return nullptr;
+  }
+  waiting->order = batches_.next_order();
+  waiting->data_epoch = evaluator_.epochs().last();
+  waiting->databases = only_database(call.place.database);
+  return waiting;
+}
+
+// What it has read or written so far belongs to a database as it no longer is.
+bool CommandRunner::is_void(const WaitingCommand& waiting) const {
+  const DataEpochs& epochs = evaluator_.epochs();
+  return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
+         (waiting.maps_databases && epochs.last() != waiting.data_epoch);
+}
+
+// Before an evaluation. False: it has to wait for a flush or a swap, and is run again.
+bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
+  if (waiting.data_epoch == evaluator_.epochs().last()) return true;
+  const bool voided = is_void(waiting), overtaken = waiting.data_epoch == 0;
+  waiting.data_epoch = evaluator_.epochs().last();
+  waiting.state.fetched.forget(kDatabasesRow);
+  if (!voided) return true;
+  if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.forget_rows();
+  if (!CAIRN_PLANTED("chunks-survive-clear")) staged_rows_.discard_chunks(waiting);
+  return overtaken || ++waiting.voided < kVoidedMax || claim_keys(waiting, {std::string(kDatabasesRow)});
+}
+
+// False: other commands have the keys, or had them. The script runs again when it is its turn.
+bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys) {
+  if (CAIRN_PLANTED("script-ignores-queues") || queues_.claim(waiting, keys)) return true;
+  start_again_later(waiting);
+  return false;
+}
+
+// A later command may have effects in the log that only the tablet is going to show.
+void CommandRunner::start_again_later(WaitingCommand& waiting) {
+  waiting.waits_for = WaitsFor::kRows;
+  replica_.loop.run_later(life_.guard([this, id = waiting.id] {
+    batches_.after(batches_.newest(), with_waiting(id, this, &CommandRunner::start_again));
+  }));
+}
+
+void CommandRunner::start_fetch(WaitingCommand& waiting) {
+  waiting.waits_for = WaitsFor::kRows;
+  storage::FetchRequest request = evaluator_.take_missing(waiting.state);
+  // A prefix is read as of now: effects on it that are still pending would be neither in the overlay nor in what was
+  // read.
+  const uint64_t barrier = request.prefixes.empty() ? 0 : batches_.newest();
+  batches_.after(barrier,
+                 [this, id = waiting.id, request = std::move(request)]() mutable { fetch(id, std::move(request)); });
+}
+
+void CommandRunner::fetch(uint64_t id, storage::FetchRequest request) {
+  const bool pages = !request.prefixes.empty();
+  if (pages && page_fetches_ == kPageFetchesMax) {
+    fetches_waiting_.emplace_back(id, std::move(request));
+    return;
+  }
+  page_fetches_ += pages ? 1 : 0;
+  replica_.metrics.row_fetches.add_owned();
+  storage::FetchRequest asked;
+  asked.rows = request.rows;
+  asked.prefixes = request.prefixes;
+  auto done = life_.guard([this, id, pages, asked = std::move(asked)](Result<storage::FetchResult> result) mutable {
+    if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
+    if (!pages || ended()) return;
+    --page_fetches_;
+    if (fetches_waiting_.empty()) return;
+    auto [next, wanted] = std::move(fetches_waiting_.front());
+    fetches_waiting_.pop_front();
+    fetch(next, std::move(wanted));
+  });
+  replica_.tablet.fetch(std::move(request), std::move(done));
+}
+
+void CommandRunner::fetch_done(WaitingCommand& waiting, storage::FetchRequest request,
+                               Result<storage::FetchResult> result) {
+  waiting.waits_for = WaitsFor::kNothing;
+  if (!result) return fetch_failed(waiting, result.error());
+  waiting.state.fetched.add(std::move(request.rows), request.prefixes, std::move(*result));
+  if (waiting.state.fetched.too_large()) return answer(waiting, kTooMuchFetched);
+  if (waiting.state.rounds > kFetchRoundsMax) return answer(waiting, kTooManyFetches);
+  start_again(waiting);
+}
+
+void CommandRunner::fetch_failed(WaitingCommand& waiting, const Error& error) {
+  // Whose files are damaged leads no longer, a moment from now: the command then runs elsewhere.
+  const bool damage = error.code == ErrorCode::kCorruption;
+  if (damage && replica_.core().configuration().voters.size() > 1) return;
+  answer(waiting, read_error_reply(error));
+}
+
+std::string read_error_reply(const Error& error) {
+  return "-ERR reading the key from disk failed: " + to_string(error) + "\r\n";
+}
+
+// The command runs, unless another one is before it on a key.
+void CommandRunner::start_again(WaitingCommand& waiting) {
+  long_commands_.discard(waiting);
+  waiting.waits_for = WaitsFor::kNothing;
+  queues_.make_ready(waiting.id);
+  run_ready();
+}
+
+// One command that is done lets the next one run, and thousands may wait for one key: they run one after another, never
+// one inside another, and other clients have their turn in between.
+void CommandRunner::run_ready() {
+  if (running_ready_ || later_) return;
+  running_ready_ = true;
+  const Instant began = replica_.loop.now();
+  for (size_t run = 0; queues_.any_ready(); ++run) {
+    if (run == kCommandsAtOnce || replica_.loop.now() - began > kSliceMax) {
+      go_on_later();
+      break;
+    }
+    if (WaitingCommand* waiting = queues_.take_ready()) run_one(*waiting);
+    leadership_.blocking().serve(*this);
+  }
+  running_ready_ = false;
+}
+
+void CommandRunner::go_on_later() {
+  if (std::exchange(later_, true)) return;
+  replica_.loop.run_later(life_.guard([this] {
+    later_ = false;
+    replica_.touch();
+    run_ready();
+  }));
+}
+
+void CommandRunner::run_one(WaitingCommand& waiting) {
+  if (!leads()) {  // stepping down or handing over: whoever leads next runs it
+    std::vector<std::string_view> argv;
+    const OwnedCommand command = std::move(waiting.command);
+    finish(waiting);
+    replica_.host.redispatch(command.call(argv), replica_.range);
+    return;
+  }
+  begin_turn();
+  if (!bring_up_to_date(waiting)) return;
+  // They broke off while this replica could not propose, as during a transfer that failed.
+  const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
+  if (broken_off) staged_rows_.discard_chunks(waiting);
+  std::vector<std::string_view> argv;
+  const CommandCall call = waiting.command.call(argv);
+  if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
+  // One whose long strings are written already only has to name them.
+  const bool hold_back = waiting.state.chunked.empty() ? must_hold(call) : !replica_.host.admits_writes(replica_.self);
+  if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
+  if (waiting.state.overdue) return expire_overdue(waiting, *waiting.state.overdue);
+  if (!waiting.state.on_loop && long_commands_.takes(call)) return long_commands_.detach(waiting);
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  const bool replied = evaluate(call, reply, &waiting);
+  if (ended()) return;
+  if (replied) return answer(waiting, bytes);
+  if (waiting.waits_for == WaitsFor::kNothing) finish(waiting);
+}
+
+std::string_view CommandRunner::no_room_error() const {
+  if (!replica_.host.has_room()) return kMisconf;
+  return replica_.tablet.writable() ? kCopiesFull : kCannotWrite;
+}
+
+void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
+  answer(waiting, "-" + std::string(no_room_error()) + "\r\n");
+}
+
+bool CommandRunner::must_hold(const CommandCall& call) {
+  if ((call.spec->flags & kDenyOom) == 0) return false;
+  if (!replica_.host.admits_writes(replica_.self)) return true;
+  size_t bytes = 0;
+  for (const std::string_view argument : call.argv) bytes += argument.size();
+  return bytes > replica_.options.batch_bytes_max && !replica_.host.has_memory_for_large();
+}
+
+void CommandRunner::resume_held() {
+  // A large write may be held again at once. It keeps its place before the writes that were not tried.
+  for (size_t left = queues_.held(WaitsFor::kMemory); left > 0 && queues_.held(WaitsFor::kMemory) > 0; --left) {
+    if (can_store() && !replica_.host.admits_writes(replica_.self)) {
+      queues_.rotate_held(left);
+      break;
+    }
+    if (WaitingCommand* waiting = queues_.release(WaitsFor::kMemory))
+      can_store() ? start_again(*waiting) : refuse_for_room(*waiting);
+  }
+  if (staged_rows_.has_work()) replica_.touch();
+}
+
+// Some of what was proposed is committed: writes go on until the log is full again.
+void CommandRunner::resume_behind() {
+  const Instant began = replica_.loop.now();
+  while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
+    if (replica_.loop.now() - began > kSliceMax) return go_on_later();
+    if (WaitingCommand* waiting = queues_.release(WaitsFor::kLog)) start_again(*waiting);
+  }
+}
+
+void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
+  const uint64_t id = waiting.id;
+  replica_.host.deliver(ReplyTarget(waiting.command.target()), reply);
+  // The receiver may have run a command that ended the leadership.
+  if (WaitingCommand* answered = queues_.find(id)) finish(*answered);
+}
+
+void CommandRunner::finish(WaitingCommand& waiting) {
+  staged_rows_.discard_chunks(waiting);
+  long_commands_.discard(waiting);
+  long_commands_.scripts().end(waiting.id);
+  queues_.remove(waiting);
+  run_ready();
+}
+
+void CommandRunner::withdraw(const ClosedClients& clients) {
+  const std::vector<uint64_t> ids = queues_.abandoned_by(clients);
+  if (ids.empty()) return;
+  const std::string error = "-" + std::string(kClientClosed) + "\r\n";
+  // The last ones first: none of them shall run because one in front of it is gone.
+  for (const uint64_t id : std::views::reverse(ids)) {
+    WaitingCommand* waiting = queues_.find(id);
+    if (waiting == nullptr) continue;  // leadership was lost meanwhile
+    const ReplyTarget target = waiting->command.target();
+    finish(*waiting);
+    replica_.host.deliver(target, error);
+  }
+  queues_.forget_removed();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,186 @@
+#include "server/replica/commit/batches.h"
+
+#include "base/plant.h"
+#include "server/commands/databases.h"
+#include "server/commands/messages/audience.h"
+
+namespace cairn::server {
+namespace {
+void add_changed_keys(std::string_view operations, uint64_t writer, Notices& notices) {
+  storage::BatchReader reader(operations);
+  std::string_view last;
+  std::string meta_key;
+  for (storage::Op op; reader.next(op);) {
+    if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow)
+      notices.push_back({.kind = Notice::Kind::kAllChanged});
+    const std::string_view prefix = sharding::key_prefix_of(op.key);
+    if (prefix.empty() || std::exchange(last, prefix) == prefix) continue;
+    Notice& changed = notices.emplace_back(Notice{.kind = Notice::Kind::kChanged, .sender = writer});
+    sharding::user_key_of_meta_row(meta_key.assign(prefix) += static_cast<char>(sharding::RowKind::kMeta),
+                                   changed.name);
+  }
+}
+}  // namespace
+
+void Batches::begin_turn() {
+  replica_.touch();
+  if (turn_ms_ != 0 && !turn_over_) return;
+  turn_ms_ = std::max(turn_ms_, replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()));
+  turn_over_ = false;
+}
+
+void Batches::end_turn() {
+  if (round_ != 0 && !life_.over()) replica_.log.step(consensus::Read{std::exchange(round_, 0)});
+  turn_over_ = has_open();
+  if (!turn_over_) turn_ms_ = 0;
+}
+
+// The reply waits for the commit of the open batch.
+void Batches::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
+  gate_.add_write(call, reply.buffer().substr(reply_start), order);
+  reply.rollback(reply_start);
+  if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
+}
+
+// Decides what the reply of a command without effects waits for.
+bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
+                          uint64_t seen_batch, Notices notices) {
+  // The value was taken above; now the clock is asked. In this order the check is the linearization point.
+  replica_.served_at = replica_.loop.now();
+  const bool leased = replica_.core().may_serve(replica_.served_at);
+  if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
+  uint64_t round = leased ? 0 : round_;
+  if (!notices.empty()) {  // they leave exactly if the reply does
+    const Outbox::Parcel& parcel = outbox_.add({seen_batch, round, call.target.node, std::move(notices)});
+    seen_batch = parcel.batch;
+    round = parcel.round > gate_.done_round() ? parcel.round : 0;
+    release_notices();
+  }
+  const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
+  if (round == 0 && !waits) {
+    replica_.metrics.reads_by_lease.add_owned();
+    return true;
+  }
+  if (CAIRN_PLANTED("uncommitted-read")) return true;
+  gate_.add({call, std::string_view(reply.buffer()).substr(reply_start), order, round}, waits ? seen_batch : 0);
+  reply.rollback(reply_start);
+  return false;
+}
+
+// The reply tells of a write, so it waits for the same durability as the first one.
+void Batches::repeat(const CommandCall& call, const Receipt& receipt) {
+  ReplyGate::Reply reply(call, receipt.reply, next_order(), 0);
+  reply.writes = true;
+  if (receipt.batch > done_) return gate_.add(std::move(reply), receipt.batch);
+  gate_.add_committed(std::move(reply), receipt.batch != 0 ? replica_.core().commit_index() : receipt.index);
+}
+
+void Batches::announce(const ReplyTarget& target, std::string_view operations, Notices notices) {
+  if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
+    add_changed_keys(operations, target.writer(), notices);
+  if (!notices.empty()) outbox_.add({evaluator_.batch_number(), 0, target.node, std::move(notices)});
+}
+
+void Batches::release_notices() {
+  outbox_.release(done_, gate_.done_round(), [&](Outbox::Parcel& parcel) {
+    replica_.host.send_notices(replica_.range, parcel.node, std::move(parcel.notices));
+  });
+}
+
+bool Batches::awaits_commits(size_t bytes) const {
+  return replica_.core().may_propose() ? !replica_.core().has_room(bytes) : !pending_.empty();
+}
+
+// A batch that has to wait goes with what is evaluated next. Meanwhile writes wait.
+void Batches::propose_open() {
+  if (!has_open() || life_.over() || awaits_commits(open_bytes())) return;
+  if (!append(evaluator_.take_batch())) refused_();
+  replica_.log.carry_out();
+}
+
+void Batches::propose(std::string payload, ReplyGate::Reply reply, bool& in_log) {
+  in_log = append(std::move(payload));
+  in_log ? gate_.add_long(std::move(reply)) : refused_();
+  replica_.log.carry_out();
+}
+
+bool Batches::append(std::string payload) {
+  const uint64_t stamp = replica_.host.level() >= kCrossingsLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
+  DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_open(), stamp);
+  const size_t bytes = payload.size();
+  const Instant now = replica_.loop.now();
+  replica_.clock.led(turn_ms_, now);
+  const auto index =
+      replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});
+  if (!index) return false;
+  closed_round_ = replica_.last_round;
+  pending_.push_back({evaluator_.proposed(), *index, now, bytes, closed_round_});
+  pending_bytes_ += bytes;
+  gate_.proposed(pending_.back().number, *index, now);
+  replica_.metrics.entries_proposed.add_owned();
+  return true;
+}
+
+// The replies need not wait until the entry is applied, for its effects are in the overlay.
+void Batches::committed(LogIndex index) {
+  if (!is_first(pending_, index)) return;
+  unapplied_.push_back(pending_.front());
+  commit_oldest();
+}
+
+void Batches::commit_oldest() {
+  const Proposed batch = pending_.front();
+  pending_.pop_front();
+  done_ = batch.number;
+  gate_.confirm_round(batch.round);
+  release_notices();
+  const Instant now = replica_.loop.now();
+  replica_.metrics.commit_duration.record_owned(now - batch.at);
+  pending_bytes_ -= batch.bytes;
+  replica_.host.deliver_together(now);
+  gate_.committed();
+  replica_.host.deliver_together(0);
+}
+
+void Batches::applied(LogIndex index, size_t end) {
+  const bool waited = is_first(unapplied_, index);
+  if (!waited && !is_first(pending_, index)) return;
+  const uint64_t batch = (waited ? unapplied_ : pending_).front().number;
+  evaluator_.applied({batch, end});
+  if (end != SIZE_MAX) return;
+  waited ? unapplied_.pop_front() : commit_oldest();
+  applied_ = batch;
+  if (!life_.over()) gate_.applied(batch);
+  while (!life_.over() && !after_.empty() && after_.begin()->first <= applied_)
+    after_.extract(after_.begin()).mapped()();
+}
+
+void Batches::round_done(uint64_t round) {
+  if (life_.over()) return;
+  gate_.confirm_round(round);
+  release_notices();
+  gate_.release_rounds();
+}
+
+uint64_t Batches::newest() const {
+  if (has_open()) return evaluator_.batch_number();
+  if (!pending_.empty()) return pending_.back().number;
+  return unapplied_.empty() ? 0 : unapplied_.back().number;
+}
+
+void Batches::after(uint64_t batch, Task task) {
+  if (batch <= applied_ && !life_.over()) return task();
+  after_.emplace(batch, std::move(task));
+}
+
+bool Batches::stalled(Duration limit) {
+  const Instant now = replica_.loop.now();
+  if (pending_.empty() || done_ != watched_batch_) {
+    watched_batch_ = done_;
+    watched_since_ = now;
+    return false;
+  }
+  return now >= std::max(watched_since_, pending_.front().at) + limit;
+}
+
+}  // namespace cairn::server

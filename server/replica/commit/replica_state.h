@@ -1,0 +1,66 @@
+// What the parts of a replica share. All of it outlives every leadership.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/replica/commit/load_sample.h"
+#include "server/replica/commit/log_driver.h"
+#include "server/replica/commit/range_clock.h"
+#include "server/replica/commit/replica_host.h"
+#include "server/replica/evaluation/long_strings.h"
+#include "server/replica/evaluation/replica_options.h"
+#include "server/replica/waiting/receipts.h"
+
+namespace cairn::storage {
+class Tablet;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+// A guarded callback does nothing once the lifetime is ended or destroyed.
+class Lifetime {
+ public:
+  bool over() const { return !token_; }
+  void end() { token_.reset(); }
+  auto guard(auto callback) const {
+    return [token = std::weak_ptr(token_), callback = std::move(callback)](auto... arguments) mutable {
+      if (!token.expired()) callback(std::move(arguments)...);
+    };
+  }
+
+ private:
+  std::shared_ptr<bool> token_ = std::make_shared<bool>();
+};
+
+struct ReplicaState {
+  const consensus::ReplicatedLog& core() const { return log.core(); }
+  bool convergent() const { return consensus::is_convergent(shape.keyspace_id); }
+  void touch() const { host.touch(self); }
+
+  ReplicaHost& host;
+  Replica& self;
+  const RangeId range;
+  const ReplicaId id;
+  sharding::RangeDescriptor shape;  // as of the newest applied entry
+  storage::Tablet& tablet;
+  LogDriver& log;
+  const ReplicaOptions options;
+  Receipts receipts;
+  const Loop& loop = host.loop();
+  ReplicaMetrics& metrics = host.metrics();
+  const std::shared_ptr<const Audience> audience = host.audience();
+  const Lifetime life = {};
+  RangeClock clock = {};
+  OpenChunks open_chunks = {};
+  std::vector<std::string> due_keys = {};  // meta rows of expired keys, which the tablet gives only once
+  LoadSample load = {};
+  bool copies_full = false;
+  Instant served_at = 0;
+  uint64_t leaderships = 0;  // tells the watches of one term apart
+  uint64_t evaluations = 1;
+  uint64_t last_round = 0;  // the newest read round that was given out
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,125 @@
+#include "server/replica/staged_rows.h"
+
+#include "base/plant.h"
+#include "server/replica/command_runner.h"
+#include "server/replica/evaluation/detached_command.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kChunksPerEntry = 3;  // of one string; what a small command may have to wait for
+constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all long strings of a range
+}  // namespace
+
+void StagedRows::add_chunks(WaitingCommand& waiting) {
+  queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
+  waiting.waits_for = WaitsFor::kChunks;
+  chunking_.push_back(waiting.id);
+}
+
+void StagedRows::serve() {
+  for (const uint64_t id : std::exchange(chunks_done_, {})) {
+    if (WaitingCommand* waiting = queues_.find(id)) runner_.start_again(*waiting);
+  }
+  while (!chunking_.empty() && replica_.host.has_memory() &&
+         chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
+    if (WaitingCommand* waiting = first_of(chunking_)) propose_chunks(*waiting);
+  }
+  if (!bulk_.empty() && runner_.leads()) sweep();
+  while (!bulk_.empty()) {
+    const bool possible = runner_.leads() && runner_.can_store();
+    if (possible && (!prefixes_.loaded() || runner_.log_is_full() || !replica_.host.admits_writes(replica_.self)))
+      return;
+    if (WaitingCommand* waiting = first_of(bulk_)) propose_piece(*waiting);
+  }
+}
+
+// Null: the first command has left the line. It is evaluated again, here or elsewhere, or refused.
+WaitingCommand* StagedRows::first_of(LazyQueue<uint64_t>& line) {
+  WaitingCommand* waiting = queues_.find(line.front());
+  const bool valid = waiting != nullptr && runner_.leads() &&
+                     (!runner_.is_void(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
+  if (valid && runner_.can_store()) return waiting;
+  line.pop_front();
+  if (waiting != nullptr) valid ? runner_.refuse_for_room(*waiting) : runner_.start_again(*waiting);
+  return nullptr;
+}
+
+// The next rows of one command's strings become an entry, with what the turn has gathered before.
+void StagedRows::propose_chunks(WaitingCommand& waiting) {
+  storage::WriteBatch& batch = runner_.open_batch();
+  const uint64_t chunk_bytes = replica_.options.chunk_bytes;
+  uint64_t bytes = 0;
+  auto text = std::ranges::find_if_not(waiting.state.chunked, &LongString::complete);
+  while (text != waiting.state.chunked.end() && bytes < kChunksPerEntry * chunk_bytes) {
+    const std::string_view chunk = std::string_view(text->bytes).substr(text->proposed, chunk_bytes);
+    std::string key = text->rows_prefix();
+    put_big_u32(key, static_cast<uint32_t>(text->proposed / chunk_bytes));
+    batch.put(key, chunk);
+    text->proposed += chunk.size();
+    bytes += chunk.size();
+    if (text->complete()) ++text;
+  }
+  chunks_pending_ += bytes;
+  replica_.metrics.chunk_bytes.add_owned(bytes);
+  const bool last = text == waiting.state.chunked.end();
+  if (last) chunking_.pop_front();
+  propose([this, bytes, last, id = waiting.id] {
+    chunks_pending_ -= bytes;
+    if (last) chunks_done_.push_back(id);
+    replica_.touch();
+  });
+}
+
+void StagedRows::propose_piece(WaitingCommand& waiting) {
+  bulk_.pop_front();
+  storage::WriteBatch& batch = runner_.open_batch();
+  const DetachedCommand& command = *waiting.detached;
+  runner_.evaluator().reserve_versions(command.last_version());
+  prefixes_.open(waiting.id, command.bulk_prefixes(), batch);
+  batch.append(command.piece());
+  replica_.host.wrote(replica_.self, command.piece().bytes().size());
+  propose(runner_.with_waiting(waiting.id, &runner_.long_commands(), &LongCommands::step));
+}
+
+void StagedRows::propose(Task when_applied) {
+  runner_.batches().after(runner_.evaluator().batch_number(), std::move(when_applied));
+  runner_.batches().propose_open();
+}
+
+void StagedRows::discard_chunks(WaitingCommand& waiting) {
+  for (const LongString& text : waiting.state.chunked) {
+    if (text.proposed != 0 && !text.used && runner_.leads()) runner_.open_batch().remove_prefix(text.rows_prefix());
+  }
+  queues_.set_chunked_bytes(waiting, 0);
+  waiting.state.chunked.clear();
+  waiting.state.owners.clear();
+}
+
+void StagedRows::sweep() {
+  if (load() && prefixes_.has_abandoned()) prefixes_.delete_abandoned(runner_.open_batch());
+}
+
+bool StagedRows::load() {
+  if (prefixes_.loaded() || loading_) return prefixes_.loaded();
+  const bool may_exist = has_given_versions(replica_.tablet.applied().version_counter);
+  const storage::Lookup row = may_exist ? replica_.tablet.get(OpenPrefixes::kRow) : storage::Lookup();
+  loading_ = row.state == storage::Lookup::State::kNeedsDisk;
+  if (!loading_) {
+    prefixes_.load(row.state == storage::Lookup::State::kFound ? row.value : "");
+    return true;
+  }
+  storage::FetchRequest request;
+  request.rows.emplace_back(OpenPrefixes::kRow);
+  replica_.tablet.fetch(std::move(request), life_.guard([this](Result<storage::FetchResult> result) {
+    loading_ = false;
+    replica_.touch();
+    if (result) return prefixes_.load(result->rows[0].value_or(""));
+    for (const uint64_t id : std::exchange(bulk_, {})) {
+      if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());
+    }
+  }));
+  return false;
+}
+
+}  // namespace cairn::server
