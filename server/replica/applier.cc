@@ -46,10 +46,6 @@ void Applier::committed(const std::vector<consensus::Entry>& entries) {
   apply_later();
 }
 
-void Applier::resume() {
-  if (!changes_tablet()) apply_later();
-}
-
 void Applier::apply_later() {
   if (unapplied_.empty() || std::exchange(applying_later_, true)) return;
   replica_.loop.run_later(replica_.life.guard([this] { apply_some(); }));

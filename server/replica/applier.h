@@ -15,7 +15,7 @@ class Applier {
   Applier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership);
 
   void committed(const std::vector<consensus::Entry>& entries);
-  void resume();  // in a later turn, if entries wait
+  void apply_later();  // the entries that wait, if there are any
   bool idle() const { return unapplied_.empty(); }
 
   // The replica has come late to its range, and waits for a snapshot. Its shape is the row that it was made from.
@@ -39,7 +39,6 @@ class Applier {
   void flush_for_split();
 
  private:
-  void apply_later();
   void apply_some();
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
   bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);

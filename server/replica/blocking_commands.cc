@@ -50,7 +50,8 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
     waiters_.dismiss(*earlier, replica_.tablet.applied().index);
   }
   if (!replica_.receipts.complete_for(ticket)) return answer(verdict_text(Verdict::kUnknown));
-  if (ticket.arrival_us == 0) ticket.arrival_us = waiters_.next_arrival(replica_.loop.wall_ms());
+  if (ticket.arrival_us == 0)
+    ticket.arrival_us = replica_.arrival_us = std::max(replica_.arrival_us + 1, replica_.loop.wall_ms() * 1000);
 
   const bool waits = ticket.mode == Ticket::Mode::kWait;
   if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
@@ -68,6 +69,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
 }
 
 bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, bool look, RespWriter& reply) {
+  replica_.arrival_us = std::max(replica_.arrival_us, attempt.ticket.arrival_us);
   const bool full = waiters_.bytes() >= replica_.options.waiting_bytes_max;
   full ? reply.error("BUSY too many clients are blocked in this range")
        : waiters_.add(call, attempt, look, replica_.loop.now());

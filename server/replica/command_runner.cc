@@ -35,29 +35,26 @@ constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the comma
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
     : replica_(replica),
       leadership_(leadership),
-      evaluator_(replica.tablet, replica.shape, replica.options, replica.loop, leadership.term(), ++replica.leaderships,
-                 replica.evaluations),
-      batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }) {
-  evaluator_.connect(*replica.audience, [this](std::string_view key) { return queues_.may_use(evaluating_, key); });
-  if (replica.convergent()) evaluator_.connect(replica.host.row_steps());
-}
+      evaluator_(replica.tablet, replica.shape, replica.options, replica.loop,
+                 {leadership.term(), ++replica.leaderships, replica.audience.get(),
+                  replica.convergent() ? &replica.host.row_steps() : nullptr,
+                  [this](std::string_view key) { return queues_.may_use(evaluating_, key); }, replica.script_us,
+                  replica.evaluations}),
+      batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }) {}
 
 void CommandRunner::end(ReplyGate::Leftovers& left) {
   replica_.receipts.forget_pending();
-  if (!ended()) ++replica_.leaderships, replica_.evaluations = evaluator_.evaluations() + 1;
+  ++replica_.leaderships;  // the end is a moment of its own, behind every watch
+  ++replica_.evaluations;
   life_.end();
   for (auto& [id, waiting] : queues_.take_all()) {
-    long_commands_.discard(waiting);
+    long_commands_.end(waiting);
     if (!waiting.proposed) left.again.emplace_back(waiting.order, std::move(waiting.command));
   }
   for (auto& [order, command] : std::exchange(counting_, {})) left.again.emplace_back(order, std::move(command));
 }
 
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
-
-bool CommandRunner::can_store() const {
-  return replica_.host.has_room() && replica_.tablet.writable() && !replica_.copies_full;
-}
 
 bool CommandRunner::log_is_full() const {
   return long_commands_.has_ready() ||
@@ -156,9 +153,7 @@ void CommandRunner::fetch(uint64_t id, storage::FetchRequest request) {
   }
   page_fetches_ += pages ? 1 : 0;
   replica_.metrics.row_fetches.add_owned();
-  storage::FetchRequest asked;
-  asked.rows = request.rows;
-  asked.prefixes = request.prefixes;
+  storage::FetchRequest asked{request.rows, request.prefixes, nullptr};
   auto done = life_.guard([this, id, pages, asked = std::move(asked)](Result<storage::FetchResult> result) mutable {
     if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
     if (!pages || ended()) return;
@@ -257,7 +252,8 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
 
 std::string_view CommandRunner::no_room_error() const {
   if (!replica_.host.has_room()) return kMisconf;
-  return replica_.tablet.writable() ? kCopiesFull : kCannotWrite;
+  if (!replica_.tablet.writable()) return kCannotWrite;
+  return replica_.copies_full ? kCopiesFull : std::string_view();
 }
 
 void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
@@ -303,8 +299,7 @@ void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
 
 void CommandRunner::finish(WaitingCommand& waiting) {
   staged_rows_.discard_chunks(waiting);
-  long_commands_.discard(waiting);
-  long_commands_.scripts().end(waiting.id);
+  long_commands_.end(waiting);
   queues_.remove(waiting);
   run_ready();
 }

@@ -35,7 +35,7 @@ class CommandRunner {
   void end(ReplyGate::Leftovers& left);  // adds the commands that have had no effect
   bool ended() const { return life_.over(); }
   bool leads() const;
-  bool can_store() const;
+  bool can_store() const { return no_room_error().empty(); }
   // More is proposed and not committed than the log takes beside another batch: writes wait.
   bool log_is_full() const;
 
@@ -68,6 +68,7 @@ class CommandRunner {
   std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void count_keys(const CommandCall& call);
+  void turn_time_back();
   void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);
   WaitingCommand* enqueue(const CommandCall& call, RespWriter& reply);
   bool bring_up_to_date(WaitingCommand& waiting);
@@ -76,7 +77,7 @@ class CommandRunner {
   void fetch_done(WaitingCommand& waiting, storage::FetchRequest request, Result<storage::FetchResult> result);
   void run_ready();
   void run_one(WaitingCommand& waiting);
-  std::string_view no_room_error() const;  // while it cannot store
+  std::string_view no_room_error() const;  // empty: there is room
   // A write that takes memory, and there is none; or a large one while others are on their way.
   bool must_hold(const CommandCall& call);
   void resume_behind();

@@ -31,12 +31,10 @@ class Leadership {
   void give_up_pending();
   void pursue(const sharding::RangeDescriptor& row);
 
-  void note_in_memory(NodeId follower, const consensus::InMemory& said);
   // Every command is answered or handed on. With `same_term` another runner begins.
   void end(bool same_term = false);
 
  private:
-  // Orders (leadership_orders.cc)
   void move_on();
   void prepare_split();
   void close_and_propose(const ShapeEntry& entry);
@@ -56,7 +54,6 @@ class Leadership {
   bool closing_ = false;  // it takes no commands, because it is about to split or freeze
   LogIndex shape_proposed_;
   uint32_t preparations_ = 0;  // of the next split
-  Instant next_move_at_ = 0;
 };
 
 }  // namespace cairn::server

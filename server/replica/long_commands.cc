@@ -4,6 +4,7 @@
 
 #include <ranges>
 
+#include "base/checksum.h"
 #include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
@@ -20,6 +21,11 @@ constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pin
 constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
 constexpr Duration kNamedAfter = 5 * kSecond;
 constexpr uint64_t kWarningLevel = 3;
+constexpr size_t kKeyPlaces = 1u << 16;
+
+// Keys share the places of a table. So a key may seem written although it was not: its script then runs once more, and
+// holds the key meanwhile.
+size_t place_of(std::string_view key_prefix) { return hash64(sharding::in_first_database(key_prefix)) % kKeyPlaces; }
 
 bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
 
@@ -45,7 +51,12 @@ bool LongCommands::takes(const CommandCall& call) const {
 
 void LongCommands::detach(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
-  if (runs_scripts(waiting)) scripts_.begin_run(waiting.id, replica_.loop.now());
+  if (runs_scripts(waiting)) {
+    written_.resize(kKeyPlaces);
+    Script& script = scripts_.try_emplace(waiting.id, Script{.began = replica_.loop.now()}).first->second;
+    script.run_began = replica_.loop.now();
+    script.moment = ++moment_;
+  }
   // What was written to its keys before is read from the tablet.
   batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &LongCommands::start));
 }
@@ -54,12 +65,9 @@ void LongCommands::start(WaitingCommand& waiting) {
   if (runner_.is_void(waiting)) return runner_.start_again(waiting);  // a flush or swap may not be applied yet
   runner_.begin_turn();
   std::vector<std::string_view> argv;
-  const DetachedCommand::Facts facts{batches_.turn_ms(),
-                                     runner_.evaluator().version_counter(),
-                                     replica_.loop.random() | 1,
-                                     replica_.audience,
-                                     replica_.shape,
-                                     replica_.host.level()};
+  const uint64_t versions = runner_.evaluator().version_counter(), seed = replica_.loop.random() | 1;
+  const DetachedCommand::Facts facts{batches_.turn_ms(), versions,       seed,
+                                     replica_.audience,  replica_.shape, replica_.host.level()};
   const CommandCall call = waiting.command.call(argv);
   // Only the evaluation knows where the keys of several databases lie.
   const bool anywhere =
@@ -69,20 +77,21 @@ void LongCommands::start(WaitingCommand& waiting) {
       waiting.command, facts, replica_.options,
       replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call)));
   replica_.metrics.evaluations.add_owned();
-  if (waiting.only_reads && *free_reads_ < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
+  if (waiting.only_reads && replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
     return read_freely(waiting);
   step(waiting);
 }
 
 // The lease held when the rows were pinned. The reply is right for that moment, whoever writes or leads later.
 void LongCommands::read_freely(WaitingCommand& waiting) {
-  ++*free_reads_;
+  ++replica_.free_reads;
   const auto command = std::move(waiting.detached);
-  auto report = replica_.life.guard([&tablet = replica_.tablet, command] { tablet.report(command->pinned()); });
-  auto done = [&host = replica_.host, reads = free_reads_, report, command,
-               target = waiting.command.target()]() mutable {
-    --*reads;
-    report();
+  auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(), command,
+               target = waiting.command.target()] {
+    if (!alive.expired()) {
+      --replica.free_reads;
+      replica.tablet.report(command->pinned());
+    }
     if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
     host.metrics().lookups.add(command->lookups());
     host.deliver(target, command->reply());
@@ -120,10 +129,20 @@ void LongCommands::stepped(WaitingCommand& waiting) {
 void LongCommands::discard(WaitingCommand& waiting) {
   if (!waiting.detached) return;
   waiting.maps_databases = false;
-  runner_.staged_rows().prefixes().abandon(waiting.id);
+  runner_.staged_rows().abandon(waiting);
   waiting.detached->cancel();
   // It may have millions of rows to free.
   replica_.loop.run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
+}
+
+void LongCommands::end(WaitingCommand& waiting) {
+  discard(waiting);
+  if (scripts_.erase(waiting.id) != 0 && scripts_.empty()) written_ = std::vector<uint64_t>();
+}
+
+void LongCommands::note_effects(std::string_view operations) {
+  storage::BatchReader reader(operations);
+  for (storage::Op op; reader.next(op);) written_[place_of(sharding::key_prefix_of(op.key))] = moment_;
 }
 
 void LongCommands::propose_ready() {
@@ -140,12 +159,11 @@ bool LongCommands::propose(WaitingCommand& waiting) {
     runner_.start_again(waiting);
     return true;
   }
-  const ReplyTarget target = waiting.command.target();
+  std::vector<std::string_view> argv;
+  const CommandCall call = waiting.command.call(argv);
   if (command.effects().empty()) {
     runner_.begin_turn();
     std::string bytes = std::move(command.reply());
-    std::vector<std::string_view> argv;
-    const CommandCall call = waiting.command.call(argv);
     RespWriter reply(bytes, call.proto);
     const bool at_once = batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
@@ -160,18 +178,15 @@ bool LongCommands::propose(WaitingCommand& waiting) {
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
-  runner_.note_effects(target, operations, command.take_notices());
-  runner_.staged_rows().prefixes().close(waiting.id, command.effects());
+  runner_.note_effects(call.target, operations, command.take_notices());
+  runner_.staged_rows().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   replica_.host.wrote(replica_.self, size);
-  std::vector<std::string_view> argv;
-  if (const auto attempt =
-          is_attempt(*waiting.command.spec()) ? Attempt::parse(waiting.command.call(argv).argv) : std::nullopt) {
-    replica_.receipts.add(attempt->ticket, command.reply(), runner_.evaluator().batch_number());
-  }
-  ReplyGate::Reply reply(target, std::move(command.reply()), waiting.order);
-  batches_.after(runner_.evaluator().batch_number(),
-                 runner_.with_waiting(waiting.id, &runner_, &CommandRunner::finish));
+  const uint64_t batch = runner_.evaluator().batch_number();
+  if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)
+    replica_.receipts.add(attempt->ticket, command.reply(), batch);
+  ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);
+  batches_.after(batch, runner_.with_waiting(waiting.id, &runner_, &CommandRunner::finish));
   batches_.propose(command.effects().take(), std::move(reply), waiting.proposed);
   return true;
 }
@@ -183,7 +198,7 @@ bool LongCommands::validate_script(WaitingCommand& waiting) {
   const bool stale = std::ranges::any_of(keys, [&](const std::string& key) {
     prefix.clear();
     sharding::append_key_prefix(prefix, replica_.shape.keyspace_id, sharding::key_slot(key), key);
-    return !queues_.holds(waiting, key) && scripts_.changed_in_run(waiting.id, prefix);
+    return !queues_.holds(waiting, key) && written_[place_of(prefix)] >= scripts_.at(waiting.id).moment;
   });
   if (!runner_.claim_keys(waiting, keys)) return false;
   if (!stale || CAIRN_PLANTED("long-script-unchecked")) return true;
@@ -194,7 +209,7 @@ bool LongCommands::validate_script(WaitingCommand& waiting) {
 // Those whose effects are in the log end by themselves.
 size_t LongCommands::end_scripts(Instant begun_by, std::string_view reply) {
   std::vector<uint64_t> ids;
-  for (const auto& [id, script] : scripts_.all()) {
+  for (const auto& [id, script] : scripts_) {
     if (script.began <= begun_by && !queues_.find(id)->proposed) ids.push_back(id);
   }
   // The last ones first: none of them shall begin again because one in front of it is gone.
@@ -205,9 +220,8 @@ size_t LongCommands::end_scripts(Instant begun_by, std::string_view reply) {
 }
 
 void LongCommands::watch_scripts() {
-  if (runner_.ended()) return;
   const Instant now = replica_.loop.now();
-  for (auto& [id, script] : scripts_.all()) {
+  for (auto& [id, script] : scripts_) {
     if (const auto& detached = queues_.find(id)->detached) detached->time_passed(now - script.run_began);
     if (now < script.began + kNamedAfter || std::exchange(script.named, true)) continue;
     const std::string text = fmt::format("has run for 5 s in range {}; SCRIPT KILL ends it", replica_.range.value);

@@ -4,7 +4,6 @@
 
 #include "server/replica/commit/batches.h"
 #include "server/replica/waiting/command_queues.h"
-#include "server/replica/waiting/long_scripts.h"
 
 namespace cairn::server {
 
@@ -20,15 +19,23 @@ class LongCommands {
   void detach(WaitingCommand& waiting);
   void step(WaitingCommand& waiting);     // makes the next piece of its bulk rows
   void discard(WaitingCommand& waiting);  // its evaluation, if it has one
+  void end(WaitingCommand& waiting);
   bool has_ready() const { return !ready_.empty(); }
   void propose_ready();
 
-  LongScripts& scripts() { return scripts_; }
+  void note_effects(std::string_view operations);  // of any command, while there are scripts
   size_t script_count() const { return scripts_.size(); }
   size_t end_scripts(Instant begun_by, std::string_view reply);
   void watch_scripts();
 
  private:
+  struct Script {
+    Instant began = 0;      // its first run in the background
+    Instant run_began = 0;  // its present one
+    uint64_t moment = 0;    // of that one
+    bool named = false;     // in the log
+  };
+
   void start(WaitingCommand& waiting);
   void read_freely(WaitingCommand& waiting);
   void stepped(WaitingCommand& waiting);
@@ -39,9 +46,10 @@ class LongCommands {
   CommandRunner& runner_;
   Batches& batches_;
   CommandQueues& queues_;
-  LazyQueue<uint64_t> ready_;  // ids of commands whose effects are to be proposed
-  const std::shared_ptr<size_t> free_reads_ = std::make_shared<size_t>();  // under way; they may outlive this object
-  LongScripts scripts_;
+  LazyQueue<uint64_t> ready_;           // ids of commands whose effects are to be proposed
+  std::map<uint64_t, Script> scripts_;  // by the id of the waiting command
+  std::vector<uint64_t> written_;       // the last moment of a write, by the place of its key
+  uint64_t moment_ = 0;
 };
 
 }  // namespace cairn::server

@@ -46,7 +46,9 @@ void Replica::step(const consensus::Input& input) { leadership_ ? leadership_->s
 
 void Replica::receive(NodeId from, consensus::Message message) {
   if (const auto* said = std::get_if<consensus::InMemory>(&message)) {
-    if (leadership_) leadership_->note_in_memory(from, *said);
+    if (!leadership_ || said->term != leadership_->term()) return;
+    leadership_->gate().note_in_memory(from, said->index);
+    state_.touch();
   } else if (!applier_.installing()) {  // what is lost is sent again
     log_.step(consensus::Received{from, std::move(message)});
   }
@@ -80,7 +82,7 @@ void Replica::give_up_pending() {
 
 void Replica::tick() {
   ended_.clear();
-  applier_.resume();  // a split may have failed
+  if (!applier_.changes_tablet()) applier_.apply_later();  // a split may have failed
   if (leadership_) leadership_->tick();
 }
 

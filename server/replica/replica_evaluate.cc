@@ -5,9 +5,11 @@
 #include "server/call/row_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
+#include "server/commands/expire_due.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
+#include "sharding/key_encoding.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -60,18 +62,16 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     replica_.host.request(call.argv.back(), call.target);
     return false;
   }
-  if (call.spec == &kRangeStatusCommand) {
+  const auto report = [&](const std::string& text) {
     const size_t start = reply.size();
-    reply.bulk(replica_.self.status().encode());
+    reply.bulk(text);
     return batches_.settle_read(call, reply, start, batches_.next_order());
-  }
+  };
+  if (call.spec == &kRangeStatusCommand) return report(replica_.self.status().encode());
   if (call.spec == &kReadIndexCommand) {
-    const size_t start = reply.size();
-    reply.bulk(
-        ReadIndex{std::max(replica_.core().commit_index(), leadership_.gate().answered_index()), batches_.turn_ms()}
-            .encode());
     replica_.metrics.read_indexes.add_owned();
-    return batches_.settle_read(call, reply, start, batches_.next_order());
+    const LogIndex index = std::max(replica_.core().commit_index(), leadership_.gate().answered_index());
+    return report(ReadIndex{index, batches_.turn_ms()}.encode());
   }
   if (call.spec == &kKillScriptsCommand) {
     reply.integer(static_cast<int64_t>(long_commands_.end_scripts(kNever, kScriptKilled)));
@@ -152,7 +152,7 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
 // The operations are in the open batch, or become the next one.
 void CommandRunner::note_effects(const ReplyTarget& target, std::string_view operations, Notices notices) {
   if (Waiters& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
-  if (LongScripts& scripts = long_commands_.scripts(); !scripts.empty()) scripts.changed(operations);
+  if (long_commands_.script_count() > 0) long_commands_.note_effects(operations);
   batches_.announce(target, operations, std::move(notices));
 }
 
@@ -215,6 +215,56 @@ void CommandRunner::count_keys(const CommandCall& call) {
     if (batches_.settle_read(call, reply, 0, order)) replica_.host.deliver(call.target, bytes);
   });
   batches_.after(batches_.newest(), [this, counted] { replica_.tablet.count(counted); });
+}
+
+// The leader deletes keys that have expired, whether or not somebody asks for them.
+bool CommandRunner::expire_due(size_t keys_max) {
+  if (!leads()) return false;
+  begin_turn();
+  staged_rows_.sweep();
+  std::vector<std::string>& due = replica_.due_keys;
+  const bool more = due.empty() && replica_.tablet.take_due(batches_.turn_ms(), keys_max, due);
+  if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))
+    turn_time_back();
+  if (due.empty()) return more;
+  // Those of one database at a time.
+  const KeyspaceId rows{get_big_u32(due.front().data())};
+  const auto elsewhere = [&](const std::string& row_key) { return get_big_u32(row_key.data()) != rows.value; };
+  std::vector<std::string> keys(due.size());
+  std::vector<std::string_view> argv{kExpireDueCommand.name};
+  for (size_t i = 0; i < due.size(); ++i) {
+    if (!elsewhere(due[i]) && sharding::user_key_of_meta_row(due[i], keys[i])) argv.push_back(keys[i]);
+  }
+  std::string reply;
+  RespWriter writer(reply, 2);
+  const bool replied =
+      execute({&kExpireDueCommand, argv, {rows, 0}, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, writer);
+  if (replied && reply.starts_with('-')) return false;  // too much waits: they are tried again
+  std::erase_if(due, std::not_fn(elsewhere));
+  return more || !due.empty();
+}
+
+// The keys that are due go first, or they would live again. A write tells the followers.
+void CommandRunner::turn_time_back() {
+  const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
+  if (!replica_.due_keys.empty() || replica_.tablet.has_due(batches_.turn_ms())) return;
+  if (std::ranges::any_of(queues_.all(), expires) || replica_.host.level() < kCrossingsLevel || !can_store()) return;
+  batches_.go_back();
+  write([](RowView& rows) { rows.remove(kProbeRow); }, {ReplyTarget::Kind::kCallback, {}, 0, 0});
+}
+
+// One step for a command that has met a hash with many due fields. The command holds the key meanwhile.
+void CommandRunner::expire_overdue(WaitingCommand& waiting, std::string_view meta_key) {
+  const sharding::DecodedKey key = *sharding::decode_row_key(meta_key);
+  const std::string_view argv[] = {kExpireDueCommand.name, key.user_key};
+  std::string unused;
+  RespWriter reply(unused, 2);
+  const Evaluation result = run_evaluator({&kExpireDueCommand, argv, {key.keyspace, 0}, 2, {}}, reply, &waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied) return start_fetch(waiting);
+  waiting.state.overdue.reset();
+  waiting.state.forget_rows();
+  waiting.waits_for = WaitsFor::kRows;
+  batches_.after(batches_.newest(), with_waiting(waiting.id, this, &CommandRunner::start_again));
 }
 
 }  // namespace cairn::server

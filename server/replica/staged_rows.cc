@@ -2,11 +2,11 @@
 
 #include "base/plant.h"
 #include "server/replica/command_runner.h"
-#include "server/replica/evaluation/detached_command.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
+constexpr std::string_view kOpenPrefixesRow = "\xff\xff\xff\xff\x02open";
 constexpr uint64_t kChunksPerEntry = 3;  // of one string; what a small command may have to wait for
 constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all long strings of a range
 }  // namespace
@@ -28,8 +28,7 @@ void StagedRows::serve() {
   if (!bulk_.empty() && runner_.leads()) sweep();
   while (!bulk_.empty()) {
     const bool possible = runner_.leads() && runner_.can_store();
-    if (possible && (!prefixes_.loaded() || runner_.log_is_full() || !replica_.host.admits_writes(replica_.self)))
-      return;
+    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.host.admits_writes(replica_.self))) return;
     if (WaitingCommand* waiting = first_of(bulk_)) propose_piece(*waiting);
   }
 }
@@ -52,19 +51,14 @@ void StagedRows::propose_chunks(WaitingCommand& waiting) {
   uint64_t bytes = 0;
   auto text = std::ranges::find_if_not(waiting.state.chunked, &LongString::complete);
   while (text != waiting.state.chunked.end() && bytes < kChunksPerEntry * chunk_bytes) {
-    const std::string_view chunk = std::string_view(text->bytes).substr(text->proposed, chunk_bytes);
-    std::string key = text->rows_prefix();
-    put_big_u32(key, static_cast<uint32_t>(text->proposed / chunk_bytes));
-    batch.put(key, chunk);
-    text->proposed += chunk.size();
-    bytes += chunk.size();
+    bytes += text->put_chunk(batch, chunk_bytes);
     if (text->complete()) ++text;
   }
   chunks_pending_ += bytes;
   replica_.metrics.chunk_bytes.add_owned(bytes);
   const bool last = text == waiting.state.chunked.end();
   if (last) chunking_.pop_front();
-  propose([this, bytes, last, id = waiting.id] {
+  runner_.batches().propose_open([this, bytes, last, id = waiting.id] {
     chunks_pending_ -= bytes;
     if (last) chunks_done_.push_back(id);
     replica_.touch();
@@ -76,15 +70,10 @@ void StagedRows::propose_piece(WaitingCommand& waiting) {
   storage::WriteBatch& batch = runner_.open_batch();
   const DetachedCommand& command = *waiting.detached;
   runner_.evaluator().reserve_versions(command.last_version());
-  prefixes_.open(waiting.id, command.bulk_prefixes(), batch);
+  if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) write_list(batch);
   batch.append(command.piece());
   replica_.host.wrote(replica_.self, command.piece().bytes().size());
-  propose(runner_.with_waiting(waiting.id, &runner_.long_commands(), &LongCommands::step));
-}
-
-void StagedRows::propose(Task when_applied) {
-  runner_.batches().after(runner_.evaluator().batch_number(), std::move(when_applied));
-  runner_.batches().propose_open();
+  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &LongCommands::step));
 }
 
 void StagedRows::discard_chunks(WaitingCommand& waiting) {
@@ -96,25 +85,57 @@ void StagedRows::discard_chunks(WaitingCommand& waiting) {
   waiting.state.owners.clear();
 }
 
+void StagedRows::close(const WaitingCommand& waiting, storage::WriteBatch& last) {
+  if (open_.erase(waiting.id) != 0) write_list(last);
+}
+
+void StagedRows::abandon(const WaitingCommand& waiting) {
+  if (auto prefixes = open_.extract(waiting.id)) abandoned_.merge(prefixes.mapped());
+}
+
 void StagedRows::sweep() {
-  if (load() && prefixes_.has_abandoned()) prefixes_.delete_abandoned(runner_.open_batch());
+  if (load()) remove(std::exchange(abandoned_, {}));
+}
+
+Prefixes StagedRows::listed() const {
+  Prefixes all = abandoned_;
+  for (const auto& [command, prefixes] : open_) all.insert(prefixes.begin(), prefixes.end());
+  return all;
+}
+
+void StagedRows::remove(const Prefixes& unlisted) {
+  for (const std::string& prefix : unlisted) runner_.open_batch().remove_prefix(prefix);
+  if (!unlisted.empty()) write_list(runner_.open_batch());
+}
+
+void StagedRows::write_list(storage::WriteBatch& batch) const {
+  std::string row;
+  for (const std::string& prefix : listed()) put_bytes(row, prefix);
+  row.empty() ? batch.remove(kOpenPrefixesRow) : batch.put(kOpenPrefixesRow, row);
+}
+
+void StagedRows::read_list(std::string_view row) {
+  loaded_ = true;
+  for (Decoder in(row); in.ok() && !in.at_end();) {
+    if (const std::string_view prefix = in.bytes(); !prefix.empty()) abandoned_.emplace(prefix);
+  }
 }
 
 bool StagedRows::load() {
-  if (prefixes_.loaded() || loading_) return prefixes_.loaded();
+  if (loaded_ || loading_) return loaded_;
   const bool may_exist = has_given_versions(replica_.tablet.applied().version_counter);
-  const storage::Lookup row = may_exist ? replica_.tablet.get(OpenPrefixes::kRow) : storage::Lookup();
+  const storage::Lookup row = may_exist ? replica_.tablet.get(kOpenPrefixesRow) : storage::Lookup();
   loading_ = row.state == storage::Lookup::State::kNeedsDisk;
   if (!loading_) {
-    prefixes_.load(row.state == storage::Lookup::State::kFound ? row.value : "");
+    read_list(row.state == storage::Lookup::State::kFound ? row.value : "");
     return true;
   }
   storage::FetchRequest request;
-  request.rows.emplace_back(OpenPrefixes::kRow);
+  request.rows.emplace_back(kOpenPrefixesRow);
   replica_.tablet.fetch(std::move(request), life_.guard([this](Result<storage::FetchResult> result) {
     loading_ = false;
     replica_.touch();
-    if (result) return prefixes_.load(result->rows[0].value_or(""));
+    if (result) return read_list(result->rows[0].value_or(""));
     for (const uint64_t id : std::exchange(bulk_, {})) {
       if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());
     }

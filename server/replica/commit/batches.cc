@@ -51,7 +51,7 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
   uint64_t round = leased ? 0 : round_;
   if (!notices.empty()) {  // they leave exactly if the reply does
-    const Outbox::Parcel& parcel = outbox_.add({seen_batch, round, call.target.node, std::move(notices)});
+    const Parcel& parcel = add_notices({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = parcel.batch;
     round = parcel.round > gate_.done_round() ? parcel.round : 0;
     release_notices();
@@ -78,13 +78,22 @@ void Batches::repeat(const CommandCall& call, const Receipt& receipt) {
 void Batches::announce(const ReplyTarget& target, std::string_view operations, Notices notices) {
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, target.writer(), notices);
-  if (!notices.empty()) outbox_.add({evaluator_.batch_number(), 0, target.node, std::move(notices)});
+  if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, target.node, std::move(notices)});
+}
+
+const Batches::Parcel& Batches::add_notices(Parcel parcel) {
+  if (!outbox_.empty()) {
+    parcel.batch = std::max(parcel.batch, outbox_.back().batch);
+    parcel.round = std::max(parcel.round, outbox_.back().round);
+  }
+  return outbox_.emplace_back(std::move(parcel));
 }
 
 void Batches::release_notices() {
-  outbox_.release(done_, gate_.done_round(), [&](Outbox::Parcel& parcel) {
-    replica_.host.send_notices(replica_.range, parcel.node, std::move(parcel.notices));
-  });
+  while (!outbox_.empty() && outbox_.front().batch <= done_ && outbox_.front().round <= gate_.done_round()) {
+    replica_.host.send_notices(replica_.range, outbox_.front().node, std::move(outbox_.front().notices));
+    outbox_.pop_front();
+  }
 }
 
 bool Batches::awaits_commits(size_t bytes) const {
@@ -92,7 +101,8 @@ bool Batches::awaits_commits(size_t bytes) const {
 }
 
 // A batch that has to wait goes with what is evaluated next. Meanwhile writes wait.
-void Batches::propose_open() {
+void Batches::propose_open(Task when_applied) {
+  if (when_applied) after(evaluator_.batch_number(), std::move(when_applied));
   if (!has_open() || life_.over() || awaits_commits(open_bytes())) return;
   if (!append(evaluator_.take_batch())) refused_();
   replica_.log.carry_out();

@@ -3,7 +3,6 @@
 
 #include <map>
 
-#include "server/replica/commit/outbox.h"
 #include "server/replica/commit/replica_state.h"
 #include "server/replica/commit/reply_gate.h"
 #include "server/replica/evaluation/evaluator.h"
@@ -35,7 +34,7 @@ class Batches {
   size_t open_bytes() const { return evaluator_.batch().bytes().size() + replica_.receipts.open_bytes(); }
   // The log has no room yet. Or it would refuse, as during a transfer, and that would leave pending writes in doubt.
   bool awaits_commits(size_t bytes) const;
-  void propose_open();
+  void propose_open(Task when_applied = {});
   // The payload has the effects of a long command. `in_log` becomes true if the log takes it, before anything follows.
   void propose(std::string payload, ReplyGate::Reply reply, bool& in_log);
 
@@ -57,11 +56,19 @@ class Batches {
     size_t bytes = 0;
     uint64_t round = 0;  // the newest read round before it; its commit confirms that too
   };
+  // Notices leave in the order of their evaluations, when what they tell is committed.
+  struct Parcel {
+    uint64_t batch = 0, round = 0;  // the commit and the read round that it waits for; 0: none
+    NodeId node;                    // of the connection whose command it was; 0: this one
+    Notices notices;
+  };
+
   bool is_first(const LazyQueue<Proposed>& batches, LogIndex index) const {
     return !life_.over() && !batches.empty() && batches.front().index == index;
   }
   bool append(std::string payload);  // false: it certainly is not in the log
   void commit_oldest();
+  const Parcel& add_notices(Parcel parcel);  // it also waits for all that those before it wait for
   void release_notices();
 
   ReplicaState& replica_;
@@ -80,7 +87,7 @@ class Batches {
   Instant watched_since_ = 0;
   uint64_t round_ = 0;         // the read round to ask for at the end of this turn; 0 = none
   uint64_t closed_round_ = 0;  // a batch was proposed behind it, so later reads need another one
-  Outbox outbox_;
+  LazyQueue<Parcel> outbox_;
 };
 
 }  // namespace cairn::server

@@ -3,18 +3,14 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <string_view>
-#include <utility>
 
-#include "base/executor.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
-#include "server/commands/command.h"
 
 namespace cairn::storage {
 struct AppliedPosition;
@@ -63,7 +59,7 @@ class ReplicaHost {
   virtual void touch(Replica& replica) = 0;
   virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
   virtual std::shared_ptr<const Audience> audience() const = 0;
-  // In the order of the evaluations. `client_node`: see Outbox. It calls no replica.
+  // In the order of the evaluations. `client_node` has the connection; 0: this one. It calls no replica.
   virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
   virtual bool takes_messages() const = 0;  // false: PUBLISH is refused
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,

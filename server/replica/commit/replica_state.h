@@ -24,8 +24,9 @@ class Lifetime {
  public:
   bool over() const { return !token_; }
   void end() { token_.reset(); }
+  std::weak_ptr<bool> watch() const { return token_; }
   auto guard(auto callback) const {
-    return [token = std::weak_ptr(token_), callback = std::move(callback)](auto... arguments) mutable {
+    return [token = watch(), callback = std::move(callback)](auto... arguments) mutable {
       if (!token.expired()) callback(std::move(arguments)...);
     };
   }
@@ -58,9 +59,11 @@ struct ReplicaState {
   LoadSample load = {};
   bool copies_full = false;
   Instant served_at = 0;
-  uint64_t leaderships = 0;  // tells the watches of one term apart
-  uint64_t evaluations = 1;
-  uint64_t last_round = 0;  // the newest read round that was given out
+  Instant next_move_at = 0;
+  size_t free_reads = 0;                      // long ones that are under way, and hold no keys
+  uint64_t arrival_us = 0, script_us = 0;     // the newest that a blocked client and a script were given
+  uint64_t leaderships = 0, evaluations = 1;  // they date a watch (RowView::Moment)
+  uint64_t last_round = 0;                    // the newest read round that was given out
 };
 
 }  // namespace cairn::server

@@ -66,55 +66,39 @@ RowResult CommittedRows::get(std::string_view row_key) {
   return {RowState::kNeedsRows, {}};
 }
 
-const PageRows* CommittedRows::page(const storage::RowPage& page, PageRows& memory) {
-  // The rows are collected first: a scan that breaks off for want of a block must not have visited anything.
-  const auto collect = [&](std::string_view key, std::string_view value) {
-    memory.emplace_back(key, value);
-    return true;
-  };
-  memory.reserve(std::min(page.rows_max, kRowsExpected));
-  if (scan_memory(page, collect)) return &memory;
-  if (const PageRows* rows = fetched_ == nullptr ? nullptr : fetched_->page(page)) return rows;
-  miss(page);
-  return nullptr;
-}
-
 // Asks for the page. Of large ones only some are read at once: the others are asked for again.
-void CommittedRows::miss(const storage::RowPage& page) {
-  if (page.rows_max == ~0ull && page.bytes_max == ~0ull && ++large_missing_ > kLargePagesAtOnce) return;
-  missing_.prefixes.push_back(page);
-  missing_.prefixes.back().bytes_max = std::min(page.bytes_max, kFetchedBytesMax);
+RowState CommittedRows::miss(const storage::RowPage& page) {
+  if (page.rows_max == ~0ull && page.bytes_max == ~0ull && ++large_missing_ > kLargePagesAtOnce)
+    return RowState::kNeedsRows;
+  missing_.prefixes.emplace_back(page).bytes_max = std::min(page.bytes_max, kFetchedBytesMax);
+  return RowState::kNeedsRows;
 }
 
-bool CommittedRows::scan_memory(const storage::RowPage& page,
-                                const std::function<bool(std::string_view key, std::string_view value)>& visit) {
+bool CommittedRows::scan_memory(const storage::RowPage& page, const RowVisit& visit) {
   const bool bounded = page.rows_max != ~0ull || page.bytes_max != ~0ull;
   return bounded ? tablet_.scan(page, visit) : tablet_.scan(page.prefix, page.start_after, visit);
 }
 
-RowState CommittedRows::visit(const storage::RowPage& page,
-                              const std::function<bool(std::string_view key, std::string_view value)>& visit,
-                              RowView::PageEnd& end) {
+RowState CommittedRows::visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
   if (fetched_ == nullptr) {
     if (visit_to_end(page, visit, end, [&](auto see) { return scan_memory(page, see); })) return RowState::kFound;
-    miss(page);
-    return RowState::kNeedsRows;
+    return miss(page);
   }
+  // The rows are collected first: a scan that breaks off for want of a block must not have visited anything.
   PageRows memory;
-  const PageRows* rows = this->page(page, memory);
-  if (rows == nullptr) return RowState::kNeedsRows;
-  end = page_end(page, *rows);
+  memory.reserve(std::min(page.rows_max, kRowsExpected));
+  const auto collect = [&](std::string_view key, std::string_view value) {
+    memory.emplace_back(key, value);
+    return true;
+  };
+  const PageRows* rows = scan_memory(page, collect) ? &memory : fetched_->page(page);
+  if (rows == nullptr) return miss(page);
+  uint64_t bytes = 0;
+  for (const auto& [key, value] : *rows) bytes += key.size() + value.size();
+  end.complete = !page.full(rows->size(), bytes);
+  end.reached = end.complete ? "" : rows->back().first;
   (void)std::all_of(rows->begin(), rows->end(), [&](const auto& row) { return visit(row.first, row.second); });
   return RowState::kFound;
-}
-
-RowView::PageEnd page_end(const storage::RowPage& page, const PageRows& rows) {
-  uint64_t bytes = 0;
-  for (const auto& [key, value] : rows) bytes += key.size() + value.size();
-  RowView::PageEnd end;
-  end.complete = !page.full(rows.size(), bytes);
-  if (!end.complete) end.reached = rows.back().first;
-  return end;
 }
 
 }  // namespace cairn::server

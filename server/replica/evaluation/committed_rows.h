@@ -19,6 +19,7 @@ class Tablet;
 
 namespace cairn::server {
 
+using RowVisit = std::function<bool(std::string_view key, std::string_view value)>;
 using PageRows = std::vector<std::pair<std::string, std::string>>;
 
 // Of rows that are not in memory, for one command.
@@ -29,11 +30,7 @@ class FetchedRows {
  public:
   // `asked`: the rows and pages of the request that `result` answers, in its order.
   void add(std::vector<std::string> rows, const std::vector<storage::RowPage>& pages, storage::FetchResult result);
-  void clear() {
-    rows_.clear();
-    pages_.clear();
-    bytes_ = 0;
-  }
+  void clear() { *this = {}; }
   void forget(std::string_view key) { rows_.erase(std::string(key)); }
   // More than one command may hold: pages may lack rows, and it is refused.
   bool too_large() const { return bytes_ >= kFetchedBytesMax; }
@@ -62,12 +59,9 @@ class CommittedRows {
     pins_.clear();
   }
   RowResult get(std::string_view row_key);
-  // The rows of a page: in `memory`, or as they were fetched. Null: to be fetched.
-  const PageRows* page(const storage::RowPage& page, PageRows& memory);
   // Visits the rows of a page, in memory without copying them. kNeedsRows: to be fetched; what was visited is void
   // then.
-  RowState visit(const storage::RowPage& page,
-                 const std::function<bool(std::string_view key, std::string_view value)>& visit, RowView::PageEnd& end);
+  RowState visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
   const FetchedRows* fetched() const { return fetched_; }
   bool misses() const { return !missing_.rows.empty() || !missing_.prefixes.empty(); }
 
@@ -78,15 +72,23 @@ class CommittedRows {
   }
 
  private:
-  void miss(const storage::RowPage& page);
-  bool scan_memory(const storage::RowPage& page,
-                   const std::function<bool(std::string_view key, std::string_view value)>& visit);
+  RowState miss(const storage::RowPage& page);
+  bool scan_memory(const storage::RowPage& page, const RowVisit& visit);
 
   storage::Tablet& tablet_;
   const FetchedRows* fetched_ = nullptr;
   storage::FetchRequest missing_;
   size_t large_missing_ = 0;  // of its pages, those that may be large
   std::vector<std::shared_ptr<const void>> pins_;
+};
+
+// What the views of a replica have in common.
+class ReplicaView : public RowView {
+ public:
+  RowState scan(std::string_view prefix, const RowVisit& visit) final {
+    PageEnd end;
+    return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
+  }
 };
 
 // Runs `scan(see)`, which visits the rows of the page or returns false, and notes in `end` how far they go.
@@ -103,8 +105,5 @@ bool visit_to_end(const storage::RowPage& page, const Visit& visit, RowView::Pag
   end.complete = visited && !page.full(rows, bytes);
   return visited;
 }
-
-// How far `rows`, all that is committed of the page, go.
-RowView::PageEnd page_end(const storage::RowPage& page, const PageRows& rows);
 
 }  // namespace cairn::server

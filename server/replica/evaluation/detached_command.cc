@@ -6,9 +6,9 @@
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
-#include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/pending_rows.h"
+#include "sharding/key_encoding.h"
 #include "storage/tablet/pinned_rows.h"
 
 namespace cairn::server {
@@ -18,6 +18,47 @@ constexpr size_t kEntryOperationsMax = (size_t{1} << storage::kOrdinalBits) - 1;
 constexpr std::string_view kTooManyRows =
     "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
 }  // namespace
+
+void BulkRows::add_copy(std::string_view from, std::string_view to) {
+  copies_.push_back({std::string(from), std::string(to), {}});
+  prefixes_.emplace(to);
+}
+
+void BulkRows::take_from(storage::WriteBatch& effects, uint64_t first_version) {
+  const std::string all = effects.take();
+  effects.mutable_bytes().assign(kBatchHeader, '\0');
+  storage::BatchReader reader(std::string_view(all).substr(kBatchHeader));
+  for (storage::Op op; reader.next(op);) {
+    const size_t version_at = sharding::key_prefix_of(op.key).size() + 1, end = version_at + sizeof(uint64_t);
+    const bool of_key = version_at > 1;  // other rows have no versions
+    if (!of_key || op.key.size() < end || get_big_u64(&op.key[version_at]) < first_version) {
+      effects.add(op);
+      continue;
+    }
+    if (const auto prefix = op.key.substr(0, end); !prefixes_.contains(prefix)) prefixes_.emplace(prefix);
+    if (pieces_.empty() || pieces_.back().bytes().size() >= piece_bytes_) pieces_.emplace_back();
+    pieces_.back().add(op);
+  }
+}
+
+storage::WriteBatch BulkRows::next_piece(storage::PinnedRows& rows) {
+  storage::WriteBatch piece;
+  const auto has_room = [&] { return piece.bytes().size() < piece_bytes_; };
+  while (!copies_.empty() && has_room()) {
+    Copy& copy = copies_.front();
+    std::string key;
+    rows.scan({.prefix = copy.from, .start_after = copy.reached}, [&](std::string_view source, std::string_view value) {
+      piece.put(key.assign(copy.to).append(source.substr(copy.from.size())), value);
+      if (!has_room()) copy.reached = source;
+      return has_room();
+    });
+    if (has_room()) copies_.pop_front();
+  }
+  if (!piece.empty() || pieces_.empty()) return piece;
+  piece = std::move(pieces_.front());
+  pieces_.pop_front();
+  return piece;
+}
 
 DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
                                  std::shared_ptr<storage::PinnedRows> rows)
@@ -83,13 +124,8 @@ RowResult DetachedCommand::get(std::string_view row_key) {
   return {RowState::kFound, value->empty() ? std::string_view() : keep(std::move(*value))};
 }
 
-RowState DetachedCommand::scan(std::string_view prefix, const Visit& visit) {
-  PageEnd end;
-  return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
-}
-
-RowState DetachedCommand::page(const storage::RowPage& page, const Visit& visit, PageEnd& end) {
-  const auto committed = [&](const Visit& merged) {
+RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
+  const auto committed = [&](const RowVisit& merged) {
     const bool read = visit_to_end(page, merged, end, [&](auto see) {
       if (!stopped()) pinned_->scan(page, see);
       return !stopped();
@@ -120,16 +156,8 @@ void DetachedCommand::transfer(std::string_view from, std::string_view to, bool 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
   if (runs_scripts()) {  // it may never go back to the loop
-    LongString text;
-    text.key_prefix = key_prefix;
-    text.owner = owner;
-    text.version = next_version();
-    text.bytes.append(head).append(tail);
-    for (size_t at = 0; at < text.bytes.size(); at += options_.chunk_bytes) {
-      std::string key = text.rows_prefix();
-      put_big_u32(key, static_cast<uint32_t>(at / options_.chunk_bytes));
-      put(key, std::string_view(text.bytes).substr(at, options_.chunk_bytes));
-    }
+    LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version()};
+    while (!text.complete()) text.put_chunk(effects_, options_.chunk_bytes);
     return {text.version, options_.chunk_bytes};
   }
   leader_wanted_ = true;

@@ -5,22 +5,56 @@
 #pragma once
 
 #include <atomic>
+#include <deque>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "base/random.h"
 #include "server/call/command_call.h"
-#include "server/replica/evaluation/bulk_rows.h"
+#include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/overlay.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "sharding/range_descriptor.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::storage {
+class PinnedRows;
+}  // namespace cairn::storage
 
 namespace cairn::server {
 
+using Prefixes = std::set<std::string, std::less<>>;
+
+// Rows under versions that no meta row names yet. Nobody sees them, so they enter the log in small pieces between other
+// commands. The last entry of their command names them. Thread safety: one thread at a time.
+class BulkRows {
+ public:
+  explicit BulkRows(size_t piece_bytes) : piece_bytes_(piece_bytes) {}
+
+  // The rows are read when their piece is made. Copies come before all other operations.
+  void add_copy(std::string_view from, std::string_view to);
+  // Takes the operations on versions from `first_version` on out of `effects`, which has a header.
+  void take_from(storage::WriteBatch& effects, uint64_t first_version);
+
+  bool empty() const { return copies_.empty() && pieces_.empty(); }
+  const Prefixes& prefixes() const { return prefixes_; }
+  storage::WriteBatch next_piece(storage::PinnedRows& rows);  // may wait for the disk
+
+ private:
+  struct Copy {
+    std::string from, to, reached;
+  };
+  const size_t piece_bytes_;
+  std::deque<Copy> copies_;
+  std::deque<storage::WriteBatch> pieces_;
+  Prefixes prefixes_;
+};
+
 // Thread safety: one thread at a time, but for cancel() and time_passed().
-class DetachedCommand final : private RowView {
+class DetachedCommand final : private ReplicaView {
  public:
   // What the leader knows.
   struct Facts {
@@ -39,9 +73,8 @@ class DetachedCommand final : private RowView {
   void step();
   void cancel() { cancelled_ = true; }  // nobody will ask for the result
 
-  void time_passed(Duration since_start) {
-    passed_us_ = since_start / kMicrosecond;
-  }  // a script may wait for the clock
+  // A script may wait for the clock.
+  void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
   const storage::PinnedRows& pinned() const { return *pinned_; }  // with an error, there is no result
   bool leader_wanted() const { return leader_wanted_; }           // the leader has to evaluate it as any other command
@@ -56,15 +89,12 @@ class DetachedCommand final : private RowView {
   storage::WriteBatch& effects() { return effects_; }  // behind a header
 
  private:
-  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
-
   void evaluate();
   bool stopped() const;
   Overlay& own_rows();
 
   RowResult get(std::string_view row_key) override;
-  RowState scan(std::string_view prefix, const Visit& visit) override;
-  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override;
+  RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
   bool has_marks() const override { return last_version_ >= kMarkedVersions; }
   void put(std::string_view row_key, std::string_view value) override { effects_.put(row_key, value); }

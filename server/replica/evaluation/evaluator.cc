@@ -121,7 +121,7 @@ bool Evaluator::certainly_lacks(std::string_view row_key) {
 
 bool Evaluator::use_key(std::string_view key) {
   put_bytes(used_keys_, key);
-  return may_use_(key);
+  return setting_.may_use(key);
 }
 
 KeyNames Evaluator::take_used_keys() {

@@ -13,9 +13,10 @@
 #include "base/random.h"
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
+#include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/data_epochs.h"
-#include "server/replica/evaluation/evaluation_state.h"
+#include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/overlay.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/watch_table.h"
@@ -23,6 +24,25 @@
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
+
+// What a command keeps from one evaluation to the next.
+struct EvaluationState {
+  FetchedRows fetched;
+  std::vector<LongString> chunked;
+  std::vector<NewOwner> owners;
+  uint64_t seed = 0;                   // every evaluation draws the same random numbers; 0: none was drawn
+  uint32_t rounds = 0;                 // evaluations that have lacked rows
+  uint64_t now_ms = 0;                 // the time of all further evaluations; 0: each has its own
+  bool on_loop = false;                // the background could not evaluate it
+  std::optional<std::string> overdue;  // the meta row of a hash whose due fields are deleted first
+
+  // The next evaluation begins anew, in its own time.
+  void forget_rows() {
+    fetched.clear();
+    rounds = 0;
+    now_ms = 0;
+  }
+};
 
 struct Evaluation {
   enum class Outcome : uint8_t {
@@ -42,21 +62,25 @@ struct Evaluation {
 
 // Batches are numbered from 1, and each becomes one log entry. Pending effects and watches end with the evaluator.
 // Thread safety: on the loop of the tablet.
-class Evaluator final : private RowView {
+class Evaluator final : private ReplicaView {
  public:
-  // The references outlive the evaluator. `leadership` tells the evaluators of one term apart.
+  struct Setting {
+    Term term;
+    uint64_t leadership = 0;  // tells the evaluators of one term apart
+    const Audience* audience = nullptr;
+    RowSteps* steps = nullptr;                          // in a convergent range
+    std::function<bool(std::string_view key)> may_use;  // says whether the script that runs may use a key
+    uint64_t &script_us, &evaluation;                   // go on where the evaluator before has left them
+  };
+
+  // The references outlive the evaluator.
   Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
-            const Loop& loop, Term term, uint64_t leadership, uint64_t evaluation)
-      : bounds_(bounds),
-        options_(options),
-        loop_(loop),
-        committed_(tablet),
-        term_(term),
-        leadership_(leadership),
-        evaluation_(evaluation) {
+            const Loop& loop, Setting setting)
+      : bounds_(bounds), options_(options), loop_(loop), setting_(std::move(setting)), committed_(tablet) {
     range = &bounds;
+    audience = setting_.audience;
+    steps = setting_.steps;
   }
-  uint64_t evaluations() const { return evaluation_; }
 
   // `state`: from the command's earlier evaluations; null in the first one. `now_ms` judges expiry.
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
@@ -75,14 +99,6 @@ class Evaluator final : private RowView {
   KeyNames take_used_keys();  // by its scripts
   // After an evaluation with a reply.
   Notices take_notices() { return std::exchange(notices, {}); }
-
-  // Before the first evaluation. `may_use` says whether the script that runs may use a key.
-  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use) {
-    audience = &listening;
-    may_use_ = std::move(may_use);
-  }
-
-  void connect(RowSteps& runner) { steps = &runner; }
 
   // Effects without a command. False: there were none.
   bool write(const std::function<void(RowView&)>& effects);
@@ -107,12 +123,9 @@ class Evaluator final : private RowView {
   const DataEpochs& epochs() const { return epochs_; }
 
  private:
-  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
-
   // RowView (evaluator_rows.cc)
   RowResult get(std::string_view row_key) override;
-  RowState scan(std::string_view prefix, const Visit& visit) override;
-  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override;
+  RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   uint32_t slots_end() const override { return bounds_.last_slot + 1; }
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;
@@ -140,7 +153,7 @@ class Evaluator final : private RowView {
   uint64_t random() override;
   bool use_key(std::string_view key) override;
   bool script_may_go_on() override;
-  uint64_t script_time_us() override { return script_us_ = std::max(script_us_ + 1, now_ms_ * 1000); }
+  uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
   void begin(EvaluationState* state);
@@ -151,21 +164,18 @@ class Evaluator final : private RowView {
   const sharding::RangeDescriptor& bounds_;
   const ReplicaOptions& options_;
   const Loop& loop_;
+  const Setting setting_;
   CommittedRows committed_;
   Overlay overlay_;
   WatchTable watched_;
   storage::WriteBatch batch_;
   uint64_t batch_number_ = 1;  // of batch_
   uint64_t version_counter_ = 0;
-  DataEpochs epochs_;  // by the numbers of evaluations
-  const Term term_;
-  std::function<bool(std::string_view)> may_use_;
-  uint64_t script_us_ = 0;
+  DataEpochs epochs_;                     // by the numbers of evaluations
   std::optional<Instant> scripts_began_;  // in this evaluation
-  const uint64_t leadership_;
 
   // The present evaluation
-  uint64_t evaluation_ = 1;  // its number
+  uint64_t& evaluation_ = setting_.evaluation;  // its number
   uint64_t now_ms_ = 0;
   EvaluationState* state_ = nullptr;
   std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not in the log yet

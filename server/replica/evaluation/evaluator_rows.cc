@@ -36,19 +36,12 @@ RowResult Evaluator::get(std::string_view row_key) {
   return committed_.get(row_key);
 }
 
-RowState Evaluator::scan(std::string_view prefix, const Visit& visit) {
-  PageEnd end;
-  storage::RowPage all;
-  all.prefix = prefix;
-  return page(all, visit, end);
-}
-
 // The reply depends only on the pending rows that the visit has reached.
-RowState Evaluator::page(const storage::RowPage& page, const Visit& visit, PageEnd& end) {
+RowState Evaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
   const bool cleared = overlay_.clear_batch() != 0;
   if (!cleared && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
   seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
-  return PendingRows(overlay_.sorted(), page).merge(visit, end, seen_batch_, [&](const Visit& see) {
+  return PendingRows(overlay_.sorted(), page).merge(visit, end, seen_batch_, [&](const RowVisit& see) {
     end.complete = cleared;
     return cleared ? RowState::kFound : committed_.visit(page, see, end);
   });
@@ -57,12 +50,13 @@ RowState Evaluator::page(const storage::RowPage& page, const Visit& visit, PageE
 // A term has one leader, one process, so what other processes wrote in it cannot be missing here.
 RowView::Moment Evaluator::watch(std::string_view key_prefix) {
   watched_.watch(key_prefix, evaluation_);
-  return {bounds_.id.value, term_.value, leadership_, evaluation_};
+  return {bounds_.id.value, setting_.term.value, setting_.leadership, evaluation_};
 }
 
 bool Evaluator::changed_since(std::string_view key_prefix, const Moment& moment) {
   if (CAIRN_PLANTED("watch-ignored")) return false;
-  const bool here = moment.range == bounds_.id.value && moment.term == term_.value && moment.leadership == leadership_;
+  const bool here = moment.range == bounds_.id.value && moment.term == setting_.term.value &&
+                    moment.leadership == setting_.leadership;
   if (here && !watched_.changed_since(key_prefix, moment.number)) return false;
   seen_batch_ = std::max(seen_batch_, newest_batch());  // the change may be pending
   return true;
@@ -101,13 +95,9 @@ ChunksWritten Evaluator::write_chunks(std::string_view key_prefix, uint64_t owne
     known->used = true;
     return {known->version, options_.chunk_bytes};
   }
-  LongString text;
-  text.key_prefix = key_prefix;
-  text.owner = owner;
+  LongString& text = wanted_chunks_.emplace_back(std::string(key_prefix), owner);
   text.bytes.reserve(size);
-  text.bytes.append(head);
-  text.bytes.append(tail);
-  wanted_chunks_.push_back(std::move(text));
+  text.bytes.append(head).append(tail);
   return {kChunksToCome, options_.chunk_bytes};
 }
 

@@ -12,7 +12,7 @@ namespace cairn::server {
 
 // Followers never write: an evaluation that wants to (it met a key that is due), or that asks what only the leader
 // knows, is void. For one evaluation. Not thread safe: on the loop of the tablet, which outlives it.
-class FollowerView final : public RowView {
+class FollowerView final : public ReplicaView {
  public:
   // `leader_ms`: by the leader's clock, of a moment that is not over for longer than the read may be stale.
   FollowerView(storage::Tablet& tablet, const sharding::RangeDescriptor& shape, const FetchedRows* fetched,
@@ -29,15 +29,7 @@ class FollowerView final : public RowView {
   storage::FetchRequest take_missing() { return rows_.take_missing(); }
 
   RowResult get(std::string_view row_key) override { return rows_.get(row_key); }
-  RowState scan(std::string_view prefix,
-                const std::function<bool(std::string_view key, std::string_view value)>& visit) override {
-    PageEnd end;
-    storage::RowPage all;
-    all.prefix = prefix;
-    return page(all, visit, end);
-  }
-  RowState page(const storage::RowPage& page,
-                const std::function<bool(std::string_view key, std::string_view value)>& visit, PageEnd& end) override {
+  RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override {
     return rows_.visit(page, visit, end);
   }
 
@@ -55,10 +47,7 @@ class FollowerView final : public RowView {
     leader_wanted_ = true;
     return {};
   }
-  bool changed_since(std::string_view, const Moment&) override {
-    leader_wanted_ = true;
-    return true;
-  }
+  bool changed_since(std::string_view, const Moment&) override { return leader_wanted_ = true; }
   uint64_t next_version() override {
     leader_wanted_ = true;
     return 0;

@@ -2,13 +2,13 @@
 
 #include "server/commands/rows/row_format.h"
 #include "sharding/key_encoding.h"
-#include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 namespace {
 constexpr std::string_view kFirstNumber("\0\0\0\0", 4);
+}  // namespace
 
-std::string chunk_prefix(std::string_view key_prefix, uint64_t owner, uint64_t version) {
+std::string LongString::rows_prefix() const {
   std::string prefix;
   if (owner == 0) {
     sharding::append_chunk_prefix(prefix, key_prefix, version);
@@ -18,9 +18,14 @@ std::string chunk_prefix(std::string_view key_prefix, uint64_t owner, uint64_t v
   return prefix;
 }
 
-}  // namespace
-
-std::string LongString::rows_prefix() const { return chunk_prefix(key_prefix, owner, version); }
+size_t LongString::put_chunk(storage::WriteBatch& batch, size_t chunk_bytes) {
+  const std::string_view chunk = std::string_view(bytes).substr(proposed, chunk_bytes);
+  std::string key = rows_prefix();
+  put_big_u32(key, static_cast<uint32_t>(proposed / chunk_bytes));
+  batch.put(key, chunk);
+  proposed += chunk.size();
+  return chunk.size();
+}
 
 void OpenChunks::applied(std::string_view operations) {
   storage::BatchReader reader(operations);
@@ -55,7 +60,8 @@ void OpenChunks::applied_put(std::string_view row_key, std::string_view value) {
     case sharding::RowKind::kChunk:
       if (!rest.ends_with(kFirstNumber)) break;
       if (const auto key = sharding::decode_row_key(row_key)) {
-        prefixes_.emplace(key->version, chunk_prefix(key_prefix, key->owner, key->version));
+        prefixes_.emplace(key->version,
+                          LongString{std::string(key_prefix), key->owner, {}, key->version}.rows_prefix());
       }
       break;
   }

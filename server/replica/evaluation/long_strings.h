@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "server/commands/rows/row_view.h"
+#include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 
@@ -15,12 +16,13 @@ namespace cairn::server {
 struct LongString {
   std::string key_prefix;
   uint64_t owner = 0;  // the version of the element's collection; 0: a string
-  std::string bytes;
+  std::string bytes = {};
   uint64_t version = kChunksToCome;
   uint64_t proposed = 0;  // bytes
   bool used = false;      // by the last evaluation
   bool complete() const { return proposed == bytes.size(); }
   std::string rows_prefix() const;
+  size_t put_chunk(storage::WriteBatch& batch, size_t chunk_bytes);  // the next one; returns its bytes
 };
 
 // The version of a new collection whose elements are on their way.

@@ -27,11 +27,4 @@ bool WatchTable::changed_since(std::string_view key, uint64_t moment) const {
   return known == keys_.end() || known->second->since > moment || known->second->changed > moment;
 }
 
-void WatchTable::clear() {
-  keys_.clear();
-  order_.clear();
-  bytes_ = 0;
-  all_changed_ = 0;
-}
-
 }  // namespace cairn::server

@@ -13,7 +13,7 @@ namespace cairn::server {
 
 // Nothing is ever unwatched: a connection may end without a word, on another node. Instead the table is bounded and
 // forgets the keys that were watched longest ago; of those it says that they were changed. Moments are numbers that
-// grow with every evaluation of one leadership; clear() at its end. Not thread safe: on the range's loop.
+// grow with every evaluation of one leadership, with which the table ends. Not thread safe: on the range's loop.
 class WatchTable {
  public:
   static constexpr size_t kKeysMax = kWatchedKeysMax;
@@ -26,7 +26,6 @@ class WatchTable {
   void all_changed(uint64_t moment) { all_changed_ = moment; }
   // True: the key was written after that moment, or that is not known. Requires: somebody watched it by then.
   bool changed_since(std::string_view key, uint64_t moment) const;
-  void clear();
 
  private:
   struct Entry {

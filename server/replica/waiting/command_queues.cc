@@ -50,7 +50,6 @@ void CommandQueues::remove(WaitingCommand& waiting) {
 
 CommandQueues::Commands CommandQueues::take_all() {
   recount(bytes_, 0);
-  keys_.clear();
   ready_.clear();
   for_memory_.clear();
   for_log_.clear();

@@ -8,8 +8,7 @@
 
 #include "base/lazy_queue.h"
 #include "server/call/command_call.h"
-#include "server/replica/evaluation/evaluation_state.h"
-#include "server/replica/evaluation/replica_options.h"
+#include "server/replica/evaluation/evaluator.h"
 #include "server/replica/waiting/key_queues.h"
 
 namespace cairn::server {
@@ -67,7 +66,7 @@ class CommandQueues {
   void set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes);
   // The commands that were behind it become ready.
   void remove(WaitingCommand& waiting);
-  Commands take_all();
+  Commands take_all();  // no command may be added afterwards
 
   // Ready commands may be able to run.
   void make_ready(uint64_t id) { ready_.push_back(id); }

@@ -141,11 +141,4 @@ void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
   std::sort(next.begin() + static_cast<std::ptrdiff_t>(first), next.end());
 }
 
-void KeyQueues::clear() {
-  places_.clear();
-  queues_.clear();
-  many_.clear();
-  ordering_.clear();
-}
-
 }  // namespace cairn::server

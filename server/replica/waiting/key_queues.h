@@ -2,7 +2,7 @@
 // Pure.
 #pragma once
 
-#include <cstddef>
+#include <bit>
 #include <cstdint>
 #include <list>
 #include <map>
@@ -12,10 +12,36 @@
 #include <string_view>
 #include <vector>
 
+#include "base/checksum.h"
 #include "server/call/command_call.h"
-#include "server/replica/waiting/key_set.h"
 
 namespace cairn::server {
+
+// The keys of a command that has many of them, as a Bloom filter whose bits of one key lie in one word: about one in
+// 2,000 other keys is taken for one of these, which makes its command wait in vain.
+class KeySet {
+ public:
+  explicit KeySet(size_t keys) : words_(std::bit_ceil(keys / 2 + 1), 0) {}
+  void add(std::string_view key) {
+    const uint64_t hash = hash64(key);
+    words_[place_of(hash)] |= bits_of(hash);
+  }
+  bool contains(std::string_view key) const {
+    const uint64_t hash = hash64(key), bits = bits_of(hash);
+    return (words_[place_of(hash)] & bits) == bits;
+  }
+
+ private:
+  // The lower half of the hash picks the word, the upper one five bits of it.
+  size_t place_of(uint64_t hash) const { return (hash & 0xffffffff) & (words_.size() - 1); }
+  static uint64_t bits_of(uint64_t hash) {
+    uint64_t bits = 0;
+    for (int shift = 34; shift < 64; shift += 6) bits |= uint64_t{1} << (hash >> shift & 63);
+    return bits;
+  }
+
+  std::vector<uint64_t> words_;
+};
 
 class KeyQueues {
  public:
@@ -34,7 +60,6 @@ class KeyQueues {
   bool is_next(uint64_t id) const;  // nothing stands before it any more
   // The command is done or given up. The ids of those that are next because of that, in their order, go to `next`.
   void remove(uint64_t id, std::vector<uint64_t>& next);
-  void clear();
 
   // Sorted. Empty for a command with many.
   const std::vector<std::string>& keys(uint64_t id) const { return places_.at(id).keys; }

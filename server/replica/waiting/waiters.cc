@@ -48,7 +48,6 @@ void Waiters::add(const CommandCall& call, const Attempt& attempt, bool look, In
   const Ticket& ticket = attempt.ticket;
   Waiter& waiter =
       waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
-  last_arrival_ = std::max(last_arrival_, ticket.arrival_us);
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
     const std::string name(attempt.wait.keys[index]);
     const Waiter::Key& key = waiter.keys[name] = {meta_key_of(call.place.keyspace, name), index};

@@ -39,7 +39,6 @@ class Waiters {
   bool admit(const Ticket& ticket);
   // Whether an earlier client is about to get what this one asks for.
   bool has_rival(KeyPlace place, const Wait& wait) const;
-  uint64_t next_arrival(uint64_t now_ms) { return last_arrival_ = std::max(last_arrival_ + 1, now_ms * 1000); }
   // `look`: its keys may have something. The client is no waiter yet.
   void add(const CommandCall& call, const Attempt& attempt, bool look, Instant now);
   OwnedCommand remove(Waiter& waiter);
@@ -69,7 +68,6 @@ class Waiters {
   std::vector<std::pair<ReplyTarget, std::string>> dismissed_;
   std::map<ClientId, uint64_t> attempts_, earlier_attempts_;  // the latest ones of this minute, and of the one before
   Instant next_minute_ = 0, next_expiry_ = 0;
-  uint64_t last_arrival_ = 0;
   size_t bytes_ = 0;
 };
 

@@ -267,6 +267,22 @@ TEST_CASE("rows that have expired are shown once, after a start too") {
   CHECK(std::set(keys.begin(), keys.end()).size() == 500);
 }
 
+TEST_CASE("a tablet has due rows until they are taken, also before a scan has found them") {
+  Counted f(1);
+  for (uint64_t i = 1; i <= 5; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e10000");
+  f.tablet()->flush();
+  f.machine.settle();
+  CHECK_FALSE(f.tablet()->has_due(9'000));
+  REQUIRE(f.open());
+  CHECK(f.tablet()->has_due(20'000));  // nobody has looked yet
+  f.machine.settle();
+  CHECK(f.tablet()->has_due(20'000));
+  std::vector<std::string> keys;
+  f.tablet()->take_due(20'000, 1000, keys);
+  CHECK(keys.size() == 5);
+  CHECK_FALSE(f.tablet()->has_due(20'000));
+}
+
 TEST_CASE("a table of expired rows counts as obsolete and goes when its time has come") {
   Counted f(1);
   f.options.expired_grace_ms = 1000;

@@ -112,5 +112,22 @@ TEST_CASE("a range whose time is ahead goes back on all replicas, and stays ther
   CHECK(std::ranges::none_of(c.nodes, is_ahead));
 }
 
+TEST_CASE("the time of a range does not go back while a key is due, which would live again") {
+  const bool due = GENERATE(false, true);
+  UnwellNodes c;
+  for (UnwellNode& node : c.nodes) node.clock->ahead_ms = kHourMs;
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.ask(c.nodes[0], {"SET", "k", "v", "PX", due ? "12000" : "60000"}) == "+OK\r\n");
+  for (UnwellNode& node : c.nodes) node.clock->ahead_ms = 0;
+  c.h.run_for(8 * kSecond);
+  server::Replica& leader = *(*c.leader_of(c.range_of("k")))->replicas().at(c.range_of("k"));
+  c.h.machine.clock.advance(server::RangeClock::kGoesBackAfter);
+  (void)leader.expire_due(0);
+  CHECK(leader.has_unproposed() == !due);  // the write that takes the time back
+  (void)leader.expire_due(10);
+  c.h.run_for(15 * kSecond);
+  CHECK(c.ask(c.nodes[0], {"EXISTS", "k"}) == (due ? ":0\r\n" : ":1\r\n"));
+}
+
 }  // namespace
 }  // namespace cairn::test

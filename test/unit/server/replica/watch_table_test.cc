@@ -23,7 +23,7 @@ TEST_CASE("a watched key is unchanged until it is written") {
   CHECK(table.changed_since("a", 8));
   table.watch("a", 10);
   CHECK_FALSE(table.changed_since("a", 10));
-  table.clear();
+  table = {};
   CHECK(table.empty());
   CHECK(table.changed_since("a", 10));
 }
