@@ -147,9 +147,7 @@ void Batches::commit_oldest() {
   const Instant now = replica_.loop.now();
   replica_.metrics.commit_duration.record_owned(now - batch.at);
   pending_bytes_ -= batch.bytes;
-  replica_.host.deliver_together(now);
-  gate_.committed();
-  replica_.host.deliver_together(0);
+  gate_.committed(now);
 }
 
 void Batches::applied(LogIndex index, size_t end) {
