@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
 #include "server/replica/evaluation/detached_command.h"
 #include "sharding/key_encoding.h"
