@@ -35,7 +35,7 @@ void Reshapes::split(Replica& parent, const sharding::RangeDescriptor& order, co
   }
   auto done = loop_.unless_stopped(
       [this, &parent, right = std::move(right), both, began = loop_.now()](const Result<void>& result) {
-        parent.end_reshape();
+        parent.applier().end_reshape();
         if (!result) {
           return loop_.note(LogLevel::kError, parent.range(),
                             fmt::format("the split has failed: {}", to_string(result.error())));
@@ -59,12 +59,13 @@ bool Reshapes::makes(const sharding::RangeDescriptor& row) {
   std::vector<Replica*> parents;
   for (const auto& [range, serial] : row.made_from) {
     Replica* parent = ranges_.find(range);
-    if (parent == nullptr || !parent->sound() || parent->shape().serial != serial || parent->changes_tablet())
+    if (parent == nullptr || !parent->applier().sound() || parent->shape().serial != serial ||
+        parent->applier().changes_tablet())
       return false;
     parents.push_back(parent);
   }
   merges_[row.id] = Merge::kUnderWay;
-  for (Replica* parent : parents) parent->begin_reshape();
+  for (Replica* parent : parents) parent->applier().begin_reshape();
   ranges_.record(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
   storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
@@ -87,8 +88,8 @@ void Reshapes::merged(const sharding::RangeDescriptor& row, const Result<void>& 
                       fmt::format("ranges {} and {} are range {} now", left.value, right.value, row.id.value));
   }
   loop_.note(LogLevel::kError, row.id, fmt::format("the merge has failed: {}", to_string(result.error())));
-  ranges_.find(left)->end_reshape();
-  ranges_.find(right)->end_reshape();
+  ranges_.find(left)->applier().end_reshape();
+  ranges_.find(right)->applier().end_reshape();
   loop_.run_after(kMergeAgainAfter, [this, id = row.id, damaged = result.error().code == ErrorCode::kCorruption] {
     merges_.erase(id);
     if (damaged) merges_[id] = Merge::kDamaged;  // it begins blank

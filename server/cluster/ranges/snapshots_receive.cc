@@ -139,9 +139,9 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
   const bool of_anybody = consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos;
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
-  if (replica->changes_tablet()) return "the range is being split or replaced here";
+  if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
   if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
-  if (!replica->may_install(begin.position)) return "what is here is as new";
+  if (!replica->applier().may_install(begin.position)) return "what is here is as new";
   if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
   return "";
 }
@@ -257,10 +257,10 @@ void Snapshots::received_all(uint64_t key) {
   Incoming& incoming = incoming_.at(key);
   const SnapshotBeginFrame& begin = incoming.begin;
   Replica* replica = ranges_.find(begin.range);
-  if (replica == nullptr || replica->id() != begin.to || !replica->may_install(begin.position))
+  if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install(begin.position))
     return end_incoming(key, why_refused(begin));
   incoming.installing = true;
-  replica->begin_install();
+  replica->applier().begin_install();
   storage::SnapshotMarkRecord mark;
   mark.start = {begin.position.index, begin.position.term, begin.configuration};
   mark.snapshot_id = incoming.snapshot_id;
@@ -277,7 +277,7 @@ void Snapshots::installed(uint64_t key, const Result<void>& result) {
   if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
   const SnapshotBeginFrame& begin = incoming_.at(key).begin;
   if (Replica* replica = ranges_.find(begin.range)) {
-    replica->end_install(true, begin.position, begin.configuration);
+    replica->applier().end_install(true, begin.position, begin.configuration);
     events_.snapshot_installed(*replica);
   }
   metrics_.received.add_owned();

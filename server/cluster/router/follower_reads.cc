@@ -44,7 +44,7 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   const auto stream = streams_.find(key);
   const bool wait = stream != streams_.end() && !stream->second.behind.empty();
   Replica* replica = ranges_.find(range);
-  const bool possible = replica != nullptr && replica->may_follow() && execution != Execution::kOnLeader &&
+  const bool possible = replica != nullptr && replica->applier().may_follow() && execution != Execution::kOnLeader &&
                         may_read_here(call.target.id, execution) && !router_.forwarding().busy(call.target.id, range);
   if (wait || (stream != streams_.end() && !possible)) {
     stream->second.behind.emplace_back(call, loop_.now());
@@ -161,7 +161,7 @@ void FollowerReads::expire() {
 void FollowerReads::run(const std::shared_ptr<Read>& read) {
   Replica* replica = ranges_.find(read->range);
   // One that leads by now has effects of its own that a reader must see.
-  if (replica == nullptr || !replica->may_follow() || replica->leads()) return pass_on(*read);
+  if (replica == nullptr || !replica->applier().may_follow() || replica->leads()) return pass_on(*read);
   if (!replica->shape().holds(read->command.place().slot, read->command.key()) &&
       !CAIRN_PLANTED("follower-read-after-split"))
     return pass_on(*read);

@@ -109,7 +109,7 @@ void Shard::pass_on(CommandCall call, RangeId range, ReplyDone done) {
 }
 
 void Shard::renew(RangeId range) {
-  if (ranges_.find(range)->changes_tablet()) return;
+  if (ranges_.find(range)->applier().changes_tablet()) return;
   counters_.repairs.add_owned();
   ranges_.destroy(range);
 }

@@ -3,18 +3,14 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <string_view>
-#include <utility>
 
-#include "base/executor.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
-#include "server/commands/command.h"
 
 namespace cairn::storage {
 struct AppliedPosition;
@@ -63,7 +59,7 @@ class ReplicaHost {
   virtual void touch(Replica& replica) = 0;
   virtual void await_log(Replica& replica) = 0;  // log_durable() shall be called once, when more of the log is durable
   virtual std::shared_ptr<const Audience> audience() const = 0;
-  // In the order of the evaluations. `client_node`: see Outbox. It calls no replica.
+  // In the order of the evaluations. `client_node` has the connection; 0: this one. It calls no replica.
   virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
   virtual bool takes_messages() const = 0;  // false: PUBLISH is refused
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
@@ -74,7 +70,7 @@ class ReplicaHost {
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order
-  // The replica has reached an entry that splits it. The host splits the tablet, and calls Replica::end_reshape().
+  // The replica has reached an entry that splits it. The host splits the tablet, and calls Applier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // of an operator, to group 0
   virtual void event(Replica& replica, const consensus::Event& event) = 0;

@@ -12,9 +12,11 @@
 
 #include "base/random.h"
 #include "server/call/command_call.h"
+#include "server/call/loop.h"
+#include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/data_epochs.h"
-#include "server/replica/evaluation/evaluation_state.h"
+#include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/overlay.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/watch_table.h"
@@ -22,6 +24,25 @@
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
+
+// What a command keeps from one evaluation to the next.
+struct EvaluationState {
+  FetchedRows fetched;
+  std::vector<LongString> chunked;
+  std::vector<NewOwner> owners;
+  uint64_t seed = 0;                   // every evaluation draws the same random numbers; 0: none was drawn
+  uint32_t rounds = 0;                 // evaluations that have lacked rows
+  uint64_t now_ms = 0;                 // the time of all further evaluations; 0: each has its own
+  bool on_loop = false;                // the background could not evaluate it
+  std::optional<std::string> overdue;  // the meta row of a hash whose due fields are deleted first
+
+  // The next evaluation begins anew, in its own time.
+  void forget_rows() {
+    fetched.clear();
+    rounds = 0;
+    now_ms = 0;
+  }
+};
 
 struct Evaluation {
   enum class Outcome : uint8_t {
@@ -39,19 +60,27 @@ struct Evaluation {
   KeyLookups lookups;
 };
 
-// Batches are numbered from 1, and each becomes one log entry. Thread safety: on the loop of the tablet.
-class Evaluator final : private RowView {
+// Batches are numbered from 1, and each becomes one log entry. Pending effects and watches end with the evaluator.
+// Thread safety: on the loop of the tablet.
+class Evaluator final : private ReplicaView {
  public:
-  // `tablet`, `bounds` and `options` outlive the evaluator. `seeds` gives random numbers.
-  Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
-            std::function<uint64_t()> seeds)
-      : bounds_(bounds), options_(options), seeds_(std::move(seeds)), committed_(tablet) {
-    range = &bounds;
-  }
+  struct Setting {
+    Term term;
+    uint64_t leadership = 0;  // tells the evaluators of one term apart
+    const Audience* audience = nullptr;
+    RowSteps* steps = nullptr;                          // in a convergent range
+    std::function<bool(std::string_view key)> may_use;  // says whether the script that runs may use a key
+    uint64_t &script_us, &evaluation;                   // go on where the evaluator before has left them
+  };
 
-  // Call it before the first command of a leadership. `leadership` tells those of one term apart.
-  void begin_leadership(Term term, uint64_t leadership, uint64_t version_counter);
-  void end_leadership();  // forgets all pending effects and watches
+  // The references outlive the evaluator.
+  Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
+            const Loop& loop, Setting setting)
+      : bounds_(bounds), options_(options), loop_(loop), setting_(std::move(setting)), committed_(tablet) {
+    range = &bounds;
+    audience = setting_.audience;
+    steps = setting_.steps;
+  }
 
   // `state`: from the command's earlier evaluations; null in the first one. `now_ms` judges expiry.
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
@@ -71,16 +100,6 @@ class Evaluator final : private RowView {
   // After an evaluation with a reply.
   Notices take_notices() { return std::exchange(notices, {}); }
 
-  // Before the first evaluation. `may_use` says whether the script that runs may use a key.
-  void connect(const Audience& listening, std::function<bool(std::string_view key)> may_use,
-               std::function<Instant()> clock) {
-    clock_ = std::move(clock);
-    audience = &listening;
-    may_use_ = std::move(may_use);
-  }
-
-  void connect(RowSteps& runner) { steps = &runner; }
-
   // Effects without a command. False: there were none.
   bool write(const std::function<void(RowView&)>& effects);
   // Effects that were evaluated elsewhere go into the log next.
@@ -93,23 +112,20 @@ class Evaluator final : private RowView {
   uint64_t batch_number() const { return batch_number_; }
   std::string take_batch();  // with only the last write of each row
   // The log has taken a payload. Returns the number of its batch.
-  uint64_t proposed() { return proposed_batch_ = batch_number_++; }
+  uint64_t proposed() { return batch_number_++; }
   // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
   void set_level(uint32_t of_cluster) { level = of_cluster; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
-  // Only effects that stay in a batch count. The end of a leadership changes all databases.
+  // Only effects that stay in a batch count.
   const DataEpochs& epochs() const { return epochs_; }
 
  private:
-  using Visit = std::function<bool(std::string_view key, std::string_view value)>;
-
   // RowView (evaluator_rows.cc)
   RowResult get(std::string_view row_key) override;
-  RowState scan(std::string_view prefix, const Visit& visit) override;
-  RowState page(const storage::RowPage& page, const Visit& visit, PageEnd& end) override;
+  RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   uint32_t slots_end() const override { return bounds_.last_slot + 1; }
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;
@@ -137,34 +153,29 @@ class Evaluator final : private RowView {
   uint64_t random() override;
   bool use_key(std::string_view key) override;
   bool script_may_go_on() override;
-  uint64_t script_time_us() override { return script_us_ = std::max(script_us_ + 1, now_ms_ * 1000); }
+  uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
   void begin(EvaluationState* state);
   void note_changes(std::string_view operations);
   BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
-  uint64_t newest_batch() const { return batch_.empty() ? proposed_batch_ : batch_number_; }
+  uint64_t newest_batch() const { return batch_.empty() ? batch_number_ - 1 : batch_number_; }
 
   const sharding::RangeDescriptor& bounds_;
   const ReplicaOptions& options_;
-  const std::function<uint64_t()> seeds_;
+  const Loop& loop_;
+  const Setting setting_;
   CommittedRows committed_;
   Overlay overlay_;
   WatchTable watched_;
   storage::WriteBatch batch_;
-  uint64_t batch_number_ = 1;    // of batch_
-  uint64_t proposed_batch_ = 0;  // the newest one of this leadership; 0: none
+  uint64_t batch_number_ = 1;  // of batch_
   uint64_t version_counter_ = 0;
-  DataEpochs epochs_;  // by the numbers of evaluations
-  Term term_;
-  std::function<bool(std::string_view)> may_use_;
-  uint64_t script_us_ = 0;
-  std::function<Instant()> clock_;
+  DataEpochs epochs_;                     // by the numbers of evaluations
   std::optional<Instant> scripts_began_;  // in this evaluation
-  uint64_t leadership_ = 0;
 
   // The present evaluation
-  uint64_t evaluation_ = 1;  // its number
+  uint64_t& evaluation_ = setting_.evaluation;  // its number
   uint64_t now_ms_ = 0;
   EvaluationState* state_ = nullptr;
   std::vector<LongString> wanted_chunks_;  // strings that it writes and that are not in the log yet
