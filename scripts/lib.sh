@@ -24,7 +24,7 @@ PACKAGE_PACKAGES=(dpkg-dev file)
 # schemas, units and manual pages, bare systems to install the package on, the engines that cairn-bench compares ours with.
 TEST_PACKAGES=(
   catch2 clang-19 libclang-rt-19-dev clang-format clang-tidy-19 mypy flake8 shellcheck git
-  redis-server redis-tools python3-redis libhiredis-dev prometheus-redis-exporter strace python3 iproute2 procps util-linux curl
+  redis-server redis-tools python3-redis libhiredis-dev prometheus-redis-exporter strace python3 iproute2 procps util-linux curl jq
   chromium prometheus python3-jsonschema python3-yaml systemd mandoc mmdebstrap
   librocksdb-dev libleveldb-dev
   python3-celery python3-rq  # job queues that run on Cairn

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The data of a real Redis server come in with the commands of docs/operations.md, as they stand there."""
+"""The data of a real Redis server come in with the commands of docs/operating/backups.md, as they stand there."""
 import os
 import re
 import subprocess
@@ -13,7 +13,7 @@ KEYS = 2000
 
 def documented(heading):
     """The first block of commands below a heading."""
-    with open(os.path.join(ROOT, "docs", "operations.md")) as f:
+    with open(os.path.join(ROOT, "docs", "operating", "backups.md")) as f:
         section = f.read().split("\n## %s\n" % heading)[1]
     return re.search(r"^```\n(.*?)^```$", section, re.M | re.S).group(1)
 

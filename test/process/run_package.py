@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The Debian package, as its user gets it: made by scripts/package from a clone, installed on a bare Debian without the
-checkout, and run as a service by three machines, with the commands of docs/operations.md. Needs root, and the package mirror
+checkout, and run as a service by three machines, with the commands of docs/operating/installing.md. Needs root, and the package mirror
 that this machine has.
 """
 import os
@@ -17,8 +17,8 @@ FILE = "/etc/cairn/cairn.yaml"
 
 
 def documented(heading):
-    """The commands below a heading of docs/operations.md, one block after the other."""
-    with open(os.path.join(ROOT, "docs", "operations.md")) as f:
+    """The commands below a heading of docs/operating/installing.md, one block after the other."""
+    with open(os.path.join(ROOT, "docs", "operating", "installing.md")) as f:
         section = f.read().split("\n## %s\n" % heading)[1].split("\n## ")[0]
     return re.findall(r"^```\n(.*?)^```$", section, re.M | re.S)
 
@@ -58,7 +58,7 @@ def contents(package):
 # ---- as a service ----
 
 def set_up(machine, number, secrets):
-    """What docs/operations.md tells the operator to do. Returns the secrets for the next node."""
+    """What docs/operating/installing.md tells the operator to do. Returns the secrets for the next node."""
     address, start = documented("As a service: systemd")
     machine.must("sh", "-ec", address.replace("10.0.0.1", machine.address))
     if secrets is None:

@@ -1,0 +1,72 @@
+#!/usr/bin/env python3
+"""The commands of docs/using/tutorial.md print what it says. They run as they stand there, but for their ports."""
+import os
+import re
+import signal
+import subprocess
+
+from cluster import BINARY, ROOT, Demo, Failure, Runner, expect, free_base, wait_for
+
+CHANGES = re.compile(r"-X POST|--json|\bkill\b|redis-benchmark|\b(set|lpush|sadd|mkdir|sed)\b")
+
+
+def steps():
+    """Each command, with the lines that it must print."""
+    with open(os.path.join(ROOT, "docs", "using", "tutorial.md")) as f:
+        blocks = re.findall(r"^```console\n(.*?)^```$", f.read(), re.M | re.S)
+    return [step.splitlines() for block in blocks for step in re.split(r"^\$ ", block, flags=re.M)[1:]]
+
+
+def lacks(output, wanted):
+    lines = [line.strip() for line in output.splitlines()]
+    patterns = [".*".join(map(re.escape, line.split("..."))) for line in wanted]
+    return [line for line, pattern in zip(wanted, patterns) if not any(re.fullmatch(pattern, got) for got in lines)]
+
+
+def run_step(command, wanted, directory):
+    output = []
+
+    def prints_it():
+        done = subprocess.run(["bash", "-c", command], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True, timeout=120)
+        output[:] = [done.stdout]
+        return not lacks(done.stdout, wanted) and (bool(wanted) or done.returncode == 0)
+
+    try:
+        # A reader repeats a command that only looks.
+        expect(prints_it() if CHANGES.search(command) else wait_for(prints_it, command, 90, 0.1), command)
+    except Failure:
+        raise Failure("%s printed %r, not %r" % (command, output[0][-600:], wanted)) from None
+
+
+def tutorial(workspace):
+    os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
+    base = free_base(4)
+    Demo(workspace.sub("cairn-demo"), port=base).wait_ready()
+    all_steps, jobs = steps(), []
+    expect(len(all_steps) > 30, "the tutorial has only %d commands" % len(all_steps))
+    try:
+        for command, *wanted in all_steps:
+            command = re.sub(r"\b[678]3(79|8[012])\b", lambda port: str(int(port.group()) - 6379 + base), command)
+            if command.endswith("&"):
+                jobs.append(subprocess.Popen(["bash", "-c", "exec " + command[:-1]], cwd=workspace.path,
+                                             stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            else:
+                # In a terminal redis-cli shows the type of a reply.
+                run_step(re.sub("^redis-cli", "redis-cli --no-raw", command), wanted, workspace.path)
+        for job in jobs:
+            expect(job.wait(30) == 0, "%s ended with %d" % (job.args[-1], job.returncode))
+    finally:
+        for job in jobs:
+            job.send_signal(signal.SIGKILL)
+            job.wait()
+
+
+def main():
+    runner = Runner(__doc__)
+    runner.check("tutorial", tutorial)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
