@@ -13,11 +13,58 @@
 #include "base/lazy_queue.h"
 #include "server/call/command_call.h"
 #include "server/replica/commit/ack_gate.h"
-#include "server/replica/commit/batch_commands.h"
 
 namespace cairn::server {
 
-class ReplicaHost;
+struct ReplicaState;
+
+// The commands whose effects are in a batch, until the log has it: if it refuses them, the commands run elsewhere.
+// They share a buffer, for nearly all of them are forgotten together. Thread safety: none.
+class BatchCommands {
+ public:
+  // Counts from 1.
+  uint32_t add(const CommandCall& call) {
+    if (OwnedCommand::shares(call)) {
+      entries_.push_back({call.spec, call.place, call.proto, true, long_.size()});
+      long_.emplace_back(call);
+    } else {
+      entries_.push_back({call.spec, call.place, call.proto, false, bytes_.size()});
+      put_varint(bytes_, call.argv.size());
+      for (const std::string_view argument : call.argv) put_bytes(bytes_, argument);
+    }
+    return static_cast<uint32_t>(entries_.size());
+  }
+  // Once for each.
+  OwnedCommand take(uint32_t number, const ReplyTarget& target) {
+    const Entry& entry = entries_[number - 1];
+    if (entry.shared) return std::move(long_[entry.at]);
+    Decoder in(std::string_view(bytes_).substr(entry.at));
+    std::vector<std::string_view> argv(in.varint());
+    for (std::string_view& argument : argv) argument = in.bytes();
+    return OwnedCommand({entry.spec, argv, entry.place, entry.proto, target});
+  }
+  void clear() {
+    entries_.clear();
+    long_.clear();
+    bytes_.clear();
+    if (bytes_.capacity() <= kKeptMax && entries_.capacity() * sizeof(Entry) <= kKeptMax) return;
+    std::string().swap(bytes_);
+    std::vector<Entry>().swap(entries_);
+  }
+
+ private:
+  static constexpr size_t kKeptMax = 64u << 10;  // each replica has one
+  struct Entry {
+    const CommandSpec* spec;
+    KeyPlace place;
+    uint8_t proto;
+    bool shared;  // `at` is a place in long_, else in bytes_
+    size_t at;
+  };
+  std::vector<Entry> entries_;
+  std::vector<OwnedCommand> long_;
+  std::string bytes_;
+};
 
 // Whoever receives a reply may send the next command at once, which may even end the leadership. Thread safety: on the
 // range loop.
@@ -52,8 +99,7 @@ class ReplyGate {
     std::vector<ReplyTarget> overtaken;  // they had no effect, but would now run behind later writes of their client
   };
 
-  // Both outlive the gate.
-  ReplyGate(ReplicaHost& host, const consensus::ReplicatedLog& core) : host_(host), core_(core) {}
+  ReplyGate(const ReplicaState& replica, const AckGate& rule) : replica_(replica) { set_rule(rule); }
 
   void set_rule(const AckGate& rule);
   const AckGate& rule() const { return rule_; }
@@ -76,12 +122,12 @@ class ReplyGate {
 
   // Each batch goes through these in turn.
   void proposed(uint64_t batch, LogIndex index, Instant now);
-  void committed();  // the oldest proposed one
+  void committed(Instant now);  // the oldest proposed one
   void applied(uint64_t batch);
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
-  void release_rounds();
+  void release_rounds(Instant now = 0);
 
   void open();    // lets out what has reached its durability
   void expire();  // answers the writes that have not reached it in time
@@ -92,7 +138,7 @@ class ReplyGate {
 
   // `same_term`: the core goes on leading, so committed writes stay until they have their copies.
   Leftovers end_leadership(bool same_term);
-  void answer(Leftovers& left);  // all but those that run again
+  void answer(Leftovers& left);  // and hands on those that run again
 
  private:
   using Connection = std::pair<NodeId, uint64_t>;
@@ -113,12 +159,11 @@ class ReplyGate {
   bool is_short(const Reply& reply, LogIndex committed) const;
   template <class Test>
   static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
-  void pass(Batch batch);
-  void leave(Reply& reply);
+  void pass(Batch batch, Instant now = 0);
+  void leave(Reply& reply, Instant now = 0);  // 0: the clock was not read
   void sort_out_uncommitted(Leftovers& left);
 
-  ReplicaHost& host_;
-  const consensus::ReplicatedLog& core_;
+  const ReplicaState& replica_;
   AckGate rule_;
   bool watchful_ = false;
   AckGate::Reach reach_ = {};  // at the last look; a core that no longer leads cannot tell

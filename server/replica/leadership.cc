@@ -1,0 +1,150 @@
+#include "server/replica/leadership.h"
+
+#include "base/plant.h"
+#include "server/replica/commit/move_steps.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+using OrderKind = sharding::RangeOrder::Kind;
+
+constexpr Duration kTransferPutOffMax = 200 * kMillisecond;
+// Writes wait while the memtable is flushed for a split. Flushes before that make it small.
+constexpr uint64_t kSplitMemtableMax = 256u << 10;
+constexpr uint32_t kPreparationsMax = 3;
+constexpr Duration kAfterChange = 5 * kMillisecond;
+constexpr Duration kAfterTransfer = 2 * kSecond;  // writes wait during each
+}  // namespace
+
+Leadership::Leadership(ReplicaState& replica, Applier& applier, const AckGate& rule)
+    : replica_(replica),
+      applier_(applier),
+      term_(replica.core().term()),
+      gate_(replica, rule),
+      blocking_(replica, term_),
+      runner_(std::make_unique<CommandRunner>(replica, *this)) {}
+
+bool Leadership::directs() const {
+  return !runner_->ended() && replica_.core().may_propose() && !applier_.installing() &&
+         replica_.tablet.applied().index >= leads_from_;
+}
+
+// A transfer that is put off is tried again at the end of each turn. Until then the replica takes no commands.
+void Leadership::step(const consensus::Input& input) {
+  if (const auto* transfer = std::get_if<consensus::Transfer>(&input)) {
+    batches().propose_open();  // afterwards it would be refused
+    if (!transfer_) transfer_by_ = replica_.loop.now() + kTransferPutOffMax;
+    transfer_ = replica_.loop.now() < transfer_by_ && gate_.awaits_copies() ? std::optional(*transfer) : std::nullopt;
+    if (transfer_) return;
+  }
+  replica_.log.step(input);
+}
+
+void Leadership::end_turn(bool gather) {
+  runner_->go_on();
+  if (!gather || gate_.rule().mode == Durability::kMemory) batches().propose_open();
+  if (gate_.watchful()) gate_.open();
+  if (transfer_) step(*transfer_);
+  batches().end_turn();
+}
+
+void Leadership::tick() {
+  given_up_.clear();
+  if (gate_.watchful() && (gate_.holds_writes() || transfer_)) {
+    gate_.expire();
+    replica_.touch();
+  }
+  runner_->long_commands().watch_scripts();
+  blocking_.expire();
+}
+
+bool Leadership::idle() const {
+  return given_up_.empty() && !gate_.holds_writes() && !transfer_ && blocking_.idle() && runner_->idle();
+}
+
+void Leadership::give_up_pending() {
+  const consensus::ReplicatedLog& core = replica_.core();
+  leads_from_ = core.last_index();  // first: nothing may be run again here without the effects that are pending
+  end(!runner_->ended() && core.role() == consensus::Role::kLeader && core.term() == term_);
+}
+
+// Whoever gets a reply may send the next command at once. So the replies leave last.
+void Leadership::end(bool same_term) {
+  ReplyGate::Leftovers left = gate_.end_leadership(same_term);
+  gate_.confirm_round(replica_.last_round);
+  runner_->end(left);
+  blocking_.waiters().dismiss_all(replica_.tablet.applied().index);
+  if (same_term) given_up_.push_back(std::exchange(runner_, std::make_unique<CommandRunner>(replica_, *this)));
+  if (!same_term) transfer_.reset();
+  gate_.answer(left);
+  blocking_.answer_dismissed();
+}
+
+// An order of group 0 (docs/ranges.md) enters the range's own log first. So every later leader goes on with it, and
+// none follows an older one.
+void Leadership::pursue(const sharding::RangeDescriptor& row) {
+  const sharding::RangeDescriptor& shape = replica_.shape;
+  if (!directs() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
+  if (row.generation != shape.generation) return;
+  if (row.serial > shape.serial) {
+    if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced)
+      return close_and_propose({ShapeEntry::Step::kTakeOrder, row});
+    closing_ = false;
+    return propose_shape({ShapeEntry::Step::kTakeOrder, row});
+  }
+  if (shape.order.kind == OrderKind::kMove && !replica_.convergent()) move_on();
+  if (shape.order.kind == OrderKind::kSplit) prepare_split();
+}
+
+void Leadership::move_on() {
+  const consensus::ReplicatedLog& core = replica_.core();
+  const Instant now = replica_.loop.now();
+  if (now < replica_.next_move_at || core.configuration_at(core.commit_index()) != core.configuration()) return;
+  const auto input = next_move_step(core.status(), replica_.shape.order.members, replica_.host.liveness());
+  if (!input) return;
+  const bool transfers = std::holds_alternative<consensus::Transfer>(*input);
+  replica_.next_move_at = now + (transfers ? kAfterTransfer : kAfterChange);
+  batches().propose_open();
+  step(*input);
+}
+
+void Leadership::prepare_split() {
+  if (!closing_) {
+    if (!runner_->can_store() || !applier_.shape_flushed()) return;
+    if (replica_.tablet.stats().memtable_bytes > kSplitMemtableMax && preparations_++ < kPreparationsMax)
+      return propose_shape({ShapeEntry::Step::kTakeOrder, replica_.shape});
+  }
+  close_and_propose({ShapeEntry::Step::kSplit, replica_.shape});
+}
+
+// Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
+void Leadership::close_and_propose(const ShapeEntry& entry) {
+  if (!runner_->staged_rows().load()) return;
+  closing_ = true;
+  batches().propose_open();
+  if (batches().newest() != 0 || !directs()) return;
+  const Prefixes unfinished = runner_->staged_rows().listed();
+  give_up_pending();
+  if (!directs()) return;
+  runner_->begin_turn();
+  runner_->staged_rows().remove(unfinished);
+  batches().propose_open();
+  propose_shape(entry);
+  closing_ = false;
+  if (CAIRN_PLANTED("serve-after-split-proposed")) return;
+  leads_from_ = replica_.core().last_index();
+  preparations_ = 0;
+  applier_.flush_for_split();
+}
+
+void Leadership::propose_shape(const ShapeEntry& entry) {
+  const Instant now = replica_.loop.now();
+  const uint64_t time_ms = std::max(batches().turn_ms(), replica_.clock.time_ms(replica_.loop.wall_ms(), now));
+  const auto index = replica_.log.propose(now, {consensus::EntryType::kShape, time_ms, SharedBytes(entry.encode())});
+  if (!index) return;
+  shape_proposed_ = *index;
+  replica_.touch();
+  replica_.log.carry_out();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,124 @@
+#include "server/session/answers/loading_session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+
+#include "server/session/parts/wording.h"
+
+namespace cairn::server {
+namespace {
+
+// Stands for a command that is refused, so that it is answered in its order and as the connection wants.
+constexpr std::string_view kAnyCommand = "*2\r\n$3\r\nGET\r\n$1\r\nx\r\n";
+
+bool answers_while_loading(const Invocation& command) {
+  return (command.flags() & kLoading) != 0 && ((command.spec->flags | command.flags()) & kNeedsNode) == 0;
+}
+
+// A client that connects again asks for these at once, and few try again after an error. A node that loads knows
+// neither its keyspaces nor its functions, so it cannot accept a command that names one.
+bool waits_for_the_node(Argv argv, bool in_transaction) {
+  const Invocation command = look_up(argv);
+  if (command.spec == nullptr) return false;
+  if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
+  return (in_transaction && command.spec->form == CommandForm::kFunction) || (command.flags() & kListens) != 0;
+}
+
+// The parser takes no part of an unfinished command out of the input, which the next session reads from its start.
+ParserLimits leaving_input(ParserLimits limits) {
+  limits.long_arguments = std::numeric_limits<size_t>::max();
+  return limits;
+}
+
+}  // namespace
+
+bool LoadingSink::execute(const CommandSpec&, Argv, KeyPlace, ReplySlot, int, RespWriter& reply) {
+  reply.error(kLoadingError);
+  return true;
+}
+
+InfoSections LoadingSink::info_sections() const {
+  const auto [loaded, total] = progress_();
+  const uint64_t took_ms = clock_.wall_ms() - std::min(clock_.wall_ms(), since_ms_);
+  const uint64_t left_s = loaded == 0 ? 0 : (total - loaded) * took_ms / loaded / 1000;
+  return {
+      {"persistence",
+       {{"loading", "1"},
+        {"loading_start_time", std::to_string(since_ms_ / 1000)},
+        {"loading_total_bytes", std::to_string(total)},
+        {"loading_loaded_bytes", std::to_string(loaded)},
+        {"loading_loaded_perc",
+         fmt::format("{:.2f}", total == 0 ? 100.0 : 100.0 * static_cast<double>(loaded) / static_cast<double>(total))},
+        {"loading_eta_seconds", std::to_string(left_s)}}}};
+}
+
+LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
+    : session_(id, sink, options), parser_(leaving_input(options.limits.parser)) {}
+
+void LoadingSession::on_input(std::string_view bytes) {
+  input_ += bytes;
+  while (!waits_ && !session_.wants_close()) {
+    parser_.set_authenticated(session_.authenticated());
+    const RequestParser::Step step = parser_.next(input_);
+    if (step.status == ParseStatus::kNeedMore && step.consumed == 0) break;
+    if (step.status == ParseStatus::kProtocolError) {
+      pass_on(input_);  // which says so, and wants to close
+      break;
+    }
+    if (step.status == ParseStatus::kTooLarge || step.status == ParseStatus::kValueTooLarge) {
+      waits_ = true;  // what is left of it is skipped by whoever says so
+      break;
+    }
+    waits_ = step.status == ParseStatus::kCommand && session_.authenticated() &&
+             waits_for_the_node(parser_.argv(), session_.client().transaction.open());
+    if (waits_) break;
+    const std::string_view command = std::string_view(input_).substr(0, step.consumed);
+    if (step.status == ParseStatus::kCommand) run(command);
+    input_.erase(0, step.consumed);
+  }
+}
+
+void LoadingSession::run(std::string_view command) {
+  const Argv argv = parser_.argv();
+  const Invocation asked = look_up(argv);
+  const CommandSpec* spec = asked.spec;
+  const bool valid = asked.known() && asked.has_arity();
+  const Transaction& transaction = session_.client().transaction;
+  // A transaction would queue the stand-in, but it does not queue WATCH, or the EXEC behind a CAIRN.WITH.
+  const bool as_it_is = valid && transaction.open() &&
+                        (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
+  const bool refused = valid && !as_it_is && session_.authenticated() && !answers_while_loading(asked);
+  pass_on(refused ? kAnyCommand : command);
+  if (transaction.commands().size() > queued_.size()) {
+    queued_.emplace_back(argv.begin(), argv.end());
+    queued_bytes_ += command.size();
+  } else if (!transaction.open()) {
+    queued_.clear();
+    queued_bytes_ = 0;
+  }
+}
+
+void LoadingSession::pass_on(std::string_view command) {
+  session_.on_input(command);
+  while (session_.yields()) session_.go_on();
+  output_ += session_.output().take();
+  session_.on_output_sent();
+}
+
+LoadingSession::Rest LoadingSession::take() {
+  Rest rest{session_.client(), std::move(queued_), std::move(input_), std::move(output_)};
+  const Transaction before = std::exchange(rest.client.transaction, {});
+  if (before.open()) rest.client.transaction.begin();
+  if (before.failed()) rest.client.transaction.fail();
+  return rest;
+}
+
+void LoadingSession::go_on(Rest rest, Session& next) {
+  next.take_over(std::move(rest.client), rest.queued);
+  if (!rest.output.empty()) next.output().append(std::move(rest.output));
+  next.on_input(rest.input);
+}
+
+}  // namespace cairn::server
