@@ -1,5 +1,5 @@
 // Until when a leader may serve reads alone. Arithmetic only; what makes it safe is written in
-// docs/consensus.md.
+// docs/internals/consensus.md.
 #pragma once
 
 #include <cstdint>

@@ -77,8 +77,8 @@ struct TimeoutNow {
   friend bool operator==(const TimeoutNow&, const TimeoutNow&) = default;
 };
 
-// The four below bring back a follower whose log has lost what it had acknowledged (docs/consensus.md, "Damage"). Nodes
-// that do not know them drop them.
+// The four below bring back a follower whose log has lost what it had acknowledged (docs/internals/consensus.md,
+// "Damage"). Nodes that do not know them drop them.
 
 // What such a follower answers to an append. It tells the leader where to go on and counts for nothing.
 struct SuspectReply {
@@ -173,8 +173,8 @@ using Message = std::variant<VoteRequest, VoteReply, AppendRequest, AppendReply,
                              Readmission, Readmitted, Prepare, PromiseReply, AcceptedAhead, NewEpoch, AckEpoch,
                              HistoryRequest, History, Commit, InMemory>;
 
-// Wire form, see docs/formats/peer-messages.md. decode: nullopt on malformed bytes; `backing` owns the bytes that entry
-// payloads then share.
+// Wire form, see docs/internals/formats/peer-messages.md. decode: nullopt on malformed bytes; `backing` owns the bytes
+// that entry payloads then share.
 void encode_message(std::string& out, const Message& message);
 std::optional<Message> decode_message(const SharedBytes& backing);
 

@@ -1,4 +1,4 @@
-// The wire form of messages: docs/formats/peer-messages.md.
+// The wire form of messages: docs/internals/formats/peer-messages.md.
 #include "base/codec.h"
 #include "consensus/message.h"
 

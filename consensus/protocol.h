@@ -1,4 +1,4 @@
-// The ways to replicate a keyspace (docs/protocols.md).
+// The ways to replicate a keyspace (docs/using/protocols.md).
 #pragma once
 
 #include <array>

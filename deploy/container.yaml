@@ -1,4 +1,4 @@
-# What a node in a container starts from; everything can be changed by variables (docs/configuration.md). It is reached
+# What a node in a container starts from; everything can be changed by variables (docs/operating/configuration.md). It is reached
 # from outside of the container, so it does not start without requirepass, peer.secret and admin.token.
 data_dir: /data
 client:

@@ -1,4 +1,4 @@
-// Row keys of the one ordered key space (docs/formats/keys.md).
+// Row keys of the one ordered key space (docs/internals/formats/keys.md).
 //
 //   hash keyspace     [keyspace u32 BE][0x01][slot u16 BE][hash32 of the user key BE][user key, 00 -> 00 FF, end 00 01]
 //                     [kind u8][version u64 BE][hash32 of the element BE][element]

@@ -1,5 +1,5 @@
-// Where the replicas and leaders of a keyspace belong, and which of its ranges split or merge (docs/placement.md).
-// Pure: the same facts give the same orders.
+// Where the replicas and leaders of a keyspace belong, and which of its ranges split or merge
+// (docs/operating/placement.md). Pure: the same facts give the same orders.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,6 @@
-// How an order changes the descriptor of a range: when group 0 gives it, and when it is carried out (docs/ranges.md).
-// Pure. A range has one order at a time. Only a move or a freeze may be replaced, and only by a move.
+// How an order changes the descriptor of a range: when group 0 gives it, and when it is carried out
+// (docs/operating/ranges.md). Pure. A range has one order at a time. Only a move or a freeze may be replaced, and only
+// by a move.
 #pragma once
 
 #include <span>

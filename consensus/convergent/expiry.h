@@ -1,5 +1,5 @@
-// When the parts of a convergent key die (docs/convergent.md#expiry). Pure. A merge knows no time: it keeps values and
-// expiries side by side, and this rule reads them.
+// When the parts of a convergent key die (docs/using/convergent.md#expiry). Pure. A merge knows no time: it keeps
+// values and expiries side by side, and this rule reads them.
 //
 //   1. An expiry is lifted by a newer one that was written before its deadline. PERSIST is an expiry without a
 //   deadline.

@@ -1,4 +1,4 @@
-// The stored form: docs/formats/convergent.md.
+// The stored form: docs/internals/formats/convergent.md.
 #include "consensus/convergent/versioned.h"
 
 #include <utility>

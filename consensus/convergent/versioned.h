@@ -1,5 +1,5 @@
-// All that the replicas of a convergent range know of one key: a state-based CRDT (docs/convergent.md). merge() is
-// commutative, associative and idempotent. Pure.
+// All that the replicas of a convergent range know of one key: a state-based CRDT (docs/using/convergent.md). merge()
+// is commutative, associative and idempotent. Pure.
 //
 // A key is a set of parts, each named by the stamp of the write that made it, and a record of the stamps that were
 // seen. A part that one state has seen and does not hold was removed there.

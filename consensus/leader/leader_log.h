@@ -1,8 +1,8 @@
 // What Raft, Multi-Paxos and ZAB have in common: one leader a term, pre-votes, flow control, leases, read rounds, joint
 // changes, transfers, snapshots and damage. A protocol adds how a term is won, and how entries are accepted.
 // One file per concern: leader_log.cc (inputs, storage, outputs), election.cc, replication.cc, readmission.cc,
-// follower.cc, membership.cc, read_index.cc, lease.cc. docs/consensus.md explains the rules; section numbers are those
-// of the Raft paper (extended version) or, as "thesis", of Ongaro's dissertation.
+// follower.cc, membership.cc, read_index.cc, lease.cc. docs/internals/consensus.md explains the rules; section numbers
+// are those of the Raft paper (extended version) or, as "thesis", of Ongaro's dissertation.
 #pragma once
 
 #include <memory>

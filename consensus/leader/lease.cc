@@ -1,4 +1,4 @@
-// The leader's lease (thesis 6.4.1), built on the support that node links grant (docs/consensus.md, "Reads").
+// The leader's lease (thesis 6.4.1), built on the support that node links grant (docs/internals/consensus.md, "Reads").
 #include "consensus/lease.h"
 
 #include "consensus/leader/leader_log.h"

@@ -1,5 +1,5 @@
 // Followers whose logs have lost what they had acknowledged: how a leader notices, and how it takes them back. Why that
-// is safe is written in docs/consensus.md, "Damage".
+// is safe is written in docs/internals/consensus.md, "Damage".
 #include <algorithm>
 
 #include "base/plant.h"

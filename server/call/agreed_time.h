@@ -1,5 +1,5 @@
 // The time by which a node lets keys expire and stamps its writes: its own clock, unless that steps alone or most
-// others contradict it (docs/operations.md#clocks). Pure.
+// others contradict it (docs/operating/running.md#clocks). Pure.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// Which keyspace the keys of a connection belong to (docs/keyspaces.md). Pure.
+// Which keyspace the keys of a connection belong to (docs/using/keyspaces.md). Pure.
 #pragma once
 
 #include <cstdint>

@@ -6,9 +6,9 @@
 
 namespace cairn::server {
 
-std::string key_table();    // docs/configuration.md: the configuration keys
-std::string route_table();  // docs/admin-api.md: the operations
-// docs/admin-api.md: the families of `page`, which GET /metrics has answered in Prometheus' format.
+std::string key_table();    // docs/operating/configuration.md: the configuration keys
+std::string route_table();  // docs/operating/admin-api.md: the operations
+// docs/operating/admin-api.md: the families of `page`, which GET /metrics has answered in Prometheus' format.
 std::string metric_table(std::string_view page);
 
 }  // namespace cairn::server

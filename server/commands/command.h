@@ -222,13 +222,14 @@ struct CommandSpec {
   // Of the key specifications, flags separated by blanks, specifications by '|': all but the last describe one key.
   std::string_view key_flags = {};
   std::string_view arguments = {};  // for COMMAND DOCS, as in argument_docs.h
-  std::string_view summary = {};    // for COMMAND DOCS and docs/commands.md
+  std::string_view summary = {};    // for COMMAND DOCS and docs/using/commands.md
   std::string_view since = {};      // Redis version that has it
   std::string_view group = {};      // the family's, see command_table.cc
   std::string_view key_notes = {};  // Redis' remark about key flags that depend on the arguments
   Deprecation deprecated = {};
-  std::string_view differs = {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/clients.md
-  uint32_t level = kFirstLevel;   // that the cluster needs for it
+  std::string_view differs =
+      {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/using/clients.md
+  uint32_t level = kFirstLevel;  // that the cluster needs for it
 };
 
 // Commands that only nodes send to each other, through the same path as those of clients. Their names begin with \x01,

@@ -1,4 +1,4 @@
-// What a client may ask of one command, or of all commands of its connection (docs/consistency.md). Pure.
+// What a client may ask of one command, or of all commands of its connection (docs/using/consistency.md). Pure.
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // The 16 databases of `default` where its sharding is whole, and the keys that a range must not serve
-// (docs/keyspaces.md).
+// (docs/using/keyspaces.md).
 #pragma once
 
 #include <cstdint>

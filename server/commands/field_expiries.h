@@ -1,4 +1,4 @@
-// The rows that say when the fields of an exploded hash expire (docs/formats/collections.md).
+// The rows that say when the fields of an exploded hash expire (docs/internals/formats/collections.md).
 #pragma once
 
 #include <optional>

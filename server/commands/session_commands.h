@@ -81,7 +81,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .tips = "nondeterministic_output_order", .summary = "Describes the commands of this server", .since = "2.8.13"},
     {.name = "CONFIG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kConfig,
      .summary = "Commands about server parameters", .since = "2.0.0",
-     .differs = "Only this node; [configuration](configuration.md#change-a-running-node). The password is not "
+     .differs = "Only this node; [configuration](../operating/configuration.md#change-a-running-node). The password is not "
                 "shown"},
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
@@ -98,7 +98,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .evaluate = &evaluate_flushdb, .tips = "request_policy:all_shards response_policy:all_succeeded",
      .arguments = "[async=(ASYNC@4.0.0|SYNC@6.2.0)]",
      .summary = "Deletes the keys of the selected keyspace or database", .since = "1.0.0",
-     .differs = "As FLUSHALL"},
+     .differs = "As FLUSHALL, but only for the selected keyspace or database"},
     {.name = "INFO", .arity = -1, .flags = kLoading | kStale, .categories = kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special", .arguments = "[section]...",
      .summary = "Facts and counters of this server", .since = "1.0.0",

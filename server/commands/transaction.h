@@ -1,4 +1,4 @@
-// WATCH and EXEC as they travel to the leader of their range (docs/decisions/transactions.md).
+// WATCH and EXEC as they travel to the leader of their range (docs/internals/decisions/transactions.md).
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// Bytes on a peer connection: handshake and frames (docs/formats/peer.md).
+// Bytes on a peer connection: handshake and frames (docs/internals/formats/peer.md).
 //
 //   acceptor -> connector   nonce, 16 bytes
 //   connector -> acceptor   u32 length | hello

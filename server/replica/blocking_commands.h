@@ -1,4 +1,4 @@
-// Blocking commands on the leader of one term (docs/decisions/blocking.md).
+// Blocking commands on the leader of one term (docs/internals/decisions/blocking.md).
 #pragma once
 
 #include "server/replica/commit/replica_state.h"

@@ -40,7 +40,8 @@ WaitingCommand* StagedRows::first_of(LazyQueue<uint64_t>& line) {
                      (!runner_.is_void(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
   if (valid && runner_.can_store()) return waiting;
   line.pop_front();
-  if (waiting != nullptr) valid ? runner_.refuse_for_room(*waiting) : runner_.start_again(*waiting);
+  const bool refused = runner_.leads() && !runner_.can_store();
+  if (waiting != nullptr) refused ? runner_.refuse_for_room(*waiting) : runner_.start_again(*waiting);
   return nullptr;
 }
 

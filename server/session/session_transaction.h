@@ -1,4 +1,4 @@
-// MULTI, EXEC, DISCARD and WATCH work on the Transaction of a client (docs/decisions/transactions.md).
+// MULTI, EXEC, DISCARD and WATCH work on the Transaction of a client (docs/internals/decisions/transactions.md).
 #pragma once
 
 #include "server/session/sender.h"

@@ -1,4 +1,4 @@
-// CLIENT TRACKING: which connections of this node cache which keys (docs/decisions/messages.md).
+// CLIENT TRACKING: which connections of this node cache which keys (docs/internals/decisions/messages.md).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// Bytes of a log segment: file header, batch header, records (docs/formats/log.md). Pure; no I/O.
+// Bytes of a log segment: file header, batch header, records (docs/internals/formats/log.md). Pure; no I/O.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The effects of one log entry on a tablet, encoded as stored in the log (docs/formats/batch.md).
+// The effects of one log entry on a tablet, encoded as stored in the log (docs/internals/formats/batch.md).
 //
 //   op: kind u8 | key (varint length, bytes) | value (varint length, bytes; only kPut)
 #pragma once

@@ -1,4 +1,4 @@
-// Constants and small structures of SSTable files (docs/formats/sstable.md).
+// Constants and small structures of SSTable files (docs/internals/formats/sstable.md).
 #pragma once
 
 #include <cstdint>

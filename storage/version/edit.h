@@ -1,4 +1,4 @@
-// Changes of the set of SSTables, and the state they add up to. Pure; encoded as in docs/formats/manifest.md.
+// Changes of the set of SSTables, and the state they add up to. Pure; encoded as in docs/internals/formats/manifest.md.
 #pragma once
 
 #include <cstdint>

@@ -11,7 +11,7 @@ from cluster import Runner, expect, free_base, wait_for
 from malformed import CORPUS
 from run_bad_input import healthy, single_ready
 
-# What is answered in other words, with a reason: (name, Cairn's answer). docs/clients.md says so too.
+# What is answered in other words, with a reason: (name, Cairn's answer). docs/using/clients.md says so too.
 DIFFERENT = {
     # Strings are at most 32 MiB, and so are the offsets of their bits.
     "arguments ('SETBIT', 'big', '268435456', '1')": b"-ERR bit offset is not an integer or out of range\r\n",

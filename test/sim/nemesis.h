@@ -1,5 +1,5 @@
 // Injects faults: a seed draws a subset of the kinds (swarm), then a rate for each. Numbers are those of the fault
-// catalogue in docs/simulation.md.
+// catalogue in docs/internals/simulation.md.
 #pragma once
 
 #include <functional>

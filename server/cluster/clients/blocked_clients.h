@@ -1,5 +1,5 @@
-// The blocking commands of this node's connections (docs/decisions/blocking.md). The node keeps each command and its
-// timeout, and sends attempts to whoever leads until one has an answer.
+// The blocking commands of this node's connections (docs/internals/decisions/blocking.md). The node keeps each command
+// and its timeout, and sends attempts to whoever leads until one has an answer.
 #pragma once
 
 #include <map>

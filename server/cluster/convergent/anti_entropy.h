@@ -1,5 +1,5 @@
 // Replicas compare their Merkle trees, and each fetches the rows of the leaves in which another one differs. The same
-// fills a replica that is new or was damaged, and ends a move (docs/convergent.md).
+// fills a replica that is new or was damaged, and ends a move (docs/using/convergent.md).
 #pragma once
 
 #include <bitset>

@@ -1,5 +1,5 @@
-// The keyspaces of a shard that have no single leader: `quorum` and `sites` (docs/convergent.md). The rest of the node
-// knows only this class of the folder.
+// The keyspaces of a shard that have no single leader: `quorum` and `sites` (docs/using/convergent.md). The rest of the
+// node knows only this class of the folder.
 #pragma once
 
 #include <memory>

@@ -1,5 +1,5 @@
-// Runs the commands of clients on the keys of convergent ranges (docs/convergent.md). The replica here is their origin:
-// it gathers the row from a read quorum, runs the command on it, and sends the result to all replicas.
+// Runs the commands of clients on the keys of convergent ranges (docs/using/convergent.md). The replica here is their
+// origin: it gathers the row from a read quorum, runs the command on it, and sends the result to all replicas.
 #pragma once
 
 #include <boost/container/small_vector.hpp>

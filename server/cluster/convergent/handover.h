@@ -1,5 +1,5 @@
 // A replica that was replaced while its node was cut off may have writes that no other one has. It hands them to the
-// present replicas before it is destroyed (docs/convergent.md#a-replica-that-was-replaced).
+// present replicas before it is destroyed (docs/using/convergent.md#a-replica-that-was-replaced).
 //
 // Its rows also hold values whose deletion the others have purged meanwhile. So it reads each key from all of them, and
 // leaves out what they lack unless that was written since it has owed them writes.

@@ -1,5 +1,5 @@
-// Removes the rows of deleted and expired keys, without a grace time (docs/convergent.md). The first replica of a range
-// leads three rounds, and each needs every answer:
+// Removes the rows of deleted and expired keys, without a grace time (docs/using/convergent.md). The first replica of a
+// range leads three rounds, and each needs every answer:
 //   bury    all replicas merge the rows, and tell a mark: what they read from then on holds the deletions
 //           an expired row that all of them have found dead, and had no more of, is buried again as a deletion
 //   fence   with sloppy quorums: all nodes refuse rows from before these marks, and have no hint for the range

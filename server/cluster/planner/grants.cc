@@ -43,7 +43,7 @@ class Grant {
   Result<DirectoryChange> decide() {
     if (directory_.level() < kOrdersLevel || directory_.ranges().empty()) {
       return refusal(
-          "the cluster is below level {} or has no ranges yet; docs/operations.md tells when the level rises",
+          "the cluster is below level {} or has no ranges yet; docs/operating/upgrading.md tells when the level rises",
           kOrdersLevel);
     }
     switch (request_.kind) {

@@ -1,4 +1,4 @@
-// Keyspaces that come, change and go, and their prefix rules (docs/keyspaces.md). Pure.
+// Keyspaces that come, change and go, and their prefix rules (docs/using/keyspaces.md). Pure.
 #pragma once
 
 #include <optional>

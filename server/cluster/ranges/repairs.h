@@ -1,7 +1,7 @@
 // Replicas of this node that are damaged, and what is done so that they become whole. One whose files are damaged,
 // while its log is not, serves nothing and leads nothing until its leader has sent it a snapshot. One whose log is
-// damaged is filled again by its leader (docs/consensus.md, "Damage"). What was damaged is kept until every replica is
-// whole.
+// damaged is filled again by its leader (docs/internals/consensus.md, "Damage"). What was damaged is kept until every
+// replica is whole.
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// Splits and merges of the tablets of a shard, and the replicas that they make (docs/ranges.md).
+// Splits and merges of the tablets of a shard, and the replicas that they make (docs/operating/ranges.md).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// Notices between the nodes: who listens where, and the way of messages to them (docs/decisions/messages.md).
+// Notices between the nodes: who listens where, and the way of messages to them (docs/internals/decisions/messages.md).
 #pragma once
 
 #include <map>

@@ -24,8 +24,9 @@ bool WriteAdmission::has_memory_for_large() const {
   uint64_t pending = 0;
   bool writes_chunks = false;
   for (const auto& [range, replica] : ranges_.all()) {
-    pending += replica->backlog().pending_bytes;
-    writes_chunks = writes_chunks || replica->backlog().writes_chunks;
+    const Replica::Backlog backlog = replica->backlog();
+    pending += backlog.pending_bytes;
+    writes_chunks = writes_chunks || backlog.writes_chunks;
   }
   // Ranges that other nodes lead may keep the memtables above the budget: one large write goes on all the same.
   const bool turn = storage_.store().memtable_bytes() < node_.options.store.memtable_budget_bytes || !writes_chunks;

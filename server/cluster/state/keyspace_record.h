@@ -1,4 +1,4 @@
-// The row of a keyspace in the system range (docs/formats/system-range.md).
+// The row of a keyspace in the system range (docs/internals/formats/system-range.md).
 #pragma once
 
 #include <cstdint>
@@ -37,7 +37,7 @@ struct PrefixRule {
   friend bool operator==(const PrefixRule&, const PrefixRule&) = default;
 };
 
-// How a keyspace is replicated (docs/protocols.md).
+// How a keyspace is replicated (docs/using/protocols.md).
 struct Replication {
   consensus::Protocol protocol = consensus::Protocol::kRaft;
   std::optional<AckGate> gate = std::nullopt;

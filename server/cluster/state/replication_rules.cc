@@ -49,7 +49,8 @@ std::string replication_objection(const KeyspaceRecord& record, const Directory&
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};
   if (directory.level() < kProtocolsLevel) {
-    return fmt::format("the cluster is below level {}; docs/operations.md tells when the level rises", kProtocolsLevel);
+    return fmt::format("the cluster is below level {}; docs/operating/upgrading.md tells when the level rises",
+                       kProtocolsLevel);
   }
   const auto policy = record.rebalancing.value_or(sharding::Rebalancing::kFixed);
   if (chosen.protocol != Protocol::kRaft && policy != sharding::Rebalancing::kFixed) {

@@ -1,5 +1,5 @@
 // What a node says to all others about once a second: whether its disk has room, its clock, the ranges that it leads
-// and how their copies are (docs/formats/peer.md).
+// and how their copies are (docs/internals/formats/peer.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// What travels inside transport frames (docs/formats/peer.md). Every decode is bounds-checked and total.
+// What travels inside transport frames (docs/internals/formats/peer.md). Every decode is bounds-checked and total.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// What the leader of a range says about it, for the planner and for people (docs/formats/peer.md).
+// What the leader of a range says about it, for the planner and for people (docs/internals/formats/peer.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// What operators and ranges ask of the leader of group 0 (docs/formats/system-range.md).
+// What operators and ranges ask of the leader of group 0 (docs/internals/formats/system-range.md).
 #pragma once
 
 #include <cstdint>

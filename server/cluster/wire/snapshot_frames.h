@@ -1,4 +1,4 @@
-// The frames that carry snapshots (docs/formats/peer.md). Every decode is bounds-checked and total.
+// The frames that carry snapshots (docs/internals/formats/peer.md). Every decode is bounds-checked and total.
 #pragma once
 
 #include <cstdint>

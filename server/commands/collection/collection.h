@@ -1,4 +1,4 @@
-// The rows of one list, set, sorted set or stream during one evaluation (docs/formats/collections.md).
+// The rows of one list, set, sorted set or stream during one evaluation (docs/internals/formats/collections.md).
 #pragma once
 
 #include <functional>

@@ -1,7 +1,7 @@
 // SCAN and its kin: cursors, options, and the page of one range.
 //
 // A cursor is a position in the order of rows, and nothing is kept for it: slot << 32 | hash32 of the key for SCAN,
-// hash32 of the field for HSCAN (docs/decisions/scan-cursors.md).
+// hash32 of the field for HSCAN (docs/internals/decisions/scan-cursors.md).
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// A list as rows (docs/formats/collections.md). No element moves when its neighbours change.
+// A list as rows (docs/internals/formats/collections.md). No element moves when its neighbours change.
 #pragma once
 
 #include <optional>

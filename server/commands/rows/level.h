@@ -1,4 +1,4 @@
-// The level of a cluster says which rows, entries and commands every member can read (docs/operations.md).
+// The level of a cluster says which rows, entries and commands every member can read (docs/operating/upgrading.md).
 #pragma once
 
 #include <cstdint>

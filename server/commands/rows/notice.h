@@ -1,4 +1,5 @@
-// What evaluations and nodes tell the connections of the cluster, and each other (docs/decisions/messages.md).
+// What evaluations and nodes tell the connections of the cluster, and each other
+// (docs/internals/decisions/messages.md).
 #pragma once
 
 #include <cstdint>
@@ -22,7 +23,7 @@ enum class Topic : uint8_t {
 inline constexpr size_t kTopics = 5;
 
 struct Notice {
-  // The numbers are on the wire (docs/formats/peer.md).
+  // The numbers are on the wire (docs/internals/formats/peer.md).
   enum class Kind : uint8_t {
     kMessage = 1,       // `data` for the channel `name`; `sender` and `number` tell a repetition, unless they are 0
     kShardMessage = 2,  // the same, of SPUBLISH

@@ -1,4 +1,4 @@
-// What the value of a meta row looks like (docs/formats/rows.md).
+// What the value of a meta row looks like (docs/internals/formats/rows.md).
 //
 //   encoding u8 | flags u8 | [expire u64 LE, ms since 1970; flag kHasExpiry] | payload
 //   string          payload = the bytes

@@ -1,4 +1,5 @@
-// The libraries of FUNCTION LOAD. One row of the system range holds them all (docs/formats/system-range.md). Pure.
+// The libraries of FUNCTION LOAD. One row of the system range holds them all (docs/internals/formats/system-range.md).
+// Pure.
 #pragma once
 
 #include <map>

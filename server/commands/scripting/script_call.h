@@ -1,5 +1,5 @@
-// A script on its way to the leader of its range (docs/decisions/scripts.md). It carries its text, so no leader can
-// lack that, and no second attempt can overtake other commands of the connection.
+// A script on its way to the leader of its range (docs/internals/decisions/scripts.md). It carries its text, so no
+// leader can lack that, and no second attempt can overtake other commands of the connection.
 #pragma once
 
 #include <cstdint>

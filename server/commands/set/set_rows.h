@@ -1,4 +1,5 @@
-// A set as rows (docs/formats/collections.md). Its members fill the places from 0 on, so a random one takes one lookup.
+// A set as rows (docs/internals/formats/collections.md). Its members fill the places from 0 on, so a random one takes
+// one lookup.
 #pragma once
 
 #include "server/commands/collection/members.h"

@@ -1,4 +1,5 @@
-// A sorted set of byte strings with ranks in O(log n): a B-tree whose nodes are rows (docs/formats/collections.md).
+// A sorted set of byte strings with ranks in O(log n): a B-tree whose nodes are rows
+// (docs/internals/formats/collections.md).
 #pragma once
 
 #include <span>

@@ -1,4 +1,4 @@
-// A sorted set as rows: by member, and by score with ranks (docs/formats/collections.md).
+// A sorted set as rows: by member, and by score with ranks (docs/internals/formats/collections.md).
 #pragma once
 
 #include <optional>

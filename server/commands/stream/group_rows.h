@@ -1,4 +1,4 @@
-// One consumer group of a stream as rows (docs/formats/collections.md).
+// One consumer group of a stream as rows (docs/internals/formats/collections.md).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// The entries of a stream as rows (docs/formats/collections.md).
+// The entries of a stream as rows (docs/internals/formats/collections.md).
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// docs/commands.md, out of the command table.
+// docs/using/commands.md, out of the command table.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
-// When the leader of a range may answer a write (docs/consistency.md, "Durability"). The log and the elections are the
-// same in all modes, so a weak mode can lose only the end of the log. Pure.
+// When the leader of a range may answer a write (docs/using/consistency.md, "Durability"). The log and the elections
+// are the same in all modes, so a weak mode can lose only the end of the log. Pure.
 #pragma once
 
 #include <array>

@@ -1,4 +1,4 @@
-// The payload of a log entry of type kShape (docs/formats/system-range.md).
+// The payload of a log entry of type kShape (docs/internals/formats/system-range.md).
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// The payload of a log entry with effects (docs/formats/batch.md).
+// The payload of a log entry with effects (docs/internals/formats/batch.md).
 //
 //   version counter u64 | operations | [receipts | their length u32] | [time u64]
 #pragma once

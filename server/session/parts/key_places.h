@@ -1,4 +1,4 @@
-// The keys of a connection have their places by its SELECT and by the prefix rules (docs/keyspaces.md).
+// The keys of a connection have their places by its SELECT and by the prefix rules (docs/using/keyspaces.md).
 #pragma once
 
 #include "server/call/command_sink.h"

@@ -1,4 +1,4 @@
-// The crossing test (docs/simulation.md): lives in which every command meets every feature.
+// The crossing test (docs/internals/simulation.md): lives in which every command meets every feature.
 #pragma once
 
 #include "test/sim/crossing/choices.h"

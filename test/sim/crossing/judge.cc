@@ -34,7 +34,7 @@ bool Judge::is_refused(const Commands& unit, const Reply& reply, bool atomic) co
 bool Judge::is_failure(const Commands& unit, const Reply& reply) {
   const bool down = reply.error() && reply.text.starts_with("CLUSTERDOWN");
   if (!down && !reply.in_doubt()) return false;
-  // docs/ranges.md lets a merge break a flush.
+  // docs/operating/ranges.md lets a merge break a flush.
   if (trial_.is(kMeanwhile, "merge") && reply.text.contains("ranges have split or merged")) return failed_ = true;
   // FLUSHALL also writes to the keyspace that is being deleted.
   const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };

@@ -38,7 +38,7 @@ bool has_keys_apart(const Attempt& attempt) {
          any_command(attempt, [](const Command& command) { return server::reads_by_pattern(command.spec()); });
 }
 
-// The table of docs/convergent.md.
+// The table of docs/using/convergent.md.
 bool is_no_merge(const Attempt& attempt) {
   static const std::set<std::string_view> merges{
       "SETEX", "PSETEX", "INCR", "INCRBY", "DECR",    "DECRBY",   "HSET",    "HMSET", "HDEL",   "HINCRBY",

@@ -60,7 +60,7 @@ bool Trial::may_lose_writes() const {
   return choices_.is(kLevel, "ONE") || is_weak(static_cast<server::Durability>(choices_.index(kDurability)));
 }
 
-// It follows docs/consistency.md and docs/convergent.md.
+// It follows docs/using/consistency.md and docs/using/convergent.md.
 Allowance Trial::allowance() const {
   const auto level = [&](std::string_view name) { return choices_.is(kLevel, name); };
   const bool usual = level("DEFAULT") || level("SESSION"), sites = choices_.is(kProtocol, "sites");

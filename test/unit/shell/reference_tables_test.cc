@@ -36,7 +36,7 @@ std::string mends(const std::string& page, const std::string& name) {
 
 }  // namespace
 
-TEST_CASE("docs/configuration.md has the keys, docs/admin-api.md the operations") {
+TEST_CASE("docs/operating/configuration.md has the keys, docs/operating/admin-api.md the operations") {
   {
     INFO(mends("configuration.md", "keys"));
     CHECK(documented("configuration.md", "keys") == key_table());
@@ -45,7 +45,7 @@ TEST_CASE("docs/configuration.md has the keys, docs/admin-api.md the operations"
   CHECK(documented("admin-api.md", "routes") == route_table());
 }
 
-TEST_CASE("docs/admin-api.md has the metrics of a node in a cluster") {
+TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") {
   test::NodeHarness nodes;
   NodeOptions first = test::NodeHarness::options("one"), second = test::NodeHarness::options("two");
   first.bootstrap = true;

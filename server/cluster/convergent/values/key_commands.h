@@ -1,5 +1,5 @@
 // The commands of clients on a key of a convergent range: what they answer, and which state they leave
-// (docs/convergent.md). Pure.
+// (docs/using/convergent.md). Pure.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
-// What the replicas of convergent ranges ask of each other, and the answers (docs/formats/convergent.md). A frame has
-// the notes of one turn for one node. Pure.
+// What the replicas of convergent ranges ask of each other, and the answers (docs/internals/formats/convergent.md). A
+// frame has the notes of one turn for one node. Pure.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The one row of a key in a convergent range, and what clients see of it (docs/formats/convergent.md). Pure.
+// The one row of a key in a convergent range, and what clients see of it (docs/internals/formats/convergent.md). Pure.
 #pragma once
 
 #include <cstdint>

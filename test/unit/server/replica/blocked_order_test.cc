@@ -1,4 +1,4 @@
-// Blocked clients keep their places when the leader dies, as far as docs/data-types.md says.
+// Blocked clients keep their places when the leader dies, as far as docs/using/data-types.md says.
 #include <catch2/catch.hpp>
 
 #include "test/support/quiet_range.h"

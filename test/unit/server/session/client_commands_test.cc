@@ -391,10 +391,10 @@ TEST_CASE("COMMAND GETKEYSANDFLAGS") {
   CHECK(ask({"PING", "x"}) == err("The command has no key arguments"));
 }
 
-TEST_CASE("docs/commands.md is what the command table says") {
+TEST_CASE("docs/using/commands.md is what the command table says") {
   std::stringstream text;
-  text << std::ifstream(CAIRN_TEST_DATA "/../../docs/commands.md").rdbuf();
-  INFO("cairnd dump commands > docs/commands.md mends it");
+  text << std::ifstream(CAIRN_TEST_DATA "/../../docs/using/commands.md").rdbuf();
+  INFO("cairnd dump commands > docs/using/commands.md mends it");
   CHECK(text.str() == commands_page());
 }
 
