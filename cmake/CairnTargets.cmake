@@ -76,8 +76,10 @@ function(cairn_unity target)
     cmake_path(RELATIVE_PATH folder BASE_DIRECTORY ${CMAKE_SOURCE_DIR})
     string(MAKE_C_IDENTIFIER ${folder} folder)
     set(files_at_once 20)
-    if(folder MATCHES "^(server_cluster|test_sim)")
-      set(files_at_once 7)  # these files take longest
+    if(folder MATCHES "^server_cluster(_planner|_duties|_membership)?$")
+      set(files_at_once 4)  # A change of one of these would take longest.
+    elseif(folder MATCHES "^(server_cluster|test_sim$)")
+      set(files_at_once 7)
     endif()
     list(LENGTH seen_in_${folder} place)
     list(APPEND seen_in_${folder} ${source})
