@@ -14,7 +14,8 @@ target_compile_options(cairn_flags INTERFACE -Wall -Wextra -Werror -Wnon-virtual
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(cairn_flags INTERFACE -fno-semantic-interposition)  # else -fPIC forbids most inlining
   target_compile_options(cairn_flags INTERFACE --param=ggc-min-heapsize=1048576)  # GCC collects no garbage below 1 GiB
-  target_compile_options(cairn_flags INTERFACE -Wno-restrict)  # false positives of GCC 12 on std::string
+  # GCC 12 raises these falsely in std::string, now here and now there, as the files of a unit change.
+  target_compile_options(cairn_flags INTERFACE -Wno-restrict -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow)
   target_compile_options(cairn_flags INTERFACE -Wno-subobject-linkage)  # takes the files of a unity build for headers
 else()
   target_compile_options(cairn_flags INTERFACE -Wno-deprecated-declarations)  # GCC's own library, seen by clang
