@@ -1,5 +1,6 @@
-// Multi-Paxos (Lamport 2001, section 3); docs/using/protocols.md. Any replica may lead: phase 1 tells it, once for all
-// open slots, what it has to propose again. An acceptor takes slots in any order, and forgets none because of another.
+// Multi-Paxos (Lamport 2001, section 3); docs/internals/multipaxos.md. Any replica may lead: phase 1 tells it, once for
+// all open slots, what it has to propose again. An acceptor takes slots in any order, and forgets none because of
+// another.
 //
 // The log holds the entries that are chosen. That of a candidate or leader goes on with what it proposes.
 #pragma once

@@ -1,4 +1,4 @@
-// ZAB (Junqueira, Reed, Serafini 2011); docs/using/protocols.md. The pre-vote is its leader election. In discovery a
+// ZAB (Junqueira, Reed, Serafini 2011); docs/internals/zab.md. The pre-vote is its leader election. In discovery a
 // quorum accepts the new epoch, and the leader-to-be takes over the best history among them. Synchronization ends when
 // a quorum has that history and the NEWLEADER entry behind it. Broadcast follows.
 //
