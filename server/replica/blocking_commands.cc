@@ -120,7 +120,7 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
     words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});
     std::string unused;  // if the wake is refused, the next renewal looks again
     RespWriter reply(unused, call.proto);
-    runner.execute({&kWakeCommand, words, call.place, call.proto, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, reply);
+    runner.execute({&kWakeCommand, words, call.place, call.proto, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, reply);
   }
   serving_ = false;
   if (waiters_.has_work() && runner.leads()) runner.go_on_later();

@@ -238,7 +238,7 @@ bool CommandRunner::expire_due(size_t keys_max) {
   std::string reply;
   RespWriter writer(reply, 2);
   const bool replied =
-      execute({&kExpireDueCommand, argv, {rows, 0}, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, writer);
+      execute({&kExpireDueCommand, argv, {rows, 0}, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, writer);
   if (replied && reply.starts_with('-')) return false;  // too much waits: they are tried again
   std::erase_if(due, std::not_fn(elsewhere));
   return more || !due.empty();
@@ -250,7 +250,7 @@ void CommandRunner::turn_time_back() {
   if (!replica_.due_keys.empty() || replica_.tablet.has_due(batches_.turn_ms())) return;
   if (std::ranges::any_of(queues_.all(), expires) || replica_.host.level() < kCrossingsLevel || !can_store()) return;
   batches_.go_back();
-  write([](RowView& rows) { rows.remove(kProbeRow); }, {ReplyTarget::Kind::kCallback, {}, 0, 0});
+  write([](RowView& rows) { rows.remove(kProbeRow); }, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
 }
 
 // One step for a command that has met a hash with many due fields. The command holds the key meanwhile.

@@ -84,7 +84,7 @@ void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
 }
 
 void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
-  run_walk({find_command(argv[0]), argv, place, 2, {ReplyTarget::Kind::kCallback, {}, 0, 0}}, std::move(done));
+  run_walk({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
 }
 
 void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {

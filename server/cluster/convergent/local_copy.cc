@@ -145,7 +145,7 @@ void LocalCopy::run(std::string_view key, bool writes, RowStep step, uint64_t wr
   std::string text;
   RespWriter reply(text, 2);
   const KeyPlace place{replica_.keyspace(), static_cast<uint16_t>(replica_.shape().first_slot)};
-  const ReplyTarget target{ReplyTarget::Kind::kStep, {}, id, writer};
+  const ReplyTarget target{{ReplyTarget::Kind::kStep, {}, id, writer}};
   if (replica_.execute({&spec, argv, place, 2, target}, reply)) host_.deliver(target, text);
 }
 

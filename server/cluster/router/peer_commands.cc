@@ -71,8 +71,8 @@ void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& byte
   const auto frame = ForwardFrame::decode(bytes.view());
   if (!frame) return;
   relay_.command_came(from);
-  const ReplyTarget target{ReplyTarget::Kind::kPeer, from.node,    frame->request,
-                           frame->session,           frame->epoch, frame->consistency};
+  const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch},
+                           frame->consistency};
   const Replica* replica = ranges_.find(frame->range);
   const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
   const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};

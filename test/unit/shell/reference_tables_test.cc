@@ -18,7 +18,7 @@ namespace {
 // What stands between the two marks.
 std::string documented(const std::string& page, const std::string& name) {
   std::stringstream text;
-  text << std::ifstream(CAIRN_TEST_DATA "/../../docs/" + page).rdbuf();
+  text << std::ifstream(CAIRN_TEST_DATA "/../../docs/operating/" + page).rdbuf();
   const std::string all = text.str(), begin = "<!-- cairnd dump " + name + " -->\n";
   const size_t at = all.find(begin);
   REQUIRE(at != std::string::npos);
@@ -30,8 +30,8 @@ std::string documented(const std::string& page, const std::string& name) {
 // A command that puts `name` into its place.
 std::string mends(const std::string& page, const std::string& name) {
   const std::string mark = "/^<!-- cairnd dump " + name + "/";
-  return "cairnd dump " + name + " | sed -i -e '" + mark + ",/^<!-- end/{//!d}' -e '" + mark + "r /dev/stdin' docs/" +
-         page + " mends it";
+  return "cairnd dump " + name + " | sed -i -e '" + mark + ",/^<!-- end/{//!d}' -e '" + mark +
+         "r /dev/stdin' docs/operating/" + page + " mends it";
 }
 
 }  // namespace
