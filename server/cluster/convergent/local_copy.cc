@@ -104,6 +104,9 @@ LocalCopy::~LocalCopy() { *alive_ = false; }
 
 bool LocalCopy::open() const { return replica_.leads(); }
 
+// The limit is for a disk that hangs or is full.
+bool LocalCopy::about_to_begin() const { return born_filled_ && !filled() && loop_.now() < made_at_ + kSecond; }
+
 // Other replicas may have writes of the last actor that this one has lost.
 void LocalCopy::begin() {
   actor_ = CAIRN_PLANTED("actor-reused") ? replica_.id().value << 1 | 1 : loop_.random() | 1;

@@ -44,6 +44,7 @@ class LocalCopy : ShardPart {
   bool open() const;                                                      // it takes steps
   bool filled() const { return open() && control_ && control_->filled; }  // it has every write that counts on it
   bool surveyed() const { return open() && control_ && surveyed_; }       // tree() and hints() are whole
+  bool about_to_begin() const;  // It is one of the first replicas of its range, and will be filled in a moment.
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 
@@ -115,6 +116,7 @@ class LocalCopy : ShardPart {
   ConvergentHost& host_;
   consensus::StampClock& purged_;
   const bool born_filled_;
+  const Instant made_at_ = loop_.now();
   uint64_t actor_ = 0;
   std::optional<Control> control_;
   bool loading_ = false;

@@ -201,6 +201,7 @@ bool RangeTable::takes_commands(NodeId node) const { return exchange_.reaches(no
 
 // All nodes of a site that reach the same nodes choose the same one, and each range another.
 NodeId RangeTable::choose_origin(const ConvergentRange& range) const {
+  if (range.copy && range.copy->about_to_begin()) return {};  // Another site may be lost with the command.
   const NodeId self = exchange_.self();
   const std::vector<NodeId>& present = range.replicas.present;
   const Quorum::Nodes heard = reached(range);
