@@ -54,6 +54,18 @@ struct ConvergentNodes : UnwellNodes {
   }
 };
 
+TEST_CASE("the first write to a new convergent range waits for the own replica, and needs no other node") {
+  server::Replication chosen;
+  chosen.protocol = Protocol::kQuorum;
+  chosen.write_quorum = 1;
+  ConvergentNodes c(3, chosen, 3);
+  UnwellNode& node = c.nodes[0];
+  REQUIRE(c.create("new", 2, chosen, 3) == "+");
+  REQUIRE(c.ask(node, {"SELECT", "2"}) == "+OK\r\n");
+  c.cut_off(node);
+  CHECK(c.ask(node, {"SET", "key", "value"}) == "+OK\r\n");
+}
+
 TEST_CASE("a replica that was replaced while cut off hands its writes over, and brings back nothing that was deleted") {
   const bool restarts = GENERATE(false, true);
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 2, [](server::NodeOptions& options) {
