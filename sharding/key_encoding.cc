@@ -146,7 +146,7 @@ std::optional<DecodedKey> decode_row_key(std::string_view row_key) {
     return at == row_key.size() ? std::optional(std::move(key)) : std::nullopt;
   if (row_key.size() < at + (key.kind == RowKind::kCollection ? 9 : 12)) return std::nullopt;
   key.version = get_big_u64(row_key.data() + at);
-  if (key.kind == RowKind::kCollection) {
+  if (key.kind == RowKind::kCollection || (key.kind == RowKind::kBlock && row_key.size() == at + 16)) {
     key.element = row_key.substr(at + 8);
   } else if (key.kind == RowKind::kElement) {
     key.element = row_key.substr(at + 12);
@@ -177,11 +177,18 @@ std::string_view key_prefix_of(std::string_view row_key) {
   return end == std::string_view::npos ? std::string_view() : row_key.substr(0, end);
 }
 
+bool is_block_row(std::string_view row_key) {
+  constexpr size_t kBehindKey = 17;  // kind, version and end time
+  if (row_key.size() <= kBehindKey) return false;
+  const size_t kind_at = row_key.size() - kBehindKey;
+  return row_key[kind_at] == static_cast<char>(RowKind::kBlock) && end_of_user_key(row_key, nullptr) == kind_at;
+}
+
 std::string meta_row_behind(std::string_view row_key) {
   const std::string_view prefix = key_prefix_of(row_key);
   if (prefix.empty() || prefix.size() >= row_key.size()) return {};
   const auto kind = static_cast<RowKind>(row_key[prefix.size()]);
-  if (kind < RowKind::kMark || kind > RowKind::kElement) return {};
+  if ((kind < RowKind::kMark || kind > RowKind::kElement) && kind != RowKind::kBlock) return {};
   std::string meta(prefix);
   meta.push_back(static_cast<char>(RowKind::kMeta));
   return meta;

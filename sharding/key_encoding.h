@@ -25,6 +25,7 @@ enum class RowKind : uint8_t {
   kChunk = 'C',       // one piece of a long string, or of the long value of an element
   kCollection = 'D',  // one row of a list, set, sorted set or stream: the version, then a name that the type chooses
   kMark = 'B',        // says that the key has rows beside its meta row; ends after its kind
+  kBlock = 'G',       // a sealed block of a time series: the version, then its end time u64 BE
 };
 
 // Everything of a row key up to and including the terminated user key.
@@ -59,7 +60,7 @@ struct DecodedKey {
   RowKind kind = RowKind::kMeta;
   uint64_t version = 0;  // element and chunk rows
   uint64_t owner = 0;    // chunk rows of an element's value; 0: of a string
-  std::string element;   // element rows; the name of a collection row
+  std::string element;   // element rows; the name of a collection row or block
   uint32_t number = 0;   // chunk rows
 };
 std::optional<DecodedKey> decode_row_key(std::string_view row_key);  // nullopt: not a row of a key
@@ -67,6 +68,8 @@ std::optional<DecodedKey> decode_row_key(std::string_view row_key);  // nullopt:
 bool user_key_of_meta_row(std::string_view row_key, std::string& user_key);
 // True if the row is a meta row; cheap, for counting. Requires: a well-formed row key.
 bool is_meta_row(std::string_view row_key);
+// Takes the bytes of any row key.
+bool is_block_row(std::string_view row_key);
 // Of any but a meta row: the meta row of its key, which comes behind all of them. Empty for every other row.
 std::string meta_row_behind(std::string_view row_key);
 // What append_key_prefix() made: all that the rows of a key begin with. Empty: not a row of a key.

@@ -22,6 +22,8 @@ struct RowPage {
   std::string (*skip)(std::string_view key) = nullptr;
   // Only rows below this key belong to the page; in reverse, only rows from it on. Empty: there is no such bound.
   std::string bound = {};
+  // Block rows that were written before this time are not wanted, so tables that have no later ones may be passed over.
+  uint64_t written_from_ms = 0;
 
   // False for a row beyond the page's end.
   bool reaches(std::string_view key) const {

@@ -10,6 +10,7 @@ inline constexpr uint32_t kCollectionsLevel = 3;  // lists, sets, sorted sets, s
 inline constexpr uint32_t kOrdersLevel = 4;       // ranges move, split and merge; nodes leave
 inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, durability, consistency
 inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a convergent value; a range's time can go back
-inline constexpr uint32_t kBuildLevel = kCrossingsLevel;
+inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention of a keyspace
+inline constexpr uint32_t kBuildLevel = kSeriesLevel;
 
 }  // namespace cairn::server

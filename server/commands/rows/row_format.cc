@@ -106,6 +106,7 @@ void append_chunked_element(std::string& out, const ElementValue& value) {
 }
 
 uint64_t row_expiry(std::string_view row_key, std::string_view value) {
+  if (sharding::is_block_row(row_key)) return Decoder(value).varint();
   MetaRow row;
   if (value.size() < 10 || value[1] != static_cast<char>(kHasExpiry)) return 0;  // most rows
   if (!decode_meta_row(value, row) || row.has_more_rows()) return 0;

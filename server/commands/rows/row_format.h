@@ -14,6 +14,8 @@
 //
 //   0 whole     payload = the field's value
 //   1 chunked   payload = version u64 LE | length u64 LE | bytes of a chunk u32 LE; chunk rows that the hash owns
+//
+// The value of a block row is the time of its death (varint, ms since 1970; 0: never) and the sealed block.
 #pragma once
 
 #include <cstdint>

@@ -160,6 +160,11 @@ class RowView {
   uint32_t level = kBuildLevel;                      // of the cluster; kept where the range has databases
   RowSteps* steps = nullptr;                         // in a convergent range
 
+  // The keyspace says how time series are kept.
+  uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever
+  uint64_t block_period_ms = 2 * 60 * 60 * 1000;  // A block is sealed when a sample lies in a later period.
+  uint32_t block_samples_min = 240;               // Without a retention, it needs so many samples for that.
+
   uint64_t first_page_rows = ~uint64_t{0};  // see ReplicaOptions
 
   const Audience* audience = nullptr;  // null: nobody listens

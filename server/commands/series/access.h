@@ -1,0 +1,42 @@
+// What commands on many series need of one series, during an evaluation.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/collection/call.h"
+#include "server/commands/series/query.h"
+
+namespace cairn::server::series {
+
+struct Label {
+  std::string name, value;
+  friend auto operator<=>(const Label&, const Label&) = default;
+};
+using Labels = std::vector<Label>;  // in the order in which they were given
+
+inline constexpr size_t kLabelsMax = 256;
+inline constexpr size_t kLabelsBytesMax = 64 * 1024;  // names and values together
+
+// None of these writes a reply. Where rows are missing, or the work must leave the loop, `call` is no longer ok().
+
+// None: the key is no series.
+std::optional<Labels> labels_of(Call& call, std::string_view key);
+std::optional<Sample> newest_of(Call& call, std::string_view key, bool latest);
+// `visit` gets the result in its order, in pieces, and returns false to stop.
+void select(Call& call, std::string_view key, const Query& query,
+            const std::function<bool(std::span<const Sample>)>& visit);
+
+struct Stored {
+  size_t refused = 0;
+  std::string_view error;  // of the first refused sample; a constant
+};
+// Adds samples in any order, with the policy LAST, and sends the events of TS.ADD. A missing series is made with these
+// labels, whose values may have any bytes, and keeps that policy. A key of another type refuses all samples.
+Stored store(Call& call, std::string_view key, const Labels& labels, std::span<const Sample> samples);
+
+}  // namespace cairn::server::series

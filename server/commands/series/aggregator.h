@@ -1,0 +1,36 @@
+// What makes one value of the samples of a bucket. Pure.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "server/commands/series/codec/sample.h"
+
+namespace cairn::server::series {
+
+// The numbers are stored in rules.
+enum class Aggregator : uint8_t {
+  kAvg,
+  kSum,
+  kMin,
+  kMax,
+  kRange,
+  kCount,
+  kFirst,
+  kLast,
+  kStdP,
+  kStdS,
+  kVarP,
+  kVarS,
+  kTwa,
+  kCountNan,
+  kCountAll
+};
+std::optional<Aggregator> aggregator_named(std::string_view name);  // in any case
+std::string_view to_string(Aggregator aggregator);                  // in lower case
+
+// REDUCE takes the values that series have at one time. Requires: there are some, and the aggregator is not kTwa.
+double reduce(Aggregator aggregator, std::span<const double> values);
+
+}  // namespace cairn::server::series

@@ -1,0 +1,38 @@
+// What TS.RANGE and its kin ask of one series (docs/using/time-series.md). Pure.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/commands/command.h"
+#include "server/commands/series/aggregator.h"
+
+namespace cairn::server::series {
+
+struct Query {
+  enum class Stamp : uint8_t { kStart, kMiddle, kEnd };  // BUCKETTIMESTAMP
+
+  uint64_t from_ms = 0;  // both ends are inside
+  uint64_t to_ms = kTimeMax;
+  bool reverse = false;
+  bool latest = false;
+  std::optional<std::vector<uint64_t>> only_times;       // FILTER_BY_TS, sorted
+  std::optional<std::pair<double, double>> only_values;  // FILTER_BY_VALUE
+  uint64_t count = ~uint64_t{0};
+  std::optional<Aggregator> aggregator;
+  uint64_t bucket_ms = 0;
+  uint64_t align_ms = 0;
+  Stamp stamp = Stamp::kStart;
+  bool empty = false;  // EMPTY
+};
+
+// `words` are from, to and the options; words that are no option are passed over. Returns the error; empty: none.
+std::string_view parse_query(Argv words, Query& query);
+
+// A sample is [integer, value]; the value is a simple string in RESP2, and a double in RESP3.
+void write_sample(RespWriter& reply, Sample sample);
+
+}  // namespace cairn::server::series
