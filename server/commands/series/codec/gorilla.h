@@ -1,6 +1,7 @@
 // Gorilla's codec: second differences of times and XOR of values (docs/internals/formats/series.md). Pure.
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -8,6 +9,8 @@
 #include "server/commands/series/codec/sample.h"
 
 namespace cairn::server::series {
+
+class BitWriter;
 
 // It appends to a stream of bits, of which it needs only the last byte. So the open block of a series grows without
 // being read.
@@ -17,6 +20,7 @@ class GorillaEncoder {
 
   // Requires: `tail` ends with the last byte of the stream, and the sample is later than the last one.
   void append(std::string& tail, Sample sample);
+  void put(BitWriter& out, Sample sample);  // the same, for a stream that is written at once
   uint32_t count() const { return count_; }
   Sample last() const { return {last_ms_, std::bit_cast<double>(last_bits_)}; }  // requires: count() > 0
 
@@ -24,6 +28,8 @@ class GorillaEncoder {
   void load(Decoder& in);  // A state that no encoder has makes `in` fail.
 
  private:
+  void put_xor(BitWriter& out, uint64_t bits);
+
   uint64_t last_ms_ = 0;
   uint64_t last_step_ = 0;
   uint64_t last_bits_ = 0;
@@ -33,7 +39,9 @@ class GorillaEncoder {
   uint8_t free_bits_ = 0;  // in the last byte
 };
 
+// A whole stream, whose times count from `origin_ms`.
+void append_gorilla(std::string& out, std::span<const Sample> samples, uint64_t origin_ms);
 // Appends the `count` samples of a whole stream. False: it is damaged, and `out` may have more samples than before.
-bool decode_gorilla(std::string_view stream, uint32_t count, Samples& out);
+bool decode_gorilla(std::string_view stream, uint32_t count, Samples& out, uint64_t origin_ms = 0);
 
 }  // namespace cairn::server::series

@@ -1,0 +1,103 @@
+#include "server/commands/series/codec/decimal.h"
+
+#include <cmath>
+#include <memory>
+#include <optional>
+
+#include "server/commands/series/codec/column.h"
+
+namespace cairn::server::series {
+namespace {
+
+constexpr std::array kPowersOfTen{1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8, 1e9,
+                                  1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18};
+constexpr unsigned kExponentBits = 5;
+constexpr size_t kValuesTried = 32;
+
+struct Scale {
+  unsigned exponent = 0;
+  bool single = false;  // The values were floats of 32 bits once.
+
+  // None: the value is no number, or too large.
+  std::optional<uint64_t> integer_of(double value) const {
+    const double scaled = value * kPowersOfTen[exponent];
+    if (!(std::abs(scaled) < 9e18)) return std::nullopt;
+    return static_cast<uint64_t>(static_cast<int64_t>(scaled + std::copysign(0.5, scaled)));
+  }
+  // IEEE 754 fixes the result of a division, so every machine gets the same bits.
+  double value_of(uint64_t integer) const {
+    const double value = static_cast<double>(static_cast<int64_t>(integer)) / kPowersOfTen[exponent];
+    return single ? static_cast<float>(value) : value;
+  }
+  uint64_t correction(const Sample& sample, uint64_t integer) const {
+    return sample.bits() - std::bit_cast<uint64_t>(value_of(integer));
+  }
+};
+
+// It estimates the bits that some of the values need, and stops above `enough`. A correction is dear, because wide ones
+// are rare in their column.
+uint64_t estimate(std::span<const Sample> samples, Scale scale, uint64_t enough) {
+  uint64_t bits = 0;
+  const size_t stride = samples.size() / kValuesTried + 1;
+  for (size_t i = 0; i < samples.size() && bits <= enough; i += stride) {
+    const uint64_t integer = scale.integer_of(samples[i].value).value_or(0);
+    bits += 2 * width_of(zigzag(integer)) + 3 * width_of(zigzag(scale.correction(samples[i], integer)));
+  }
+  return bits;
+}
+
+Scale choose_scale(std::span<const Sample> samples) {
+  Scale best;
+  uint64_t least = ~uint64_t{0};
+  for (unsigned exponent = 0; exponent < kPowersOfTen.size(); ++exponent) {
+    for (const bool single : {false, true}) {
+      const uint64_t bits = estimate(samples, {exponent, single}, least);
+      if (bits >= least) continue;
+      best = {exponent, single};
+      least = bits;
+    }
+  }
+  return best;
+}
+
+}  // namespace
+
+void append_decimal(std::string& out, std::span<const Sample> samples) {
+  const Scale scale = choose_scale(samples);
+  BitWriter bits(out);
+  bits.put(scale.exponent, kExponentBits);
+  bits.put(scale.single ? 1 : 0, 1);
+  std::vector<uint64_t> column(samples.size());
+  std::ranges::transform(samples, column.begin(), [&](const Sample& sample) { return sample.ms - samples[0].ms; });
+  put_column(bits, column);
+  uint64_t integer = 0;  // What has none repeats the last one, and its correction says everything.
+  for (size_t i = 0; i < samples.size(); ++i)
+    column[i] = integer = scale.integer_of(samples[i].value).value_or(integer);
+  put_column(bits, column);
+  for (size_t i = 0; i < samples.size(); ++i) column[i] = scale.correction(samples[i], column[i]);
+  put_column(bits, column);
+  bits.finish();
+}
+
+bool decode_decimal(std::string_view stream, uint64_t first_ms, std::span<Sample> samples) {
+  BitReader in(stream);
+  const Scale scale{static_cast<unsigned>(in.take(kExponentBits)), in.take(1) != 0};
+  if (scale.exponent >= kPowersOfTen.size()) return false;
+  const size_t count = samples.size();
+  const auto memory = std::make_unique_for_overwrite<uint64_t[]>(3 * count);
+  const std::span columns(memory.get(), 3 * count);
+  for (size_t at = 0; at < columns.size(); at += count) take_column(in, columns.subspan(at, count));
+
+  const uint64_t* column = columns.data();
+  uint64_t next_ms = first_ms, wrong = 0;  // The highest bit says that a time has not risen, or has passed kTimeMax.
+  for (Sample& sample : samples) {
+    const uint64_t ms = first_ms + *column;
+    wrong |= (ms - next_ms) | ms;
+    next_ms = ms + 1;
+    sample = {ms, std::bit_cast<double>(std::bit_cast<uint64_t>(scale.value_of(column[count])) + column[2 * count])};
+    ++column;
+  }
+  return wrong <= kTimeMax && in.ends_here();
+}
+
+}  // namespace cairn::server::series
