@@ -9,5 +9,6 @@ int run_compaction(int argc, char** argv);
 int run_engine(int argc, char** argv);
 int run_tablets(int argc, char** argv);
 int run_switch(int argc, char** argv);
+int run_series(int argc, char** argv);
 
 }  // namespace cairn::bench

@@ -34,6 +34,7 @@ int main(int argc, char** argv) {
   if (command == "engine") code = run_engine(argc - 2, argv + 2);
   if (command == "tablets") code = run_tablets(argc - 2, argv + 2);
   if (command == "switch") code = run_switch(argc - 2, argv + 2);
+  if (command == "series") code = run_series(argc - 2, argv + 2);
   if (command == "protocols") code = run_protocols(argv + 1);
   if (code == kUsage) {
     std::fputs(
@@ -44,6 +45,7 @@ int main(int argc, char** argv) {
         "         [--block-kb N] [--reads uring|threads] [--polled-reads on|off]\n"
         "         [--keep-data] [--dir D] [--before OLDER_CAIRN_BENCH]\n"
         "       cairn-bench protocols [--help]\n"
+        "       cairn-bench series FILE...\n"
         "       cairn-bench switch [--data-mb=1024] [--value-bytes=400] [--puts-per-s=40000] [--memtable-mb=16] "
         "[--dir=D]\n"
         "       cairn-bench tablets [--tablets N] [--flushed] [--dir D]\n",

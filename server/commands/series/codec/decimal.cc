@@ -3,6 +3,7 @@
 #include <cmath>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "server/commands/series/codec/column.h"
 
@@ -13,10 +14,15 @@ constexpr std::array kPowersOfTen{1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
                                   1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18};
 constexpr unsigned kExponentBits = 5;
 constexpr size_t kValuesTried = 32;
+// A bit of a correction costs more than one of an integer, because a column codes rare wide numbers badly. How much
+// more depends on the values, so each of these weights names a scale to try.
+constexpr uint64_t kIntegerWeight = 8;
+constexpr std::array<uint64_t, 2> kCorrectionWeights{7, 16};
 
 struct Scale {
   unsigned exponent = 0;
   bool single = false;  // The values were floats of 32 bits once.
+  friend bool operator==(const Scale&, const Scale&) = default;
 
   // None: the value is no number, or too large.
   std::optional<uint64_t> integer_of(double value) const {
@@ -34,24 +40,24 @@ struct Scale {
   }
 };
 
-// It estimates the bits that some of the values need, and stops above `enough`. A correction is dear, because wide ones
-// are rare in their column.
-uint64_t estimate(std::span<const Sample> samples, Scale scale, uint64_t enough) {
+// It estimates the bits that some of the values need, and stops above `enough`.
+uint64_t estimate(std::span<const Sample> samples, Scale scale, uint64_t correction_weight, uint64_t enough) {
   uint64_t bits = 0;
   const size_t stride = samples.size() / kValuesTried + 1;
   for (size_t i = 0; i < samples.size() && bits <= enough; i += stride) {
     const uint64_t integer = scale.integer_of(samples[i].value).value_or(0);
-    bits += 2 * width_of(zigzag(integer)) + 3 * width_of(zigzag(scale.correction(samples[i], integer)));
+    bits += kIntegerWeight * width_of(zigzag(integer)) +
+            correction_weight * width_of(zigzag(scale.correction(samples[i], integer)));
   }
   return bits;
 }
 
-Scale choose_scale(std::span<const Sample> samples) {
+Scale choose_scale(std::span<const Sample> samples, uint64_t correction_weight) {
   Scale best;
   uint64_t least = ~uint64_t{0};
   for (unsigned exponent = 0; exponent < kPowersOfTen.size(); ++exponent) {
     for (const bool single : {false, true}) {
-      const uint64_t bits = estimate(samples, {exponent, single}, least);
+      const uint64_t bits = estimate(samples, {exponent, single}, correction_weight, least);
       if (bits >= least) continue;
       best = {exponent, single};
       least = bits;
@@ -60,10 +66,8 @@ Scale choose_scale(std::span<const Sample> samples) {
   return best;
 }
 
-}  // namespace
-
-void append_decimal(std::string& out, std::span<const Sample> samples) {
-  const Scale scale = choose_scale(samples);
+std::string encode_with(Scale scale, std::span<const Sample> samples) {
+  std::string out;
   BitWriter bits(out);
   bits.put(scale.exponent, kExponentBits);
   bits.put(scale.single ? 1 : 0, 1);
@@ -77,6 +81,21 @@ void append_decimal(std::string& out, std::span<const Sample> samples) {
   for (size_t i = 0; i < samples.size(); ++i) column[i] = scale.correction(samples[i], column[i]);
   put_column(bits, column);
   bits.finish();
+  return out;
+}
+
+}  // namespace
+
+void append_decimal(std::string& out, std::span<const Sample> samples) {
+  std::string best;
+  std::optional<Scale> tried;
+  for (const uint64_t weight : kCorrectionWeights) {
+    const Scale scale = choose_scale(samples, weight);
+    if (std::exchange(tried, scale) == scale) continue;
+    if (std::string stream = encode_with(scale, samples); best.empty() || stream.size() < best.size())
+      best = std::move(stream);
+  }
+  out += best;
 }
 
 bool decode_decimal(std::string_view stream, uint64_t first_ms, std::span<Sample> samples) {
