@@ -15,8 +15,14 @@ class Libraries;
 
 using ReplyDone = std::function<void(std::string_view reply)>;
 
-// The id of a connection begins with that of its node, or with 0 while the node does not know its own.
+// The id of a connection begins with that of its node, or with 0 while the node does not know its own. The rest of it
+// is unique in a life of the node.
 inline constexpr int kSessionBits = 40;
+constexpr uint64_t own_part_of(uint64_t session) { return session % (uint64_t{1} << kSessionBits); }
+// The id that every node can tell from those of its own connections. 0 stays 0: no connection.
+constexpr uint64_t full_session_id(NodeId node, uint64_t session) {
+  return session == 0 || session != own_part_of(session) ? session : node.value << kSessionBits | session;
+}
 
 // Thread safety: on the range loop.
 class Peers {

@@ -22,7 +22,7 @@ Node::Node(const NodeEnvironment& env, NodeOptions options)
 void Node::tick() {
   const Instant now = env_.clock->now();
   ticked_ = true;
-  next_session_ = std::max(next_session_, state_.identity.node.value << kSessionBits);
+  next_session_ = full_session_id(state_.identity.node, next_session_);
   if (const auto news = state_.time.tick(state_.directory.nodes().size(), env_.clock->wall_ms(), now))
     loop_.note(LogLevel::kWarn, *news);
   for (const auto& shard : shards_) shard->tick(now);

@@ -45,7 +45,7 @@ class CommandRunner {
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                 WaitingCommand* waiting);
-  void note_effects(const ReplyTarget& target, std::string_view operations, Notices notices);
+  void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
 
   // Commands that wait
   bool is_void(const WaitingCommand& waiting) const;

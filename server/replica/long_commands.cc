@@ -179,7 +179,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
-  runner_.note_effects(call.target, operations, command.take_notices());
+  runner_.note_effects(call, operations, command.take_notices());
   runner_.staged_rows().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   replica_.host.wrote(replica_.self, size);

@@ -145,15 +145,15 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
   replica_.metrics.evaluations.add_owned();
   const std::string_view batch = evaluator_.batch().bytes();
   if (result.effect_bytes > 0)
-    note_effects(call.target, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
+    note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   return result;
 }
 
 // The operations are in the open batch, or become the next one.
-void CommandRunner::note_effects(const ReplyTarget& target, std::string_view operations, Notices notices) {
+void CommandRunner::note_effects(const CommandCall& call, std::string_view operations, Notices notices) {
   if (Waiters& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
   if (long_commands_.script_count() > 0) long_commands_.note_effects(operations);
-  batches_.announce(target, operations, std::move(notices));
+  batches_.announce(call, operations, std::move(notices));
 }
 
 // Lets the reply go, or has the command wait for what its evaluation needs.

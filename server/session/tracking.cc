@@ -5,6 +5,8 @@
 namespace cairn::server {
 namespace {
 
+// A notice names a writer only to its own node.
+bool is_writer(uint64_t session, uint64_t writer) { return writer != 0 && own_part_of(session) == own_part_of(writer); }
 NodeId node_of_session(uint64_t session) { return NodeId{session >> kSessionBits}; }
 
 // RESP2 has no pushes: there it is a message of a channel.
@@ -114,7 +116,7 @@ void Tracking::changed(const std::string& key, uint64_t writer) {
     for (const uint64_t id : sessions) {
       // The node does not know which of its keys the connection is reading just now.
       Session* session = hub_.find(id);
-      if (session != nullptr && !(id == writer && modes_.at(id).no_loop)) invalidate(*session, &key, true);
+      if (session != nullptr && !(is_writer(id, writer) && modes_.at(id).no_loop)) invalidate(*session, &key, true);
     }
   }
 }
@@ -129,7 +131,7 @@ void Tracking::tell_readers(const std::string& key, uint64_t writer) {
     Session* session = hub_.find(id);
     const Mode* mode = find(id);
     if (session == nullptr || mode == nullptr || mode->broadcast) return true;
-    if (id == writer && mode->no_loop) return false;  // it may cache what it has written
+    if (is_writer(id, writer) && mode->no_loop) return false;  // it may cache what it has written
     const bool reading = session->owes_reply(sequence);
     invalidate(*session, &key, reading);
     return !reading;

@@ -31,7 +31,7 @@ class RowAudit {
   void end_key(const server::MetaRow& meta) {
     versions_.erase(meta.version);
     if (!versions_.empty()) problem_ = "nobody owns some rows of " + user_key_;
-    if (marked_ != meta.has_more_rows()) problem_ = "the mark of " + user_key_ + " is wrong";
+    if (marked_ != meta.has_more_rows()) problem_ = (marked_ ? "a mark is left of " : "no row marks ") + user_key_;
     versions_.clear();
     marked_ = false;
   }

@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "base/checksum.h"
+#include "server/call/peers.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
@@ -65,7 +66,8 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   const auto call = std::make_shared<Call>();
   call->command = OwnedCommand(command);
   call->key = key_of(*command.spec, command.argv);
-  call->writer = (command.spec->flags & kWrite) != 0 ? command.target.session() : 0;
+  const NodeId client_node = command.target.node.value != 0 ? command.target.node : exchange_.self();
+  if ((command.spec->flags & kWrite) != 0) call->writer = full_session_id(client_node, command.target.session());
   call->range = range;
   call->done = std::move(done);
   call->deadline = loop_.now() + node_.options.wait_for_leader;

@@ -87,9 +87,9 @@ void Messaging::send_homewards() {
 void Messaging::send_change(NodeId client_node, Notice notice) {
   const auto& tracked = audience_->names(Topic::kChanges);
   if (tracked.empty()) return;
-  const uint64_t writer = notice.sender;
+  const uint64_t writer = full_session_id(client_node, notice.sender);
   for (const auto& [node, listeners] : tracked.begin()->second) {
-    notice.sender = node == client_node || node.value == writer >> kSessionBits ? writer : 0;
+    notice.sender = node.value == writer >> kSessionBits ? writer : 0;
     node == self() ? deliver(notice) : tell(node, notice);
   }
 }

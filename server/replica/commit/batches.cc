@@ -1,10 +1,20 @@
 #include "server/replica/commit/batches.h"
 
 #include "base/plant.h"
+#include "server/call/peers.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 
 namespace cairn::server {
+namespace {
+
+// The reply of a blocking command goes to its node, so only the ticket names the connection.
+uint64_t writer_of(const CommandCall& call) {
+  const std::optional<Attempt> attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt;
+  return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
+}
+
+}  // namespace
 namespace {
 void add_changed_keys(std::string_view operations, uint64_t writer, Notices& notices) {
   storage::BatchReader reader(operations);
@@ -75,10 +85,10 @@ void Batches::repeat(const CommandCall& call, const Receipt& receipt) {
   gate_.add_committed(std::move(reply), receipt.batch != 0 ? replica_.core().commit_index() : receipt.index);
 }
 
-void Batches::announce(const ReplyTarget& target, std::string_view operations, Notices notices) {
+void Batches::announce(const CommandCall& call, std::string_view operations, Notices notices) {
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
-    add_changed_keys(operations, target.writer(), notices);
-  if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, target.node, std::move(notices)});
+    add_changed_keys(operations, writer_of(call), notices);
+  if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
 }
 
 const Batches::Parcel& Batches::add_notices(Parcel parcel) {

@@ -28,7 +28,7 @@ class Batches {
                    uint64_t seen_batch = 0, Notices notices = {});
   void repeat(const CommandCall& call, const Receipt& receipt);
   // The operations are in the open batch, or become the next one.
-  void announce(const ReplyTarget& target, std::string_view operations, Notices notices);
+  void announce(const CommandCall& call, std::string_view operations, Notices notices);
 
   bool has_open() const { return !evaluator_.batch().empty(); }
   size_t open_bytes() const { return evaluator_.batch().bytes().size() + replica_.receipts.open_bytes(); }

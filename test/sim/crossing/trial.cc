@@ -267,6 +267,7 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
         throw Violation("in spite of NOLOOP a writer gets " + to_text(push));
     }
     if (goes_on && form_.blocks && (last || round == fed_after)) {
+      if (meanwhile_->has(Meanwhile::kKills)) cluster.poll_until([&] { return *begun; }, kSecond);  // not its greeting
       Line feeder{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
       feeder.subject->require({"CAIRN.CONSISTENCY", "DEFAULT", std::string(choices_.name(kLevel))});
       goes_on = blocked.feed(feeder, allowance().no_ok);

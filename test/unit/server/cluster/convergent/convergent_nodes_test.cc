@@ -201,11 +201,14 @@ TEST_CASE("every read of one key answers as in a keyspace with a leader") {
 TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   UnwellNode& node = c.nodes[0];
-  // A session that begins after the join has the number of its node in its id.
-  server::CommandRouter& router = node->shard(0).router();
-  router.remove_session(node.running->session->id());
-  node.running->session = std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});
-  router.add_session(*node.running->session);
+  // Only a session that begins after the join has the number of its node in its id.
+  if (GENERATE(false, true)) {
+    server::CommandRouter& router = node->shard(0).router();
+    router.remove_session(node.running->session->id());
+    node.running->session =
+        std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});
+    router.add_session(*node.running->session);
+  }
   c.ask(node, {"SELECT", "1"});
   c.ask(node, {"HELLO", "3"});
   REQUIRE(c.ask(node, {"CLIENT", "TRACKING", "ON", "NOLOOP"}).ends_with("+OK\r\n"));

@@ -36,6 +36,24 @@ struct Listening : test::NodeCluster {
   test::HarnessNode &near = *nodes[&home == nodes[0]], &far = *nodes[&home == nodes[2] ? 1 : 2];
 };
 
+TEST_CASE_METHOD(Listening, "with NOLOOP a connection is not told of its own blocking pop") {
+  const bool waits = GENERATE(false, true);
+  Session &popper = client(GENERATE(false, true) ? home : near), &other = client(far);
+  ask(popper, {"HELLO", "3"});
+  REQUIRE(ask(popper, {"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "{}to", "NOLOOP"}) == "+OK\r\n");
+  h.run_for(kSecond);
+  take(popper);
+  if (!waits) ask(other, {"RPUSH", "{}from", "a"});
+  popper.on_input("BLMOVE {}from {}to LEFT LEFT 0\r\n");
+  h.run_for(10 * kMillisecond);
+  if (waits) ask(other, {"RPUSH", "{}from", "a"});
+  h.run_for(kSecond);
+  CHECK(take(popper) == "$1\r\na\r\n");
+  ask(other, {"DEL", "{}to"});
+  h.run_for(kSecond);
+  CHECK(take(popper).contains("invalidate"));
+}
+
 TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and arrives once") {
   Session &listener = subscriber(far), &publisher = client(near);
   cut(home, near);
