@@ -20,11 +20,9 @@ inline constexpr std::string_view kSyntaxError = "ERR syntax error";
 inline constexpr std::string_view kWouldOverflow = "ERR increment or decrement would overflow";
 inline constexpr std::string_view kCorruptRow = "ERR the stored row of this key is of an unknown format";
 
-enum class KeyState : uint8_t {
-  kFound,
-  kAbsent,
-  kNeedsRows,
-  kCorrupt,  // the evaluator answers kCorruptRow and leaves the row alone
+enum class [[nodiscard]] KeyState : uint8_t{
+    kFound, kAbsent, kNeedsRows,
+    kCorrupt,  // the evaluator answers kCorruptRow and leaves the row alone
 };
 
 // While it lives, the keys that are loaded are asked for, or are not: only then do they count as hits and misses, and

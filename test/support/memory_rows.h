@@ -24,9 +24,10 @@ class MemoryRows final : public server::RowView {
 
   uint64_t now = 1'700'000'000'000;  // ms
   bool cold = false;                 // every row must be fetched once before it can be read
-  size_t effect_bytes = 0;           // of puts, since begin()
-  bool knows_exploded = false;       // answer may_be_exploded() exactly
-  uint64_t whole_max = ~0ull;        // longer strings are written in chunks
+  size_t warm_reads = 0;        // so many are served before `cold` holds: a cache may drop a row during an evaluation
+  size_t effect_bytes = 0;      // of puts, since begin()
+  bool knows_exploded = false;  // answer may_be_exploded() exactly
+  uint64_t whole_max = ~0ull;   // longer strings are written in chunks
   uint32_t chunk_bytes = 16;
 
   const Rows& rows() const { return rows_; }
@@ -168,6 +169,10 @@ class MemoryRows final : public server::RowView {
 
  private:
   bool miss(std::string_view row_key) {
+    if (warm_reads > 0) {
+      --warm_reads;
+      return false;
+    }
     if (!cold || fetched_.contains(row_key)) return false;
     missing_.emplace(row_key);
     return true;

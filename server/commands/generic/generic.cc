@@ -128,7 +128,7 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   if (argv[1] == argv[2]) return done();
   if (const Answered answered = copy_key(ctx, ctx.keyspace, argv, pair.from)) return *answered;
   KeyAccess from(ctx, argv[1]);
-  from.load();
+  if (const Answered answered = load_key(ctx, from)) return *answered;
   from.drop();
   notify(ctx, kGenericEvent, "rename_from", argv[1]);
   notify(ctx, kGenericEvent, "rename_to", argv[2]);
@@ -202,7 +202,7 @@ EvalStatus evaluate_move(EvalContext& ctx, Argv argv) {
   if (const Answered answered = admit_write(there, argv[1])) return *answered;
   if (const Answered answered = copy_key(there, ctx.keyspace, words, pair.from)) return *answered;
   KeyAccess from(ctx, argv[1]);
-  from.load();
+  if (const Answered answered = load_key(ctx, from)) return *answered;
   from.drop();
   notify(ctx, kGenericEvent, "move_from", argv[1]);
   notify(there, kGenericEvent, "move_to", argv[1]);

@@ -51,6 +51,21 @@ TEST_CASE("ranks of a sorted set follow a model while its tree grows and empties
   CHECK(rows_of(h) <= 20 + 4 * model.size());
 }
 
+TEST_CASE("RENAME leaves no row behind, whenever its source leaves the cache") {
+  SessionHarness h;
+  Strings add{"SADD", "{k}0"};
+  for (int member = 0; member < 600; ++member) add.push_back("m" + to_string(member));
+  h(add);
+  const size_t rows = rows_of(h);
+  h.sink.rows.cold = true;
+  for (size_t reads = 0; reads < 10; ++reads) {
+    h.sink.rows.cool();
+    h.sink.rows.warm_reads = reads;
+    REQUIRE(h({"RENAME", "{k}" + to_string(reads), "{k}" + to_string(reads + 1)}) == "+OK\r\n");
+    REQUIRE(rows_of(h) == rows);
+  }
+}
+
 TEST_CASE("indexes of a list follow a model through edits in its middle") {
   SessionHarness h;
   SeededRandom random(2);
