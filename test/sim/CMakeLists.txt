@@ -1,7 +1,8 @@
 # The simulator links the production objects of storage, consensus, sharding and server/{resp,commands,session,replica,cluster}.
 if(NOT CAIRN_FUZZ)
   add_library(cairn_sim_parts OBJECT life.cc world.cc network.cc sim_node.cc client.cc client_steps.cc nemesis.cc operator.cc invariants.cc checker_adapter.cc
-    checker.cc collection_workload.cc script_workload.cc keyspace_workload.cc protocol_choice.cc convergent_workload.cc durability_workload.cc ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
+    checker.cc collection_workload.cc script_workload.cc keyspace_workload.cc protocol_choice.cc convergent_workload.cc durability_workload.cc
+    series_workload.cc ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
   target_compile_definitions(cairn_sim_parts PRIVATE CAIRN_WITHOUT_PLANTS=1)
   target_link_libraries(cairn_sim_parts PRIVATE cairn_server_core)
   cairn_unity(cairn_sim_parts)

@@ -252,7 +252,10 @@ class Life {
         world_, network_, machines_, *choice_,
         [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); }};
     const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
-    protocol_ = convergent ? make_convergent_workload(std::move(stage)) : make_durability_workload(std::move(stage));
+    const auto make = options_.mode == "series" ? &make_series_workload
+                      : convergent              ? &make_convergent_workload
+                                                : &make_durability_workload;
+    protocol_ = make(std::move(stage));
     for (const auto& client : clients_) {
       client->stop();
       protocol_->drive(*client);

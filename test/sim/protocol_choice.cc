@@ -57,6 +57,8 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     draw_durability(choice, random);
   } else if (mode == "quorum" || mode == "sites") {
     draw_convergent(choice, mode == "sites" ? Protocol::kSites : Protocol::kQuorum, nodes, random);
+  } else if (mode == "series") {
+    chosen.protocol = static_cast<Protocol>(random.below(3));
   } else {
     return std::nullopt;
   }

@@ -1,4 +1,4 @@
-// The clients and the checker of a keyspace that is not linearizable.
+// The clients and the checker of a mode that has no registers.
 #pragma once
 
 #include <functional>
@@ -32,5 +32,6 @@ class ProtocolWorkload {
 
 std::unique_ptr<ProtocolWorkload> make_convergent_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_durability_workload(ProtocolWorkload::Stage stage);
+std::unique_ptr<ProtocolWorkload> make_series_workload(ProtocolWorkload::Stage stage);
 
 }  // namespace cairn::sim
