@@ -56,7 +56,7 @@ inline constexpr std::string_view kRangeReshaped = kReshaped.substr(1, kReshaped
 enum class CommandPlace : uint8_t {
   kConnection,  // on the connection's node, by the session: PING, HELLO, CLIENT, CLUSTER, INFO ...
   kRange,       // on the leader of its key's range, all keys in one slot
-  kScatter,     // over several slots: split by slot, run as kRange each, replies merged (MGET, DEL, EXISTS)
+  kScatter,     // over several slots: split by slot, run as kRange each, replies merged (MGET, DEL, TS.MADD)
   kEverywhere,  // on every range: DBSIZE, FLUSHALL
   kWalk,        // on one range after another: SCAN, KEYS, RANDOMKEY, CAIRN.RANGE
   kScript,      // as kRange, after the session has found its text: EVAL, FCALL
@@ -113,6 +113,10 @@ enum CommandFlag : uint64_t {
   kPlacedByArgument = 1u << 29,    // Its first argument finds the range of an ordered keyspace, and is no key.
   kForRange = 1u << 30,            // It is meant for a range, whatever its slot is.
   kForOneReplica = 1u << 31,       // It asks no quorum in a convergent range.
+  // These are for time series.
+  kFollowsRules = 1ull << 32,          // It may use the other key of a rule, which it does not name.
+  kFollowsRulesIfLatest = 1ull << 33,  // The same with the word LATEST.
+  kTakesSamples = 1ull << 34,          // A time and a value follow each key, and each has an answer of its own.
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.
@@ -138,6 +142,7 @@ enum AclCategory : uint32_t {
   kAclGeo = 1u << 18,
   kAclPubsub = 1u << 19,
   kAclScripting = 1u << 20,
+  kAclTimeSeries = 1u << 21,
 };
 
 // Which of the session's own commands this is (CommandPlace::kConnection).

@@ -15,6 +15,34 @@ constexpr size_t kElementChunkKeyBytes = 21;  // behind the key: kind, owner, ve
 constexpr size_t kRowsLookedAt = 1000;        // of a hash; the others are taken to be like them
 constexpr size_t kRowOverhead = 32;           // what index and bounds of a row take in a memtable, about
 
+// Adds the sealed blocks of a series. The later ones are taken to be like the first ones. False: rows are missing.
+bool add_block_bytes(RowView& rows, const KeyAccess& key, size_t& bytes) {
+  storage::RowPage page;
+  page.prefix = sharding::version_prefix(key.key_prefix(), sharding::RowKind::kBlock, key.meta().version);
+  page.rows_max = kRowsLookedAt;
+  size_t seen_bytes = 0;
+  uint64_t first_ms = UINT64_MAX, last_ms = 0;
+  const auto look = [&](std::string_view row_key, std::string_view row) {
+    last_ms = get_big_u64(&row_key[page.prefix.size()]);
+    first_ms = std::min(first_ms, last_ms);
+    seen_bytes += row_key.size() + row.size() + kRowOverhead;
+    return true;
+  };
+  RowView::PageEnd end;
+  if (rows.page(page, look, end) == RowState::kNeedsRows) return false;
+  double share = 1;
+  if (const uint64_t seen_ms = last_ms - first_ms; !end.complete && last_ms > first_ms) {
+    page.reverse = true;
+    page.start_after = page.prefix + '\xff';
+    page.rows_max = 1;
+    if (rows.page(page, look, end) == RowState::kNeedsRows) return false;
+    constexpr double kShareMin = 1e-4;  // one block far ahead says nothing about their number
+    share = std::max(static_cast<double>(seen_ms) / static_cast<double>(last_ms - first_ms), kShareMin);
+  }
+  bytes += static_cast<size_t>(static_cast<double>(seen_bytes) / share);
+  return true;
+}
+
 EvalStatus evaluate_memory_usage(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_key(ctx, key)) return *answered;
@@ -49,6 +77,7 @@ EvalStatus evaluate_memory_usage(EvalContext& ctx, Argv argv) {
         key.meta().count * (key.meta().type() == ValueType::kSortedSet || key.meta().type() == ValueType::kSet ? 2 : 1);
     bytes += end.complete || rows == 0 ? rows_bytes : std::max(rows_bytes, rows_bytes / rows * all_rows);
   }
+  if (key.meta().encoding == Encoding::kSeries && !add_block_bytes(ctx.rows, key, bytes)) return EvalStatus::kNeedsRows;
   return answer(ctx, static_cast<int64_t>(bytes));
 }
 
@@ -64,7 +93,7 @@ EvalStatus evaluate_slot_keys(EvalContext& ctx, Argv argv) {
         ctx.rows.scan(sharding::slot_bound(ctx.keyspace, ctx.slot), [&](std::string_view row, std::string_view value) {
           MetaRow meta;
           if (!sharding::is_meta_row(row) || !decode_meta_row(value, meta)) return true;
-          if (meta.expire_ms != 0 && meta.expire_ms <= ctx.rows.now_ms()) return true;
+          if (meta.is_due(ctx.rows.now_ms())) return true;
           ++found;
           if (count) return true;
           if (const auto key = sharding::decode_row_key(row)) {

@@ -91,7 +91,7 @@ KeyState KeyAccess::peek() {
   const RowResult row = ctx_.rows.get(meta_key_);
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
   if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
-  found_ = meta_.expire_ms == 0 || meta_.expire_ms > ctx_.rows.now_ms();
+  found_ = !meta_.is_due(ctx_.rows.now_ms());
   return found_ ? KeyState::kFound : KeyState::kAbsent;
 }
 
@@ -106,7 +106,7 @@ KeyState KeyAccess::load_expiring(size_t fields_max) {
   if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
   found_ = true;
   new_ = false;
-  if (meta_.expire_ms != 0 && meta_.expire_ms <= ctx_.rows.now_ms()) {
+  if (meta_.due_ms() != 0 && meta_.due_ms() <= ctx_.rows.now_ms()) {
     ++lookups.expired;
     if (ctx_.asking) {
       --lookups.hits;
@@ -229,7 +229,7 @@ std::string_view KeyAccess::rows_prefix() {
   std::string& prefix = cleared(scratch().element_key);
   if (chunked()) {
     sharding::append_chunk_prefix(prefix, key_prefix(), meta_.version);
-  } else if (meta_.is_collection()) {
+  } else if (meta_.is_collection() || meta_.encoding == Encoding::kSeries) {
     prefix = sharding::version_prefix(key_prefix(), sharding::RowKind::kCollection, meta_.version);
   } else {
     sharding::append_element_prefix(prefix, ctx_.keyspace, slot_, user_key_, meta_.version);
@@ -243,6 +243,8 @@ void KeyAccess::drop_rows() {
   if (ctx_.rows.has_marks()) ctx_.rows.remove(mark_row(key_prefix()));
   if (meta_.first_due.ms != 0)
     ctx_.rows.remove_prefix(sharding::version_prefix(key_prefix(), sharding::RowKind::kCollection, meta_.version));
+  if (meta_.encoding == Encoding::kSeries)
+    ctx_.rows.remove_prefix(sharding::version_prefix(key_prefix(), sharding::RowKind::kBlock, meta_.version));
   if (!meta_.long_values) return;
   std::string& chunks = cleared(scratch().element_key);
   sharding::append_chunk_prefix(chunks, key_prefix(), meta_.version);

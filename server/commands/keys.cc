@@ -1,5 +1,7 @@
 #include "server/commands/keys.h"
 
+#include <algorithm>
+
 #include "server/resp/number.h"
 #include "sharding/slot.h"
 
@@ -34,6 +36,20 @@ bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place) {
           !is_ordered(place.keyspace) && close < star && close > open + 1 && sharding::key_slot(name[0]) == place.slot;
   });
   return stay;
+}
+
+bool follows_rules(const CommandSpec& spec, Argv argv) {
+  if (is_exec(spec) && argv.size() > 2) {
+    std::vector<std::string_view> words;
+    return std::ranges::any_of(argv.subspan(2), [&](std::string_view command) {
+      const CommandSpec* queued = find_command(Decoder(command).bytes());
+      return queued != nullptr && (queued->flags & (kFollowsRules | kFollowsRulesIfLatest)) != 0 &&
+             read_words(command, words) && follows_rules(*queued, words);
+    });
+  }
+  const auto is_latest = [](std::string_view word) { return equals_ignoring_case(word, "LATEST"); };
+  return (spec.flags & kFollowsRules) != 0 ||
+         ((spec.flags & kFollowsRulesIfLatest) != 0 && std::ranges::any_of(argv, is_latest));
 }
 
 std::string_view first_key(const CommandSpec& spec, Argv argv) {

@@ -37,6 +37,9 @@ std::vector<std::string_view> pattern_heads(const CommandSpec& spec, Argv argv);
 // Whether a hash tag confines the keys that the patterns of a SORT can name.
 bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place);
 
+// It may use the other key of a rule of time series, which it does not name; a transaction may by its commands.
+bool follows_rules(const CommandSpec& spec, Argv argv);
+
 // Calls fn(key) for every key, in their order.
 template <class Fn>
 void for_each_key(const KeyPositions& keys, Argv argv, Fn fn) {

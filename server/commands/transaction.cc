@@ -26,7 +26,7 @@ EvalStatus watch(EvalContext& ctx, Argv argv) {
   for (const std::string_view user_key : argv.subspan(1)) {
     KeyAccess key(ctx, user_key);  // one that is due goes now, so that it counts as absent later
     needs_rows = key.load() == KeyState::kNeedsRows || needs_rows;
-    expiries.push_back(key.meta().expire_ms);
+    expiries.push_back(key.meta().due_ms());
   }
   if (needs_rows) return EvalStatus::kNeedsRows;
   ctx.reply.array(expiries.size());

@@ -30,14 +30,16 @@ size_t place_of(std::string_view key_prefix) { return hash64(sharding::in_first_
 
 bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
 
-std::vector<std::string> prefixes_to_pin(const CommandCall& call) {
+std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& partners) {
   const bool unnamed_keys =
       is_exec(*call.spec) || reads_by_pattern(*call.spec) || (call.spec->flags & kRunsScripts) != 0;
   std::vector<std::string> prefixes;
-  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+  const auto add = [&](std::string_view key) {
     if (prefixes.size() <= kPinnedKeysMax)
       sharding::append_key_prefix(prefixes.emplace_back(), call.place.keyspace, sharding::key_slot(key), key);
-  });
+  };
+  for_each_key(*call.spec, call.argv, add);
+  std::ranges::for_each(partners, add);
   return unnamed_keys || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 }  // namespace
@@ -76,7 +78,7 @@ void LongCommands::start(WaitingCommand& waiting) {
                                         !runner_.evaluator().certainly_lacks(kDatabasesRow));
   waiting.detached = std::make_shared<DetachedCommand>(
       waiting.command, facts, replica_.options,
-      replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call)));
+      replica_.tablet.pin(anywhere ? std::vector<std::string>(1) : prefixes_to_pin(call, waiting.partners)));
   replica_.metrics.evaluations.add_owned();
   if (waiting.only_reads && replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
     return read_freely(waiting);
@@ -116,7 +118,7 @@ void LongCommands::stepped(WaitingCommand& waiting) {
   }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
-  if (runs_scripts(waiting) && !validate_script(waiting)) return;
+  if (!(runs_scripts(waiting) ? validate_script(waiting) : holds_partners(waiting))) return;
   const bool blocks =
       is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
   if (command.leader_wanted() || blocks) {
@@ -204,6 +206,15 @@ bool LongCommands::validate_script(WaitingCommand& waiting) {
   if (!runner_.claim_keys(waiting, keys)) return false;
   if (!stale || CAIRN_PLANTED("long-script-unchecked")) return true;
   runner_.start_again_later(waiting);
+  return false;
+}
+
+// False: a rule has led it to a key that it did not hold and had not pinned, so it runs again with that key.
+bool LongCommands::holds_partners(WaitingCommand& waiting) {
+  const KeyNames keys = waiting.detached->take_used_keys();
+  if (std::ranges::includes(waiting.partners, keys)) return true;
+  waiting.partners.insert(keys.begin(), keys.end());
+  if (runner_.claim_keys(waiting, keys)) runner_.start_again_later(waiting);
   return false;
 }
 

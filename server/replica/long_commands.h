@@ -40,6 +40,7 @@ class LongCommands {
   void read_freely(WaitingCommand& waiting);
   void stepped(WaitingCommand& waiting);
   bool validate_script(WaitingCommand& waiting);
+  bool holds_partners(WaitingCommand& waiting);
   bool propose(WaitingCommand& waiting);
 
   ReplicaState& replica_;

@@ -6,6 +6,7 @@
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
 #include "server/commands/expire_due.h"
+#include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
@@ -20,7 +21,7 @@ constexpr std::string_view kScriptKilled = "-ERR Script killed by user with SCRI
 
 void CommandRunner::begin_turn() {
   batches_.begin_turn();
-  if (replica_.shape.whole) evaluator_.set_level(replica_.host.level());
+  if (replica_.shape.whole || !begun_ || evaluator_.is_below_build_level()) evaluator_.set_level(replica_.host.level());
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_.reserve_versions(replica_.tablet.applied().version_counter);
@@ -172,7 +173,9 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
   if (waiting == nullptr) return true;
   waiting->databases |= result.databases;
   const bool script = (call.spec->flags & kRunsScripts) != 0;
-  if (script && !claim_keys(*waiting, evaluator_.take_used_keys())) return false;
+  const KeyNames used = evaluator_.take_used_keys();
+  if (!script) waiting->partners.insert(used.begin(), used.end());
+  if (!used.empty() && !claim_keys(*waiting, used)) return false;
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
     staged_rows_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
@@ -183,7 +186,8 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     if (overdue) evaluator_.take_overdue(waiting->state);
     waiting->waits_for = WaitsFor::kRows;
     waiting->state.forget_rows();
-    waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script;
+    waiting->only_reads =
+        (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script && !follows_rules(*call.spec, call.argv);
     replica_.loop.run_later(overdue ? with_waiting(waiting->id, this, &CommandRunner::start_again)
                                     : with_waiting(waiting->id, &long_commands_, &LongCommands::detach));
   }

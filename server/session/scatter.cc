@@ -56,12 +56,23 @@ bool Scatter::order_by_place(Argv keys) {
   return parts.size() > 1;
 }
 
+// A key may be followed by words that go with it. Where some are missing, one range answers the error.
+Argv Scatter::keys_of(const CommandSpec& spec, Argv argv) {
+  const auto step = static_cast<size_t>(spec.step);
+  if (step == 1) return argv.subspan(1);
+  if ((argv.size() - 1) % step != 0) return argv.subspan(1, 1);
+  part_argv_.clear();
+  for (size_t at = 1; at < argv.size(); at += step) part_argv_.push_back(argv[at]);
+  return part_argv_;
+}
+
 void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) {
   const KeyPlaces& places = sender_.places();
-  const size_t keys = argv.size() - 1;
+  const Argv names = keys_of(spec, argv);
+  const size_t keys = names.size();
   const bool by_slot = places.by_slot_alone();
   places_.clear();
-  if (keys == 1 || !(by_slot ? order_by_slot(argv.subspan(1)) : order_by_place(argv.subspan(1)))) {
+  if (keys == 1 || !(by_slot ? order_by_slot(names) : order_by_place(names))) {
     const KeyPlace first = places.of(argv[1]);
     if (!sender_.redirected(spec, first)) sender_.send(spec, argv, first, {{&spec, nullptr, argv}});
     return;
@@ -73,7 +84,9 @@ void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) 
     part_of_key_[order_[i] & 0xFFFFFFFF] = parts;
   }
   ++parts;
-  parent_ = replies_.open_scatter(part_of_key_, parts, bytes_of(argv));
+  const bool samples = (spec.flags & kTakesSamples) != 0;
+  now_ = samples ? std::to_string(sink_.wall_us() / 1000) : "";
+  parent_ = replies_.open_scatter(part_of_key_, parts, bytes_of(argv), samples);
   accounts_.time_reply(spec, parent_);
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(parent_));
   spec_ = &spec;
@@ -85,6 +98,7 @@ void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) 
 void Scatter::go_on(Argv argv, std::string_view input) {
   constexpr uint32_t kPartsAtOnce = 32;  // between two looks at the clock
   const CommandSpec& spec = *spec_;
+  const auto step = static_cast<size_t>(spec.step);
   // The input may have moved; the words of an inline command are not in it.
   const bool in_input = argv[0].data() >= input_ && argv[0].data() < input_ + input.size();
   const auto word = [&](size_t i) {
@@ -95,7 +109,9 @@ void Scatter::go_on(Argv argv, std::string_view input) {
     part_argv_.push_back(word(0));
     const uint64_t part = order_[next_] >> 32;
     while (next_ < order_.size() && order_[next_] >> 32 == part) {
-      part_argv_.push_back(word(1 + (order_[next_++] & 0xFFFFFFFF)));
+      const size_t key_at = 1 + step * (order_[next_++] & 0xFFFFFFFF);
+      for (size_t i = 0; i < step; ++i) part_argv_.push_back(word(key_at + i));
+      if (!now_.empty() && word(key_at + 1) == "*") part_argv_[part_argv_.size() - 2] = now_;
     }
     const KeyPlace place =
         places_.empty() ? KeyPlace(sender_.places().selection().keyspace, static_cast<uint16_t>(part)) : places_[part];

@@ -17,6 +17,7 @@ class Scatter {
   void cancel() { spec_ = nullptr; }
 
  private:
+  Argv keys_of(const CommandSpec& spec, Argv argv);
   bool order_by_slot(Argv keys);  // false: one command takes them all
   bool order_by_place(Argv keys);
 
@@ -34,6 +35,7 @@ class Scatter {
   std::vector<KeyPlace> places_;  // of the parts, by the upper half in order_; empty: that is a slot
   std::vector<uint32_t> part_of_key_;
   std::vector<std::string_view> part_argv_;
+  std::string now_;  // All parts of TS.MADD get this time for `*`.
 };
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// Looks at all rows of a range in their order, for rows of collections that no key owns and for wrong marks.
+// Looks at all rows of a range in their order, for rows of collections and series that no key owns and for wrong marks.
 #pragma once
 
 #include <set>
@@ -17,7 +17,8 @@ class RowAudit {
     if (key->user_key != user_key_) end_key({});
     user_key_ = key->user_key;
     marked_ |= key->kind == sharding::RowKind::kMark;
-    if (key->kind == sharding::RowKind::kCollection || key->kind == sharding::RowKind::kElement)
+    if (key->kind == sharding::RowKind::kCollection || key->kind == sharding::RowKind::kElement ||
+        key->kind == sharding::RowKind::kBlock)
       versions_.insert(key->version);
     if (server::MetaRow meta; key->kind == sharding::RowKind::kMeta && decode_meta_row(value, meta)) end_key(meta);
   }

@@ -16,7 +16,9 @@ class KeyPrints {
  public:
   explicit KeyPrints(const OwnedCommand& command) : any_((command.spec()->flags & kRunsScripts) != 0) {
     std::vector<std::string_view> argv;
-    for_each_key(*command.spec(), command.call(argv).argv, [&](std::string_view key) {
+    const Argv words = command.call(argv).argv;
+    any_ = any_ || follows_rules(*command.spec(), words);
+    for_each_key(*command.spec(), words, [&](std::string_view key) {
       any_ = any_ || hashes_.size() == kKeysMax;
       if (!any_) hashes_.push_back(hash64(key));
     });

@@ -6,6 +6,7 @@
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_view.h"
 #include "server/commands/list/list_rows.h"
+#include "server/commands/series/payload.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/commands/stream/group_rows.h"
 
@@ -62,6 +63,9 @@ class Dump {
       case ValueType::kSet: members(Encoding::kSet, rdb::Type::kSet); break;
       case ValueType::kSortedSet: members(Encoding::kSortedSet, rdb::Type::kSortedSet); break;
       case ValueType::kStream: stream(); break;
+      case ValueType::kSeries:
+        series::dump_series(call_, key_, out_.assign(1, static_cast<char>(rdb::Type::kSeries)));
+        break;
     }
     if (!call_.ok() || !call_.spend(out_.size() / 32)) return;
     const auto type = static_cast<rdb::Type>(out_[0]);

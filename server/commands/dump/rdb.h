@@ -17,6 +17,7 @@ enum class Type : uint8_t {
   kSortedSetText = 3,
   kHash = 4,
   kSortedSet = 5,
+  kModule = 7,
   kHashZipmap = 9,
   kListZiplist = 10,
   kSetIntset = 11,
@@ -34,6 +35,7 @@ enum class Type : uint8_t {
   kExpiringListpackEarly = 23,
   kExpiringHash = 24,
   kExpiringListpack = 25,
+  kSeries = 200,  // Cairn's own
 };
 inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint8_t kLibrary = 245;                              // in front of each text of FUNCTION DUMP

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "server/commands/series/payload.h"
 #include "server/commands/stream/group_rows.h"
 
 namespace cairn::server::rdb {
@@ -27,6 +28,8 @@ struct Value {
   StreamId last_id, highest_deleted;
   uint64_t added = 0;
   std::map<std::string, StreamGroup> groups;
+
+  series::Dumped series;  // series::check_dumped() reads it
 };
 
 // `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.4. `admit` is asked before so many bytes are

@@ -36,6 +36,26 @@ bool parse_restore_options(Call& call, RestoreOptions& options) {
   return true;
 }
 
+// The type of a module's value is followed by the module's name, nine letters of six bits, and by a version.
+bool is_of_redis_time_series(std::string_view body) {
+  constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  constexpr unsigned kVersionBits = 10;
+  uint64_t name = 0;
+  for (const char letter : to_string(ValueType::kSeries)) name = name * kLetters.size() + kLetters.find(letter);
+  Decoder in(body);
+  return static_cast<rdb::Type>(in.u8()) == rdb::Type::kModule && in.u8() == 0x81 &&
+         std::byteswap(in.u64()) >> kVersionBits == name;
+}
+
+std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
+  auto dumped = series::check_dumped(call, bytes);
+  if (!dumped) return std::nullopt;
+  rdb::Value value;
+  value.type = ValueType::kSeries;
+  value.series = std::move(*dumped);
+  return value;
+}
+
 // Without a value the command ends.
 std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
   const bool string = payload.starts_with('\0');  // only the loop writes long ones
@@ -43,6 +63,12 @@ std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
   const auto checked = rdb::check_footer(payload);
   if (!checked) {
     call.reject("ERR DUMP payload version or checksum are wrong");
+    return std::nullopt;
+  }
+  if (checked->body.starts_with(static_cast<char>(rdb::Type::kSeries)))
+    return read_series(call, checked->body.substr(1));
+  if (is_of_redis_time_series(checked->body)) {
+    call.reject("ERR Cairn cannot read payloads of RedisTimeSeries; copy the samples with TS.RANGE and TS.MADD");
     return std::nullopt;
   }
   auto value = rdb::read_value(checked->body, checked->version, [&](size_t bytes) {
@@ -94,6 +120,7 @@ void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
       return KeyAccess(call.ctx, key).put_string(value.items[0], {}, expire_ms);
     case ValueType::kHash: return restore_hash(call, value, expire_ms);
     case ValueType::kStream: return restore_stream(call, value, expire_ms);
+    case ValueType::kSeries: return series::restore_series(call, key, value.series, expire_ms);
     case ValueType::kList: {
       List list(call, key);
       list.rows().reserve(value.items.size());

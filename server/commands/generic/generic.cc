@@ -12,6 +12,7 @@
 #include "server/commands/generic/generic_commands.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/row_order.h"
+#include "server/commands/series/rules.h"
 #include "server/commands/session_commands.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
@@ -86,10 +87,32 @@ void copy_rows(Call& call, const std::string& from, const std::string& to) {
   }
 }
 
-// Puts what argv[1] holds, expiry included, in place of what argv[2] holds.
-Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const MetaRow& from) {
+// argv[2] is absent.
+Answered copy_series(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, bool renames) {
+  EvalContext from_ctx = ctx;
+  from_ctx.keyspace = from_keyspace;
+  Call reading(from_ctx, argv), call(ctx, argv);
+  const Asking asking(ctx, false);
+  series::Series from(reading, argv[1], series::Series::Reach::kOther), to(call, argv[2]);
+  if (reading.ok()) series::copy_series(from, to, renames);
+  if (!reading.ok()) return reading.finish();
+  const auto blocks = [](EvalContext& where, const series::Series& of) {
+    return sharding::version_prefix(KeyAccess(where, of.key()).key_prefix(), sharding::RowKind::kBlock,
+                                    of.head().version);
+  };
+  if (from.head().sealed_end_ms != 0) copy_rows(call, blocks(from_ctx, from), blocks(ctx, to));
+  to.save();
+  return call.ok() ? Answered() : call.finish();
+}
+
+// Puts what argv[1] holds, expiry included, in place of what argv[2] holds. With `renames` a series keeps its rules.
+Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const MetaRow& from, bool renames = false) {
   KeyAccess to(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, to)) return answered;
+  if (from.type() == ValueType::kSeries) {
+    to.drop();
+    return copy_series(ctx, from_keyspace, argv, renames);
+  }
   if (to.found()) notify(ctx, kNewKeyEvent, "new", argv[2]);  // as in Redis, it is deleted and made again
   to.drop();
   if (from.type() == ValueType::kString) {
@@ -126,7 +149,7 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   if (!pair.from_found) return fail(ctx, "ERR no such key");
   if (only_new && pair.to_found) return answer(ctx, 0);
   if (argv[1] == argv[2]) return done();
-  if (const Answered answered = copy_key(ctx, ctx.keyspace, argv, pair.from)) return *answered;
+  if (const Answered answered = copy_key(ctx, ctx.keyspace, argv, pair.from, true)) return *answered;
   KeyAccess from(ctx, argv[1]);
   from.load();
   from.drop();

@@ -35,6 +35,7 @@ std::string_view redis_encoding(Call& call, KeyAccess& key) {
     case ValueType::kList: return "quicklist";
     case ValueType::kSet: return outgrown() ? "hashtable" : "intset";
     case ValueType::kSortedSet: return outgrown() ? "skiplist" : "listpack";
+    case ValueType::kSeries: return "raw";
     case ValueType::kStream: break;
   }
   return "stream";

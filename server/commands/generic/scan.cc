@@ -134,7 +134,7 @@ std::string_view tag_of_slot(uint16_t slot) {
 
 bool is_of_type(const MetaRow& meta, std::string_view type) {
   const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
-  return std::ranges::equal(type, to_string(meta.type()), {}, lower);
+  return std::ranges::equal(type, to_string(meta.type()), {}, lower, lower);
 }
 
 // The keys of meta rows, as they are sent.
@@ -299,7 +299,7 @@ bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row
   if (!sharding::user_key_of_meta_row(row_key, key)) return false;
   MetaRow meta;
   const bool known = decode_meta_row(row_value, meta);
-  if (known && meta.expire_ms != 0 && meta.expire_ms <= ctx.rows.now_ms()) return false;
+  if (known && meta.is_due(ctx.rows.now_ms())) return false;
   if (options.type && !(known && is_of_type(meta, *options.type))) return false;
   return matches(options.pattern, key);
 }

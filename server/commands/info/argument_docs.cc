@@ -52,7 +52,7 @@ class ArgumentParser {
     return found;
   }
   static bool is_token(std::string_view word) {
-    return std::all_of(word.begin(), word.end(), [](char c) { return (c >= 'A' && c <= 'Z') || c == '-'; });
+    return std::all_of(word.begin(), word.end(), [](char c) { return (c >= 'A' && c <= 'Z') || c == '-' || c == '_'; });
   }
 
   ArgumentDoc item() {

@@ -59,6 +59,7 @@ constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclConnection, "@connection"},
     {kAclTransaction, "@transaction"},
     {kAclScripting, "@scripting"},
+    {kAclTimeSeries, "@timeseries"},
 });
 
 template <size_t N>
@@ -273,7 +274,8 @@ void answer_list(Argv argv, RespWriter& reply) {
     return reply.error(kSyntaxError);
   }
   std::vector<std::string> names;
-  if (by_category) names = commands_of_category(pattern).value_or(names);
+  const bool of_series = equals_ignoring_case(kind, "MODULE") && equals_ignoring_case(pattern, "TIMESERIES");
+  if (by_category || of_series) names = commands_of_category(pattern).value_or(names);
   for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
     std::string name = full_name(*spec, sub);
     if (kind.empty() || (by_pattern && glob_matches(pattern, name))) names.push_back(std::move(name));

@@ -24,7 +24,7 @@ constexpr std::string_view kOneUser =
 constexpr std::string_view kNoUserFile =
     "ERR there is no ACL file; the password is `requirepass` in the configuration, which CONFIG REWRITE writes and "
     "SIGHUP reads";
-constexpr std::string_view kNoModules = "ERR Cairn has no modules; use EVAL or FUNCTION LOAD for logic in the server";
+constexpr std::string_view kNoModules = "ERR Cairn loads no modules; use EVAL or FUNCTION LOAD for logic in the server";
 constexpr std::string_view kNoSketchTools =
     "ERR Cairn has no debugging commands for HyperLogLog; GET returns a sketch in the format of Redis";
 

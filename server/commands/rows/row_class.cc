@@ -26,7 +26,7 @@ storage::RowClass classify_row(std::string_view row_key, std::string_view value)
   MetaRow meta;
   if (value.size() < 10 || !decode_meta_row(value, meta)) return row;
   if (meta.versioned) return {.counted = true, .deleted = meta.expire_ms == kDeletedAtMs};
-  row.expiry_ms = meta.expire_ms;
+  row.expiry_ms = meta.due_ms();
   if (meta.first_due.ms != 0 && (row.expiry_ms == 0 || meta.first_due.ms < row.expiry_ms))
     row.expiry_ms = meta.first_due.ms;
   if (meta.encoding == Encoding::kChunkedString) row.more_bytes = meta.count;

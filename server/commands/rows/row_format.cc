@@ -27,7 +27,7 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   if (value.size() < 2) return false;
   const auto encoding = static_cast<uint8_t>(value[0]);
   const auto flags = static_cast<uint8_t>(value[1]);
-  if (encoding < 1 || encoding > static_cast<uint8_t>(Encoding::kStream) ||
+  if (encoding < 1 || encoding > static_cast<uint8_t>(Encoding::kSeries) ||
       (flags & ~(kHasExpiry | kHasLongValues | kVersioned)) != 0)
     return false;
   row.encoding = static_cast<Encoding>(encoding);
@@ -42,6 +42,7 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   }
   row.payload = value;
   row.first_due = {};
+  row.idle_ms = 0;
   row.versioned = (flags & kVersioned) != 0;
   if (row.versioned) return true;
   if (row.is_exploded() && value.size() == 28) {
@@ -55,6 +56,11 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
   } else if (row.encoding == Encoding::kChunkedString) {
     row.payload = {};
     return decode_chunk_reference(value, row.version, row.count, row.chunk_bytes);
+  } else if (row.encoding == Encoding::kSeries) {
+    Decoder in(value);
+    row.version = in.u64();
+    row.idle_ms = in.varint();
+    return in.ok() && row.version != 0;
   }
   return true;
 }

@@ -9,6 +9,7 @@
 //   chunked string  payload = version u64 LE | length u64 LE | bytes of a chunk u32 LE; the bytes are chunk rows of
 //                   that version, numbered from 0, all but the last of that size
 //   collection      payload = version u64 LE, 0 if inline | count u64 LE | header and inline rows (collection.h)
+//   time series     payload = version u64 LE | when it counts as idle, varint | the rest (series/series_format.h)
 //
 // The value of an element row is a header u8 and a payload; that of a bare hash only the field's value.
 //
@@ -25,9 +26,9 @@
 namespace cairn::server {
 
 // What a key holds, to its users.
-enum class ValueType : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream };
+enum class ValueType : uint8_t { kString, kHash, kList, kSet, kSortedSet, kStream, kSeries };
 constexpr std::string_view to_string(ValueType type) {  // as TYPE answers
-  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream"};
+  constexpr std::string_view kNames[] = {"string", "hash", "list", "set", "zset", "stream", "TSDB-TYPE"};
   return kNames[static_cast<size_t>(type)];
 }
 
@@ -41,7 +42,8 @@ enum class Encoding : uint8_t {
   kList = 6,
   kSet = 7,
   kSortedSet = 8,
-  kStream = 9
+  kStream = 9,
+  kSeries = 10
 };
 inline constexpr size_t kCollectionNumbersBytes = 16;  // version and count
 inline constexpr uint8_t kHasExpiry = 1;
@@ -65,6 +67,7 @@ constexpr ValueType type_of(Encoding encoding) {
     case Encoding::kSet: return ValueType::kSet;
     case Encoding::kSortedSet: return ValueType::kSortedSet;
     case Encoding::kStream: return ValueType::kStream;
+    case Encoding::kSeries: return ValueType::kSeries;
     case Encoding::kInlineHash:
     case Encoding::kBareHash:
     case Encoding::kExplodedHash: break;
@@ -89,13 +92,17 @@ struct MetaRow {
   bool long_values = false;  // exploded: kHasLongValues
   FieldDue first_due = {};   // exploded
   bool versioned = false;
+  uint64_t idle_ms = 0;  // series: the retention of its keyspace deletes it then; 0: never
 
   ValueType type() const { return type_of(encoding); }
   bool is_exploded() const { return encoding == Encoding::kExplodedHash || encoding == Encoding::kBareHash; }
-  bool is_collection() const { return encoding >= Encoding::kList; }
+  bool is_collection() const { return encoding >= Encoding::kList && encoding <= Encoding::kStream; }
+  // The key is deleted then; 0: never. Only `expire_ms` shows as a TTL.
+  uint64_t due_ms() const { return idle_ms != 0 && (expire_ms == 0 || idle_ms < expire_ms) ? idle_ms : expire_ms; }
+  bool is_due(uint64_t now_ms) const { return due_ms() != 0 && due_ms() <= now_ms; }
   // All that there is of the key besides its meta row has this version; it goes when the meta row goes.
   bool has_more_rows() const {
-    return is_exploded() || encoding == Encoding::kChunkedString || (is_collection() && version != 0);
+    return is_exploded() || encoding == Encoding::kChunkedString || (encoding >= Encoding::kList && version != 0);
   }
 };
 

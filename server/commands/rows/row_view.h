@@ -146,7 +146,8 @@ class RowView {
   // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
-  // For scripts. They call use_key() before each use of a key. False: another command holds it, so they give up.
+  // Scripts and rules of time series call use_key() before they use a key that the command may not have named. False:
+  // another command holds it, so they give up.
   virtual bool use_key(std::string_view /*key*/) { return true; }
   virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
   virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
@@ -157,7 +158,7 @@ class RowView {
   WorkBudget work;
   DatabaseUse databases;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
-  uint32_t level = kBuildLevel;                      // of the cluster; kept where the range has databases
+  uint32_t level = kBuildLevel;                      // of the cluster
   RowSteps* steps = nullptr;                         // in a convergent range
 
   // The keyspace says how time series are kept.

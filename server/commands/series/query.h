@@ -32,6 +32,18 @@ struct Query {
 // `words` are from, to and the options; words that are no option are passed over. Returns the error; empty: none.
 std::string_view parse_query(Argv words, Query& query);
 
+// With false, the text is no time from 0 to kTimeMax, or no value. NaN and the infinities are values.
+bool parse_time(std::string_view text, uint64_t& ms);
+bool parse_value(std::string_view text, double& value);
+bool parse_bound(std::string_view text, uint64_t& ms);  // a time, `-` or `+`
+// `words` begin with the two behind AGGREGATION. Returns the error; empty: none.
+std::string_view parse_aggregation(Argv words, Aggregator& aggregator, uint64_t& bucket_ms);
+
+inline constexpr std::string_view kWrongFrom = "ERR TSDB: wrong fromTimestamp";
+inline constexpr std::string_view kWrongTo = "ERR TSDB: wrong toTimestamp";
+
+// The shortest digits that give the value back.
+void write_value(RespWriter& reply, double value);
 // A sample is [integer, value]; the value is a simple string in RESP2, and a double in RESP3.
 void write_sample(RespWriter& reply, Sample sample);
 

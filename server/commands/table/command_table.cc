@@ -15,6 +15,7 @@
 #include "server/commands/messages/message_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/scripting/script_commands.h"
+#include "server/commands/series/series_commands.h"
 #include "server/commands/session_commands.h"
 #include "server/commands/set/set_commands.h"
 #include "server/commands/sorted_set/sorted_set_commands.h"
@@ -48,6 +49,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},
     {"string", kSiblingCommands, kProtocolsLevel},
+    {"timeseries", kSeriesCommands, kSeriesLevel},
     {"generic", kWaitCommands},
     {"generic", kGenericCommands},
     {"connection", kConnectionCommands},

@@ -168,7 +168,7 @@ constexpr auto kSubcommands = std::to_array<SubcommandSpec>({
     {"MODULE", "HELP", 2, kLoading | kStale, kAclSlow, "",
      "", "Tells the subcommands", "5.0.0"},
     {"MODULE", "LIST", 2, kAdmin | kNoScript, kAclAdmin | kAclSlow | kAclDangerous, "nondeterministic_output_order",
-     "", "Modules: none", "4.0.0"},
+     "", "The modules whose commands Cairn has", "4.0.0"},
     {"OBJECT", "ENCODING", 3, kReadOnly, kAclKeyspace | kAclRead | kAclSlow, "nondeterministic_output",
      "key:key",
      "The encoding that Redis would use", "2.2.3", "Of strings and hashes it follows from the present value", {}, "RO"},

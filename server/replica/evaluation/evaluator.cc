@@ -51,6 +51,7 @@ void Evaluator::begin(EvaluationState* state) {
   notices.clear();
   events = audience->events();
   first_page_rows = options_.first_page_rows;
+  block_samples_min = options_.block_samples_min;
   if (state == nullptr) return;
   seed_ = state->seed;
   for (LongString& text : state->chunked) text.used = false;

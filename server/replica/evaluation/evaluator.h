@@ -117,6 +117,7 @@ class Evaluator final : private ReplicaView {
   void applied(BatchPosition position) { overlay_.applied(position); }
 
   void set_level(uint32_t of_cluster) { level = of_cluster; }
+  bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
   // Only effects that stay in a batch count.

@@ -16,6 +16,7 @@ struct ReplicaOptions {
   uint64_t whole_bytes_max = 1u << 20;           // longer strings are replicated and kept in chunks
   uint32_t chunk_bytes = 64u << 10;
   uint64_t first_page_rows = ~uint64_t{0};  // of a walk through a collection, at most; later pages grow
+  uint32_t block_samples_min = 240;         // of a time series; the other limits of its blocks follow from it
   size_t bulk_piece_bytes = 64u << 10;      // see BulkRows
   size_t arguments_here_max = 8192;         // commands with more are evaluated in the background
   uint64_t work_here_max = 16384;           // and so are those that need more units of a WorkBudget

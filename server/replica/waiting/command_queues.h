@@ -37,6 +37,7 @@ struct WaitingCommand {
   bool proposed = false;                      // the effects of that evaluation are in the log
   bool maps_databases = false;                // they have the row of the databases
   bool only_reads = false;                    // its evaluation on the loop has written nothing, not even for an expiry
+  KeyNames partners;                          // in rules of time series; it holds them beside the keys that it names
   uint64_t command_bytes = 0, chunked_bytes = 0;  // what CommandQueues has counted for it
 };
 

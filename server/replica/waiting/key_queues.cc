@@ -70,10 +70,11 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
     earlier.successors.push_back(id);
     ++place.before;
   };
-  // Nobody knows which keys a script is going to use, and a message has none.
+  // Nobody knows which keys a script or a rule is going to use, and a message has none.
   const Connection connection = connection_of(call);
   if (const auto last = ordering_.find(connection); last != ordering_.end()) follow(places_.at(last->second));
-  if ((call.spec->flags & (kRunsScripts | kSendsMessages)) != 0 && connection.second != 0) {
+  if (connection.second != 0 &&
+      ((call.spec->flags & (kRunsScripts | kSendsMessages)) != 0 || follows_rules(*call.spec, call.argv))) {
     ordering_[connection] = id;
     place.leads = connection;
   }

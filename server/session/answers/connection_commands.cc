@@ -10,6 +10,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
+#include "server/session/answers/info_reply.h"
 #include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
 
@@ -97,7 +98,7 @@ void hello(const OwnCall& call) {
   map.bulk("role");
   map.bulk("master");
   map.bulk("modules");
-  map.array(0);
+  write_modules(map);
 }
 
 void ping(const OwnCall& call) {

@@ -11,6 +11,8 @@
 namespace cairn::server {
 namespace {
 
+constexpr int kTimeSeriesVersion = 11206;  // of RedisTimeSeries, 1.12.6
+
 struct Section {
   std::string_view name;
   std::string_view title;
@@ -95,6 +97,19 @@ void append_section(std::string& text, std::string_view title, const Fields& fie
 
 }  // namespace
 
+void write_modules(RespWriter& reply) {
+  reply.array(1);
+  reply.map(4);
+  reply.bulk("name");
+  reply.bulk("timeseries");
+  reply.bulk("ver");
+  reply.integer(kTimeSeriesVersion);
+  reply.bulk("path");
+  reply.bulk("");
+  reply.bulk("args");
+  reply.array(0);
+}
+
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats) {
   Fields& server = section_of(sections, "server");
   fill_in(server, "redis_version", kRedisVersion);
@@ -103,7 +118,9 @@ std::string info_text(InfoSections sections, Argv wanted, bool whole, const Comm
   fill_in(section_of(sections, "persistence"), "loading", "0");
   fill_in(section_of(sections, "replication"), "role", "master");
   fill_in(section_of(sections, "cluster"), "cluster_enabled", whole ? "0" : "1");
-  section_of(sections, "modules");
+  fill_in(
+      section_of(sections, "modules"), "module",
+      "name=timeseries,ver=" + std::to_string(kTimeSeriesVersion) + ",api=1,filters=0,usedby=[],using=[],options=[]");
   if (stats != nullptr) add_stats(sections, *stats);
 
   const auto asked = [&](std::string_view name) {

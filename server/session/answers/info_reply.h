@@ -16,6 +16,9 @@ namespace cairn::server {
 // role) is filled in. `stats` may be null.
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats);
 
+// Clients look for this module before they use time series. MODULE LIST and HELLO answer with the list.
+void write_modules(RespWriter& reply);
+
 // Redis' answers to the CONFIG GET questions that clients and tools ask, for a node to start from.
 std::map<std::string, std::string> default_config_parameters();
 

@@ -38,7 +38,7 @@ constexpr OwnCommand kNodeAnswers[] = {
     {"LATENCY", answer_latency},
     {"LOLWUT", answer_lolwut},
     {"MEMORY", answer_memory},
-    {"MODULE", [](const OwnCall& c) { c.reply.array(0); }},
+    {"MODULE", [](const OwnCall& c) { write_modules(c.reply); }},
     {"ROLE", role},
     {"SLOWLOG", answer_slowlog},
     {"TIME", time},

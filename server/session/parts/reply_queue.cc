@@ -154,7 +154,8 @@ void ReplyQueue::trim() {
   spare_scatters_.clear();
 }
 
-uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes) {
+uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes,
+                                  bool answers_each) {
   std::unique_ptr<Gathering> scatter;
   if (spare_scatters_.empty()) {
     scatter = std::make_unique<Gathering>();
@@ -166,10 +167,30 @@ uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t p
   scatter->parts = parts;
   scatter->parts_left = parts;
   scatter->bytes = 0;
+  scatter->answers_each = answers_each;
   const uint64_t parent = open(request_bytes);
   at(parent).scatter = std::move(scatter);
   for (uint32_t i = 0; i < parts; ++i) at(open(0)).parent = parent;
   return parent;
+}
+
+// A part that has failed becomes an array with its error for each of its keys.
+void ReplyQueue::spread_errors(uint64_t parent) {
+  Gathering& scatter = *at(parent).scatter;
+  std::vector<uint32_t> keys;  // of each part
+  for (uint32_t part = 0; part < scatter.parts && scatter.bytes <= kReplyBytesMax; ++part) {
+    std::string& bytes = at(parent + 1 + part).bytes;
+    if (!bytes.starts_with('-')) continue;
+    if (keys.empty()) {
+      keys.resize(scatter.parts);
+      for (const uint32_t of_key : scatter.part_of_key) ++keys[of_key];
+    }
+    scatter.bytes += (keys[part] - 1) * bytes.size();
+    if (scatter.bytes > kReplyBytesMax) return;
+    const std::string error = std::exchange(bytes, {});
+    RespWriter(bytes, 2).array(keys[part]);
+    for (uint32_t i = 0; i < keys[part]; ++i) bytes += error;
+  }
 }
 
 // The first error by the order of keys wins. Otherwise arrays (MGET) are put together in the order of the
@@ -177,6 +198,7 @@ uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t p
 void ReplyQueue::merge(uint64_t parent, Instant when) {
   Slot& slot = at(parent);
   Gathering& scatter = *slot.scatter;
+  if (scatter.answers_each) spread_errors(parent);
   const bool too_long = scatter.bytes > kReplyBytesMax;
   const auto bad = [&](uint32_t part) {
     const std::string& bytes = at(parent + 1 + part).bytes;

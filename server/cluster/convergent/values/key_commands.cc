@@ -314,6 +314,8 @@ std::string_view key_of(const CommandSpec& spec, Argv argv) {
 }
 
 std::string merge_refusal(const CommandSpec& spec, Argv argv) {
+  if ((spec.categories & kAclTimeSeries) != 0)
+    return "ERR a time series cannot be expressed as a merge, and this keyspace has no single leader";
   const bool of_client = !is_internal(spec.name) || &spec == &kMemoryUsageCommand;
   const bool reads =
       (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));

@@ -1,0 +1,53 @@
+// The sealed blocks of one series during one evaluation (docs/internals/formats/series_rows.md).
+#pragma once
+
+#include <functional>
+
+#include "server/commands/series/codec/block.h"
+#include "server/commands/series/series_format.h"
+
+namespace cairn::server::series {
+
+// A keyspace with a retention takes no sample that is further ahead of its clock.
+inline constexpr uint64_t kAheadMsMax = uint64_t{60} * 60 * 1000;
+// The retention of the keyspace hides the samples before this time.
+uint64_t kept_from_ms(const RowView& rows);
+
+// A block is named by its end, and owns the times behind its predecessor's end.
+class BlockRows {
+ public:
+  struct Name {
+    uint64_t end_ms = 0;
+    uint64_t death_ms = 0;  // of its row; 0: never, or the row is new
+  };
+  struct Block {
+    Name name;
+    BlockHeader header;
+    std::string_view bytes;  // last for the visit
+  };
+  using Visit = std::function<bool(const Block&)>;  // false: stop; it writes no rows
+
+  // The references outlive this. The bounds in `head` follow the blocks.
+  BlockRows(Call& call, Head& head, const std::string& key_prefix)
+      : call_(call), head_(head), key_prefix_(key_prefix) {}
+
+  // Visits the living blocks that end from `low_ms` to `high_ms`. `expected`: so many rows are read at first.
+  void walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit);
+  bool decode(const Block& block, Samples& out);  // replaces `out`; false: the call has failed
+
+  void put(Name name, std::span<const Sample> samples);  // without samples the block goes
+  void trim(uint64_t below_ms, size_t blocks_max);       // deletes the oldest of those that end before that time
+
+ private:
+  std::string row_key(uint64_t end_ms) const;
+
+  Call& call_;
+  Head& head_;
+  const std::string& key_prefix_;
+};
+
+// The codecs take about so much of a WorkBudget.
+constexpr uint64_t work_to_decode(size_t samples) { return 2 + samples / 8; }
+constexpr uint64_t work_to_encode(size_t samples) { return 2 + samples / 2; }
+
+}  // namespace cairn::server::series

@@ -1,0 +1,158 @@
+#include "server/commands/series/buckets.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+namespace cairn::server::series {
+namespace {
+// The line through `a` and `b` has this value at `ms`.
+double on_line(Sample a, Sample b, uint64_t ms) {
+  if (ms == a.ms) return a.value;
+  if (ms == b.ms) return b.value;
+  return a.value + (b.value - a.value) * static_cast<double>(ms - a.ms) / static_cast<double>(b.ms - a.ms);
+}
+
+double mean_on_line(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
+  return (on_line(a, b, from_ms) + on_line(a, b, to_ms)) / 2;
+}
+
+double area_under(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
+  return from_ms == to_ms ? 0 : mean_on_line(a, b, from_ms, to_ms) * static_cast<double>(to_ms - from_ms);
+}
+}  // namespace
+
+void Accumulator::add(std::span<const Sample> samples) {
+  const bool picks = aggregator_ == Aggregator::kMin || aggregator_ == Aggregator::kMax ||
+                     aggregator_ == Aggregator::kRange || aggregator_ == Aggregator::kFirst;
+  if (picks && empty()) value_ = second_ = samples.front().value;
+  double value = value_, second = second_;
+  auto seen = static_cast<double>(count_);
+  switch (aggregator_) {
+    case Aggregator::kAvg:
+    case Aggregator::kSum:
+      for (const Sample& sample : samples) value += sample.value;
+      break;
+    case Aggregator::kMin:
+    case Aggregator::kMax:
+    case Aggregator::kRange:
+      for (const Sample& sample : samples) {
+        value = std::min(value, sample.value);
+        second = std::max(second, sample.value);
+      }
+      break;
+    case Aggregator::kLast: value = samples.back().value; break;
+    case Aggregator::kStdP:
+    case Aggregator::kStdS:
+    case Aggregator::kVarP:
+    case Aggregator::kVarS:
+      // Welford's method loses no digits where the values are large and close together.
+      for (const Sample& sample : samples) {
+        const double deviation = sample.value - value;
+        value += deviation / ++seen;
+        second += deviation * (sample.value - value);
+      }
+      break;
+    case Aggregator::kCountNan:
+      for (const Sample& sample : samples) value += std::isnan(sample.value) ? 1 : 0;
+      break;
+    case Aggregator::kFirst:
+    case Aggregator::kTwa:
+    case Aggregator::kCount:
+    case Aggregator::kCountAll: break;
+  }
+  value_ = value;
+  second_ = second;
+  count_ += samples.size();
+}
+
+double Accumulator::result() const {
+  const auto count = static_cast<double>(count_);
+  const auto sample_variance = [&] { return count_ == 1 ? 0 : second_ / (count - 1); };
+  switch (aggregator_) {
+    case Aggregator::kAvg: return value_ / count;
+    case Aggregator::kMax: return second_;
+    case Aggregator::kRange: return second_ - value_;
+    case Aggregator::kCount:
+    case Aggregator::kCountAll: return count;
+    case Aggregator::kStdP: return std::sqrt(second_ / count);
+    case Aggregator::kStdS: return std::sqrt(sample_variance());
+    case Aggregator::kVarP: return second_ / count;
+    case Aggregator::kVarS: return sample_variance();
+    default: return value_;
+  }
+}
+
+Bucketer::Bucketer(const Query& query, uint64_t wanted_from_ms, Emit emit)
+    : query_(query),
+      aggregator_(query.aggregator.value_or(Aggregator::kAvg)),
+      wanted_from_ms_(wanted_from_ms),
+      emit_(std::move(emit)),
+      left_(query.count),
+      values_(aggregator_) {}
+
+bool Bucketer::add(std::span<const Sample> samples) {
+  while (!samples.empty() && left_ > 0) {
+    if (!bucket_ || samples.front().ms >= bucket_->end_ms) begin(samples.front());
+    const auto beyond = [end_ms = bucket_->end_ms](const Sample& sample) { return sample.ms >= end_ms; };
+    const auto inside =
+        beyond(samples.back()) ? std::span(samples.begin(), std::ranges::find_if(samples, beyond)) : samples;
+    values_.add(inside);
+    for (size_t i = 0; aggregator_ == Aggregator::kTwa && i < inside.size(); previous_ = inside[i++]) {
+      if (previous_) area_ += area_under(*previous_, inside[i], std::max(previous_->ms, line_from_ms_), inside[i].ms);
+    }
+    previous_ = inside.back();
+    samples = samples.subspan(inside.size());
+  }
+  return left_ > 0;
+}
+
+void Bucketer::finish(const std::optional<Sample>& behind) { close(behind); }
+
+void Bucketer::begin(Sample first) {
+  const Bucket next = bucket_of(first.ms, query_.bucket_ms, query_.align_ms);
+  close(first);
+  if (query_.empty) fill(next.start_ms, first);
+  bucket_ = next;
+  values_ = Accumulator(aggregator_);
+  line_from_ms_ = previous_ ? std::max(next.start_ms, query_.from_ms) : first.ms;
+  area_ = 0;
+}
+
+void Bucketer::close(const std::optional<Sample>& next) {
+  if (!bucket_ || !previous_) return;
+  if (aggregator_ != Aggregator::kTwa) return give(bucket_->start_ms, values_.result());
+  const uint64_t to_ms = next ? std::min(bucket_->end_ms, query_.to_ms) : previous_->ms;
+  if (next) area_ += area_under(*previous_, *next, previous_->ms, to_ms);
+  give(bucket_->start_ms,
+       to_ms == line_from_ms_ ? previous_->value : area_ / static_cast<double>(to_ms - line_from_ms_));
+}
+
+// The buckets between the closed one and `to_ms` are counted before they are made.
+void Bucketer::fill(uint64_t to_ms, Sample next) {
+  if (!bucket_ || !previous_) return;
+  uint64_t start_ms = std::max(bucket_->end_ms, wanted_from_ms_);
+  const uint64_t buckets = start_ms < to_ms ? std::min((to_ms - start_ms) / query_.bucket_ms, left_) : 0;
+  if (buckets > empty_left_) {
+    too_many_empty_ = true;
+    left_ = 0;
+    return;
+  }
+  empty_left_ -= buckets;
+  const bool zero = aggregator_ == Aggregator::kSum || aggregator_ == Aggregator::kCount || sees_nan(aggregator_);
+  double value = zero ? 0 : kNan;
+  if (aggregator_ == Aggregator::kLast) value = previous_->value;
+  for (; start_ms < to_ms && left_ > 0; start_ms += query_.bucket_ms) {
+    if (aggregator_ == Aggregator::kTwa) value = mean_on_line(*previous_, next, start_ms, start_ms + query_.bucket_ms);
+    give(start_ms, value);
+  }
+}
+
+void Bucketer::give(uint64_t start_ms, double value) {
+  if (left_ == 0 || start_ms < wanted_from_ms_) return;
+  if (query_.stamp != Query::Stamp::kStart)
+    start_ms += query_.stamp == Query::Stamp::kEnd ? query_.bucket_ms : query_.bucket_ms / 2;
+  left_ = emit_({std::min(start_ms, kTimeMax), value}) ? left_ - 1 : 0;
+}
+
+}  // namespace cairn::server::series

@@ -1,0 +1,78 @@
+// Samples become buckets, and each bucket one value (docs/using/time-series.md). Pure.
+#pragma once
+
+#include <functional>
+#include <limits>
+#include <optional>
+#include <span>
+
+#include "server/commands/series/query.h"
+
+namespace cairn::server::series {
+
+inline constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
+inline constexpr uint64_t kEmptyBucketsMax = 5'000'000;  // of one query
+
+struct Bucket {
+  uint64_t start_ms = 0;
+  uint64_t end_ms = 0;  // outside; it may lie above kTimeMax
+};
+inline Bucket bucket_of(uint64_t ms, uint64_t bucket_ms, uint64_t align_ms) {
+  const uint64_t offset = (ms + bucket_ms - align_ms % bucket_ms) % bucket_ms;
+  return {ms >= offset ? ms - offset : 0, ms + (bucket_ms - offset)};
+}
+
+inline bool sees_nan(Aggregator aggregator) {
+  return aggregator == Aggregator::kCountNan || aggregator == Aggregator::kCountAll;
+}
+
+// It takes values one after another, so its result does not depend on how they are cut into pieces.
+class Accumulator {
+ public:
+  explicit Accumulator(Aggregator aggregator) : aggregator_(aggregator) {}
+
+  void add(std::span<const Sample> samples);  // requires: there are some, and no NaN unless sees_nan()
+  bool empty() const { return count_ == 0; }
+  double result() const;  // requires: !empty(); Bucketer computes twa itself
+
+ private:
+  Aggregator aggregator_;
+  uint64_t count_ = 0;
+  double value_ = 0;   // the sum, the mean, or the value that was picked; of kRange the lowest
+  double second_ = 0;  // the sum of squared deviations; of kRange the highest value
+};
+
+// It takes the samples that pass a query's filters by rising time, and gives the query's buckets by rising time.
+class Bucketer {
+ public:
+  using Emit = std::function<bool(Sample)>;  // false: no more are wanted
+
+  // Buckets that start before `wanted_from_ms`, which is 0 or the start of one, are left out. `query` outlives this.
+  Bucketer(const Query& query, uint64_t wanted_from_ms, Emit emit);
+
+  void lead_in(Sample before) { previous_ = before; }  // for twa: the neighbour before the query's interval
+  bool add(std::span<const Sample> samples);           // false: no more are wanted
+  void finish(const std::optional<Sample>& behind);    // for twa: the neighbour behind that interval
+  bool too_many_empty() const { return too_many_empty_; }
+
+ private:
+  void begin(Sample first);
+  void close(const std::optional<Sample>& next);
+  void fill(uint64_t to_ms, Sample next);
+  void give(uint64_t start_ms, double value);
+
+  const Query& query_;
+  const Aggregator aggregator_;
+  const uint64_t wanted_from_ms_;
+  const Emit emit_;
+  uint64_t left_;  // of COUNT
+  uint64_t empty_left_ = kEmptyBucketsMax;
+  bool too_many_empty_ = false;
+  std::optional<Bucket> bucket_;
+  std::optional<Sample> previous_;
+  Accumulator values_;
+  uint64_t line_from_ms_ = 0;  // twa has the area under the line from here to previous_
+  double area_ = 0;
+};
+
+}  // namespace cairn::server::series

@@ -1,0 +1,95 @@
+#include "server/commands/series/payload.h"
+
+#include "server/commands/series/series.h"
+
+namespace cairn::server::series {
+namespace {
+constexpr uint8_t kPayloadFormat = 1;
+constexpr size_t kDumpedBlockSamples = 1024;
+// A few bytes can stand for thousands of samples, so the size of a payload does not bound the work.
+constexpr uint64_t kDumpedSamplesMax = 100'000'000;
+constexpr std::string_view kTooManyDumped = "ERR TSDB: DUMP and RESTORE take at most 100000000 samples";
+constexpr std::string_view kBadPayload = "ERR Bad data format";
+
+// Looks at the headers of the blocks. Returns the error; empty: none.
+std::string_view check_headers(Call& call, std::string_view blocks) {
+  const RowView& rows = call.ctx.rows;
+  uint64_t samples = 0, next_ms = 0;
+  for (Decoder in(blocks); !in.at_end();) {
+    const std::optional<BlockHeader> header = decode_block_header(in.bytes());
+    if (!header || header->first_ms < next_ms || header->last_ms > kTimeMax) return kBadPayload;
+    next_ms = header->last_ms + 1;
+    samples += header->count;
+    if (samples > kDumpedSamplesMax) return kTooManyDumped;
+  }
+  if (rows.retention_ms != 0 && next_ms > rows.now_ms() + kAheadMsMax + 1)
+    return "ERR TSDB: the payload has samples more than an hour ahead, and this keyspace has a retention";
+  call.spend(samples);
+  return {};
+}
+}  // namespace
+
+void dump_series(Call& call, std::string_view key, std::string& out) {
+  Series series(call, key, Series::Reach::kOther);
+  if (!series.found()) return;
+  put_u8(out, kPayloadFormat);
+  series.head().options.encode(out);
+  Settings settings = series.settings();
+  settings.source.reset();
+  settings.rules.clear();
+  std::string bytes;
+  settings.encode(bytes);
+  put_bytes(out, bytes);
+  Samples block;
+  uint64_t samples = 0;
+  const auto end_block = [&] {
+    if (block.empty() || !call.spend(work_to_encode(block.size()))) return;
+    bytes.clear();
+    append_block(bytes, block, Codec::kDecimal);
+    put_bytes(out, bytes);
+    block.clear();
+  };
+  series.scan(series.visible_from_ms(), kTimeMax, End::kLow, [&](std::span<const Sample> piece) {
+    for (const Sample& sample : piece) {
+      block.push_back(sample);
+      if (block.size() == kDumpedBlockSamples) end_block();
+    }
+    samples += piece.size();
+    if (samples > kDumpedSamplesMax) call.refuse(kTooManyDumped);
+    if (out.size() > kReplyBytesMax) call.refuse(kReplyTooLong);
+    return call.ok();
+  });
+  if (call.ok()) end_block();
+}
+
+std::optional<Dumped> check_dumped(Call& call, std::string_view bytes) {
+  Dumped dumped;
+  Decoder in(bytes);
+  const bool known = in.u8() == kPayloadFormat;
+  dumped.options.decode(in);
+  const bool valid = known && dumped.settings.decode(in.bytes()) && in.ok() && !dumped.settings.source &&
+                     dumped.settings.rules.empty();
+  dumped.blocks = in.rest();
+  std::string_view error = valid ? check_headers(call, dumped.blocks) : kBadPayload;
+  for (Samples samples; error.empty() && call.ok() && !in.at_end(); samples.clear()) {
+    if (!decode_block(in.bytes(), samples)) error = kBadPayload;
+  }
+  if (!error.empty()) call.reject(error);
+  return error.empty() && call.ok() ? std::optional(std::move(dumped)) : std::nullopt;
+}
+
+void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint64_t expire_ms) {
+  Series series(call, key);
+  series.create(dumped.options, dumped.settings);
+  series.set_expiry(expire_ms);
+  const uint64_t kept_ms = kept_from_ms(call.ctx.rows);
+  Samples samples;
+  for (Decoder in(dumped.blocks); !in.at_end() && call.ok() && decode_block(in.bytes(), samples); samples.clear()) {
+    for (const Sample& sample : samples) {
+      if (sample.ms >= kept_ms) series.put(sample, Policy::kLast);
+    }
+  }
+  series.save();
+}
+
+}  // namespace cairn::server::series

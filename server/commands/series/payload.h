@@ -1,0 +1,21 @@
+// A series in the payload of DUMP and RESTORE (docs/internals/formats/series_rows.md).
+#pragma once
+
+#include "server/commands/series/series_format.h"
+
+namespace cairn::server::series {
+
+// Appends the options, the labels and the visible samples. Equal series give equal bytes, wherever their blocks end.
+void dump_series(Call& call, std::string_view key, std::string& out);
+
+struct Dumped {
+  Options options;
+  Settings settings;
+  std::string_view blocks;  // in the payload
+};
+// Decodes every block. Without a value the command ends, and an error was answered unless the call has failed.
+std::optional<Dumped> check_dumped(Call& call, std::string_view bytes);
+// Requires: the key is absent. Samples that the keyspace's retention would hide are left out.
+void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint64_t expire_ms);
+
+}  // namespace cairn::server::series

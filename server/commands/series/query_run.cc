@@ -1,0 +1,166 @@
+#include "server/commands/series/query_run.h"
+
+#include <algorithm>
+#include <cmath>
+#include <ranges>
+
+namespace cairn::server::series {
+namespace {
+constexpr size_t kResultsAtOnce = 1024;
+
+bool has_nan(std::span<const Sample> samples) {
+  bool found = false;
+  for (const Sample& sample : samples) found |= std::isnan(sample.value);
+  return found;
+}
+
+class QueryRun {
+ public:
+  QueryRun(const QuerySource& source, const Query& query)
+      : source_(source),
+        query_(query),
+        call_(source.series.call()),
+        skips_nan_(query.aggregator && !sees_nan(*query.aggregator)) {}
+
+  void run(const Series::Pieces& visit) {
+    if (query_.from_ms > query_.to_ms) return;
+    if (!query_.aggregator) return give_samples(visit);
+    if (!query_.reverse) return give_buckets(query_.from_ms, 0, visit);
+    // Buckets are always computed forwards, so that their sums are the same in both directions.
+    Samples all;
+    const auto [from_ms, wanted_from_ms] = find_last_buckets();
+    give_buckets(from_ms, wanted_from_ms, [&](std::span<const Sample> piece) {
+      all.insert(all.end(), piece.begin(), piece.end());
+      return call_.hold(piece.size_bytes());
+    });
+    std::ranges::reverse(all);
+    for (std::span<const Sample> rest = all; !rest.empty() && call_.ok();) {
+      const std::span<const Sample> piece = rest.first(std::min(rest.size(), kResultsAtOnce));
+      rest = visit(piece) ? rest.subspan(piece.size()) : rest.first(0);
+    }
+  }
+
+  std::optional<Sample> nearest(uint64_t from_ms, uint64_t to_ms, End from) {
+    std::optional<Sample> found;
+    scan_passing(from_ms, to_ms, from, [&](std::span<const Sample> piece) {
+      found = from == End::kLow ? piece.front() : piece.back();
+      return false;
+    });
+    return found;
+  }
+
+ private:
+  bool passes(Sample sample) const {
+    const auto& values = query_.only_values;
+    return !(skips_nan_ && std::isnan(sample.value)) &&
+           (!values || (sample.value >= values->first && sample.value <= values->second)) &&
+           (!query_.only_times || std::ranges::binary_search(*query_.only_times, sample.ms));
+  }
+
+  // As Series::scan(), with the samples that pass the filters.
+  void scan_passing(uint64_t from_ms, uint64_t to_ms, End from, const Series::Pieces& visit) {
+    from_ms = std::max(from_ms, source_.from_ms);
+    if (query_.only_times) {
+      if (query_.only_times->empty()) return;
+      from_ms = std::max(from_ms, query_.only_times->front());
+      to_ms = std::min(to_ms, query_.only_times->back());
+    }
+    bool more = true;
+    Samples kept;
+    const auto show = [&](std::span<const Sample> piece) {
+      if (!query_.only_times && !query_.only_values && !(skips_nan_ && has_nan(piece))) return more = visit(piece);
+      kept.clear();
+      std::ranges::copy_if(piece, std::back_inserter(kept), [&](Sample sample) { return passes(sample); });
+      return more = call_.spend(work_to_decode(piece.size())) && (kept.empty() || visit(kept));
+    };
+    const auto show_latest = [&] {
+      const std::optional<Sample>& latest = source_.latest;
+      if (more && call_.ok() && latest && latest->ms >= from_ms && latest->ms <= to_ms) show({&*latest, 1});
+    };
+    if (from == End::kHigh) show_latest();
+    if (more) source_.series.scan(from_ms, to_ms, from, std::ref(show));
+    if (from == End::kLow) show_latest();
+  }
+
+  void give_samples(const Series::Pieces& visit) {
+    uint64_t left = query_.count;
+    Samples reversed;
+    scan_passing(query_.from_ms, query_.to_ms, query_.reverse ? End::kHigh : End::kLow,
+                 [&](std::span<const Sample> piece) {
+                   if (query_.reverse) {
+                     reversed.assign(piece.rbegin(), piece.rend());
+                     piece = reversed;
+                   }
+                   piece = piece.first(std::min<uint64_t>(piece.size(), left));
+                   left -= piece.size();
+                   return call_.spend(piece.size()) && visit(piece) && left > 0;
+                 });
+  }
+
+  void give_buckets(uint64_t from_ms, uint64_t wanted_from_ms, const Series::Pieces& visit) {
+    Samples results;
+    bool more = true;
+    const auto hand_over = [&] {
+      more = more && call_.spend(results.size()) && call_.ok() && (results.empty() || visit(results));
+      results.clear();
+      return more;
+    };
+    Bucketer buckets(query_, wanted_from_ms, [&](Sample result) {
+      results.push_back(result);
+      return results.size() < kResultsAtOnce || hand_over();
+    });
+    const bool twa = query_.aggregator == Aggregator::kTwa;
+    if (const auto before = twa && from_ms > 0 ? nearest(0, from_ms - 1, End::kHigh) : std::nullopt)
+      buckets.lead_in(*before);
+    bool open = true;
+    scan_passing(from_ms, query_.to_ms, End::kLow,
+                 [&](std::span<const Sample> piece) { return open = buckets.add(piece); });
+    if (open) buckets.finish(twa ? nearest(query_.to_ms + 1, kTimeMax, End::kLow) : std::nullopt);
+    if (buckets.too_many_empty())
+      call_.refuse("ERR TSDB: EMPTY would make more than 5000000 buckets; use COUNT, larger buckets or less time");
+    hand_over();
+  }
+
+  // Returns the time of a sample before the last COUNT buckets, and a time between the two.
+  std::pair<uint64_t, uint64_t> find_last_buckets() {
+    std::pair<uint64_t, uint64_t> found{query_.from_ms, 0};
+    if (query_.count > kTimeMax) return found;
+    std::optional<uint64_t> start_ms;  // of the earliest wanted bucket so far
+    uint64_t left = query_.count;
+    scan_passing(query_.from_ms, query_.to_ms, End::kHigh, [&](std::span<const Sample> piece) {
+      for (const Sample& sample : std::views::reverse(piece)) {
+        if (start_ms && sample.ms >= *start_ms) continue;
+        if (start_ms && left == 0) {
+          found = {sample.ms, *start_ms};
+          return false;
+        }
+        start_ms = bucket_of(sample.ms, query_.bucket_ms, query_.align_ms).start_ms;
+        --left;
+        if (!query_.empty) continue;
+        if (left > *start_ms / query_.bucket_ms) return false;  // all buckets are wanted
+        *start_ms -= std::exchange(left, 0) * query_.bucket_ms;
+      }
+      return true;
+    });
+    return found;
+  }
+
+  const QuerySource& source_;
+  const Query& query_;
+  Call& call_;
+  const bool skips_nan_;
+};
+}  // namespace
+
+void run_query(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
+  QueryRun(source, query).run(visit);
+}
+
+std::optional<Sample> nearest_number(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
+  Query numbers;
+  numbers.aggregator = Aggregator::kTwa;
+  const QuerySource source{series};
+  return QueryRun(source, numbers).nearest(from_ms, to_ms, from);
+}
+
+}  // namespace cairn::server::series

@@ -1,0 +1,19 @@
+// One query on one series: filters, buckets and COUNT, block by block.
+#pragma once
+
+#include "server/commands/series/series.h"
+
+namespace cairn::server::series {
+
+struct QuerySource {
+  Series& series;
+  uint64_t from_ms = 0;               // older samples count as absent
+  std::optional<Sample> latest = {};  // It follows the stored samples.
+};
+
+// `visit` gets the result in its order, in pieces.
+void run_query(const QuerySource& source, const Query& query, const Series::Pieces& visit);
+// The first sample from one end of an interval that is no NaN.
+std::optional<Sample> nearest_number(Series& series, uint64_t from_ms, uint64_t to_ms, End from);
+
+}  // namespace cairn::server::series

@@ -1,0 +1,207 @@
+#include "server/commands/series/rules.h"
+
+#include <algorithm>
+
+#include "server/commands/databases.h"
+#include "server/commands/series/query_run.h"
+
+namespace cairn::server::series {
+namespace {
+
+// A Partner opens the other series of a rule, if that names this one too.
+class Partner {
+ public:
+  enum class Role : uint8_t { kSource, kDestination };
+
+  Partner(Series& of, std::string_view key, Role role, bool hold = true) {
+    Call& call = of.call();
+    if (key == of.key() || is_fenced(call.ctx, key)) return;
+    if (hold && !call.ctx.rows.use_key(key)) {
+      call.rows_missing();
+      return;
+    }
+    Series& other = series_.emplace(call, key, Series::Reach::kOther);
+    if (!other.found()) return;
+    const Settings& settings = other.settings();
+    linked_ = role == Role::kDestination ? settings.source == of.key()
+                                         : std::ranges::count(settings.rules, of.key(), &Rule::destination) != 0;
+  }
+  Series* get() { return linked_ && series_ && series_->call().ok() ? &*series_ : nullptr; }
+
+ private:
+  std::optional<Series> series_;
+  bool linked_ = false;
+};
+
+// A rule sees the whole bucket in which RETENTION ends, so a short retention cuts no bucket.
+uint64_t seen_from_ms(const Rule& rule, uint64_t retained_from_ms) {
+  return std::max(rule.since_ms, rule.bucket(retained_from_ms).start_ms);
+}
+
+// Computes the buckets that have the times from `first_ms` to `last_ms`.
+Samples compute_buckets(Series& source, const Rule& rule, uint64_t seen_ms, uint64_t first_ms, uint64_t last_ms) {
+  Query query;
+  query.aggregator = rule.aggregator;
+  query.bucket_ms = rule.bucket_ms;
+  query.align_ms = rule.align_ms;
+  query.from_ms = rule.bucket(first_ms).start_ms;
+  // The line of twa reaches the start of the next bucket.
+  query.to_ms = std::min(rule.bucket(last_ms).end_ms - (rule.aggregator == Aggregator::kTwa ? 0 : 1), kTimeMax);
+  Samples results;
+  run_query({source, seen_ms}, query, [&](std::span<const Sample> piece) {
+    std::ranges::copy_if(piece, std::back_inserter(results), [&](Sample result) { return result.ms <= last_ms; });
+    return true;
+  });
+  return results;
+}
+
+// The results replace what the destination has from `from_ms` to `to_ms`.
+void replace_buckets(Series& destination, uint64_t from_ms, uint64_t to_ms, const Samples& results) {
+  bool changed = false;
+  for (const Sample& result : results) {
+    if (result.ms > from_ms) changed |= destination.remove(from_ms, result.ms - 1).count > 0;
+    from_ms = result.ms + 1;
+  }
+  if (from_ms <= to_ms) changed |= destination.remove(from_ms, to_ms).count > 0;
+  for (const Sample& result : results) {
+    if (destination.refusal_of(result.ms).empty()) changed |= destination.put(result, Policy::kLast).empty();
+  }
+  destination.save();
+  if (changed) notify(destination.call().ctx, kModuleEvent, "ts.add:dest", destination.key());
+}
+
+// Something has changed about the buckets of these times.
+struct Change {
+  uint64_t first_ms = 0;
+  uint64_t last_ms = 0;
+  uint64_t retained_from_ms = 0;  // before the change
+  bool closes = false;            // The samples are the same, and their bucket is closed now.
+  bool reopens = false;           // The destination may have the bucket that is open now.
+};
+
+// False: the rule has lost its destination.
+bool follow_rule(Series& source, const Rule& rule, Change change) {
+  const uint64_t seen_ms = seen_from_ms(rule, change.retained_from_ms);
+  if (change.last_ms < seen_ms) return true;
+  const std::optional<Sample>& newest = source.head().newest;
+  const uint64_t open_ms = newest ? rule.bucket(newest->ms).start_ms : 0;
+  change.first_ms = std::max(change.first_ms, seen_ms);
+  if (rule.aggregator == Aggregator::kTwa && !change.closes) {  // the line changes up to both neighbours
+    const auto before =
+        change.first_ms > 0 ? nearest_number(source, seen_ms, change.first_ms - 1, End::kHigh) : std::nullopt;
+    if (before) change.first_ms = before->ms;
+    if (const auto behind = nearest_number(source, change.last_ms + 1, kTimeMax, End::kLow))
+      change.last_ms = behind->ms;
+  }
+  if (!change.reopens) {
+    if (change.first_ms >= open_ms) return true;
+    change.last_ms = std::min(change.last_ms, open_ms - 1);
+  }
+  Partner partner(source, rule.destination, Partner::Role::kDestination);
+  Series* const destination = partner.get();
+  if (destination == nullptr) return !source.call().ok();
+  Samples results;
+  if (change.first_ms < open_ms)
+    results = compute_buckets(source, rule, seen_ms, change.first_ms, std::min(change.last_ms, open_ms - 1));
+  if (source.call().ok())
+    replace_buckets(*destination, rule.bucket(change.first_ms).start_ms, rule.bucket(change.last_ms).start_ms, results);
+  return true;
+}
+
+void follow_rules(Series& source, const Change& change) {
+  for (size_t i = 0; i < source.settings().rules.size();) {
+    if (follow_rule(source, source.settings().rules[i], change)) {
+      ++i;
+    } else {
+      std::vector<Rule>& rules = source.change_settings().rules;
+      rules.erase(rules.begin() + static_cast<ptrdiff_t>(i));
+    }
+  }
+  source.note_open_buckets();
+}
+}  // namespace
+
+std::string_view add_sample(Series& series, Sample sample, Policy policy) {
+  const std::optional<Sample> before = series.head().newest;
+  const uint64_t retained_ms = series.retained_from_ms();
+  std::string_view error = series.refusal_of(sample.ms);
+  if (error.empty()) error = series.put(sample, policy);
+  if (!error.empty() || !series.head().has_rules) return error;
+  if (!before) {
+    series.note_open_buckets();
+  } else if (sample.ms <= before->ms) {
+    follow_rules(series, {sample.ms, sample.ms, retained_ms});
+  } else if (sample.ms >= series.head().closes_ms) {
+    follow_rules(series,
+                 {.first_ms = before->ms, .last_ms = before->ms, .retained_from_ms = retained_ms, .closes = true});
+  }
+  return {};
+}
+
+uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
+  const uint64_t retained_ms = series.retained_from_ms();
+  const Series::Removed removed = series.remove(from_ms, to_ms);
+  if (removed.count == 0 || !series.head().has_rules) return removed.count;
+  const std::optional<Sample> newest = series.head().newest;
+  const bool reopens = !newest || newest->ms < removed.last_ms;
+  const uint64_t first_ms = newest ? std::min(removed.first_ms, newest->ms) : removed.first_ms;
+  follow_rules(series,
+               {.first_ms = first_ms, .last_ms = removed.last_ms, .retained_from_ms = retained_ms, .reopens = reopens});
+  // A rule that was made behind a sample far ahead sees the samples that come from now on.
+  const uint64_t next_ms = newest ? newest->ms + 1 : 0;
+  if (std::ranges::any_of(series.settings().rules, [&](const Rule& rule) { return rule.since_ms > next_ms; })) {
+    for (Rule& rule : series.change_settings().rules) rule.since_ms = std::min(rule.since_ms, next_ms);
+  }
+  return removed.count;
+}
+
+std::optional<Sample> open_bucket_of(Series& destination, bool hold) {
+  const std::optional<std::string>& name = destination.settings().source;
+  if (!name) return std::nullopt;
+  Partner partner(destination, *name, Partner::Role::kSource, hold);
+  Series* const source = partner.get();
+  const std::optional<Sample> newest = source != nullptr ? source->newest() : std::nullopt;
+  if (!newest) return std::nullopt;
+  const Rule& rule = *std::ranges::find(source->settings().rules, destination.key(), &Rule::destination);
+  const Samples results =
+      compute_buckets(*source, rule, seen_from_ms(rule, source->retained_from_ms()), newest->ms, newest->ms);
+  const std::optional<Sample>& stored = destination.head().newest;
+  if (results.empty() || (stored && stored->ms >= results.front().ms)) return std::nullopt;
+  return results.front().ms >= destination.visible_from_ms() ? std::optional(results.front()) : std::nullopt;
+}
+
+std::vector<Rule> living_rules(Series& source) {
+  std::vector<Rule> rules;
+  for (const Rule& rule : source.settings().rules) {
+    if (Partner(source, rule.destination, Partner::Role::kDestination).get() != nullptr) rules.push_back(rule);
+  }
+  return rules;
+}
+
+std::optional<std::string> living_source(Series& destination) {
+  const std::optional<std::string>& name = destination.settings().source;
+  return name && Partner(destination, *name, Partner::Role::kSource).get() != nullptr ? name : std::nullopt;
+}
+
+void copy_series(Series& from, Series& to, bool renames) {
+  to.create_as_copy(from);
+  Settings& settings = to.change_settings();
+  settings.source = renames ? living_source(from) : std::nullopt;
+  settings.rules = renames ? living_rules(from) : std::vector<Rule>();
+  if (!from.call().ok()) return;
+  for (const Rule& rule : settings.rules) {
+    Series destination(from.call(), rule.destination, Series::Reach::kOther);
+    destination.change_settings().source = to.key();
+    destination.save();
+  }
+  if (!settings.source) return;
+  Series source(from.call(), *settings.source, Series::Reach::kOther);
+  std::vector<Rule>& rules = source.change_settings().rules;
+  std::erase_if(rules, [&](const Rule& rule) { return rule.destination == to.key(); });
+  for (Rule& rule : rules) {
+    if (rule.destination == from.key()) rule.destination = to.key();
+  }
+  source.save();
+}
+
+}  // namespace cairn::server::series

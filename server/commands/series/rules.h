@@ -1,0 +1,26 @@
+// Rules keep a destination equal to the closed buckets of its source (docs/using/time-series.md). They keep no running
+// sums: a bucket is computed from the source's samples.
+//
+// The partner of a series is a key that the command does not name, so the command has the flag kFollowsRules.
+#pragma once
+
+#include "server/commands/series/series.h"
+
+namespace cairn::server::series {
+
+// These change a series and the destinations of its rules. The caller saves the series.
+std::string_view add_sample(Series& series, Sample sample, Policy policy);  // returns the error; empty: none
+uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms);
+
+// LATEST shows the open bucket of the rule that writes to this series. `hold`: see RowView::use_key().
+std::optional<Sample> open_bucket_of(Series& destination, bool hold);
+
+// These leave out what a deleted or replaced partner has left behind.
+std::vector<Rule> living_rules(Series& source);
+std::optional<std::string> living_source(Series& destination);
+
+// `to` is absent, and becomes what `from` is, but for the sealed blocks. It takes the place of `from` in rules if
+// `renames`, and has no rules otherwise. The caller saves it.
+void copy_series(Series& from, Series& to, bool renames);
+
+}  // namespace cairn::server::series

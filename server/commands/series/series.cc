@@ -1,0 +1,443 @@
+#include "server/commands/series/series.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "sharding/key_encoding.h"
+
+namespace cairn::server::series {
+namespace {
+constexpr char kOpenRow = 'o', kSettingsRow = 'l';
+constexpr size_t kTrimmedBySeal = 8;
+constexpr uint64_t kFirstBlocks = 8;  // that a scan reads
+constexpr uint64_t kWindowsOfRetention = 16;
+
+// All limits follow from RowView::block_samples_min; the comments have their values for 240.
+size_t block_samples_max(const RowView& rows) {  // 1,024; a sealed block is halved above twice that
+  return std::clamp<size_t>(size_t{rows.block_samples_min} * 64 / 15, 2, kBlockSamplesMax / 4);
+}
+size_t open_bytes_max(const RowView& rows) { return std::max<size_t>(4 * block_samples_max(rows), 64); }   // 4,096
+size_t tail_bytes_max(const RowView& rows) { return std::max<size_t>(block_samples_max(rows) / 16, 12); }  // 64
+
+std::span<const Sample> between(std::span<const Sample> samples, uint64_t from_ms, uint64_t to_ms) {
+  const auto first = std::ranges::lower_bound(samples, from_ms, {}, &Sample::ms);
+  return {first, std::ranges::upper_bound(first, samples.end(), to_ms, {}, &Sample::ms)};
+}
+
+void note_removed(Series::Removed& removed, uint64_t count, uint64_t first_ms, uint64_t last_ms) {
+  removed = {removed.count + count, std::min(removed.first_ms, first_ms), std::max(removed.last_ms, last_ms)};
+}
+
+// False: there was none in the interval.
+bool cut_out(Samples& samples, uint64_t from_ms, uint64_t to_ms, Series::Removed& removed) {
+  const std::span<const Sample> gone = between(samples, from_ms, to_ms);
+  if (gone.empty()) return false;
+  note_removed(removed, gone.size(), gone.front().ms, gone.back().ms);
+  const auto first = samples.begin() + (gone.data() - samples.data());
+  samples.erase(first, first + std::ssize(gone));
+  return true;
+}
+
+// Returns the error, and leaves `kept` alone then.
+std::string_view resolve_duplicate(Policy policy, double& kept, double value) {
+  if (policy == Policy::kBlock)
+    return "ERR TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode";
+  if (policy >= Policy::kMin && (std::isnan(kept) || std::isnan(value)))
+    return "ERR TSDB: Error at upsert, NaN is not supported when DUPLICATE_POLICY is MIN, MAX or SUM";
+  if (policy == Policy::kLast) kept = value;
+  if (policy == Policy::kMin) kept = std::min(kept, value);
+  if (policy == Policy::kMax) kept = std::max(kept, value);
+  if (policy == Policy::kSum) kept += value;
+  return {};
+}
+}  // namespace
+
+Series::Series(Call& call, std::string_view key, Reach reach) : call_(call), key_(key) {
+  KeyAccess access(call.ctx, key);
+  key_prefix_ = access.meta_key();  // with room for the kind
+  key_prefix_.pop_back();
+  const KeyState state = reach == Reach::kNamed ? access.load() : access.peek();
+  call.take(state);
+  exists_ = state == KeyState::kFound;
+  if (!exists_ || access.meta().encoding != Encoding::kSeries) return;
+  expire_ms_ = access.meta().expire_ms;
+  head_.tail.reserve(tail_bytes_max(call.ctx.rows) + GorillaEncoder::kSampleBytesMax);
+  found_ = head_.decode(access.meta().payload);
+  if (!found_) call.refuse(kCorruptRow);
+  has_open_row_ = head_.earlier_bytes != 0;
+  if (call.ctx.rows.retention_ms != 0 && head_.newest && head_.newest->ms > call.ctx.rows.now_ms() + kAheadMsMax)
+    head_.was_ahead = true;
+}
+
+bool Series::usable() { return call_.ok() && (found_ || call_.reject(exists_ ? kWrongType : kNoSuchSeries)); }
+
+void Series::create(const Options& options, Settings settings) {
+  if (call_.ctx.rows.level < kSeriesLevel)
+    call_.refuse("ERR time series are available when all nodes have run the new version for cluster.upgrade_delay");
+  head_.version = call_.ctx.rows.next_version();
+  head_.options = options;
+  settings_ = std::move(settings);
+  exists_ = found_ = created_ = changed_ = settings_changed_ = true;
+  note_activity();
+}
+
+void Series::create_as_copy(Series& original) {
+  create(original.head_.options, original.settings());
+  const uint64_t version = head_.version;
+  head_ = original.head_;
+  head_.version = version;
+  head_.tail.insert(0, original.earlier_bytes());
+  head_.earlier_bytes = 0;
+  expire_ms_ = original.expire_ms_;
+}
+
+void Series::set_options(const Options& options) {
+  const uint64_t retained_before_ms = retained_from_ms();
+  head_.options = options;
+  changed_ = true;
+  forget_hidden(retained_before_ms);
+}
+
+std::string Series::own_row(char name) const {
+  return sharding::version_prefix(key_prefix_, sharding::RowKind::kCollection, head_.version) += name;
+}
+
+std::optional<std::string_view> Series::read_own_row(char name) {
+  if (!call_.spend(WorkBudget::kRow)) return std::nullopt;
+  const RowResult row = call_.ctx.rows.get(own_row(name));
+  if (row.state == RowState::kFound) return row.value;
+  call_.take(row.state == RowState::kAbsent ? KeyState::kCorrupt : KeyState::kNeedsRows);
+  return std::nullopt;
+}
+
+const Settings& Series::settings() {
+  if (settings_) return *settings_;
+  Settings read;
+  const std::optional<std::string_view> row = read_own_row(kSettingsRow);
+  if (row && call_.spend(row->size() / 32) && !read.decode(*row)) call_.refuse(kCorruptRow);
+  return settings_.emplace(std::move(read));
+}
+
+Settings& Series::change_settings() {
+  (void)settings();
+  changed_ = settings_changed_ = true;
+  return *settings_;
+}
+
+void Series::note_open_buckets() {
+  const std::vector<Rule>& rules = settings().rules;
+  head_.has_rules = !rules.empty();
+  head_.closes_ms = head_.newest ? UINT64_MAX : 0;
+  for (const Rule& rule : rules) {
+    if (head_.newest) head_.closes_ms = std::min(head_.closes_ms, rule.bucket(head_.newest->ms).end_ms);
+  }
+}
+
+// The time is rounded up to a window, so that the order of due keys changes seldom.
+void Series::note_activity() {
+  const RowView& rows = call_.ctx.rows;
+  if (rows.retention_ms == 0) return;
+  const uint64_t idle_ms = std::max(rows.now_ms(), head_.newest ? head_.newest->ms : 0) + rows.retention_ms;
+  if (idle_ms <= head_.idle_ms) return;
+  const uint64_t window_ms = std::max(rows.retention_ms / kWindowsOfRetention, rows.block_period_ms);
+  head_.idle_ms = idle_ms + (window_ms - idle_ms % window_ms) % window_ms;
+}
+
+// ---- Reading ----
+
+uint64_t Series::retained_from_ms() const {
+  const uint64_t retention_ms = head_.options.retention_ms;
+  return retention_ms != 0 && head_.newest ? head_.newest->ms - std::min(head_.newest->ms, retention_ms) : 0;
+}
+
+uint64_t Series::visible_from_ms() const { return std::max(retained_from_ms(), kept_from_ms(call_.ctx.rows)); }
+
+std::optional<Sample> Series::newest() const {
+  return head_.newest && head_.newest->ms >= kept_from_ms(call_.ctx.rows) ? head_.newest : std::nullopt;
+}
+
+std::string_view Series::earlier_bytes() {
+  if (head_.earlier_bytes == 0) return {};
+  if (!earlier_) earlier_ = read_own_row(kOpenRow);
+  if (earlier_ && earlier_->size() != head_.earlier_bytes) call_.refuse(kCorruptRow);
+  return earlier_.value_or("");
+}
+
+Samples Series::decode_open() {
+  Samples samples;
+  const uint32_t count = head_.open.count();
+  if (count == 0) return samples;
+  const std::string stream = std::string(earlier_bytes()) + head_.tail;
+  if (!call_.ok() || !call_.spend(2 * work_to_decode(count))) return samples;
+  samples.reserve(std::min(count, kBlockSamplesMax) + size_t{1});
+  if (count <= kBlockSamplesMax && decode_gorilla(stream, count, samples)) return samples;
+  call_.refuse(kCorruptRow);
+  return {};
+}
+
+Samples Series::open_samples() {
+  end_edit();
+  Samples samples = decode_open();
+  if (head_.newest) samples.push_back(*head_.newest);
+  return samples;
+}
+
+void Series::scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
+  end_edit();
+  from_ms = std::max(from_ms, kept_from_ms(call_.ctx.rows));
+  if (!head_.newest || from_ms > to_ms) return;
+  const Sample newest = *head_.newest;
+  bool more = true;
+  // The interval shrinks behind each piece. So times keep their order, even if a clock that has gone back revives a
+  // dead block.
+  const auto show = [&](std::span<const Sample> samples) {
+    const std::span<const Sample> piece = between(samples, from_ms, to_ms);
+    if (piece.empty() || !more || !call_.ok()) return more;
+    more = visit(piece) && piece.back().ms - piece.front().ms < to_ms - from_ms;
+    from == End::kLow ? from_ms = piece.back().ms + 1 : to_ms = piece.front().ms - 1;
+    return more = more && from_ms <= to_ms && to_ms <= kTimeMax;
+  };
+  const auto show_open = [&] {
+    if (more && head_.open.count() > 0 && from_ms <= head_.open.last().ms && to_ms >= head_.sealed_end_ms)
+      show(decode_open());
+  };
+  if (from == End::kHigh) {
+    show({&newest, 1});
+    show_open();
+  }
+  if (more) scan_sealed(from_ms, to_ms, from, std::ref(show));
+  if (from == End::kLow) {
+    show_open();
+    show({&newest, 1});
+  }
+}
+
+// `visit` gets whole blocks.
+void Series::scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
+  Samples samples;
+  bool more = true;
+  const BlockRows::Visit show = [&](const BlockRows::Block& block) {
+    if (block.header.first_ms > to_ms || block.header.last_ms < from_ms) return true;
+    return more = blocks_.decode(block, samples) && visit(samples);
+  };
+  if (from == End::kLow) {
+    return blocks_.walk(from_ms, kTimeMax, from, kFirstBlocks,
+                        [&](const BlockRows::Block& block) { return show(block) && block.name.end_ms < to_ms; });
+  }
+  // The block that owns `to_ms` may end behind it.
+  blocks_.walk(to_ms + 1, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) { return show(block) && false; });
+  if (more) blocks_.walk(from_ms, to_ms, from, kFirstBlocks, show);
+}
+
+// ---- Writing ----
+
+std::string_view Series::refusal_of(uint64_t ms) const {
+  const RowView& rows = call_.ctx.rows;
+  if (ms < visible_from_ms()) return "ERR TSDB: Timestamp is older than retention";
+  if (rows.retention_ms != 0 && ms > rows.now_ms() + kAheadMsMax)
+    return "ERR TSDB: Timestamp is more than an hour ahead, and this keyspace has a retention";
+  return {};
+}
+
+std::string_view Series::put(Sample sample, Policy policy) {
+  std::string_view error;
+  if (!head_.newest || sample.ms > head_.newest->ms) {
+    end_edit();
+    if (head_.newest) append(*head_.newest);
+    seal_before(sample.ms);
+    head_.newest = sample;
+  } else if (sample.ms == head_.newest->ms) {
+    error = resolve_duplicate(policy, head_.newest->value, sample.value);
+  } else {
+    Edit& edit = edit_at(sample.ms);
+    const auto at = std::ranges::lower_bound(edit.samples, sample.ms, {}, &Sample::ms);
+    if (at == edit.samples.end() || at->ms != sample.ms) {
+      edit.samples.insert(at, sample);
+      edit.changed = true;
+    } else {
+      const Sample before = *at;
+      error = resolve_duplicate(policy, at->value, sample.value);
+      edit.changed = edit.changed || before != *at;
+    }
+    if (edit.samples.size() > 2 * block_samples_max(call_.ctx.rows)) end_edit();
+  }
+  if (!error.empty()) return error;
+  changed_ = true;
+  note_activity();
+  return {};
+}
+
+void Series::append(Sample sample) {
+  seal_before(sample.ms);
+  if (call_.ok()) head_.open.append(head_.tail, sample);
+}
+
+// Seals the open block if a sample of that time does not belong into it.
+void Series::seal_before(uint64_t ms) {
+  const RowView& rows = call_.ctx.rows;
+  const uint32_t count = head_.open.count();
+  if (count == 0) return;
+  const bool full = count >= block_samples_max(rows) || head_.earlier_bytes + head_.tail.size() >= open_bytes_max(rows);
+  const bool enough = rows.retention_ms != 0 || count >= rows.block_samples_min;
+  if (!full && !(enough && ms / rows.block_period_ms > head_.open.last().ms / rows.block_period_ms)) return;
+  if (const Samples samples = decode_open(); !samples.empty()) blocks_.put({samples.back().ms}, samples);
+  head_.open = {};
+  head_.tail.clear();
+  head_.earlier_bytes = 0;
+  ++seals_;
+}
+
+void Series::rewrite_open(std::span<const Sample> samples) {
+  if (!call_.spend(2 * work_to_decode(samples.size()))) return;
+  head_.open = {};
+  head_.tail.clear();
+  head_.earlier_bytes = 0;
+  for (const Sample& sample : samples) append(sample);
+  // A change near the end leaves the row of the earlier bytes as it is.
+  if (earlier_ && head_.tail.size() > earlier_->size() && head_.tail.starts_with(*earlier_)) {
+    head_.earlier_bytes = earlier_->size();
+    head_.tail.erase(0, earlier_->size());
+  }
+}
+
+Series::Edit& Series::edit_at(uint64_t ms) {
+  if (edit_ && ms >= edit_->from_ms && (!edit_->sealed || ms <= edit_->sealed->end_ms)) return *edit_;
+  end_edit();
+  Edit& edit = edit_.emplace();
+  blocks_.walk(ms, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) {
+    edit.sealed = block.name;
+    edit.from_ms = std::min(ms, block.header.first_ms);
+    blocks_.decode(block, edit.samples);
+    return false;
+  });
+  if (edit.sealed) return edit;
+  edit.from_ms = head_.sealed_end_ms = std::min(head_.sealed_end_ms, ms);
+  edit.samples = decode_open();
+  return edit;
+}
+
+void Series::end_edit() {
+  if (!edit_) return;
+  const Edit edit = std::move(*edit_);
+  edit_.reset();
+  if (!edit.changed || !call_.ok()) return;
+  if (!edit.sealed) return rewrite_open(edit.samples);
+  std::span<const Sample> samples = edit.samples;
+  if (samples.size() > 2 * block_samples_max(call_.ctx.rows)) {
+    const std::span<const Sample> half = samples.first(samples.size() / 2);
+    blocks_.put({half.back().ms}, half);
+    samples = samples.subspan(half.size());
+  }
+  blocks_.put(*edit.sealed, samples);
+}
+
+Series::Removed Series::remove(uint64_t from_ms, uint64_t to_ms) {
+  const uint64_t retained_before_ms = retained_from_ms();
+  const Removed removed = erase(std::max(from_ms, visible_from_ms()), to_ms);
+  forget_hidden(retained_before_ms);
+  return removed;
+}
+
+// Hidden samples never show again.
+void Series::forget_hidden(uint64_t retained_before_ms) {
+  if (retained_from_ms() < retained_before_ms) erase(0, retained_before_ms - 1);
+}
+
+Series::Removed Series::erase(uint64_t from_ms, uint64_t to_ms) {
+  end_edit();
+  Removed removed;
+  if (!head_.newest || from_ms > to_ms || from_ms > head_.newest->ms) return removed;
+  erase_sealed(from_ms, to_ms, removed);
+  if (to_ms >= head_.sealed_end_ms) {
+    Samples samples = open_samples();
+    if (cut_out(samples, from_ms, to_ms, removed)) {
+      if (samples.empty()) samples = reopen_last_block();
+      head_.newest = samples.empty() ? std::nullopt : std::optional(samples.back());
+      rewrite_open(std::span(samples).first(samples.size() - (samples.empty() ? 0 : 1)));
+    }
+  }
+  changed_ = changed_ || removed.count > 0;
+  return removed;
+}
+
+void Series::erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed) {
+  std::vector<std::pair<BlockRows::Name, Samples>> changes;
+  bool at_front = from_ms <= head_.oldest_ms;
+  uint64_t oldest_ms = head_.oldest_ms;
+  blocks_.walk(from_ms, kTimeMax, End::kLow, kFirstBlocks, [&](const BlockRows::Block& block) {
+    const BlockHeader& header = block.header;
+    const bool whole = header.first_ms >= from_ms && header.last_ms <= to_ms;
+    Samples rest;
+    if (whole) note_removed(removed, header.count, header.first_ms, header.last_ms);
+    if (whole || (header.first_ms <= to_ms && blocks_.decode(block, rest) && cut_out(rest, from_ms, to_ms, removed)))
+      changes.emplace_back(block.name, std::move(rest));
+    at_front = at_front && whole;
+    if (at_front) oldest_ms = block.name.end_ms + 1;
+    return block.name.end_ms < to_ms;
+  });
+  for (const auto& [name, rest] : changes) blocks_.put(name, rest);
+  head_.oldest_ms = oldest_ms;  // later reads need not pass the deleted rows
+}
+
+Samples Series::reopen_last_block() {
+  Samples samples;
+  BlockRows::Name name;
+  blocks_.walk(0, kTimeMax, End::kHigh, 1, [&](const BlockRows::Block& block) {
+    name = block.name;
+    blocks_.decode(block, samples);
+    return false;
+  });
+  if (!samples.empty()) blocks_.put(name, {});
+  head_.sealed_end_ms = samples.empty() ? 0 : samples.front().ms;
+  return samples;
+}
+
+// A rule needs the whole bucket in which the retention ends.
+void Series::trim() {
+  uint64_t below_ms = retained_from_ms();
+  if (seals_ == 0 || call_.ctx.rows.retention_ms != 0 || head_.oldest_ms >= below_ms) return;
+  if (head_.has_rules) {
+    for (const Rule& rule : settings().rules) below_ms = std::min(below_ms, rule.bucket(retained_from_ms()).start_ms);
+  }
+  blocks_.trim(below_ms, seals_ * kTrimmedBySeal);
+}
+
+// The encoder still needs the last byte.
+void Series::save_open() {
+  RowView& rows = call_.ctx.rows;
+  if (head_.tail.size() > tail_bytes_max(rows)) {
+    const std::string_view earlier = earlier_bytes();
+    if (!call_.ok()) return;
+    std::string& row = value_scratch().append(earlier).append(head_.tail, 0, head_.tail.size() - 1);
+    rows.put(own_row(kOpenRow), row);
+    head_.earlier_bytes = row.size();
+    head_.tail.erase(0, head_.tail.size() - 1);
+  } else if (has_open_row_ && head_.earlier_bytes == 0 && call_.ok()) {
+    rows.remove(own_row(kOpenRow));
+  }
+}
+
+void Series::save() {
+  if (!changed_) return;
+  end_edit();
+  if (settings_changed_) note_open_buckets();
+  trim();
+  save_open();
+  if (!call_.ok()) return;
+  RowView& rows = call_.ctx.rows;
+  if (created_) mark_key(call_.ctx, key_prefix_);
+  if (settings_changed_) {
+    std::string& row = value_scratch();
+    settings().encode(row);
+    rows.put(own_row(kSettingsRow), row);
+  }
+  std::string& row = value_scratch();
+  append_meta_header(row, Encoding::kSeries, expire_ms_);
+  head_.encode(row);
+  rows.put(key_prefix_ += static_cast<char>(sharding::RowKind::kMeta), row);
+  call_.wrote_row();
+  if (created_) notify(call_.ctx, kNewKeyEvent, "new", key_);
+}
+
+}  // namespace cairn::server::series

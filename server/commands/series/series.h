@@ -1,0 +1,100 @@
+// The rows of one time series during one evaluation (docs/internals/formats/series_rows.md). It keeps samples in
+// order and knows nothing of other keys; rules.h does.
+#pragma once
+
+#include "server/commands/series/block_rows.h"
+
+namespace cairn::server::series {
+
+inline constexpr std::string_view kNoSuchSeries = "ERR TSDB: the key does not exist";
+inline constexpr std::string_view kNotASeries = "ERR TSDB: the key is not a TSDB key";
+
+// Changes gather in the object until save(). So an evaluation has one object for a key at a time.
+class Series {
+ public:
+  // The command names a key, and deletes it if it is due. It only looks at others, as KeyAccess::peek() does.
+  enum class Reach : uint8_t { kNamed, kOther };
+  using Pieces = std::function<bool(std::span<const Sample>)>;  // false: stop; it writes no rows
+  struct Removed {
+    uint64_t count = 0;
+    uint64_t first_ms = kTimeMax;
+    uint64_t last_ms = 0;
+  };
+
+  // Reads the meta row. `key` outlives this.
+  Series(Call& call, std::string_view key, Reach reach = Reach::kNamed);
+  Series(const Series&) = delete;
+  Series& operator=(const Series&) = delete;
+  ~Series() = default;
+
+  bool exists() const { return exists_; }  // the key, with any type
+  bool found() const { return found_; }    // a series
+  bool usable();                           // false: rows are missing, or the error was answered
+  Call& call() const { return call_; }
+  std::string_view key() const { return key_; }
+  const Head& head() const { return head_; }
+  BlockRows& blocks() { return blocks_; }
+
+  // Both require an absent key. The copy has all but the sealed blocks, which the caller copies to head().version.
+  void create(const Options& options, Settings settings);
+  void create_as_copy(Series& original);
+  void set_expiry(uint64_t expire_ms) { expire_ms_ = expire_ms; }
+  void set_options(const Options& options);
+  const Settings& settings();
+  Settings& change_settings();
+  void note_open_buckets();  // after a sample has closed a bucket, or the newest one has gone
+
+  uint64_t retained_from_ms() const;  // RETENTION hides the samples before it
+  uint64_t visible_from_ms() const;   // the keyspace's retention too
+  std::optional<Sample> newest() const;
+  // Visits the stored samples of an interval, also those that RETENTION hides. The times rise within each piece.
+  void scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
+  Samples open_samples();  // those of no sealed block
+
+  std::string_view refusal_of(uint64_t ms) const;      // empty: a sample may have this time
+  std::string_view put(Sample sample, Policy policy);  // requires: no refusal_of(); returns the error of the policy
+  Removed remove(uint64_t from_ms, uint64_t to_ms);    // visible samples
+  void save();                                         // the object is not used afterwards
+
+ private:
+  // Late samples change this block in memory, so that several of them pack it once.
+  struct Edit {
+    std::optional<BlockRows::Name> sealed;  // none: the open block
+    uint64_t from_ms = 0;                   // it owns these times at least
+    Samples samples;
+    bool changed = false;
+  };
+
+  std::string own_row(char name) const;
+  std::optional<std::string_view> read_own_row(char name);
+  std::string_view earlier_bytes();
+  Samples decode_open();
+  void append(Sample sample);
+  void seal_before(uint64_t ms);
+  void rewrite_open(std::span<const Sample> samples);
+  Edit& edit_at(uint64_t ms);
+  void end_edit();
+  void scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
+  Removed erase(uint64_t from_ms, uint64_t to_ms);
+  void erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed);
+  Samples reopen_last_block();
+  void forget_hidden(uint64_t retained_before_ms);
+  void note_activity();
+  void trim();
+  void save_open();
+
+  Call& call_;
+  const std::string_view key_;
+  std::string key_prefix_;
+  Head head_;
+  BlockRows blocks_{call_, head_, key_prefix_};
+  uint64_t expire_ms_ = 0;
+  bool exists_ = false, found_ = false, created_ = false, changed_ = false, settings_changed_ = false;
+  bool has_open_row_ = false;
+  size_t seals_ = 0;
+  std::optional<std::string_view> earlier_;  // the row of the open block, once it was read
+  std::optional<Settings> settings_;
+  std::optional<Edit> edit_;
+};
+
+}  // namespace cairn::server::series

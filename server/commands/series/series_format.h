@@ -1,0 +1,81 @@
+// The meta row of a series and its row of settings (docs/internals/formats/series_rows.md). Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/commands/series/access.h"
+#include "server/commands/series/buckets.h"
+#include "server/commands/series/codec/gorilla.h"
+
+namespace cairn::server::series {
+
+// The numbers of both are stored.
+enum class Policy : uint8_t { kBlock, kFirst, kLast, kMin, kMax, kSum };  // for a second sample at one time
+enum class Packing : uint8_t { kCompressed, kUncompressed, kGorilla };    // ENCODING
+
+// These options concern every sample.
+struct Options {
+  uint64_t retention_ms = 0;  // from the newest sample; 0: for ever
+  Policy policy = Policy::kBlock;
+  Packing packing = Packing::kCompressed;
+  uint64_t ignore_ms = 0;
+  double ignore_value = 0;
+
+  bool ignores() const { return ignore_ms != 0 || ignore_value != 0; }
+  void encode(std::string& out) const;
+  void decode(Decoder& in);
+};
+
+// The payload of the meta row has all that a sample in order reads and writes.
+struct Head {
+  uint64_t version = 0;
+  uint64_t idle_ms = 0;  // see MetaRow
+  Options options;
+  bool has_rules = false;
+  uint64_t closes_ms = 0;  // No earlier sample closes a bucket of a rule.
+  bool was_ahead = false;  // The range's clock has gone back behind its samples.
+
+  // The names of all sealed blocks lie in [oldest_ms, sealed_end_ms), and all other samples behind that.
+  uint64_t oldest_ms = 0;
+  uint64_t sealed_end_ms = 0;
+  uint64_t emptied_death_ms = 0;  // the latest death of a block that was emptied
+
+  // The open block has the samples between the sealed ones and the newest.
+  GorillaEncoder open;
+  uint64_t earlier_bytes = 0;  // of its stream, in a row of their own
+  std::string tail;            // the other bytes
+  std::optional<Sample> newest;
+
+  void encode(std::string& out) const;
+  bool decode(std::string_view payload);  // false: it is damaged
+};
+
+struct Rule {
+  std::string destination;
+  Aggregator aggregator = Aggregator::kAvg;
+  uint64_t bucket_ms = 1;
+  uint64_t align_ms = 0;
+  uint64_t since_ms = 0;  // It sees no older samples.
+
+  Bucket bucket(uint64_t ms) const { return bucket_of(ms, bucket_ms, align_ms); }
+};
+
+inline constexpr size_t kRulesMax = 64;  // of one source
+inline constexpr uint64_t kChunkSizeDefault = 4096;
+inline bool is_chunk_size(uint64_t bytes) { return bytes >= 48 && bytes <= 1024 * 1024 && bytes % 8 == 0; }
+bool within_limits(const Labels& labels);
+
+// A rule holds only while its source and its destination name each other.
+struct Settings {
+  uint64_t chunk_size = kChunkSizeDefault;  // It is only shown.
+  Labels labels;
+  std::optional<std::string> source;
+  std::vector<Rule> rules;
+
+  void encode(std::string& out) const;
+  bool decode(std::string_view row);  // false: it is damaged
+};
+
+}  // namespace cairn::server::series

@@ -1,0 +1,187 @@
+// TS.GET, TS.RANGE, TS.REVRANGE and TS.INFO.
+#include <algorithm>
+#include <cctype>
+
+#include "server/commands/series/query_run.h"
+#include "server/commands/series/rules.h"
+#include "server/commands/series/series_commands.h"
+
+namespace cairn::server::series {
+namespace {
+
+void answer_range(Call& call, bool reverse) {
+  Query query;
+  query.reverse = reverse;
+  if (const std::string_view error = parse_query(call.argv.subspan(2), query); !error.empty())
+    return call.reply.error(error);
+  Series series(call, call.argv[1]);
+  if (!series.usable()) return;
+  const size_t start = call.reply.size();
+  size_t count = 0;
+  const QuerySource source{series, series.visible_from_ms(),
+                           query.latest ? open_bucket_of(series, true) : std::nullopt};
+  run_query(source, query, [&](std::span<const Sample> piece) {
+    for (const Sample& sample : piece) write_sample(call.reply, sample);
+    count += piece.size();
+    if (!call.reply.has_room(0)) call.refuse(kReplyTooLong);
+    return call.ok();
+  });
+  if (call.ok()) call.close_array(start, count);
+}
+
+// TS.INFO tells this of the visible samples of a block.
+struct Chunk {
+  uint64_t first_ms = 0;
+  uint64_t last_ms = 0;
+  uint64_t samples = 0;
+  uint64_t bytes = 0;
+};
+
+// Only a block in which the retention ends is decoded. The open block is always the last chunk.
+std::vector<Chunk> chunks_of(Series& series) {
+  const uint64_t from_ms = series.visible_from_ms();
+  const auto visible = [&](const Samples& samples, uint64_t bytes) {
+    const auto first = std::ranges::lower_bound(samples, from_ms, {}, &Sample::ms);
+    if (first == samples.end()) return Chunk{.bytes = bytes};
+    return Chunk{first->ms, samples.back().ms, static_cast<uint64_t>(samples.end() - first), bytes};
+  };
+  std::vector<Chunk> chunks;
+  series.blocks().walk(from_ms, kTimeMax, End::kLow, 64, [&](const BlockRows::Block& block) {
+    const BlockHeader& header = block.header;
+    if (header.first_ms >= from_ms) {
+      chunks.push_back({header.first_ms, header.last_ms, header.count, block.bytes.size()});
+    } else if (Samples samples; header.last_ms >= from_ms && series.blocks().decode(block, samples)) {
+      chunks.push_back(visible(samples, block.bytes.size()));
+    }
+    return true;
+  });
+  const Head& head = series.head();
+  chunks.push_back(visible(series.open_samples(), head.earlier_bytes + head.tail.size() + sizeof(Sample)));
+  return chunks;
+}
+
+std::string in_case(std::string_view name, int (*convert)(int)) {
+  std::string text(name);
+  for (char& letter : text) letter = static_cast<char>(convert(letter));
+  return text;
+}
+
+class InfoReply {
+ public:
+  explicit InfoReply(Series& series) : series_(series), call_(series.call()), reply_(call_.reply) {}
+
+  void write(bool debug) {
+    const std::optional<std::string> source = living_source(series_);
+    const std::vector<Rule> rules = living_rules(series_);
+    const std::vector<Chunk> chunks = chunks_of(series_);
+    if (!call_.ok() || !call_.spend(debug ? WorkBudget::kRow * chunks.size() : 0)) return;
+    const Options& options = series_.head().options;
+    reply_.map(debug ? 16 : 14);
+    write_totals(chunks);
+    number("retentionTime", options.retention_ms);
+    number("chunkCount", chunks.size());
+    number("chunkSize", series_.settings().chunk_size);
+    field("chunkType").status(in_case(kPackingNames.at(static_cast<size_t>(options.packing)), std::tolower));
+    field("duplicatePolicy").status(in_case(kPolicyNames.at(static_cast<size_t>(options.policy)), std::tolower));
+    write_labels();
+    source ? field("sourceKey").bulk(*source) : field("sourceKey").null();
+    write_rules(rules);
+    number("ignoreMaxTimeDiff", options.ignore_ms);
+    fraction("ignoreMaxValDiff", options.ignore_value);
+    if (!debug) return;
+    field("keySelfName").bulk(series_.key());
+    write_chunks(chunks);
+  }
+
+ private:
+  RespWriter& field(std::string_view name) {
+    reply_.status(name);
+    return reply_;
+  }
+  void number(std::string_view name, uint64_t value) { field(name).integer(static_cast<int64_t>(value)); }
+  // RESP2 has a bulk string here, unlike in a sample.
+  void fraction(std::string_view name, double value) {
+    std::string line;
+    RespWriter writer(line, reply_.proto());
+    write_value(writer, value);
+    reply_.proto() == 3 ? field(name).raw(line) : field(name).bulk(line.substr(1, line.size() - 3));
+  }
+
+  void write_totals(const std::vector<Chunk>& chunks) {
+    uint64_t samples = 0;
+    std::string rows;
+    series_.head().encode(rows);
+    series_.settings().encode(rows);
+    uint64_t bytes = rows.size();
+    for (const Chunk& chunk : chunks) {
+      samples += chunk.samples;
+      bytes += chunk.bytes;
+    }
+    number("totalSamples", samples);
+    number("memoryUsage", bytes);
+    number("firstTimestamp", chunks.front().first_ms);
+    number("lastTimestamp", chunks.back().last_ms);
+  }
+
+  void write_labels() {
+    const Labels& labels = series_.settings().labels;
+    reply_.proto() == 3 ? field("labels").map(labels.size()) : field("labels").array(labels.size());
+    for (const Label& label : labels) {
+      if (reply_.proto() != 3) reply_.array(2);
+      reply_.bulk(label.name);
+      reply_.bulk(label.value);
+    }
+  }
+
+  void write_rules(const std::vector<Rule>& rules) {
+    reply_.proto() == 3 ? field("rules").map(rules.size()) : field("rules").array(rules.size());
+    for (const Rule& rule : rules) {
+      if (reply_.proto() != 3) reply_.array(4);
+      reply_.bulk(rule.destination);
+      if (reply_.proto() == 3) reply_.array(3);
+      call_.count(rule.bucket_ms);
+      reply_.status(in_case(to_string(rule.aggregator), std::toupper));
+      call_.count(rule.align_ms);
+    }
+  }
+
+  void write_chunks(const std::vector<Chunk>& chunks) {
+    field("Chunks").array(chunks.size());
+    for (const Chunk& chunk : chunks) {
+      reply_.map(5);
+      number("startTimestamp", chunk.first_ms);
+      number("endTimestamp", chunk.last_ms);
+      number("samples", chunk.samples);
+      number("size", chunk.bytes);
+      fraction("bytesPerSample",
+               static_cast<double>(chunk.bytes) / static_cast<double>(std::max<uint64_t>(chunk.samples, 1)));
+    }
+  }
+
+  Series& series_;
+  Call& call_;
+  RespWriter& reply_;
+};
+}  // namespace
+
+void run_get(Call& call) {
+  const bool latest = call.is(2, "LATEST");
+  if (call.argv.size() > (latest ? 3 : 2)) return call.reply.error("ERR TSDB: unknown option");
+  Series series(call, call.argv[1]);
+  if (!series.usable()) return;
+  std::optional<Sample> sample = latest ? open_bucket_of(series, true) : std::nullopt;
+  if (!sample) sample = series.newest();
+  sample ? write_sample(call.reply, *sample) : call.reply.array(0);
+}
+
+void run_range(Call& call) { answer_range(call, false); }
+void run_revrange(Call& call) { answer_range(call, true); }
+
+void run_info(Call& call) {
+  const bool debug = call.is(2, "DEBUG");
+  if (call.argv.size() > (debug ? 3 : 2)) return call.reply.error("ERR TSDB: unknown option");
+  Series series(call, call.argv[1]);
+  if (series.usable()) InfoReply(series).write(debug);
+}
+
+}  // namespace cairn::server::series

@@ -1,0 +1,307 @@
+// The commands that change one series or one rule.
+#include <algorithm>
+#include <cmath>
+
+#include "base/key_place.h"
+#include "server/commands/series/rules.h"
+#include "server/commands/series/series_commands.h"
+
+namespace cairn::server::series {
+namespace {
+constexpr std::string_view kInvalidTime = "ERR TSDB: invalid timestamp";
+constexpr std::string_view kInvalidValue = "ERR TSDB: invalid value";
+
+template <class Enum, size_t kCount>
+std::optional<Enum> word_among(const std::array<std::string_view, kCount>& names, std::string_view word) {
+  const auto found = std::ranges::find_if(names, [&](auto name) { return equals_ignoring_case(word, name); });
+  return found == names.end() ? std::nullopt : std::optional(static_cast<Enum>(found - names.begin()));
+}
+
+// The options of TS.CREATE, and those that single commands have besides.
+class OptionWords {
+ public:
+  enum class Of : uint8_t { kCreate, kAlter, kAdd, kIncrement };
+
+  OptionWords(Call& call, Of command) : call_(call), command_(command) {}
+
+  // False: an error was answered.
+  bool parse(size_t from) {
+    for (at_ = from; at_ < call_.argv.size();) {
+      if (const std::string_view error = option(take()); !error.empty()) return call_.reject(error);
+    }
+    return true;
+  }
+  void create(Series& series) {
+    Settings settings;
+    apply(settings);
+    series.create(options, std::move(settings));
+  }
+  bool names_settings() const { return chunk_size_ || labels_; }
+  void apply(Settings& settings) {
+    if (chunk_size_) settings.chunk_size = *chunk_size_;
+    if (labels_) settings.labels = std::move(*labels_);
+  }
+
+  Options options;  // parse() changes those that are named
+  std::optional<Policy> on_duplicate;
+  std::string_view time = "*";
+
+ private:
+  std::string_view word_at(size_t at) const { return at < call_.argv.size() ? call_.argv[at] : ""; }
+  std::string_view take() { return word_at(at_++); }
+
+  std::string_view option(std::string_view word) {
+    const auto is = [&](std::string_view name) { return equals_ignoring_case(word, name); };
+    if (is("LABELS")) return labels();
+    if (is("RETENTION")) return parse_time(take(), options.retention_ms) ? "" : "ERR TSDB: Couldn't parse RETENTION";
+    if (is("DUPLICATE_POLICY")) return policy(options.policy);
+    if (is("ON_DUPLICATE") && command_ == Of::kAdd) return policy(on_duplicate.emplace());
+    if (is("ENCODING")) return packing(take());
+    if (is("UNCOMPRESSED") || is("COMPRESSED")) return packing(word);
+    if (is("IGNORE")) {
+      const bool valid = parse_time(take(), options.ignore_ms) && parse_value(take(), options.ignore_value);
+      return valid && options.ignore_value >= 0 ? "" : "ERR TSDB: IGNORE needs two numbers that are not negative";
+    }
+    if (is("CHUNK_SIZE")) {
+      uint64_t& bytes = chunk_size_.emplace();
+      const bool valid = parse_time(take(), bytes) && is_chunk_size(bytes);
+      return valid ? "" : "ERR TSDB: CHUNK_SIZE value must be a multiple of 8 in the range [48 .. 1048576]";
+    }
+    if (!is("TIMESTAMP") || command_ != Of::kIncrement) return "ERR TSDB: unknown option";
+    time = take();
+    return {};
+  }
+
+  std::string_view policy(Policy& target) {
+    const auto named = word_among<Policy>(kPolicyNames, take());
+    target = named.value_or(target);
+    return named ? "" : "ERR TSDB: Unknown DUPLICATE_POLICY";
+  }
+
+  std::string_view packing(std::string_view word) {
+    if (command_ == Of::kAlter) return "ERR TSDB: the ENCODING of a series cannot be changed";
+    const auto named = word_among<Packing>(kPackingNames, word);
+    options.packing = named.value_or(options.packing);
+    return named ? "" : "ERR TSDB: unknown ENCODING parameter";
+  }
+
+  // Client libraries send these two options behind the labels.
+  bool labels_end() const {
+    uint64_t ms = 0;
+    double value = 0;
+    if (word_at(at_) == "IGNORE") return parse_time(word_at(at_ + 1), ms) && parse_value(word_at(at_ + 2), value);
+    return at_ >= call_.argv.size() || (command_ == Of::kAdd && word_at(at_) == "ON_DUPLICATE" &&
+                                        word_among<Policy>(kPolicyNames, word_at(at_ + 1)));
+  }
+
+  std::string_view labels() {
+    Labels& labels = labels_.emplace();
+    for (size_t bytes = 0; !labels_end();) {
+      const std::string_view name = take(), value = take();
+      bytes += name.size() + value.size();
+      if (labels.size() == kLabelsMax || bytes > kLabelsBytesMax)
+        return "ERR TSDB: a series has at most 256 labels of 65536 bytes";
+      if (name.empty() || value.empty() || value.find_first_of("(),") != std::string_view::npos)
+        return "ERR TSDB: Couldn't parse LABELS: a label needs a name, and a value without parentheses and commas";
+      if (std::ranges::count(labels, name, &Label::name) != 0) return "ERR TSDB: Couldn't parse LABELS: a name repeats";
+      labels.push_back({std::string(name), std::string(value)});
+    }
+    return {};
+  }
+
+  Call& call_;
+  const Of command_;
+  size_t at_ = 0;
+  std::optional<uint64_t> chunk_size_;
+  std::optional<Labels> labels_;
+};
+
+// Returns the error; empty: none.
+std::string_view parse_sample(const Call& call, std::string_view time, std::string_view value, Sample& sample) {
+  if (!parse_value(value, sample.value)) return kInvalidValue;
+  if (time != "*") return parse_time(time, sample.ms) ? "" : kInvalidTime;
+  sample.ms = call.ctx.rows.now_ms();
+  return {};
+}
+
+bool is_ignored(const Series& series, Sample sample, Policy policy) {
+  const Options& options = series.head().options;
+  if (!options.ignores() || options.policy != Policy::kLast || policy != Policy::kLast) return false;
+  const std::optional<Sample> newest = series.newest();
+  return newest && sample.ms >= newest->ms && sample.ms - newest->ms <= options.ignore_ms &&
+         std::fabs(sample.value - newest->value) <= options.ignore_value;
+}
+
+// Answers the time or the error. True: the sample was added.
+bool add_and_answer(Series& series, Sample sample, Policy policy) {
+  Call& call = series.call();
+  if (is_ignored(series, sample, policy)) {
+    call.count(series.newest().value_or(sample).ms);
+    return false;
+  }
+  if (const std::string_view error = add_sample(series, sample, policy); !error.empty()) return call.reject(error);
+  call.count(sample.ms);
+  return true;
+}
+
+// False: the command ends. A new series is stored only with its first sample.
+bool find_or_create(Series& series, OptionWords& words) {
+  if (!series.call().ok()) return false;
+  if (!series.exists()) words.create(series);
+  return series.found() || series.call().reject(kNotASeries);
+}
+
+void increment(Call& call, bool down) {
+  OptionWords words(call, OptionWords::Of::kIncrement);
+  Sample sample;
+  if (!words.parse(3)) return;
+  const std::string_view error = parse_sample(call, words.time, call.argv[2], sample);
+  if (!error.empty() || std::isnan(sample.value)) return call.reply.error(error.empty() ? kInvalidValue : error);
+  Series series(call, call.argv[1]);
+  if (!find_or_create(series, words)) return;
+  const Sample newest = series.newest().value_or(Sample());
+  if (sample.ms < newest.ms)
+    return call.reply.error("ERR TSDB: timestamp must be equal to or higher than the maximum existing timestamp");
+  if (std::isnan(newest.value)) return call.reply.error("ERR TSDB: cannot increment or decrement a NaN");
+  sample.value = down ? newest.value - sample.value : newest.value + sample.value;
+  if (!add_and_answer(series, sample, Policy::kLast)) return;
+  series.save();
+  notify(call.ctx, kGenericEvent, down ? "ts.decrby" : "ts.incrby", call.argv[1]);
+}
+
+// `triples` all name this series.
+void add_triples(Series& series, Argv triples) {
+  Call& call = series.call();
+  for (; !triples.empty() && call.ok() && call.spend(2); triples = triples.subspan(3)) {
+    Sample sample;
+    std::string_view error = parse_sample(call, triples[1], triples[2], sample);
+    if (error.empty() && !series.found()) error = series.exists() ? kNotASeries : kNoSuchSeries;
+    if (!error.empty()) {
+      call.reply.error(error);
+    } else if (add_and_answer(series, sample, series.head().options.policy)) {
+      notify(call.ctx, kModuleEvent, "ts.add", series.key());
+    }
+  }
+  series.save();
+}
+
+// Returns the error; empty: none.
+std::string_view parse_rule(const Call& call, Rule& rule) {
+  if (!call.is(3, "AGGREGATION") || call.argv.size() > 7) return "ERR TSDB: Couldn't parse AGGREGATION";
+  const std::string_view error = parse_aggregation(call.argv.subspan(4), rule.aggregator, rule.bucket_ms);
+  if (!error.empty()) return error;
+  if (call.argv.size() == 7 && !parse_time(call.argv[6], rule.align_ms))
+    return "ERR TSDB: Couldn't parse alignTimestamp";
+  if (call.argv[1] == call.argv[2]) return "ERR TSDB: the source key and destination key should be different";
+  // A range of such a keyspace may be split between any two keys.
+  if (is_ordered(call.ctx.keyspace)) return "ERR TSDB: an ordered keyspace has no rules";
+  rule.destination = call.argv[2];
+  return {};
+}
+}  // namespace
+
+void run_create(Call& call) {
+  OptionWords words(call, OptionWords::Of::kCreate);
+  if (!words.parse(2)) return;
+  Series series(call, call.argv[1]);
+  if (!call.ok()) return;
+  if (series.exists()) return call.reply.error("ERR TSDB: key already exists");
+  words.create(series);
+  series.save();
+  notify(call.ctx, kModuleEvent, "ts.create", call.argv[1]);
+  call.reply.ok();
+}
+
+void run_alter(Call& call) {
+  Series series(call, call.argv[1]);
+  OptionWords words(call, OptionWords::Of::kAlter);
+  words.options = series.head().options;
+  if (!call.ok() || !words.parse(2) || !series.usable()) return;
+  series.set_options(words.options);
+  if (words.names_settings()) words.apply(series.change_settings());
+  series.save();
+  notify(call.ctx, kModuleEvent, "ts.alter", call.argv[1]);
+  call.reply.ok();
+}
+
+void run_add(Call& call) {
+  Sample sample;
+  if (const auto error = parse_sample(call, call.argv[2], call.argv[3], sample); !error.empty())
+    return call.reply.error(error);
+  OptionWords words(call, OptionWords::Of::kAdd);
+  if (!words.parse(4)) return;
+  Series series(call, call.argv[1]);
+  if (!find_or_create(series, words) ||
+      !add_and_answer(series, sample, words.on_duplicate.value_or(series.head().options.policy)))
+    return;
+  series.save();
+  notify(call.ctx, kModuleEvent, "ts.add", call.argv[1]);
+}
+
+// Where rows are missing, it goes on to name those of the other keys.
+void run_madd(Call& call) {
+  Argv rest = call.argv.subspan(1);
+  if (rest.size() % 3 != 0) return call.reply.error("ERR wrong number of arguments for 'ts.madd' command");
+  call.reply.array(rest.size() / 3);
+  while (!rest.empty() && call.spend(WorkBudget::kRow)) {
+    size_t words = 3;
+    while (words < rest.size() && rest[words] == rest[0]) words += 3;
+    Series series(call, rest[0]);
+    add_triples(series, rest.first(words));
+    rest = rest.subspan(words);
+  }
+}
+
+void run_incrby(Call& call) { increment(call, false); }
+void run_decrby(Call& call) { increment(call, true); }
+
+void run_del(Call& call) {
+  uint64_t from_ms = 0, to_ms = 0;
+  if (!parse_bound(call.argv[2], from_ms)) return call.reply.error(kWrongFrom);
+  if (!parse_bound(call.argv[3], to_ms)) return call.reply.error(kWrongTo);
+  Series series(call, call.argv[1]);
+  if (!series.usable()) return;
+  call.count(delete_samples(series, from_ms, to_ms));
+  series.save();
+  notify(call.ctx, kModuleEvent, "ts.del", call.argv[1]);
+}
+
+void run_createrule(Call& call) {
+  Rule rule;
+  if (const std::string_view error = parse_rule(call, rule); !error.empty()) return call.reply.error(error);
+  Series source(call, call.argv[1]), destination(call, call.argv[2]);
+  if (!source.usable() || !destination.usable()) return;
+  if (living_source(source)) return call.reply.error("ERR TSDB: the source key already has a source rule");
+  if (!living_rules(destination).empty())
+    return call.reply.error("ERR TSDB: the destination key already has a dst rule");
+  if (living_source(destination)) return call.reply.error("ERR TSDB: the destination key already has a src rule");
+  std::vector<Rule> rules = living_rules(source);
+  if (rules.size() == kRulesMax) return call.reply.error("ERR TSDB: a series has at most 64 rules");
+  if (const std::optional<Sample>& newest = source.head().newest) rule.since_ms = newest->ms + 1;
+  rules.push_back(std::move(rule));
+  source.change_settings().rules = std::move(rules);
+  source.change_settings().source.reset();
+  destination.change_settings().rules.clear();
+  destination.change_settings().source = source.key();
+  source.save();
+  destination.save();
+  notify(call.ctx, kModuleEvent, "ts.createrule:src", call.argv[1]);
+  notify(call.ctx, kModuleEvent, "ts.createrule:dest", call.argv[2]);
+  call.reply.ok();
+}
+
+void run_deleterule(Call& call) {
+  Series source(call, call.argv[1]), destination(call, call.argv[2]);
+  if (!source.usable() || !destination.usable()) return;
+  const auto leads_there = [&](const Rule& rule) { return rule.destination == destination.key(); };
+  if (std::erase_if(source.change_settings().rules, leads_there) == 0 || destination.settings().source != source.key())
+    return call.reply.error("ERR TSDB: compaction rule does not exist");
+  destination.change_settings().source.reset();
+  source.save();
+  destination.save();
+  notify(call.ctx, kModuleEvent, "ts.deleterule:src", call.argv[1]);
+  notify(call.ctx, kModuleEvent, "ts.deleterule:dest", call.argv[2]);
+  call.reply.ok();
+}
+
+}  // namespace cairn::server::series
