@@ -481,6 +481,8 @@ def shape(value, depth=0):
 NOT_IN_REDIS = {b"cairn.consistency", b"cairn.range", b"cairn.resolve", b"cairn.siblings", b"cairn.with", b"clusterscan"}  # Valkey has the last
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
                     b"waitaof".split())  # of later versions
+NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby ts.info ts.madd ts.range "
+                    b"ts.revrange".split())  # of a module
 # Arguments are separated by commas.
 # Their documentation differs: Redis tells no arguments of the first two, Cairn refuses some of the third; the last is told more simply.
 OTHER_DOCS = {b"command|getkeys", b"command|getkeysandflags", b"client|tracking", b"client|kill"}
@@ -537,8 +539,9 @@ class Checks:
         self.check(type(a) is type(b), "HELLO type", (a, b))
         ours, theirs = as_map(a), as_map(b)
         self.check(list(ours) == list(theirs), "HELLO keys", list(ours))
-        for key in (b"server", b"version", b"proto", b"role", b"modules"):
+        for key in (b"server", b"version", b"proto", b"role"):
             self.check(ours[key] == theirs[key], "HELLO %r" % key, (ours[key], theirs[key]))
+        self.check([as_map(module)[b"name"] for module in ours[b"modules"]] == [b"timeseries"], "HELLO modules", ours)
         self.check(ours[b"mode"] in (b"cluster", b"standalone") and isinstance(ours[b"id"], int), "HELLO mode, id", ours)
         whole = ours[b"mode"] == b"standalone"
         for line in EQUAL_ANSWERS:
