@@ -118,6 +118,8 @@ class ValueReader {
       case Type::kStream5:
       case Type::kStream:
       case Type::kStream72: read_stream(type); return ValueType::kStream;
+      case Type::kModule:
+      case Type::kSeries: break;
     }
     in_.fail();
     return {};
