@@ -304,7 +304,7 @@ void Series::rewrite_open(std::span<const Sample> samples) {
 Series::Edit& Series::edit_at(uint64_t ms) {
   if (edit_ && ms >= edit_->from_ms && (!edit_->sealed || ms <= edit_->sealed->end_ms)) return *edit_;
   end_edit();
-  Edit& edit = edit_.emplace();
+  Edit& edit = edit_.emplace(Edit());
   blocks_.walk(ms, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) {
     edit.sealed = block.name;
     edit.from_ms = std::min(ms, block.header.first_ms);
