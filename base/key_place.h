@@ -7,13 +7,17 @@
 
 namespace cairn {
 
-// The id of a keyspace is a serial number, with bits that tell its sharding and its protocol. `default` has 0, whatever
-// its sharding is.
+// The id of a keyspace is a serial number, with bits that tell its sharding, its protocol and whether it has a
+// retention. `default` has 0, whatever its sharding is.
+inline constexpr uint32_t kRetentionKeyspace = 1U << 25;
 inline constexpr uint32_t kProtocolUnit = 1U << 26;  // three bits: a consensus::Protocol
 inline constexpr uint32_t kWholeKeyspace = 1U << 29, kOrderedKeyspace = 1U << 30;
 // In row keys only: the id stands for a database of `default`.
 inline constexpr uint32_t kDatabaseOfDefault = 1U << 31;
-constexpr uint32_t serial_of(KeyspaceId keyspace) { return keyspace.value & (kProtocolUnit - 1); }
+constexpr uint32_t serial_of(KeyspaceId keyspace) { return keyspace.value & (kRetentionKeyspace - 1); }
+constexpr bool has_retention(KeyspaceId keyspace) {
+  return (keyspace.value & (kDatabaseOfDefault | kRetentionKeyspace)) == kRetentionKeyspace;
+}
 constexpr bool is_default(KeyspaceId keyspace) { return keyspace.value == 0; }
 constexpr bool is_ordered(KeyspaceId keyspace) { return keyspace.value >> 30 == 1; }
 // Holds the positions of SCANs in ordered keyspaces. No client can select it.

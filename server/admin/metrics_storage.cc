@@ -33,6 +33,10 @@ void add_counts(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_lsm_compaction_bytes_total", "Bytes that compactions read and wrote.", store.bytes_compacted_in,
                "direction=\"read\"");
   page.counter("cairn_lsm_compaction_bytes_total", "", store.bytes_compacted_out, "direction=\"written\"");
+  page.counter("cairn_lsm_dropped_bytes_total", "Bytes of SSTables that went unread, because all their rows were dead.",
+               store.bytes_dropped);
+  page.counter("cairn_lsm_expired_read_bytes_total", "Keys and values of expired rows that compactions had to read.",
+               store.bytes_expired_read);
   add_amplification(page, shard.amplification);
   page.counter("cairn_lsm_disk_fetches_total", "Row fetches that went to the background.", store.disk_fetches);
   page.counter("cairn_lsm_corrupt_blocks_total", "Blocks whose checksum was wrong.", store.corrupt_blocks);

@@ -8,6 +8,7 @@
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/shard/shard_facts.h"
+#include "server/cluster/state/retention_rules.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/strategy.h"
 #include "storage/io/paced_deleter.h"
@@ -53,6 +54,7 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
           .strategy = state_.compaction_strategy(id),
           .compression = state_.compression(id),
           .rebalancing = directory().rebalancing(id),
+          .window_ms = state_.options.store.compaction.with(windows_of(id, directory().keyspace(id))).twcs.window_ms,
           .chosen = directory().keyspace(id)};
 }
 
@@ -64,6 +66,7 @@ KeyspaceFacts NodeAdmin::system_keyspace() const {
           .ranges = 1,
           .strategy = state_.options.store.strategy,
           .compression = state_.options.store.compression,
+          .window_ms = state_.options.store.compaction.twcs.window_ms,
           .chosen = {}};
 }
 
@@ -87,7 +90,8 @@ std::optional<RangeStatus> NodeAdmin::replica(RangeId range) const {
 TabletFacts NodeAdmin::tablet(RangeId range) const {
   storage::Tablet& tablet = shards_.replicas().at(range)->tablet();
   TabletFacts facts{tablet.stats(), tablet.shape(), tablet.tables(), {}};
-  const auto strategy = storage::make_strategy(facts.stats.strategy, state_.options.store.compaction);
+  const auto strategy =
+      storage::make_strategy(facts.stats.strategy, state_.options.store.compaction, facts.stats.windows);
   facts.next = strategy->pick({facts.tables, {}, facts.stats.applied.time_ms});
   return facts;
 }

@@ -60,7 +60,8 @@ struct KeyspaceFacts {
   storage::StrategyKind strategy = storage::kDefaultStrategy;
   storage::Compression compression = storage::kDefaultCompression;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
-  KeyspaceRecord chosen;  // the node's configuration decides the rest
+  uint64_t window_ms = 0;  // that twcs has, or would have
+  KeyspaceRecord chosen;   // the node's configuration decides the rest
 };
 
 // Thread safety: on the node's loop; data_dir() on any thread. References are valid until the end of the turn.

@@ -44,6 +44,8 @@ class Replica final : private LogDriverOwner {
   // Its log is its own, and it leads that (server/cluster/convergent).
   bool convergent() const { return state_.convergent(); }
   void set_gate(const AckGate& gate);
+  Retention retention() const { return state_.retention; }
+  void set_retention(Retention retention) { state_.retention = retention; }
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
   bool leads() const;
   LogIndex applied() const;

@@ -21,6 +21,7 @@ constexpr std::string_view kScriptKilled = "-ERR Script killed by user with SCRI
 void CommandRunner::begin_turn() {
   batches_.begin_turn();
   if (replica_.shape.whole) evaluator_.set_level(replica_.host.level());
+  if (replica_.retention.ms != 0) evaluator_.set_retention(replica_.retention);
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_.reserve_versions(replica_.tablet.applied().version_counter);
@@ -226,6 +227,10 @@ bool CommandRunner::expire_due(size_t keys_max) {
   const bool more = due.empty() && replica_.tablet.take_due(batches_.turn_ms(), keys_max, due);
   if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))
     turn_time_back();
+  // The beat goes on while the own disk is full, for dropped files are the way out.
+  if (due.empty() && replica_.retention.ms != 0 && !replica_.copies_full &&
+      batches_.turn_ms() >= replica_.tablet.applied().time_ms + replica_.retention.beat_ms())
+    batches_.propose_time();
   if (due.empty()) return more;
   // Those of one database at a time.
   const KeyspaceId rows{get_big_u32(due.front().data())};

@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "storage/compaction/full.h"
-#include "storage/compaction/runs.h"
+#include "storage/compaction/pickers.h"
 
 namespace cairn::storage {
 namespace {
@@ -21,9 +21,7 @@ bool has_waste(const RunView& run, uint64_t now_ms) {
   });
 }
 
-}  // namespace
-
-std::optional<CompactionPlan> pick_full(const LsmView& view, std::span<const uint64_t> asked, StrategyKind kind,
+std::optional<CompactionPlan> next_part(const LsmView& view, std::span<const uint64_t> asked, StrategyKind kind,
                                         const CompactionOptions& options) {
   // A window goes as a whole, so windows are not mixed.
   const auto part_of = [&](const RunView& run) {
@@ -53,6 +51,21 @@ std::optional<CompactionPlan> pick_full(const LsmView& view, std::span<const uin
     end = begin;
   }
   return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<CompactionPlan> pick_full(const LsmView& view, std::span<const uint64_t> asked, StrategyKind kind,
+                                        const CompactionOptions& options, const TimeWindows& windows) {
+  const LsmView blocks = view.only(Family::kBlocks);
+  if (auto plan = drop_dead(blocks)) {
+    plan->strategy = kFullCompaction;
+    return plan;
+  }
+  // Where the window is not known, the shortest one mixes nothing.
+  const TimeWindows known{std::max<uint64_t>(windows.window_ms, 1)};
+  if (auto plan = next_part(blocks, asked, StrategyKind::kTwcs, options.with(known))) return plan;
+  return next_part(view.only(Family::kPlain), asked, windows.for_plain_rows(kind), options.with(windows));
 }
 
 }  // namespace cairn::storage

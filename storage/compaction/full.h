@@ -14,9 +14,9 @@ namespace cairn::storage {
 inline constexpr std::string_view kFullCompaction = "full";  // CompactionPlan::strategy
 
 // The next part of it, over whole runs whose tables were all there when it was asked for.
-// Nothing: it is done. Under time windows every window is a run of its own. `asked`: ids, sorted. Requires: valid
-// options.
+// Nothing: it is done. Under time windows, and among block rows, every window is a run of its own. `asked`: ids,
+// sorted. Requires: valid options.
 std::optional<CompactionPlan> pick_full(const LsmView& view, std::span<const uint64_t> asked, StrategyKind kind,
-                                        const CompactionOptions& options);
+                                        const CompactionOptions& options, const TimeWindows& windows = {});
 
 }  // namespace cairn::storage

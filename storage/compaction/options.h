@@ -55,13 +55,24 @@ struct LeveledOptions {
 
 struct TimeWindowOptions {
   uint64_t window_ms = 86'400'000;
-  uint64_t grace_ms = 60'000;   // a window is closed this long after its end
-  uint32_t open_runs_max = 16;  // runs of the open window before some of them are merged
-  uint32_t min_threshold = 4;   // late runs of a closed window before they are merged
+  uint64_t grace_ms = 60'000;    // a window is closed this long after its end
+  uint32_t open_runs_max = 16;   // runs of the open window before so many of one level are merged
+  uint32_t closed_runs_max = 4;  // a closed window keeps so many runs rather than merging rows a second time
+  uint32_t min_threshold = 4;    // late runs of a closed window before they are merged
   uint32_t max_threshold = 32;
   double late_share = 0.2;  // late bytes / bytes of the window's main run above which both are merged
   uint64_t table_bytes_max = 64u << 20;
   Result<void> validate() const;
+};
+
+// What the owner of one tablet says about its time windows.
+struct TimeWindows {
+  uint64_t window_ms = 0;    // 0: twcs follows its options, and runs of block rows are not merged
+  bool blocks_only = false;  // under twcs only block rows lie in windows, and ics compacts the plain ones
+  StrategyKind for_plain_rows(StrategyKind chosen) const {
+    return blocks_only && chosen == StrategyKind::kTwcs ? StrategyKind::kIcs : chosen;
+  }
+  friend bool operator==(const TimeWindows&, const TimeWindows&) = default;
 };
 
 // Of every strategy.
@@ -96,6 +107,7 @@ struct CompactionOptions {
   SpaceOptions space;
   Result<void> validate() const;
   uint64_t table_bytes_max(StrategyKind kind) const;
+  CompactionOptions with(const TimeWindows& windows) const;
 };
 
 }  // namespace cairn::storage

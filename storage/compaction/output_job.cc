@@ -18,22 +18,23 @@ std::string sstable_path(const std::string& dir, uint64_t number) {
   return join_path(dir, name);
 }
 
-OlderRuns::OlderRuns(std::shared_ptr<const Version> version, uint64_t run) : version_(std::move(version)) {
-  while (first_ < version_->runs.size() && version_->runs[first_].number >= run) ++first_;
+OlderRuns::OlderRuns(std::shared_ptr<const Version> version, uint64_t run)
+    : version_(std::move(version)), runs_(version_->runs_of(is_block_run(run) ? Family::kBlocks : Family::kPlain)) {
+  while (!runs_.empty() && runs_.front().number >= run) runs_ = runs_.subspan(1);
 }
 
 bool OlderRuns::may_hold(std::string_view key) const {
   const uint64_t hash = hash64(key);
-  for (size_t i = first_; i < version_->runs.size(); ++i) {
-    const Sstable* table = table_for(version_->runs[i], key);
+  for (const Run& run : runs_) {
+    const Sstable* table = table_for(run, key);
     if (table != nullptr && table->filter().may_contain(hash)) return true;
   }
   return false;
 }
 
 bool OlderRuns::may_hold_prefix(std::string_view prefix) const {
-  for (size_t i = first_; i < version_->runs.size(); ++i) {
-    const auto& infos = version_->runs[i].infos;
+  for (const Run& run : runs_) {
+    const auto& infos = run.infos;
     const auto it = std::ranges::lower_bound(infos, prefix, {}, &SstableInfo::largest);
     if (it != infos.end() && (it->smallest <= prefix || it->smallest.starts_with(prefix))) return true;
   }
@@ -132,6 +133,7 @@ Result<void> OutputJob::write_row(Row row) {
   if (plan_.now_ms > 0 && row.kind == OpKind::kPut && plan_.writer.expiry != nullptr) {
     const uint64_t expiry = plan_.writer.expiry(row.key, row.value);
     if (expiry != 0 && expiry <= plan_.now_ms) {
+      expired_bytes_ += row.key.size() + row.value.size();
       row.kind = OpKind::kDelete;
       row.value = {};
     }

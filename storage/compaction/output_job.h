@@ -19,14 +19,14 @@ namespace cairn::storage {
 // The runs of a version below those that a compaction writes. Thread safety: any thread.
 class OlderRuns {
  public:
-  // The runs below `run`.
+  // The runs below `run`, of its family.
   OlderRuns(std::shared_ptr<const Version> version, uint64_t run);
   bool may_hold(std::string_view key) const;            // a row of this key: ranges and filters tell
   bool may_hold_prefix(std::string_view prefix) const;  // a row that starts with it: ranges tell
 
  private:
   std::shared_ptr<const Version> version_;
-  size_t first_ = 0;
+  std::span<const Run> runs_;
 };
 
 // May a row do without its sequence in a file that is written now? A row's sequence is only ever compared with those of
@@ -104,6 +104,7 @@ class OutputJob {
   // As many as may be kept of those that the check has read: nobody need read them again.
   std::vector<KeptBlock> take_kept() { return std::move(kept_); }
   uint64_t bytes_written() const { return bytes_written_; }
+  uint64_t expired_bytes() const { return expired_bytes_; }  // keys and values of the rows that it found dead
   uint64_t bytes_so_far() const { return bytes_written_ + (writer_ ? writer_->bytes() : 0); }
   TempBytes take_temp() { return std::move(plan_.temp); }  // goes with what take() gives
   // With `one_table`: the first key that was not worked on. None: all were.
@@ -144,6 +145,7 @@ class OutputJob {
   std::vector<KeptBlock> kept_;
   uint64_t kept_bytes_ = 0;
   uint64_t bytes_written_ = 0;
+  uint64_t expired_bytes_ = 0;
   std::optional<Error> error_;
   bool source_failed_ = false;
 };

@@ -68,6 +68,18 @@ std::optional<CompactionPlan> shrink_dead(const LsmView& view, const std::vector
   return std::nullopt;
 }
 
+std::optional<CompactionPlan> overdue(const LsmView& view, const std::vector<RunView>& runs, uint64_t patience_ms) {
+  const uint64_t due_ms = view.now_ms - std::min(view.now_ms, patience_ms);
+  for (const RunView& run : runs) {
+    for (const SstableInfo& table : run.tables) {
+      if (table.expiring == 0 || table.max_expiry_ms > due_ms || is_busy(view, table.id)) continue;
+      if (auto plan = rewrite(view, run, table, CompactionCause::kExpired, "a table of expired rows that has stayed"))
+        return plan;
+    }
+  }
+  return std::nullopt;
+}
+
 std::optional<CompactionPlan> dense_tombstones(const LsmView& view, const std::vector<RunView>& runs,
                                                const TombstoneOptions& options) {
   for (size_t i = runs.size(); i-- > 0;) {
@@ -123,10 +135,10 @@ std::optional<CompactionPlan> space_pressure(const LsmView& view, const std::vec
 }
 
 std::optional<CompactionPlan> dead_view(const LsmView& view, const std::vector<RunView>& runs,
-                                        const SpaceOptions& options) {
+                                        const SpaceOptions& options, uint64_t spared_until_ms) {
   for (const RunView& run : runs) {
     for (const SstableInfo& table : run.tables) {
-      if (table.dead_bytes == 0 || is_busy(view, table.id)) continue;
+      if (table.dead_bytes == 0 || table.dead_from_ms < spared_until_ms || is_busy(view, table.id)) continue;
       const double dead =
           static_cast<double>(table.dead_bytes) / static_cast<double>(std::max<uint64_t>(table.bytes, 1));
       if (dead < options.rewrite_share) continue;

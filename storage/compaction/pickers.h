@@ -15,6 +15,10 @@ std::optional<CompactionPlan> drop_dead(const LsmView& view);
 // Dead as a whole, but older rows lie below: few tombstones are left of it (filters tell), and it blocks nothing.
 std::optional<CompactionPlan> shrink_dead(const LsmView& view, const std::vector<RunView>& runs);
 
+// A table whose expiring rows have all been dead for `patience_ms`. It has not gone by itself, because older rows lie
+// below it or some of its rows never die.
+std::optional<CompactionPlan> overdue(const LsmView& view, const std::vector<RunView>& runs, uint64_t patience_ms);
+
 // A table that is full of tombstones, with all that they may hide, as soon as enough of both would go: whoever scans
 // there passes them all.
 std::optional<CompactionPlan> dense_tombstones(const LsmView& view, const std::vector<RunView>& runs,
@@ -27,8 +31,9 @@ std::optional<CompactionPlan> space_pressure(const LsmView& view, const std::vec
                                              const SpaceOptions& options);
 
 // A table of which much is not the tablet's any more: an incremental compaction began with it and has not gone on.
+// Tables that are dead before `spared_until_ms` are left alone.
 std::optional<CompactionPlan> dead_view(const LsmView& view, const std::vector<RunView>& runs,
-                                        const SpaceOptions& options);
+                                        const SpaceOptions& options, uint64_t spared_until_ms = 0);
 
 // What scans have passed in vain for long enough.
 std::optional<CompactionPlan> passed_in_vain(const LsmView& view, const std::vector<RunView>& runs,

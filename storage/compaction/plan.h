@@ -9,6 +9,7 @@
 
 #include "storage/compaction/cause.h"
 #include "storage/compaction/table_info.h"
+#include "storage/rows/row_family.h"
 
 namespace cairn::storage {
 
@@ -17,6 +18,9 @@ struct LsmView {
   std::span<const uint64_t> busy;       // ids that are inputs of a compaction under way
   uint64_t now_ms = 0;                  // newest applied entry time: the tablet's own clock
   uint64_t free_bytes = ~0ull;          // on the disk; ~0: not known
+  uint64_t applied_ms = 0;              // block rows die by this time, where `now_ms` lags for the sake of plain ones
+
+  LsmView only(Family family) const;  // kPlain or kBlocks
 };
 
 struct CompactionPlan {

@@ -46,6 +46,13 @@ bool spans_overlap(const SstableInfo& a, const SstableInfo& b) {
   return !ends_before(a.span_end, b.span_begin) && !ends_before(b.span_end, a.span_begin);
 }
 
+LsmView LsmView::only(Family family) const {
+  const auto blocks =
+      static_cast<size_t>(std::ranges::partition_point(tables, &is_block_run, &SstableInfo::run) - tables.begin());
+  if (family == Family::kPlain) return {tables.subspan(blocks), busy, now_ms, free_bytes, applied_ms};
+  return {tables.first(blocks), busy, std::max(now_ms, applied_ms), free_bytes, applied_ms};
+}
+
 std::vector<RunView> runs_of(const LsmView& view) {
   std::vector<RunView> runs;
   for (size_t i = 0; i < view.tables.size(); ++i) {
@@ -99,6 +106,7 @@ CompactionPlan merge_runs(const std::vector<RunView>& runs, const RunMerge& merg
     add_ids(runs[i], plan.inputs);
   }
   plan.output_run = runs[merge.begin].number;
+  plan.output_level = merge.level;
   plan.output_table_bytes_max = table_bytes_max;
   plan.cause = merge.cause;
   plan.reason = merge.why + ", " + megabytes(bytes);
@@ -118,6 +126,7 @@ uint64_t pending_merges(std::vector<RunView> runs, const NextMerge& next) {
       // Neighbours lie side by side in the view.
       first->tables = {first->tables.data(), first->tables.size() + run->tables.size()};
     }
+    first->level = merge->level;
     bytes += first->bytes;
     runs.erase(std::next(first), last);
   }

@@ -33,11 +33,12 @@ std::string megabytes(uint64_t bytes);
 // Rows that a compaction at `now_ms` may drop if nothing older lies below, as a share of all.
 double droppable_ratio(const SstableInfo& table, uint64_t now_ms);
 
-// A merge of adjacent runs [begin, begin + count) into one of level 0.
+// A merge of adjacent runs [begin, begin + count) into one.
 struct RunMerge {
   size_t begin = 0, count = 0;
   CompactionCause cause = CompactionCause::kSize;
   std::string why;
+  uint32_t level = 0;
 };
 CompactionPlan merge_runs(const std::vector<RunView>& runs, const RunMerge& merge, uint64_t table_bytes_max);
 

@@ -87,6 +87,32 @@ class WithCommonRules final : public CompactionStrategy {
   std::unique_ptr<CompactionStrategy> core_;
 };
 
+// Each family has a strategy that sees nothing of the other.
+class ByFamily final : public CompactionStrategy {
+ public:
+  ByFamily(std::unique_ptr<CompactionStrategy> plain, std::unique_ptr<CompactionStrategy> blocks, bool blocks_only)
+      : plain_(std::move(plain)), blocks_(std::move(blocks)), blocks_only_(blocks_only) {}
+  std::string_view name() const override { return plain_->name(); }
+  uint64_t window_ms() const override { return (blocks_only_ ? blocks_ : plain_)->window_ms(); }
+
+  // Blocks come first: they have little to do, and a drop frees the disk at no cost.
+  std::optional<CompactionPlan> pick(const LsmView& view) const override {
+    auto plan = blocks_->pick(view.only(Family::kBlocks));
+    return plan ? plan : plain_->pick(view.only(Family::kPlain));
+  }
+  uint64_t pending_bytes(const LsmView& view) const override {
+    return blocks_->pending_bytes(view.only(Family::kBlocks)) + plain_->pending_bytes(view.only(Family::kPlain));
+  }
+  size_t tier0_runs(const LsmView& view) const override {
+    const LsmView blocks = view.only(Family::kBlocks);
+    return blocks.tables.empty() ? plain_->tier0_runs(view) : blocks_->tier0_runs(blocks);
+  }
+
+ private:
+  std::unique_ptr<CompactionStrategy> plain_, blocks_;
+  bool blocks_only_;
+};
+
 }  // namespace
 
 std::string_view to_string(StrategyKind kind) { return kNames[static_cast<size_t>(kind)]; }
@@ -123,8 +149,22 @@ uint64_t CompactionOptions::table_bytes_max(StrategyKind kind) const {
   return 0;
 }
 
-std::unique_ptr<CompactionStrategy> make_strategy(StrategyKind kind, const CompactionOptions& options) {
-  return std::make_unique<WithCommonRules>(kind, options);
+CompactionOptions CompactionOptions::with(const TimeWindows& windows) const {
+  constexpr uint64_t kGraceShare = 16;  // of a window, at most
+  CompactionOptions options = *this;
+  if (windows.window_ms == 0) return options;
+  options.twcs.window_ms = windows.window_ms;
+  options.twcs.grace_ms = std::min(twcs.grace_ms, windows.window_ms / kGraceShare);
+  return options;
+}
+
+std::unique_ptr<CompactionStrategy> make_strategy(StrategyKind kind, const CompactionOptions& options,
+                                                  const TimeWindows& windows) {
+  const CompactionOptions chosen = options.with(windows);
+  TimeWindowOptions blocks = chosen.twcs;
+  blocks.window_ms = windows.window_ms;
+  return std::make_unique<ByFamily>(std::make_unique<WithCommonRules>(windows.for_plain_rows(kind), chosen),
+                                    make_block_windows(blocks, options.space), windows.blocks_only);
 }
 
 }  // namespace cairn::storage

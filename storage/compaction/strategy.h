@@ -37,8 +37,14 @@ std::unique_ptr<CompactionStrategy> make_size_tiered(const SizeTieredOptions& op
 std::unique_ptr<CompactionStrategy> make_leveled(const LeveledOptions& options);
 std::unique_ptr<CompactionStrategy> make_time_window(const TimeWindowOptions& options);
 
+// Gorilla's way, for the runs of block rows: they lie in time windows, and a table goes unread when its last row has
+// died. With a `window_ms` of 0 tables only go.
+std::unique_ptr<CompactionStrategy> make_block_windows(const TimeWindowOptions& options, const SpaceOptions& space);
+
 // A strategy as tablets run it: first what is wholly dead goes, then the strategy picks, then tables with many
-// tombstones are taken. Any strategy takes up what any other has left. Requires: valid options.
-std::unique_ptr<CompactionStrategy> make_strategy(StrategyKind kind, const CompactionOptions& options);
+// tombstones are taken. Any strategy takes up what any other has left. Runs of block rows go their own way under all of
+// them. Requires: valid options.
+std::unique_ptr<CompactionStrategy> make_strategy(StrategyKind kind, const CompactionOptions& options,
+                                                  const TimeWindows& windows = {});
 
 }  // namespace cairn::storage

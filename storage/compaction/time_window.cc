@@ -1,6 +1,7 @@
 // Windows of the leader-stamped time of writes. That time never decreases along the log and memtables are sealed where
 // a window ends, so runs of one window are neighbours in age, and a late row cannot get into an old window. Runs of
-// several windows, left by other strategies, belong to the window of their newest row.
+// several windows, left by other strategies, belong to the window of their newest row. The level of a run says how
+// often its rows were merged.
 #include <algorithm>
 
 #include "storage/compaction/runs.h"
@@ -35,6 +36,8 @@ class TimeWindow final : public CompactionStrategy {
   }
 
  private:
+  static constexpr size_t kOpenLevels = 2;  // full ones, that an open window may have
+
   std::optional<RunMerge> next_merge(const std::vector<RunView>& runs, uint64_t now_ms) const {
     for (size_t begin = 0; begin < runs.size();) {
       const uint64_t window = window_of(runs[begin]);
@@ -42,7 +45,11 @@ class TimeWindow final : public CompactionStrategy {
       while (end < runs.size() && window_of(runs[end]) == window) ++end;
       const uint64_t closes = (window + 1) * options_.window_ms + options_.grace_ms;
       auto merge = now_ms < closes ? open(runs, begin, end) : closed(runs, begin, end);
-      if (merge) return merge;
+      if (merge) {
+        const auto inputs = std::span(runs).subspan(merge->begin, merge->count);
+        merge->level = std::min(std::ranges::max(inputs, {}, &RunView::level).level + 1, kLastLevel);
+        return merge;
+      }
       begin = end;
     }
     return std::nullopt;
@@ -50,13 +57,20 @@ class TimeWindow final : public CompactionStrategy {
 
   uint64_t window_of(const RunView& run) const { return run.max_time_ms / options_.window_ms; }
 
-  // Everything is merged once when the window closes; before that only so that reads stay bearable.
+  // Runs of an open window are merged only so that reads stay bearable, and with those of their own level.
   std::optional<RunMerge> open(const std::vector<RunView>& runs, size_t begin, size_t end) const {
     if (end - begin <= options_.open_runs_max) return std::nullopt;
-    const size_t count = std::min<size_t>(end - begin, options_.max_threshold);
+    const size_t take = std::min(options_.open_runs_max, options_.max_threshold);
+    const std::string why = std::to_string(end - begin) + " runs of the open window";
+    for (size_t i = end - take + 1; i-- > begin;) {
+      const auto alike = [&](const RunView& run) { return run.level == runs[i].level && !run.busy; };
+      if (std::ranges::all_of(std::span(runs).subspan(i, take), alike))
+        return RunMerge{i, take, CompactionCause::kWindow, why};
+    }
+    // Levels that alternate never form such a group.
+    if (end - begin <= kOpenLevels * options_.open_runs_max) return std::nullopt;
     std::optional<size_t> best;
     uint64_t best_bytes = ~0ull;
-    const size_t take = std::max<size_t>(2, std::min<size_t>(count, options_.open_runs_max));
     for (size_t i = begin; i + take <= end; ++i) {
       const auto bytes = idle_bytes(runs, i, i + take);
       if (!bytes || *bytes >= best_bytes) continue;
@@ -64,10 +78,18 @@ class TimeWindow final : public CompactionStrategy {
       best_bytes = *bytes;
     }
     if (!best) return std::nullopt;
-    return RunMerge{*best, take, CompactionCause::kWindow, std::to_string(end - begin) + " runs of the open window"};
+    return RunMerge{*best, take, CompactionCause::kWindow, why};
   }
 
+  // What flushes have left becomes one run. Runs that were merged before join it only if they are too many.
   std::optional<RunMerge> closed(const std::vector<RunView>& runs, size_t begin, size_t end) const {
+    size_t merged = begin;
+    while (merged < end && runs[merged].level == 0) ++merged;
+    const size_t left = end - merged + (merged > begin ? 1 : 0);
+    return gather(runs, begin, left <= options_.closed_runs_max ? merged : end);
+  }
+
+  std::optional<RunMerge> gather(const std::vector<RunView>& runs, size_t begin, size_t end) const {
     const size_t count = end - begin;
     if (count < 2) return std::nullopt;
     size_t main = begin;
@@ -110,6 +132,7 @@ Error bad_time_window(const char* what) { return {ErrorCode::kInvalidArgument, s
 Result<void> TimeWindowOptions::validate() const {
   if (window_ms < 1) return bad_time_window("window_ms must be at least 1");
   if (open_runs_max < 2) return bad_time_window("open_runs_max must be at least 2");
+  if (closed_runs_max < 1) return bad_time_window("closed_runs_max must be at least 1");
   if (min_threshold < 2) return bad_time_window("min_threshold must be at least 2");
   if (max_threshold < min_threshold) return bad_time_window("max_threshold must not be below min_threshold");
   if (!(late_share > 0)) return bad_time_window("late_share must be above 0");

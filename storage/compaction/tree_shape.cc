@@ -92,9 +92,7 @@ uint64_t expired_blocked(const LsmView& view) {
   return blocked;
 }
 
-}  // namespace
-
-TreeShape measure_tree(const LsmView& view, const CompactionStrategy& strategy) {
+TreeShape measure_family(const LsmView& view, const CompactionStrategy& strategy) {
   TreeShape shape;
   shape.pending_bytes = strategy.pending_bytes(view);
   const std::vector<RunView> runs = runs_of(view);
@@ -103,6 +101,14 @@ TreeShape measure_tree(const LsmView& view, const CompactionStrategy& strategy) 
   shape.overlap_depth = overlap_depth(view.tables);
   shape.droppable_tombstones = droppable_tombstones(view);
   shape.expired_blocked = expired_blocked(view);
+  return shape;
+}
+
+}  // namespace
+
+TreeShape measure_tree(const LsmView& view, const CompactionStrategy& strategy) {
+  TreeShape shape = measure_family(view.only(Family::kPlain), strategy);
+  shape.add(measure_family(view.only(Family::kBlocks), strategy));
   return shape;
 }
 

@@ -8,6 +8,8 @@
 
 namespace cairn::storage {
 
+inline constexpr uint64_t kNoBlocks = ~0ull;  // as RowPage::written_from_ms
+
 // It ends with the prefix, or with the row that reaches one of the bounds.
 struct RowPage {
   std::string prefix;

@@ -78,7 +78,9 @@ class RowScan {
   PacedSlice step() {
     const uint64_t before = source_.stored_bytes_read(), bytes = source_.bytes_read();
     if (!cursor_) {
-      cursor_ = merge_view(view_, source_);
+      RowPage plain;
+      plain.written_from_ms = kNoBlocks;
+      cursor_ = merge_view(view_, source_, plain);
       at_ = cursor_->seek({});
     }
     for (size_t n = 0;

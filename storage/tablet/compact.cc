@@ -97,15 +97,21 @@ Tables with_infos(std::vector<std::shared_ptr<Sstable>> tables, uint64_t run, ui
 }
 
 void TabletImpl::set_strategy(StrategyKind kind) {
-  if (kind != strategy_) {
+  if (kind != choice_.kind()) {
     reshaped_.clear();
     for (const Run& run : version_->runs) {
       for (const SstableInfo& info : run.infos) reshaped_.push_back(info.id);
     }
     shape_.reset();
+    choice_ = {kind, choice_.windows(), store_.strategy(kind), store_.options().compaction};
   }
-  strategy_ = kind;
   maybe_compact();
+}
+
+void TabletImpl::set_windows(const TimeWindows& windows) {
+  if (windows == choice_.windows()) return;
+  choice_ = {choice_.kind(), windows, store_.strategy(choice_.kind()), store_.options().compaction};
+  shape_.reset();
 }
 
 void TabletImpl::maybe_compact() {
@@ -113,7 +119,7 @@ void TabletImpl::maybe_compact() {
   if (start_full()) return;
   const std::vector<SstableInfo> infos = tables();
   const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
-  auto plan = strategy().pick({infos, {}, dead_before_ms(), free ? *free : ~0ull});
+  auto plan = choice_.strategy().pick({infos, {}, dead_before_ms(), free ? *free : ~0ull, applied_.time_ms});
   if (plan) return start_compaction(std::move(*plan));
   reshaped_ = {};
 }
@@ -121,7 +127,7 @@ void TabletImpl::maybe_compact() {
 TreeShape TabletImpl::shape() {
   if (shape_ && applied_.time_ms < shape_time_ms_ + kFreshMs) return *shape_;
   const std::vector<SstableInfo> infos = tables();
-  shape_ = measure_tree({infos, {}, applied_.time_ms}, strategy());
+  shape_ = measure_tree({infos, {}, applied_.time_ms}, choice_.strategy());
   shape_time_ms_ = applied_.time_ms;
   uint64_t left = 0;
   for (const SstableInfo& info : infos) left += contains(reshaped_, info.id) ? info.bytes : 0;
@@ -183,8 +189,9 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.fs = shared->fs;
   output.dir = shared->sst_dir;
   output.new_number = [shared] { return shared->new_number(); };
-  // The oldest run stays for long, and most of the bytes are in it.
-  const bool stays = !version_->runs.empty() && oldest == version_->runs.back().number;
+  // The oldest run stays for long, and most of the bytes are in it. So does every merged run of blocks.
+  const bool blocks = is_block_run(plan.output_run);
+  const bool stays = blocks || (!version_->runs.empty() && oldest == version_->runs.back().number);
   output.writer = store_.writer_options(stays ? compression_ : fast_compression());
   output.writer.filter = FilterKind::kFuse;  // what a compaction writes stays for a while
   output.table_bytes_max = plan.output_table_bytes_max;
@@ -192,7 +199,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.run = plan.output_run;
   output.level = plan.output_level;
   output.older.emplace(version_, oldest);
-  output.now_ms = dead_before_ms();
+  output.now_ms = blocks ? applied_.time_ms : dead_before_ms();
   output.prefixes = prefixes.list();
   output.version = version_;
   output.sequences = sequences;
@@ -213,6 +220,8 @@ void TabletImpl::compaction_done(const std::shared_ptr<OutputJob>& job, Compacti
   }
   store_.mutable_metrics().bytes_compacted_out.add(job->bytes_written());
   amplification_.compacted_out_bytes += job->bytes_written();
+  store_.mutable_metrics().bytes_expired_read.add(job->expired_bytes());
+  amplification_.expired_read_bytes += job->expired_bytes();
   moved_by(plan).written.add_owned(job->bytes_written());
   uninstalled_ = job->take_temp();
   if (job->rest()) plan.from = *job->rest();
@@ -230,7 +239,7 @@ void TabletImpl::compaction_ended() {
 }
 
 TabletStoreMetrics::Moved& TabletImpl::moved_by(const CompactionPlan& plan) {
-  const StrategyKind kind = parse_strategy_kind(plan.strategy).value_or(strategy_);  // on request: it has no name
+  const StrategyKind kind = parse_strategy_kind(plan.strategy).value_or(choice_.kind());  // on request: it has no name
   return store_.mutable_metrics().moved[static_cast<size_t>(kind)][static_cast<size_t>(plan.cause)];
 }
 
@@ -297,7 +306,7 @@ void TabletImpl::compaction_committed(Result<bool> result, CompactionPlan plan, 
   if (!installed) return maybe_compact();
   for (auto& [table, kept] : kept_blocks) store_.bring_to_cache(std::move(table), kept.ordinal, std::move(kept.block));
   std::erase_if(plan.inputs, [&](uint64_t id) { return contains(edit.removed, id); });
-  const bool goes_on = plan.strategy == kFullCompaction || plan.strategy == strategy().name();
+  const bool goes_on = plan.strategy == kFullCompaction || plan.strategy == choice_.strategy().name();
   if (plan.incremental && !plan.inputs.empty() && goes_on && !corruption_) {
     return start_compaction(std::move(plan));
   }
@@ -315,11 +324,13 @@ bool TabletImpl::install_compaction(const CompactionPlan& plan, const TabletEdit
   }
   std::vector<std::shared_ptr<const void>> dead;
   uint64_t bytes_in = 0;  // an input that several slices read counts once, when the last of them has taken it
+  uint64_t bytes_dropped = 0;
   for (auto& [info, table] : old) {
     if (contains(edit.removed, info.id)) {
       const auto moved = std::ranges::find(edit.added, info.id, &SstableInfo::id);
       if (moved == edit.added.end()) {
         if (plan.kind == CompactionPlan::Kind::kMerge) bytes_in += info.bytes;
+        if (plan.kind == CompactionPlan::Kind::kDrop) bytes_dropped += own_bytes(info);
         table->retire(store_.shared()->deleter);
         dead.push_back(std::move(table));
         continue;
@@ -334,13 +345,15 @@ bool TabletImpl::install_compaction(const CompactionPlan& plan, const TabletEdit
     tables.emplace_back(std::move(info), std::move(table));
   }
   store_.mutable_metrics().bytes_compacted_in.add(bytes_in);
+  store_.mutable_metrics().bytes_dropped.add(bytes_dropped);
+  amplification_.dropped_bytes += bytes_dropped;
   moved_by(plan).read.add_owned(bytes_in);
   uint64_t bytes_out = 0;
   for (const auto& [info, table] : output) bytes_out += info.bytes;
   if (census_ && bytes_in > bytes_out) census_->dropped(bytes_in - bytes_out);
   amplification_.compacted_in_bytes += bytes_in;
   for (auto& entry : output) tables.push_back(std::move(entry));
-  set_version(make_version(std::move(tables)), std::move(dead));
+  set_version(make_version(std::move(tables), store_.options().families), std::move(dead));
   return true;
 }
 

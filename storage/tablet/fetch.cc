@@ -76,8 +76,8 @@ class FetchJob {
     const uint64_t rows = cursor->passed_in_vain() - std::exchange(passed_before, cursor->passed_in_vain());
     if (rows >= kPassedMin) passed.emplace_back(at == CursorState::kRow ? cursor->row().key : std::string_view(), rows);
   }
-  void open_cursor() {
-    cursor = merge_view(view, *source);
+  void open_cursor(const RowPage& page) {
+    cursor = merge_view(view, *source, page);
     passed_before = 0;
   }
   bool fail(const Error& e) {
@@ -120,7 +120,7 @@ class FetchJob {
   int extend(PrefixState& state, const RowPage& prefix) {
     if (state.complete || state.disk.size() >= state.wanted || state.bytes >= prefix.bytes_max) return 0;
     if (!cursor) {
-      open_cursor();
+      open_cursor(prefix);
       cursor->stay_within(prefix);
       RowPage rest = prefix;
       if (!state.disk.empty()) {
@@ -149,7 +149,7 @@ class FetchJob {
   }
   bool visit() {
     if (!cursor) {
-      open_cursor();
+      open_cursor({});
       at = cursor->seek({});
     }
     if (at == CursorState::kFailed) return fail(cursor->error());

@@ -5,25 +5,13 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/plant.h"
+#include "storage/tablet/flush_job.h"
 #include "storage/tablet/tablet_impl.h"
 
 namespace cairn::storage {
 namespace {
 
 constexpr int kAttempts = 3;  // of writing one SSTable
-
-// A memtable that its cursor keeps alive.
-class OwningMemtableCursor final : public RowCursor {
- public:
-  explicit OwningMemtableCursor(std::shared_ptr<const Memtable> table) : table_(std::move(table)), cursor_(*table_) {}
-  CursorState seek(std::string_view lower) override { return cursor_.seek(lower); }
-  CursorState next() override { return cursor_.next(); }
-  const Row& row() const override { return cursor_.row(); }
-
- private:
-  std::shared_ptr<const Memtable> table_;
-  MemtableCursor cursor_;
-};
 
 }  // namespace
 
@@ -55,12 +43,6 @@ void TabletImpl::next_flush() {
   build(1);
 }
 
-// Numbers between two runs are for those that compactions put there.
-uint64_t TabletImpl::next_run() const {
-  constexpr uint64_t kStep = 1u << 16;
-  return version_->runs.empty() ? kStep : version_->runs.front().number + kStep;
-}
-
 void TabletImpl::build(int attempt) {
   const Sealed& front = sealed_.front();
   if (front.table->empty()) return wait_durable();
@@ -70,10 +52,9 @@ void TabletImpl::build(int attempt) {
   plan.dir = shared->sst_dir;
   plan.new_number = [shared] { return shared->new_number(); };
   plan.writer = store_.writer_options(fast_compression());
-  plan.run = next_run();
-  plan.prefixes = front.table->prefixes().list();
   plan.version = version_;
-  auto job = std::make_shared<OutputJob>(std::move(plan), std::make_unique<OwningMemtableCursor>(front.table));
+  auto job =
+      std::make_shared<FlushJob>(std::move(plan), front.table, store_.options().families, front.position.time_ms);
   store_.env().background->submit(JobPriority::kHigh,
                                   [job, attempt, loop = store_.env().loop, weak = weak_from_this(), life = life_] {
                                     if (job->step()) return true;
@@ -85,7 +66,7 @@ void TabletImpl::build(int attempt) {
                                   });
 }
 
-void TabletImpl::built(const std::shared_ptr<OutputJob>& job, int attempt) {
+void TabletImpl::built(const std::shared_ptr<FlushJob>& job, int attempt) {
   if (job->error()) {
     // What was written is not to be trusted, so a retry means another file.
     if (job->error()->code != ErrorCode::kNoSpace && attempt < kAttempts) return build(attempt + 1);
@@ -95,7 +76,7 @@ void TabletImpl::built(const std::shared_ptr<OutputJob>& job, int attempt) {
   metrics.flushes.add();
   metrics.bytes_flushed.add(job->bytes_written());
   amplification_.flushed_bytes += job->bytes_written();
-  sealed_.front().output = with_infos(job->take(), next_run(), 0);
+  sealed_.front().output = job->take(*version_);
   wait_durable();
 }
 
@@ -158,7 +139,7 @@ void TabletImpl::flush_committed(Result<bool> result) {
   flushed_ = front.position;
   flushed_state_ = std::move(front.state);
   sealed_.erase(sealed_.begin());
-  set_version(make_version(std::move(tables)), std::move(dead));
+  set_version(make_version(std::move(tables), store_.options().families), std::move(dead));
   flushing_ = false;
   if (census_) store_.save_row_sums();
   store_.mutable_metrics().flush_time.record_owned(store_.env().clock->now() - flush_began_);

@@ -28,7 +28,8 @@ bool TabletImpl::start_full() {
       for (const SstableInfo& info : infos) full.ids->push_back(info.id);
       std::ranges::sort(*full.ids);
     }
-    auto plan = pick_full({infos, {}, applied_.time_ms}, *full.ids, strategy_, store_.options().compaction);
+    auto plan = pick_full({infos, {}, applied_.time_ms}, *full.ids, choice_.kind(), store_.options().compaction,
+                          choice_.windows());
     if (plan) {
       start_compaction(std::move(*plan));
       return true;

@@ -18,6 +18,12 @@ IngestJob::~IngestJob() {
   if (!committed() && !undecided()) retire_all(tables_, nullptr);
 }
 
+void IngestJob::start(const Version& below, const RowFamilies& families) {
+  families_ = families;
+  plain_run_ = below.next_run(Family::kPlain, position_.time_ms);
+  block_run_ = below.next_run(Family::kBlocks, position_.time_ms);
+}
+
 void IngestJob::discard() {
   if (committed()) retire_all(tables_, shared_->deleter);
 }
@@ -52,11 +58,13 @@ Result<void> IngestJob::open_next() {
 Result<void> IngestJob::check_order(const Block& block) {
   const std::string& path = paths_[next_];
   const SstableInfo& info = outside_->info();
+  const Family family = families_.of_key(info.smallest);
   std::string key;
   for (uint32_t i = 0; i < block.rows(); ++i, ++rows_) {
     block.key(i, key);
     if (rows_ > 0 && key <= last_key_) return corrupt(path, "has rows out of order");
     if (key < info.smallest || key > info.largest) return corrupt(path, "has rows that its properties do not know");
+    if (families_.of_key(key) != family) return refused(path, "has both block rows and plain ones");
     last_key_.swap(key);
   }
   return {};
@@ -84,7 +92,7 @@ Result<void> IngestJob::link() {
   raw_bytes_ += outside_->properties().raw_bytes;
   outside_.reset();
   info.id = shared_->new_number();
-  info.run = run_;
+  info.run = families_.of_key(info.smallest) == Family::kBlocks ? block_run_ : plain_run_;
   info.level = 0;
   info.min_sequence.value = info.max_sequence.value = position_.index.value << kOrdinalBits;
   info.min_time_ms = info.max_time_ms = position_.time_ms;
@@ -101,9 +109,9 @@ Result<void> IngestJob::link() {
 }
 
 Result<void> IngestJob::commit() {
-  std::ranges::sort(tables_, {}, [](const auto& entry) -> const std::string& { return entry.first.smallest; });
+  std::ranges::sort(tables_, {}, [](const auto& entry) { return std::tie(entry.first.run, entry.first.smallest); });
   for (size_t i = 1; i < tables_.size(); ++i) {
-    if (tables_[i].first.smallest <= tables_[i - 1].first.largest) {
+    if (tables_[i].first.run == tables_[i - 1].first.run && tables_[i].first.smallest <= tables_[i - 1].first.largest) {
       return Error{ErrorCode::kInvalidArgument, "files that are taken in together overlap each other"};
     }
   }
@@ -143,7 +151,7 @@ void TabletImpl::start_ingest(std::shared_ptr<IngestJob> job, std::move_only_fun
     if (!self || self->dropped_ || self->life_ != job->life()) {
       return (*done)(Error{ErrorCode::kUnavailable, "the tablet was dropped"});
     }
-    job->start(self->next_run());
+    job->start(*self->version_, self->store_.options().families);
     background->submit(JobPriority::kHigh, [weak, loop, job, done, store] {
       if (store.expired()) return false;
       if (job->step()) return true;
@@ -178,7 +186,7 @@ Result<void> TabletImpl::ingested(IngestJob& job) {
   account();
   Tables tables = tables_of(*version_);
   for (auto& entry : job.tables()) tables.push_back(std::move(entry));
-  set_version(make_version(std::move(tables)));
+  set_version(make_version(std::move(tables), store_.options().families));
   new_census(std::nullopt);
   thaw();
   serve_checkpoints();

@@ -17,7 +17,7 @@ class IngestJob final : public EditJob {
             std::vector<std::string> paths)
       : EditJob(std::move(shared)), life_(life), position_(position), paths_(std::move(paths)) {}
   ~IngestJob() override;
-  void start(uint64_t run) { run_ = run; }
+  void start(const Version& below, const RowFamilies& families);
 
   uint64_t life() const { return life_; }
   const AppliedPosition& position() const { return position_; }
@@ -36,7 +36,8 @@ class IngestJob final : public EditJob {
   uint64_t life_;
   AppliedPosition position_;
   std::vector<std::string> paths_;
-  uint64_t run_ = 0;
+  RowFamilies families_;
+  uint64_t plain_run_ = 0, block_run_ = 0;
   size_t next_ = 0;                   // of paths_
   std::shared_ptr<Sstable> outside_;  // the file there, while it is verified
   uint32_t next_block_ = 0;

@@ -8,6 +8,7 @@
 #include "storage/io/io_pace.h"
 #include "storage/rows/compression.h"
 #include "storage/rows/row.h"
+#include "storage/rows/row_family.h"
 
 namespace cairn::storage {
 
@@ -31,6 +32,7 @@ struct TabletStoreOptions {
   uint64_t expired_grace_ms = 0;
   RowClassifier classify = nullptr;     // null: no rows are counted, and take_due() has none
   uint64_t due_rows_bytes = 64u << 20;  // of memory for take_due(), all tablets together
+  RowFamilies families = {};            // Block rows are never counted, and go without a grace.
 };
 
 // Of memtable_budget_bytes; see TabletStore::has_memory().

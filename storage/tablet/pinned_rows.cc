@@ -78,7 +78,7 @@ std::optional<std::string> PinnedRows::get(std::string_view key) {
 
 void PinnedRows::scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) {
   if (error_) return;
-  const auto cursor = merge_view(view_, *this);
+  const auto cursor = merge_view(view_, *this, page);
   cursor->stay_within(page);
   CursorState state = CursorState::kEnd;
   visit_page(*cursor, page, ~uint64_t{0}, visit, state);

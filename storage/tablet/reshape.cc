@@ -297,7 +297,7 @@ Result<void> StoreImpl::reshaped(ReshapeJob& job, const std::vector<std::shared_
     }
     return error;
   }
-  const auto [strategy, compression] = parents.front()->profile();
+  const auto [strategy, windows, compression] = parents.front()->profile();
   for (const auto& parent : parents) {
     const auto at = tablets_.find(parent->range());
     const bool stays =
@@ -309,7 +309,7 @@ Result<void> StoreImpl::reshaped(ReshapeJob& job, const std::vector<std::shared_
   retire_all(job.left_over(), shared_->deleter);
   for (ReshapeJob::Child& child : job.children()) {
     auto& tablet = tablets_[child.range];
-    auto version = make_version(std::move(child.tables));
+    auto version = make_version(std::move(child.tables), options_.families);
     if (tablet) {
       tablet->replace(child.life, std::move(version), child.position);
     } else {
@@ -317,6 +317,7 @@ Result<void> StoreImpl::reshaped(ReshapeJob& job, const std::vector<std::shared_
     }
     tablet->set_stored_state(child.state);
     tablet->set_compression(compression);
+    tablet->set_windows(windows);
     tablet->set_strategy(strategy);  // looks for what there is to compact, too
   }
   return {};

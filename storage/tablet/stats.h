@@ -18,6 +18,8 @@ struct Amplification {
   uint64_t flushed_bytes = 0;        // written by flushes
   uint64_t compacted_in_bytes = 0;   // of SSTables that compactions have used up
   uint64_t compacted_out_bytes = 0;  // written by compactions
+  uint64_t dropped_bytes = 0;        // of SSTables that went unread, because all their rows were dead
+  uint64_t expired_read_bytes = 0;   // keys and values of expired rows that compactions had to read
   uint64_t reads = 0;                // lookups of one row that went beyond the memtables
   uint64_t runs_probed = 0;          // sorted runs that these had to search; a filter that says no saves it
   uint64_t total_bytes = 0;          // of SSTables
@@ -31,6 +33,8 @@ struct Amplification {
     flushed_bytes += other.flushed_bytes;
     compacted_in_bytes += other.compacted_in_bytes;
     compacted_out_bytes += other.compacted_out_bytes;
+    dropped_bytes += other.dropped_bytes;
+    expired_read_bytes += other.expired_read_bytes;
     reads += other.reads;
     runs_probed += other.runs_probed;
     total_bytes += other.total_bytes;
@@ -57,6 +61,7 @@ struct TabletStats {
   bool corrupt = false;    // checksums of its files show damage
   std::string corruption;  // what and where
   TabletHealth health;
+  TimeWindows windows;
 };
 
 // What a store is like at the moment.

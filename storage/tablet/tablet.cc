@@ -30,7 +30,7 @@ TabletImpl::TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shar
       hot_life_(store.hot_rows().new_life()),
       applied_(flushed),
       flushed_(flushed),
-      strategy_(store.options().strategy),
+      choice_(store.options().strategy, {}, store.strategy(store.options().strategy), store.options().compaction),
       compression_(store.options().compression) {
   mutable_ = new_memtable();
   new_census(rows);
@@ -73,10 +73,8 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
   amplification_.user_bytes += user_bytes;
   store_.mutable_metrics().user_bytes.add_owned(user_bytes);
   // A window's rows never share a memtable with those of the next.
-  if (const uint64_t window = strategy().window_ms();
-      first == 0 && window != 0 && position.time_ms / window != applied_.time_ms / window && !mutable_->empty()) {
-    flush();
-  }
+  if (first == 0 && choice_.ends_window(applied_.time_ms, position.time_ms) && !mutable_->empty()) flush();
+  const bool looks = choice_.wants_look(applied_.time_ms, position.time_ms);
   uint64_t sequence = (position.index.value << kOrdinalBits) + first;
   BatchReader reader(operations);
   for (size_t i = 0; reader.next(op); ++i) {
@@ -87,8 +85,9 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
   if (last) applied_ = position;
   account();
   if (!last) return {};
-  if (applied_.time_ms >= next_dead_ms_ && dead_before_ms() >= next_dead_ms_) {
-    next_dead_ms_ = ~0ull;  // until the version changes
+  const bool has_dead = applied_.time_ms >= next_dead_ms_ && dead_before_ms() >= next_dead_ms_;
+  if (has_dead) next_dead_ms_ = ~0ull;  // until the version changes
+  if (has_dead || looks) {
     store_.env().loop->post([weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->maybe_compact();
     });
@@ -280,7 +279,7 @@ bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
   }
   const ReadView now = view();
   CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
-  const auto cursor = merge_view(now, source);
+  const auto cursor = merge_view(now, source, page);
   cursor->limit_steps(steps_max);
   cursor->stay_within(page);
   const bool whole = visit_page(*cursor, page, ~0ull, visit, state);
@@ -293,7 +292,7 @@ bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
 void TabletImpl::count_scan(std::string_view from, uint64_t in_vain) {
   if (++scans_ % kScansPerSample == 0) {
     const auto has_key = [&](const Run& run) { return table_for(run, from) != nullptr; };
-    const auto runs = static_cast<uint64_t>(std::ranges::count_if(version_->runs, has_key));
+    const auto runs = static_cast<uint64_t>(std::ranges::count_if(version_->runs_of(Family::kPlain), has_key));
     in_vain += runs < 2 ? 0 : (runs - 1) * kScansPerSample * kRowsPerRun;
   }
   if (in_vain >= kPassedMin) passed_in_vain(from, in_vain);
@@ -301,7 +300,7 @@ void TabletImpl::count_scan(std::string_view from, uint64_t in_vain) {
 
 // Charged to the oldest run, whose tables are the finest grid there is.
 void TabletImpl::passed_in_vain(std::string_view from, uint64_t rows) {
-  if (version_->runs.empty()) return;
+  if (version_->runs_of(Family::kPlain).empty()) return;
   const auto& infos = version_->runs.back().infos;
   const auto at = std::ranges::lower_bound(infos, from, {}, &SstableInfo::largest);
   passed_[at == infos.end() ? infos.back().id : at->id] += rows;
@@ -350,7 +349,8 @@ TabletStats TabletImpl::stats() const {
       stats.entries_estimate += own_entries(info);
     }
   }
-  stats.strategy = strategy_;
+  stats.strategy = choice_.kind();
+  stats.windows = choice_.windows();
   stats.compression = compression_;
   stats.compacting = compacting_;
   if (!full_.empty()) stats.full_compaction_at = full_.back().target.value;

@@ -84,8 +84,8 @@ class Tablet {
   // their rows are newer than all that was applied before. Hard links are made; the files themselves stay the caller's,
   // who keeps them, durably and by these names, until flushed() has come to `position`: replay takes them in again.
   // Nothing may be applied until `done` was called, on the loop; apply() says kUnavailable. At or below applied():
-  // nothing to do (replay). kInvalidArgument: the files overlap each other, are empty or have deleted prefixes;
-  // kCorruption: one is damaged. After an error nothing has changed.
+  // nothing to do (replay). kInvalidArgument: the files overlap each other, are empty, have deleted prefixes or rows
+  // of both families; kCorruption: one is damaged. After an error nothing has changed.
   virtual void ingest(const AppliedPosition& position, std::vector<std::string> paths,
                       std::move_only_function<void(Result<void>)> done) = 0;
 
@@ -116,10 +116,12 @@ class Tablet {
   // From the next compaction on; what the strategy before has left is taken up as it is. See
   // TabletStore::set_strategy().
   virtual void set_strategy(StrategyKind kind) = 0;
+  // Likewise, but it begins no compaction, so it comes before set_strategy(). Children of a split or merge inherit it.
+  virtual void set_windows(const TimeWindows& windows) = 0;
   // From the next flush or compaction on. With kZstd only what a compaction writes as the oldest run is compressed so;
   // flushes, and what will soon be merged again, are with kLz4.
   virtual void set_compression(Compression compression) = 0;
-  // What strategies see, newest run first. For the admin API and tests.
+  // What strategies see: the runs of block rows, then the plain ones, each newest first. For the admin API and tests.
   virtual std::vector<SstableInfo> tables() const = 0;
 };
 

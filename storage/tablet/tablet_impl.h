@@ -7,12 +7,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "storage/compaction/plan.h"
 #include "storage/memtable/memtable.h"
 #include "storage/rows/write_batch.h"
 #include "storage/tablet/census.h"
+#include "storage/tablet/compaction_choice.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_reads.h"
@@ -23,6 +25,7 @@ namespace cairn::storage {
 inline constexpr uint64_t kPassedMin = 64;  // rows that a scan passed in vain: less is not worth a note
 
 class FetchJob;
+class FlushJob;
 class IngestJob;
 
 // Thread safety: the loop. Jobs hold what they read by shared ownership and come back through a weak
@@ -65,6 +68,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   bool writable() const override { return !stalled_ && !corruption_; }
   std::vector<SstableInfo> tables() const override;
   void set_strategy(StrategyKind kind) override;
+  void set_windows(const TimeWindows& windows) override;
   void set_compression(Compression compression) override { compression_ = compression; }
 
   // For the store.
@@ -79,7 +83,9 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   // tablet is under way nor will be; or with what prevents it. One at a time.
   void freeze(std::move_only_function<void(Result<void>)> quiet);
   void thaw();
-  std::pair<StrategyKind, Compression> profile() const { return {strategy_, compression_}; }
+  std::tuple<StrategyKind, TimeWindows, Compression> profile() const {
+    return {choice_.kind(), choice_.windows(), compression_};
+  }
   void replace(uint64_t life, std::shared_ptr<const Version> version, const AppliedPosition& position);
   void set_stored_state(const std::string& state) { state_ = flushed_state_ = state; }  // as the manifest has it
   void report_corruption(const Error& error) override;
@@ -139,7 +145,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   bool seal();
   void next_flush();
   void build(int attempt);
-  void built(const std::shared_ptr<OutputJob>& job, int attempt);
+  void built(const std::shared_ptr<FlushJob>& job, int attempt);
   void wait_durable();
   void commit_flush();
   void flush_committed(Result<bool> result);
@@ -157,12 +163,10 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   bool install_compaction(const CompactionPlan& plan, const TabletEdit& edit, Tables output);
   bool start_full();
   void end_full(const Result<void>& result);
-  uint64_t next_run() const;
   // Of what a flush writes, or a compaction above older runs.
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
   void count_scan(std::string_view from, uint64_t in_vain);
   void passed_in_vain(std::string_view from, uint64_t rows);
-  const CompactionStrategy& strategy() const { return store_.strategy(strategy_); }
   uint64_t estimate_live() const;
   // `dead`: retired tables, and whatever else ends with the version before.
   void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
@@ -201,7 +205,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   TimerId retry_timer_ = 0;
   BackgroundErrors flush_errors_, compaction_errors_;
   TimerId compaction_timer_ = 0;  // until it fires no compaction begins
-  StrategyKind strategy_;
+  CompactionChoice choice_;
   Compression compression_;
   bool compacting_ = false;
   Instant compaction_began_ = 0, flush_began_ = 0;  // of the one under way

@@ -123,6 +123,8 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
     Tables tables;
     std::optional<Error> damage;
     for (const auto& [id, info] : tablet.tables) {
+      if (is_block_run(info.run) && options_.families.is_block == nullptr)
+        return Error{ErrorCode::kUnsupported, "a tablet has runs of block rows, and nobody tells the families apart"};
       auto table = open_table(fs, sstable_path(sst_dir, id), info);
       if (table && (*table)->info().entries != info.entries)
         table = corrupt((*table)->path(), "is not the table of the manifest");
@@ -138,8 +140,9 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
     }
     const auto stored = sums.find(life);
     const bool fits = stored != sums.end() && stored->second.flushed == tablet.flushed.index;
-    auto opened = std::make_shared<TabletImpl>(*this, tablet.range, life, make_version(std::move(tables)),
-                                               tablet.flushed, fits ? std::optional(stored->second.sum) : std::nullopt);
+    auto opened =
+        std::make_shared<TabletImpl>(*this, tablet.range, life, make_version(std::move(tables), options_.families),
+                                     tablet.flushed, fits ? std::optional(stored->second.sum) : std::nullopt);
     opened->set_stored_state(tablet.state);
     if (damage) opened->report_corruption(*damage);
     tablets_[tablet.range] = std::move(opened);
@@ -256,7 +259,7 @@ Result<void> StoreImpl::installed(InstallJob& job) {
     return Error{ErrorCode::kUnavailable, "the range was dropped or replaced meanwhile"};
   }
   auto& tablet = tablets_[job.range()];
-  auto version = make_version(std::move(job.installed()));
+  auto version = make_version(std::move(job.installed()), options_.families);
   if (tablet) {
     tablet->replace(job.life(), std::move(version), job.position());
   } else {

@@ -67,7 +67,8 @@ class MergeCursor final : public TwoWayCursor {
   const RowPage* page_ = nullptr;
 };
 
-std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source);
+// The cursor leaves out the runs that have nothing for the page, so it is right only within that.
+std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page = {});
 
 // To the first row of a page, or to one behind its prefix.
 CursorState seek_page(TwoWayCursor& cursor, const RowPage& page);

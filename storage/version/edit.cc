@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "storage/rows/row_family.h"
+
 namespace cairn::storage {
 namespace {
 enum Field : uint8_t {
@@ -22,7 +24,7 @@ constexpr uint8_t kSharedFlag = 1;
 
 uint32_t features_of(const SstableInfo& info) {
   return (info.trimmed ? kFeatureTrimmed : 0) | (info.bounded() ? kFeatureBounded : 0) |
-         (info.ingested ? kFeatureIngested : 0);
+         (info.ingested ? kFeatureIngested : 0) | (is_block_run(info.run) ? kFeatureBlockRuns : 0);
 }
 
 void TabletEdit::add(const SstableInfo& info) {

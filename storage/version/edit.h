@@ -68,11 +68,13 @@ std::optional<std::vector<TabletEdit>> decode_edits(std::string_view bytes);  //
 std::string describe(const TabletEdit& edit);
 
 // Bits of the incompatible features of manifests and snapshot manifests.
-inline constexpr uint32_t kFeatureTrimmed = 1;   // tables may be trimmed: their files hold rows that do not count
-inline constexpr uint32_t kFeatureBounded = 2;   // tables may have bounds
-inline constexpr uint32_t kFeatureIngested = 4;  // rows of tables may count as newer than their files say
-inline constexpr uint32_t kFeatureState = 8;     // tablets may have a state
-inline constexpr uint32_t kManifestFeaturesKnown = kFeatureTrimmed | kFeatureBounded | kFeatureIngested | kFeatureState;
+inline constexpr uint32_t kFeatureTrimmed = 1;     // tables may be trimmed: their files hold rows that do not count
+inline constexpr uint32_t kFeatureBounded = 2;     // tables may have bounds
+inline constexpr uint32_t kFeatureIngested = 4;    // rows of tables may count as newer than their files say
+inline constexpr uint32_t kFeatureState = 8;       // tablets may have a state
+inline constexpr uint32_t kFeatureBlockRuns = 16;  // runs from kFirstBlockRun on are a family of their own
+inline constexpr uint32_t kManifestFeaturesKnown =
+    kFeatureTrimmed | kFeatureBounded | kFeatureIngested | kFeatureState | kFeatureBlockRuns;
 uint32_t features_of(const SstableInfo& info);
 
 }  // namespace cairn::storage

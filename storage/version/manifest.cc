@@ -177,6 +177,7 @@ Result<bool> Manifest::commit(const std::vector<TabletEdit>& edits) {
     if (!edit.bounded.empty()) features |= kFeatureBounded;
     if (!edit.ingested.empty()) features |= kFeatureIngested;
     if (edit.state) features |= kFeatureState;
+    for (const SstableInfo& info : edit.added) features |= features_of(info) & kFeatureBlockRuns;
   }
   if ((features & ~features_) != 0) {
     if (auto rolled = roll(features); !rolled) {

@@ -122,7 +122,7 @@ bool MergeCursor::hidden(const Row& row, bool& in_runs) const {
   return false;
 }
 
-std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source) {
+std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page) {
   std::vector<std::unique_ptr<TwoWayCursor>> children;
   std::vector<PrefixView> prefixes;
   for (const auto& table : view.memtables) {
@@ -131,11 +131,19 @@ std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& sourc
     if (!table->prefixes().empty()) prefixes.push_back({&table->prefixes()});
   }
   const size_t memtables = children.size(), memtable_prefixes = prefixes.size();
-  for (const Run& run : view.version->runs) {
-    if (run.max_sequence < view.clear_sequence) continue;
-    children.push_back(run_cursor(run, source));
-    prefixes.insert(prefixes.end(), run.prefixes.begin(), run.prefixes.end());
-  }
+  const auto add = [&](std::span<const Run> runs) {
+    for (const Run& run : runs) {
+      if (run.max_sequence < view.clear_sequence) continue;
+      children.push_back(run_cursor(run, source));
+      prefixes.insert(prefixes.end(), run.prefixes.begin(), run.prefixes.end());
+    }
+  };
+  std::span<const Run> blocks = view.version->runs_of(Family::kBlocks);
+  const Family family = blocks.empty() ? Family::kPlain : view.version->families.of_prefix(page.prefix);
+  // Only the oldest runs may be left out: a newer one may hide rows of those that are read.
+  while (!blocks.empty() && blocks.back().max_time_ms < page.written_from_ms) blocks = blocks.first(blocks.size() - 1);
+  if (family != Family::kPlain) add(blocks);
+  if (family != Family::kBlocks) add(view.version->runs_of(Family::kPlain));
   return std::make_unique<MergeCursor>(std::move(children), std::move(prefixes), memtables, memtable_prefixes);
 }
 

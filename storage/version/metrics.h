@@ -17,6 +17,7 @@ enum class FlushStall : uint8_t { kNoSpace, kError };
 struct TabletStoreMetrics {
   Counter user_bytes;  // see Amplification
   Counter flushes, compactions, bytes_flushed, bytes_compacted_in, bytes_compacted_out;
+  Counter bytes_dropped, bytes_expired_read;  // see Amplification
   struct Moved {
     Counter read, written;  // bytes
   };

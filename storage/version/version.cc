@@ -69,7 +69,17 @@ std::string behind_prefix(std::string_view prefix) {
   return end;
 }
 
-std::shared_ptr<const Version> make_version(Tables tables) {
+// Numbers between two plain runs are for those that compactions put there. Runs of blocks are numbered by their time,
+// so that those of two tablets that merge stay in its order.
+uint64_t Version::next_run(Family family, uint64_t time_ms) const {
+  constexpr uint64_t kStep = 1u << 16;
+  const std::span<const Run> own = runs_of(family);
+  const uint64_t newest = own.empty() ? 0 : own.front().number;
+  if (family == Family::kPlain) return newest + kStep;
+  return std::max(newest + 1, kFirstBlockRun + std::min(time_ms, kFirstBlockRun / 2));
+}
+
+std::shared_ptr<const Version> make_version(Tables tables, const RowFamilies& families) {
   std::ranges::sort(tables, [](const auto& a, const auto& b) {
     if (a.first.run != b.first.run) return a.first.run > b.first.run;
     return std::tie(a.first.smallest, a.first.id) < std::tie(b.first.smallest, b.first.id);
@@ -81,11 +91,14 @@ std::shared_ptr<const Version> make_version(Tables tables) {
     Run& run = version->runs.back();
     CAIRN_ASSERT_MSG(run.infos.empty() || run.infos.back().largest < info.smallest, "tables of one run overlap");
     run.max_sequence = std::max(run.max_sequence, info.max_sequence.value);
+    run.max_time_ms = std::max(run.max_time_ms, info.max_time_ms);
     complete(info, *table);
     run.infos.push_back(std::move(info));
     run.tables.push_back(std::move(table));
   }
   for (Run& run : version->runs) run.note_prefixes();
+  version->block_runs = static_cast<size_t>(std::ranges::count_if(version->runs, &is_block_run, &Run::number));
+  version->families = families;
   return version;
 }
 
@@ -283,11 +296,11 @@ struct Candidate {
 constexpr size_t kCandidatesAtOnce = 16;
 
 // Takes up to kCandidatesAtOnce runs from `at` on.
-size_t collect(const Version& version, size_t& at, uint64_t clear_sequence, std::string_view key, uint64_t hash,
+size_t collect(std::span<const Run> runs, size_t& at, uint64_t clear_sequence, std::string_view key, uint64_t hash,
                Candidate* out) {
   size_t n = 0;
-  for (; at < version.runs.size() && n < kCandidatesAtOnce; ++at) {
-    const Run& run = version.runs[at];
+  for (; at < runs.size() && n < kCandidatesAtOnce; ++at) {
+    const Run& run = runs[at];
     if (run.max_sequence < clear_sequence) continue;
     const Sstable* table = table_for(run, key);
     if (table == nullptr && run.prefixes.empty()) continue;
@@ -327,8 +340,10 @@ FoundRow find_in_runs(const Version& version, uint64_t clear_sequence, std::stri
   const uint64_t before = probed.runs;
   const auto touched = [&] { ++probed.touched[CountHistogram::bucket_of(probed.runs - before)]; };
   Candidate candidates[kCandidatesAtOnce];
-  for (size_t at = 0; at < version.runs.size() && covered == 0;) {
-    const size_t n = collect(version, at, clear_sequence, key, hash, candidates);
+  const std::span<const Run> runs =
+      version.runs_of(version.block_runs == 0 ? Family::kPlain : version.families.of_key(key));
+  for (size_t at = 0; at < runs.size() && covered == 0;) {
+    const size_t n = collect(runs, at, clear_sequence, key, hash, candidates);
     for (size_t i = 0; i < n && covered == 0; ++i) {
       const auto& [run, table] = candidates[i];
       for (const PrefixView& prefixes : run->prefixes) covered = std::max(covered, prefixes.covering(key));

@@ -3,6 +3,7 @@
 
 #include <array>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "storage/compaction/table_info.h"
 #include "storage/memtable/memtable.h"
 #include "storage/rows/row.h"
+#include "storage/rows/row_family.h"
 #include "storage/sstable/sstable.h"
 #include "storage/version/lookup.h"
 #include "storage/version/metrics.h"
@@ -31,6 +33,7 @@ struct PrefixView {
 struct Run {
   uint64_t number = 0;
   uint64_t max_sequence = 0;
+  uint64_t max_time_ms = 0;
   std::vector<std::shared_ptr<Sstable>> tables;
   std::vector<SstableInfo> infos;
   std::vector<PrefixView> prefixes;  // of those that have some; views into `infos`
@@ -40,13 +43,22 @@ struct Run {
 
 // Immutable. Thread safety: any thread.
 struct Version {
-  std::vector<Run> runs;  // newest first
+  std::vector<Run> runs;  // those of block rows, then the plain ones; each newest first
+  size_t block_runs = 0;
+  RowFamilies families = {};
+
+  std::span<const Run> runs_of(Family family) const {
+    if (family == Family::kBlocks) return std::span(runs).first(block_runs);
+    return std::span(runs).subspan(family == Family::kPlain ? block_runs : 0);
+  }
+  // The number for a new run of that family, whose newest row was written at `time_ms`.
+  uint64_t next_run(Family family, uint64_t time_ms) const;
 };
 
 // Tables under their place in the tree.
 using Tables = std::vector<std::pair<SstableInfo, std::shared_ptr<Sstable>>>;
 
-std::shared_ptr<const Version> make_version(Tables tables);
+std::shared_ptr<const Version> make_version(Tables tables, const RowFamilies& families);
 Tables tables_of(const Version& version);
 std::string middle_of(const Version& version);  // see Tablet::middle_key()
 // See Sstable::retire().

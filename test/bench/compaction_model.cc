@@ -1,5 +1,6 @@
 // `cairn-bench compaction`: amplification of every strategy under every load, from the simulator. With --engine the
-// same operations are given to a tablet on a file system in memory as well.
+// same operations are given to a tablet on a file system in memory as well. The load `series` runs on tablets alone,
+// where Gorilla's way stands beside the strategies.
 #include <cstdio>
 #include <cstdlib>
 #include <string>
@@ -8,6 +9,7 @@
 #include "storage/compaction/simulator.h"
 #include "test/bench/commands.h"
 #include "test/unit/storage/engine_amplification.h"
+#include "test/unit/storage/series_load.h"
 
 namespace cairn::bench {
 
@@ -91,15 +93,37 @@ void model_and_engine(const Arguments& arguments) {
   });
 }
 
+void series(const Arguments& arguments) {
+  std::puts("workload,strategy,write_amp,space_amp_mean,space_amp_peak,dropped_unread,bytes_left,wrong_rows");
+  const auto line = [&](std::string_view name, StrategyKind kind, bool apart, bool rough) {
+    if (!arguments.strategy.empty() && arguments.strategy != name) return;
+    const test::SeriesCosts c = test::SeriesLoad(kind, apart, rough).run();
+    std::printf("%s,%s,%.2f,%.2f,%.2f,%.3f,%llu,%llu\n", rough ? "series-rough" : "series", name.data(), c.write,
+                c.space_mean, c.space_peak, c.dropped_unread, static_cast<unsigned long long>(c.bytes_left),
+                static_cast<unsigned long long>(c.wrong_rows));
+    std::fflush(stdout);
+  };
+  for (const StrategyKind kind : kStrategyKinds) line(to_string(kind), kind, false, false);
+  for (const bool rough : {false, true}) line("gorilla", StrategyKind::kTwcs, true, rough);
+}
+
 }  // namespace
 
 int run_compaction(int argc, char** argv) {
   Arguments arguments;
   if (!parse(argc, argv, arguments)) return kUsage;
+  if (arguments.workload == "series" || arguments.strategy == "gorilla") {
+    series(arguments);
+    return 0;
+  }
   if (arguments.engine) {
     model_and_engine(arguments);
   } else {
     model(arguments);
+  }
+  if (arguments.workload.empty()) {
+    std::puts("");
+    series(arguments);
   }
   return 0;
 }

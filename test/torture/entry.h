@@ -1,6 +1,8 @@
 // What a history's log holds: operations, or files that are taken in as one entry.
 #pragma once
 
+#include <algorithm>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <string>
@@ -57,9 +59,19 @@ inline void change_model(Model& model, const Changes& changes) {
   }
 }
 
-// Up to three files that do not overlap, durable with their names, as whoever writes the entry must have them.
-// `number` counts files.
-inline std::vector<std::string> build_files(FileSystem& fs, Random& random, const Changes& changes, uint64_t& number) {
+// Up to three files for each family that do not overlap, durable with their names, as whoever writes the entry must
+// have them. `number` counts files.
+inline std::vector<std::string> build_files(FileSystem& fs, Random& random, const Changes& changes, uint64_t& number,
+                                            const RowFamilies& families = {}) {
+  if (families.is_block != nullptr) {
+    std::vector<std::string> all;
+    for (const Family family : {Family::kPlain, Family::kBlocks}) {
+      Changes own = changes;
+      std::erase_if(own, [&](const auto& change) { return families.of_key(change.first) != family; });
+      if (!own.empty()) std::ranges::move(build_files(fs, random, own, number), std::back_inserter(all));
+    }
+    return all;
+  }
   SstableWriterOptions options;
   options.block_bytes = static_cast<uint32_t>(random.between(64, 2000));
   options.compression = kCompressions[random.below(std::size(kCompressions))];

@@ -20,6 +20,7 @@ struct HistoryOptions {
   uint32_t outcomes = 0;
   uint64_t crash_points_max = ~0ull;  // of one history
   double crash_share = 1;             // of those calls, drawn from the seed
+  bool families = false;              // Some keys are those of block rows. Where tablets split and merge, these die.
 };
 
 struct HistoryCounts {

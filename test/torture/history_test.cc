@@ -1,6 +1,7 @@
 #include <catch2/catch.hpp>
 
 #include "test/torture/history.h"
+#include "test/unit/storage/series_load.h"
 
 namespace cairn::storage {
 
@@ -33,6 +34,27 @@ TEST_CASE("a split or merge whose power is cut at any call has happened wholly o
   const test::HistoryOptions options{.outcomes = 2, .crash_points_max = 60};
   for (uint64_t seed = 201; seed <= 210; ++seed) REQUIRE_NOTHROW(test::run_reshape_history(seed, options, counts));
   CHECK(counts.crash_points >= 500);
+}
+
+TEST_CASE("tablets with runs of block rows answer like maps, through splits, merges, deaths and power cuts") {
+  test::HistoryCounts counts;
+  for (uint64_t seed = 1; seed <= 40; ++seed) {
+    const test::HistoryOptions options{.outcomes = seed % 8 == 0 ? 1U : 0U, .crash_points_max = 40, .families = true};
+    REQUIRE_NOTHROW(test::run_tablet_history(seed, options, counts));
+    REQUIRE_NOTHROW(test::run_reshape_history(seed, options, counts));
+  }
+  CHECK(counts.reshapes > 400);
+  CHECK(counts.crash_points >= 300);
+}
+
+TEST_CASE("over five retentions the files of blocks go unread, and the bytes on disk stay level") {
+  const bool rough = GENERATE(false, true);
+  const test::SeriesCosts costs = test::SeriesLoad(StrategyKind::kTwcs, true, rough).run();
+  CHECK(costs.wrong_rows == 0);
+  CHECK(costs.dropped_unread >= 0.95);
+  CHECK(costs.space_mean <= 1.15);
+  CHECK(costs.space_peak <= 1.3);
+  CHECK(costs.bytes_left < 60'000);  // meta rows and plain keys
 }
 
 TEST_CASE("a tablet answers like a map on real threads") {

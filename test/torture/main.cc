@@ -30,6 +30,10 @@ void run(const Goal& goal, const HistoryOptions& options, const char* what, Enou
   for (; !enough(counts) && (goal.seconds == 0 || elapsed() < goal.seconds / 2); ++seed) {
     run_tablet_history(seed, options, counts);
     run_reshape_history(seed, options, counts);
+    HistoryOptions with_blocks = options;
+    with_blocks.families = true;
+    run_tablet_history(seed, with_blocks, counts);
+    run_reshape_history(seed, with_blocks, counts);
     if (options.outcomes == 0) run_thread_history(seed, counts);
     run_log_history(seed, options, counts);
   }

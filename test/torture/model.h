@@ -1,6 +1,7 @@
 // What tablets are compared with, and what is done to both.
 #pragma once
 
+#include <charconv>
 #include <map>
 #include <string>
 #include <string_view>
@@ -46,6 +47,29 @@ inline WriteBatch random_batch(Random& random) {
     }
   }
   return batch;
+}
+
+// Of some_key(): c0/ and c1/ have only block rows, c2/ to c5/ only plain ones, and the others both.
+inline Family family_of_group(std::string_view key) {
+  if (key.size() < 3 || key[2] != '/' || key[1] > '5') return Family::kBoth;
+  return key[1] < '2' ? Family::kBlocks : Family::kPlain;
+}
+inline bool is_some_block(std::string_view key) {
+  const Family family = family_of_group(key);
+  return family == Family::kBlocks || (family == Family::kBoth && key.back() % 2 == 0);
+}
+inline constexpr RowFamilies kSomeFamilies{&is_some_block, &family_of_group};
+
+// A value that begins with @ and a number dies at that time.
+inline uint64_t some_death(std::string_view, std::string_view value) {
+  uint64_t death = 0;
+  if (value.starts_with('@')) std::from_chars(value.begin() + 1, value.end(), death);
+  return death;
+}
+
+// A window of 0 is that of a tablet whose owner has not spoken yet.
+inline TimeWindows some_windows(Random& random) {
+  return {random.chance(0.2) ? 0 : random.between(20, 600), random.chance(0.8)};
 }
 
 inline StrategyKind some_strategy(Random& random) { return kStrategyKinds[random.below(std::size(kStrategyKinds))]; }

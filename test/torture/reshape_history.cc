@@ -36,6 +36,10 @@ class ReshapeHistory {
   ReshapeHistory(uint64_t seed, const HistoryOptions& options, HistoryCounts& counts)
       : seed_(seed), counts_(counts), f_(seed), random_(f_.machine.random), points_(seed, options, counts) {
     draw_options(f_, false, 30'000);
+    if (options.families) {
+      f_.options.families = kSomeFamilies;
+      f_.options.expiry = &some_death;
+    }
     points_.watch(f_.fs, f_.faulty, [this](const MemoryFileSystem& disk) { check_crash(disk); });
   }
 
@@ -52,6 +56,18 @@ class ReshapeHistory {
   }
 
  private:
+  bool has_families() const { return f_.options.families.is_block != nullptr; }
+  // A row that has died may be there or not. Its time may be one that the tablet has still to replay.
+  bool has_died(RangeId range, std::string_view value) const {
+    uint64_t last = parts_.contains(range) ? parts_.at(range).last() : 0;
+    if (after_ && after_->contains(range)) last = std::max(last, after_->at(range).last());
+    const uint64_t death = some_death({}, value);
+    return death != 0 && death <= at(last).time_ms;
+  }
+  Model living(RangeId range, Model rows) const {
+    std::erase_if(rows, [&](const auto& row) { return has_died(range, row.second); });
+    return rows;
+  }
   Tablet* tablet(RangeId range) { return f_.store->find(range); }
   RangeId some_part() { return std::next(parts_.begin(), static_cast<ptrdiff_t>(random_.below(parts_.size())))->first; }
 
@@ -117,7 +133,7 @@ class ReshapeHistory {
     auto& forwards = got->prefixes[0];
     auto backwards = got->prefixes[1];
     std::ranges::reverse(backwards);
-    require(Model(forwards.begin(), forwards.end()) == expected,
+    require(living(range, Model(forwards.begin(), forwards.end())) == living(range, expected),
             "range " + std::to_string(range.value) + " differs " + when);
     require(forwards == backwards, "range " + std::to_string(range.value) + " differs backwards " + when);
   }
@@ -152,7 +168,11 @@ class ReshapeHistory {
     BatchReader reader(drawn.bytes());
     Op op;
     while (reader.next(op)) {
-      if (op.kind == OpKind::kPut && part.holds(op.key)) batch.put(op.key, op.value);
+      if (op.kind == OpKind::kPut && part.holds(op.key)) {
+        const bool dies = has_families() && is_some_block(op.key) && random_.chance(0.97);
+        const std::string death = dies ? "@" + std::to_string(at(part.last()).time_ms + random_.between(1, 400)) : "";
+        batch.put(op.key, death + std::string(op.value));
+      }
       if (op.kind == OpKind::kDelete && part.holds(op.key)) batch.remove(op.key);
       if (op.kind == OpKind::kPrefixDelete) batch.remove_prefix(op.key);
       if (op.kind == OpKind::kClear) batch.clear_all();
@@ -173,6 +193,7 @@ class ReshapeHistory {
       while (random_.chance(0.9) && f_.machine.step()) {
       }
     } else if (dice < 75) {
+      if (has_families()) tablet(range)->set_windows(some_windows(random_));
       tablet(range)->flush();
       if (random_.chance(0.3)) tablet(range)->set_strategy(some_strategy(random_));
     } else if (dice < 77) {
@@ -196,6 +217,7 @@ class ReshapeHistory {
       const std::string key = some_key(random_);
       const auto it = part.states.back().find(key);
       const auto got = f_.read(tablet(range), key);
+      if (!got && it != part.states.back().end() && has_died(range, it->second)) continue;
       require(got == (it == part.states.back().end() ? std::nullopt : std::optional(it->second)),
               "row " + key + " differs: " + got.value_or("(absent)"));
     }
@@ -218,7 +240,7 @@ class ReshapeHistory {
     Part& part = parts_.at(range);
     const Changes changes = random_changes(random_, [&](const std::string& key) { return part.holds(key); });
     if (changes.empty()) return;
-    std::vector<std::string> files = build_files(f_.faulty, random_, changes, files_built_);
+    std::vector<std::string> files = build_files(f_.faulty, random_, changes, files_built_, f_.options.families);
     part.log.push_back({"", files});
     part.states.push_back(part.states.back());
     change_model(part.states.back(), changes);

@@ -60,6 +60,7 @@ class TabletHistory {
   TabletHistory(uint64_t seed, const HistoryOptions& options, HistoryCounts& counts)
       : seed_(seed), counts_(counts), f_(seed), random_(f_.machine.random), points_(seed, options, counts) {
     draw_options(f_, true, 60'000);
+    if (options.families) f_.options.families = kSomeFamilies;
     f_.options.hot_row_bytes = seed % 3 == 0 ? 0 : seed % 3 == 1 ? 4 << 10 : 1 << 20;
     points_.watch(f_.fs, f_.faulty, [this](const MemoryFileSystem& disk) { check_crash(disk); });
   }
@@ -83,6 +84,7 @@ class TabletHistory {
     Tablet* tablet = f_.tablet();
     require(tablet != nullptr, "the tablet cannot be made");
     created_ = true;
+    if (f_.options.families.is_block != nullptr) tablet->set_windows(some_windows(random_));
     check_recovered(f_, f_.log_always_durable ? last() : f_.log_durable.value);
     check_second(f_);
     require(bool(f_.store->collect_garbage()), "garbage cannot be collected");
@@ -199,7 +201,7 @@ class TabletHistory {
   void ingest() {
     if (ingesting_) return;
     const Changes changes = random_changes(random_, [](const std::string&) { return true; });
-    std::vector<std::string> files = build_files(f_.faulty, random_, changes, files_built_);
+    std::vector<std::string> files = build_files(f_.faulty, random_, changes, files_built_, f_.options.families);
     log_.push_back({"", files});
     states_.push_back(states_.back());
     change_model(states_.back(), changes);

@@ -4,10 +4,12 @@
 #include <algorithm>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/replication_rules.h"
+#include "server/cluster/state/retention_rules.h"
 #include "server/cluster/wire/requests.h"
 
 namespace cairn::server {
@@ -26,6 +28,9 @@ json facts_json(std::string_view name, const KeyspaceFacts& facts) {
   const AckGate gate = replication.gate.value_or(AckGate());
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
   const Duration limit = gate.limit(gate.mode);
+  json compaction = {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}};
+  if (facts.strategy == storage::StrategyKind::kTwcs) compaction["window"] = long_duration_text(facts.window_ms);
+  const uint64_t retention_ms = facts.chosen.retention_ms;
   return {{"name", name},
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
           {"prefixes", active},
@@ -42,7 +47,8 @@ json facts_json(std::string_view name, const KeyspaceFacts& facts) {
           {"write_quorum", chosen(replication.write_quorum)},
           {"sloppy_quorum", replication.sloppy},
           {"siblings", replication.siblings},
-          {"compaction", {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}}},
+          {"retention", retention_ms != 0 ? json(long_duration_text(retention_ms)) : json(nullptr)},
+          {"compaction", std::move(compaction)},
           {"compression",
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
 }
@@ -83,12 +89,47 @@ void take_replication(const json& body, Replication& chosen) {
   if (named || chosen.gate || gate != AckGate()) chosen.gate = gate;
 }
 
+// Null is 0. None: the text is no length of time that a keyspace may choose.
+std::optional<uint64_t> kept_ms_of(const json& text) {
+  if (text.is_null()) return 0;
+  const auto ms = parse_long_duration(text.get_ref<const std::string&>());
+  return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? ms : std::nullopt;
+}
+
+std::optional<AdminReply> mistyped_time(const json& body) {
+  for (const auto& [field, path] :
+       {std::pair("retention", "/retention"), std::pair("compaction.window", "/compaction/window")}) {
+    const json::json_pointer place(path);
+    if (!body.contains(place) || kept_ms_of(body.at(place))) continue;
+    return Problem{.status = 400,
+                   .detail = fmt::format("{} is {}, which is no length of time from 1s to 100y", field,
+                                         sharding::quoted(body.at(place).get_ref<const std::string&>())),
+                   .hint = "Write a whole number and one of the units s, m, h, d, w and y, such as 15d or 90m.",
+                   .field = field}
+        .reply();
+  }
+  return std::nullopt;
+}
+
+// A retention brings twcs along, and the window goes with twcs. Requires: no time is mistyped.
+void take_times(const json& body, KeyspaceRecord& record) {
+  if (body.contains("retention")) record.retention_ms = kept_ms_of(body.at("retention")).value_or(0);
+  if (!body.contains("compaction")) {
+    if (record.retention_ms != 0) record.strategy = storage::StrategyKind::kTwcs;
+  } else if (const json& compaction = body.at("compaction"); compaction.contains("window")) {
+    record.window_ms = kept_ms_of(compaction.at("window")).value_or(0);
+  } else if (record.strategy != storage::StrategyKind::kTwcs) {
+    record.window_ms = 0;
+  }
+}
+
 void take_choices(const json& body, KeyspaceRecord& record) {
   take_replication(body, record.replication);
   if (body.contains("compaction")) {
     const json& strategy = body.at("compaction").at("strategy");
     record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
   }
+  take_times(body, record);
   if (body.contains("compression")) {
     const json& algorithm = body.at("compression");
     record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
@@ -113,6 +154,11 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     // A leader of an older version would not read these choices.
     if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
       return done_(conflict(replication_objection(record_, s_.node->directory()), "consensus"));
+    if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kSeriesLevel) {
+      const bool retained = record_.retention_ms != 0;
+      return done_(conflict(retention_objection(record_, retained, s_.node->directory().level()),
+                            retained ? "retention" : "compaction.window"));
+    }
     // What this node would refuse, the leader may grant: it knows more.
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
@@ -171,6 +217,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
 };
 
 void create_keyspace(const AdminSources& s, const json& body, const AdminDone& done) {
+  if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
   record.name = body.at("name").get<std::string>();
   if (record.name.empty()) return done(Problem{.status = 400, .detail = "the name is empty", .field = "name"}.reply());
@@ -198,6 +245,8 @@ void change_default(const AdminSources& s, const json& body, const AdminDone& do
     return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
   if (const std::string why = directory.cluster() ? replication_objection(record, directory) : ""; !why.empty())
     return done(conflict(why, "durability"));
+  if (const std::string why = retention_objection(record, false, directory.level()); !why.empty())
+    return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
     done(Problem{.status = 503,
@@ -215,13 +264,14 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   const auto id = s.node->directory().keyspace_named(name);
   if (!id) return done(no_keyspace("name").reply());
   if (body.empty()) {
-    return done(Problem{
-        .status = 400,
-        .detail = "nothing is chosen",
-        .hint = "Name compaction, compression, rebalancing, replication_factor, prefixes, durability or a quorum.",
-        .field = "compaction"}
+    return done(Problem{.status = 400,
+                        .detail = "nothing is chosen",
+                        .hint = "Name compaction, retention, compression, rebalancing, replication_factor, prefixes, "
+                                "durability or a quorum.",
+                        .field = "compaction"}
                     .reply());
   }
+  if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
   if (is_default(*id)) return change_default(s, body, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
   take_choices(body, record);

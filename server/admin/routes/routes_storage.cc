@@ -28,7 +28,7 @@ std::string shown_key(std::string_view key) {
 }
 
 json run_json(std::span<const storage::SstableInfo> tables) {
-  uint64_t bytes = 0, entries = 0, tombstones = 0;
+  uint64_t bytes = 0, entries = 0, tombstones = 0, dead_from_ms = 0;
   uint32_t level = tables.front().level;
   std::string_view smallest = tables.front().smallest, largest = tables.front().largest;
   for (const storage::SstableInfo& table : tables) {
@@ -36,10 +36,13 @@ json run_json(std::span<const storage::SstableInfo> tables) {
     entries += table.entries;
     tombstones += table.tombstones;
     level = std::min(level, table.level);
+    dead_from_ms = std::max(dead_from_ms, table.dead_from_ms);
     smallest = std::min<std::string_view>(smallest, table.smallest);
     largest = std::max<std::string_view>(largest, table.largest);
   }
   return {{"run", tables.front().run},
+          {"family", storage::is_block_run(tables.front().run) ? "blocks" : "plain"},
+          {"dead_from_ms", dead_from_ms != ~uint64_t{0} ? json(dead_from_ms) : json(nullptr)},
           {"level", level},
           {"files", tables.size()},
           {"bytes", bytes},
@@ -131,6 +134,8 @@ json amplification_json(const storage::Amplification& a) {
           {"flushed_bytes", a.flushed_bytes},
           {"compacted_in_bytes", a.compacted_in_bytes},
           {"compacted_out_bytes", a.compacted_out_bytes},
+          {"dropped_bytes", a.dropped_bytes},
+          {"expired_read_bytes", a.expired_read_bytes},
           {"reads", a.reads},
           {"runs_probed", a.runs_probed},
           {"total_bytes", a.total_bytes},

@@ -7,6 +7,7 @@
 
 #include "server/cluster/planner/range_edits.h"
 #include "server/cluster/state/replication_rules.h"
+#include "server/cluster/state/retention_rules.h"
 #include "server/commands/databases.h"
 #include "sharding/placement.h"
 
@@ -98,8 +99,9 @@ class KeyspaceGrant {
     if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
       wanted_.replication_factor = std::max(cluster.replication_factor, static_cast<uint32_t>(count_sites(directory_)));
     }
-    if (cluster.last_keyspace + 1 == kProtocolUnit) return objection("the cluster has used all ids of keyspaces");
+    if (cluster.last_keyspace + 1 >= kRetentionKeyspace) return objection("the cluster has used all ids of keyspaces");
     const KeyspaceId id{++cluster.last_keyspace | static_cast<uint32_t>(protocol) * kProtocolUnit |
+                        (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) |
                         (ordered ? kOrderedKeyspace
                          : hash  ? 0
                                  : kWholeKeyspace)};
@@ -187,6 +189,10 @@ class KeyspaceGrant {
       return objection("the write_quorum of a keyspace with one leader stays as it was created");
     record.replication.write_quorum = wanted_.replication.write_quorum;
     if (const std::string why = replication_objection(record, directory_); !why.empty()) return objection("{}", why);
+    record.window_ms = wanted_.window_ms;
+    record.retention_ms = wanted_.retention_ms;
+    if (const std::string why = retention_objection(record, has_retention(id), directory_.level()); !why.empty())
+      return objection("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));

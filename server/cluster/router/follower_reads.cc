@@ -181,6 +181,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
                                                   const FetchedRows* fetched, RespWriter& reply,
                                                   storage::FetchRequest& missing) {
   FollowerView view(replica.tablet(), replica.shape(), fetched, index.time_ms, [this] { return loop_.random(); });
+  view.set_retention(replica.retention());
   const size_t start = reply.size();
   KeyLookups lookups;
   const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, view, reply, lookups);

@@ -78,6 +78,7 @@ void Shard::stop() {
 
 void Shard::replica_added(Replica& replica) {
   all_replicas_[replica.range()] = &replica;
+  follow_times(replica);
   if (!is_default(replica.keyspace())) follow_keyspace(replica);
   follow_durability(replica);
 }

@@ -79,6 +79,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   // shard_open.cc
   void follow_keyspaces();
   void follow_keyspace(Replica& replica);
+  void follow_times(Replica& replica);
   void follow_durability(Replica& replica);
 
   const ShardEnvironment env_;

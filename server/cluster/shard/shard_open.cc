@@ -2,7 +2,9 @@
 #include <fmt/format.h>
 
 #include "server/cluster/shard/shard.h"
+#include "server/cluster/state/retention_rules.h"
 #include "server/commands/rows/row_class.h"
+#include "server/commands/rows/row_families.h"
 #include "server/commands/rows/row_format.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -74,6 +76,7 @@ Result<void> Shard::open() {
   options.expiry = &row_expiry;
   options.expired_grace_ms = kExpiredGraceMs;
   options.classify = &classify_row;
+  options.families = row_families();
   CAIRN_TRY(auto opened,
             storage::TabletStore::open(store_env, paths.manifest, paths.sstables, paths.snapshots, options));
   storage_.adopt(std::move(opened));
@@ -105,6 +108,7 @@ void Shard::directory_changed() {
 }
 
 void Shard::follow_keyspaces() {
+  for (const auto& [id, replica] : ranges_.all()) follow_times(*replica);  // first: a new strategy picks at once
   const storage::StrategyKind wanted = node_.compaction_strategy();
   storage::Tablet* system = store().find(kSystemRange);
   if (store().strategy() != wanted) store().set_strategy(wanted);
@@ -121,6 +125,13 @@ void Shard::follow_keyspaces() {
 
 void Shard::follow_durability(Replica& replica) {
   if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
+}
+
+void Shard::follow_times(Replica& replica) {
+  if (replica.range() == kSystemRange) return;
+  const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
+  replica.set_retention({record.retention_ms});
+  replica.tablet().set_windows(windows_of(replica.keyspace(), record));
 }
 
 // The store itself has the choices of `default`.

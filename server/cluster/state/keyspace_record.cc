@@ -58,7 +58,8 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kKeyspaceRowVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  const bool plain = replication == Replication();
+  const bool timed = window_ms != 0 || retention_ms != 0;
+  const bool plain = replication == Replication() && !timed;
   if (!rebalancing && replication_factor == 0 && name.empty() && plain) return out;
   put_bytes(out, rebalancing ? sharding::to_string(*rebalancing) : std::string_view());
   put_varint(out, replication_factor);
@@ -74,6 +75,9 @@ std::string KeyspaceRecord::encode() const {
     put_u8(out, static_cast<uint8_t>(rule.state));
   }
   if (!plain) put_replication(out, replication);
+  if (!timed) return out;
+  put_varint(out, window_ms);
+  put_varint(out, retention_ms);
   return out;
 }
 
@@ -98,6 +102,10 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
   }
   if (!in.at_end()) get_identity(in, r);
   if (!in.at_end()) get_replication(in, r.replication);
+  if (!in.at_end()) {
+    r.window_ms = in.varint();
+    r.retention_ms = in.varint();
+  }
   if (!in.ok()) return std::nullopt;
   return r;
 }

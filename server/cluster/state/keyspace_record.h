@@ -67,6 +67,9 @@ struct KeyspaceRecord {
 
   Replication replication = {};
 
+  uint64_t window_ms = 0;     // of twcs; 0: it follows from the retention, or is a day
+  uint64_t retention_ms = 0;  // of samples; 0: for ever
+
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);
   friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;

@@ -57,6 +57,7 @@ class OrderedPage {
     page.bytes_max = kOrderedPageBytes;
     if (!interval_.values) page.value_bytes_max = kOrderedMetaBytes;
     if (!page.reverse) page.skip = &sharding::meta_row_behind;
+    page.written_from_ms = storage::kNoBlocks;
     return page;
   }
 

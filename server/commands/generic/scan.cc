@@ -74,6 +74,7 @@ RowState walk_rows(RowView& view, Walk& walk, Found& found) {
   page.bytes_max = kPageBytesMax;
   page.value_bytes_max = walk.value_bytes_max;
   page.skip = walk.skip;
+  page.written_from_ms = storage::kNoBlocks;
   uint64_t last = ~0ull;  // number
   const auto take = [&](std::string_view key, std::string_view value) {
     if (const uint64_t number = number_of(walk, key); number != last) {

@@ -108,6 +108,13 @@ void Batches::propose_open(Task when_applied) {
   replica_.log.carry_out();
 }
 
+void Batches::propose_time() {
+  if (newest() != 0 || life_.over() || !replica_.core().may_propose()) return;
+  evaluator_.open_batch();
+  if (!append(evaluator_.take_batch())) refused_();
+  replica_.log.carry_out();
+}
+
 void Batches::propose(std::string payload, ReplyGate::Reply reply, bool& in_log) {
   in_log = append(std::move(payload));
   in_log ? gate_.add_long(std::move(reply)) : refused_();

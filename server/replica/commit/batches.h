@@ -35,6 +35,8 @@ class Batches {
   // The log has no room yet. Or it would refuse, as during a transfer, and that would leave pending writes in doubt.
   bool awaits_commits(size_t bytes) const;
   void propose_open(Task when_applied = {});
+  // An entry without effects tells the replicas the time of this turn, unless another one is on its way.
+  void propose_time();
   // The payload has the effects of a long command. `in_log` becomes true if the log takes it, before anything follows.
   void propose(std::string payload, ReplyGate::Reply reply, bool& in_log);
 

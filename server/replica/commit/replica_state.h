@@ -11,6 +11,7 @@
 #include "server/replica/commit/replica_host.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/replica_options.h"
+#include "server/replica/evaluation/retention.h"
 #include "server/replica/waiting/receipts.h"
 
 namespace cairn::storage {
@@ -54,6 +55,7 @@ struct ReplicaState {
   const std::shared_ptr<const Audience> audience = host.audience();
   const Lifetime life = {};
   RangeClock clock = {};
+  Retention retention = {};  // of its keyspace
   OpenChunks open_chunks = {};
   std::vector<std::string> due_keys = {};  // meta rows of expired keys, which the tablet gives only once
   LoadSample load = {};

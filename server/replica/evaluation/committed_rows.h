@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server/commands/rows/row_view.h"
+#include "server/replica/evaluation/retention.h"
 #include "storage/tablet/fetch.h"
 
 namespace cairn::storage {
@@ -88,6 +89,10 @@ class ReplicaView : public RowView {
   RowState scan(std::string_view prefix, const RowVisit& visit) final {
     PageEnd end;
     return page({.prefix = std::string(prefix), .start_after = {}}, visit, end);
+  }
+  void set_retention(Retention retention) {
+    retention_ms = retention.ms;
+    block_period_ms = retention.block_period_ms();
   }
 };
 

@@ -71,6 +71,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       bulk_(options.bulk_piece_bytes) {
   range = &facts_.range;
   level = facts_.level;
+  set_retention(facts_.retention);
   audience = facts_.audience.get();
   events = audience->events();
 }

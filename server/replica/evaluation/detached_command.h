@@ -64,6 +64,7 @@ class DetachedCommand final : private ReplicaView {
     std::shared_ptr<const Audience> audience;
     sharding::RangeDescriptor range;
     uint32_t level = kBuildLevel;
+    Retention retention = {};
   };
 
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,

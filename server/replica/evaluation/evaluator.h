@@ -116,6 +116,7 @@ class Evaluator final : private ReplicaView {
   // The tablet has every operation up to `position`. In a batch that has shrunk, it has some more.
   void applied(BatchPosition position) { overlay_.applied(position); }
 
+  using ReplicaView::set_retention;
   void set_level(uint32_t of_cluster) { level = of_cluster; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }

@@ -56,6 +56,7 @@ void OpenChunks::applied_put(std::string_view row_key, std::string_view value) {
       if (decode_element(Encoding::kExplodedHash, value, element) && element.chunked) prefixes_.erase(element.version);
       break;
     case sharding::RowKind::kMark:
+    case sharding::RowKind::kBlock:
     case sharding::RowKind::kCollection: break;
     case sharding::RowKind::kChunk:
       if (!rest.ends_with(kFirstNumber)) break;

@@ -70,8 +70,8 @@ TEST_CASE("incremental meets its space goal, and needs hardly any temporary spac
 }
 
 TEST_CASE("time windows write twice, whatever a window holds, and expired ones go without being read") {
-  // 4 and 16 flushes in a window; more than that are merged once before it closes.
-  for (const uint64_t k_over_m : {64, 256}) {
+  // A window has 4, 16 and 32 flushes.
+  for (const uint64_t k_over_m : {64, 256, 512}) {
     const auto ttl = run(StrategyKind::kTwcs, Workload::kTtl, k_over_m);
     INFO("K/M " << k_over_m << ": write " << ttl.write_amp << " space " << ttl.space_amp_mean);
     CHECK(ttl.write_amp <= 2.05);

@@ -1,0 +1,41 @@
+#include "server/cluster/state/retention_rules.h"
+
+#include <fmt/format.h>
+
+#include "base/key_place.h"
+#include "server/commands/rows/level.h"
+#include "server/replica/evaluation/retention.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kWindowsMax = 1000;  // in one retention: each is an open file in every replica
+}  // namespace
+
+std::string retention_objection(const KeyspaceRecord& record, bool retained, uint32_t level) {
+  if (retained && record.retention_ms == 0) return "a retention can be changed, but not removed";
+  if (!retained && record.retention_ms != 0) return "a keyspace gets its retention when it is created";
+  if (!retained && record.window_ms == 0) return {};
+  if (level < kSeriesLevel) {
+    return fmt::format("the cluster is below level {}; docs/operating/upgrading.md tells when the level rises",
+                       kSeriesLevel);
+  }
+  if (retained && is_convergent(record.replication.protocol))
+    return "a retention needs one leader: the consensus quorum and sites keep no time series";
+  if (record.strategy != storage::StrategyKind::kTwcs)
+    return fmt::format("a {} needs the compaction strategy twcs", retained ? "retention" : "window");
+  for (const uint64_t ms : {record.retention_ms, record.window_ms}) {
+    if (ms != 0 && (ms < kKeptMsMin || ms > kKeptMsMax)) return "a retention or window lies between 1s and 100y";
+  }
+  if (!retained || record.window_ms == 0) return {};
+  if (record.window_ms > record.retention_ms) return "the window is longer than the retention";
+  if (record.window_ms * kWindowsMax < record.retention_ms)
+    return fmt::format("a retention has at most {} windows; choose a longer window, or none", kWindowsMax);
+  return {};
+}
+
+storage::TimeWindows windows_of(KeyspaceId id, const KeyspaceRecord& record) {
+  return {record.window_ms != 0 ? record.window_ms : Retention{record.retention_ms}.usual_window_ms(),
+          has_retention(id)};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,24 @@
+// How long a keyspace keeps the samples of its time series, and what follows from that (docs/using/keyspaces.md). Pure.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+namespace cairn::server {
+
+struct Retention {
+  static constexpr uint64_t kShares = 16;  // A window, and at most a block, spans one of so many.
+  static constexpr uint64_t kBlockPeriodMsMax = uint64_t{2} * 60 * 60 * 1000;
+
+  uint64_t ms = 0;  // 0: for ever
+
+  uint64_t block_period_ms() const { return ms == 0 ? kBlockPeriodMsMax : std::min(kBlockPeriodMsMax, ms / kShares); }
+  uint64_t usual_window_ms() const { return ms / kShares; }
+  // Replicas drop files by the time of their newest entry. So the leader of an idle range makes one so often.
+  uint64_t beat_ms() const {
+    constexpr uint64_t kBeats = 64, kBeatMsMin = 1000, kBeatMsMax = 600'000;
+    return std::clamp(ms / kBeats, kBeatMsMin, kBeatMsMax);
+  }
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,76 @@
+#include "storage/tablet/flush_job.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "storage/tablet/store_impl.h"
+
+namespace cairn::storage {
+namespace {
+
+// The rows of one family in a memtable, which the cursor keeps alive.
+class FamilyCursor final : public RowCursor {
+ public:
+  FamilyCursor(std::shared_ptr<const Memtable> table, const RowFamilies& families, Family family, bool& passed)
+      : table_(std::move(table)), cursor_(*table_), families_(families), family_(family), passed_(passed) {}
+  CursorState seek(std::string_view lower) override { return settle(cursor_.seek(lower)); }
+  CursorState next() override { return settle(cursor_.next()); }
+  const Row& row() const override { return cursor_.row(); }
+
+ private:
+  CursorState settle(CursorState at) {
+    for (; at == CursorState::kRow && families_.of_key(row().key) != family_; at = cursor_.next()) passed_ = true;
+    return at;
+  }
+
+  std::shared_ptr<const Memtable> table_;
+  MemtableCursor cursor_;
+  RowFamilies families_;
+  Family family_;
+  bool& passed_;
+};
+
+}  // namespace
+
+FlushJob::FlushJob(OutputPlan plan, std::shared_ptr<const Memtable> table, const RowFamilies& families,
+                   uint64_t time_ms)
+    : plan_(std::move(plan)), table_(std::move(table)), families_(families), time_ms_(time_ms) {
+  plain_ = job_for(Family::kPlain);
+}
+
+// A deleted prefix goes into the run of each family that it may cover.
+std::unique_ptr<OutputJob> FlushJob::job_for(Family family) {
+  OutputPlan plan;
+  plan.fs = plan_.fs;
+  plan.dir = plan_.dir;
+  plan.new_number = plan_.new_number;
+  plan.writer = plan_.writer;
+  plan.version = plan_.version;
+  plan.run = plan_.version->next_run(family, time_ms_);
+  plan.prefixes = table_->prefixes().list();
+  std::erase_if(plan.prefixes, [&](const PrefixTombstone& deleted) {
+    const Family covered = families_.of_prefix(deleted.prefix);
+    return covered != family && covered != Family::kBoth;
+  });
+  return std::make_unique<OutputJob>(std::move(plan),
+                                     std::make_unique<FamilyCursor>(table_, families_, family, passed_rows_));
+}
+
+bool FlushJob::step() {
+  if (blocks_) return blocks_->step();
+  if (plain_->step()) return true;
+  if (!plain_->error() && (passed_rows_ || (plan_.version->block_runs > 0 && !table_->prefixes().empty())))
+    blocks_ = job_for(Family::kBlocks);
+  plan_.version.reset();  // its tables may go as soon as nobody else reads them
+  return blocks_ != nullptr;
+}
+
+Tables FlushJob::take(const Version& below) {
+  Tables tables = with_infos(plain_->take(), below.next_run(Family::kPlain, time_ms_), 0);
+  if (!blocks_) return tables;
+  for (auto& entry : with_infos(blocks_->take(), below.next_run(Family::kBlocks, time_ms_), 0))
+    tables.push_back(std::move(entry));
+  return tables;
+}
+
+}  // namespace cairn::storage

@@ -1,0 +1,33 @@
+// Writes a sealed memtable out, as one run for each family of rows that it has. Internal to storage/.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "storage/compaction/output_job.h"
+
+namespace cairn::storage {
+
+// Thread safety: one thread at a time. Files that were not taken are removed.
+class FlushJob {
+ public:
+  // `plan` says where and how tables are written, and has the tablet's version. `time_ms`: of the newest entry.
+  FlushJob(OutputPlan plan, std::shared_ptr<const Memtable> table, const RowFamilies& families, uint64_t time_ms);
+  bool step();  // true while more remains
+
+  const std::optional<Error>& error() const { return (blocks_ ? blocks_ : plain_)->error(); }
+  uint64_t bytes_written() const { return plain_->bytes_written() + (blocks_ ? blocks_->bytes_written() : 0); }
+  Tables take(const Version& below);  // as the runs above those of that version
+
+ private:
+  std::unique_ptr<OutputJob> job_for(Family family);
+
+  OutputPlan plan_;
+  std::shared_ptr<const Memtable> table_;
+  RowFamilies families_;
+  uint64_t time_ms_;
+  bool passed_rows_ = false;  // of the other family
+  std::unique_ptr<OutputJob> plain_, blocks_;
+};
+
+}  // namespace cairn::storage
