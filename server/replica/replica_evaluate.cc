@@ -6,6 +6,7 @@
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
 #include "server/commands/expire_due.h"
+#include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
@@ -20,8 +21,8 @@ constexpr std::string_view kScriptKilled = "-ERR Script killed by user with SCRI
 
 void CommandRunner::begin_turn() {
   batches_.begin_turn();
-  if (replica_.shape.whole) evaluator_.set_level(replica_.host.level());
   if (replica_.retention.ms != 0) evaluator_.set_retention(replica_.retention);
+  if (replica_.shape.whole || !begun_ || evaluator_.is_below_build_level()) evaluator_.set_level(replica_.host.level());
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_.reserve_versions(replica_.tablet.applied().version_counter);
@@ -146,15 +147,15 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
   replica_.metrics.evaluations.add_owned();
   const std::string_view batch = evaluator_.batch().bytes();
   if (result.effect_bytes > 0)
-    note_effects(call.target, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
+    note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   return result;
 }
 
 // The operations are in the open batch, or become the next one.
-void CommandRunner::note_effects(const ReplyTarget& target, std::string_view operations, Notices notices) {
+void CommandRunner::note_effects(const CommandCall& call, std::string_view operations, Notices notices) {
   if (Waiters& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
   if (long_commands_.script_count() > 0) long_commands_.note_effects(operations);
-  batches_.announce(target, operations, std::move(notices));
+  batches_.announce(call, operations, std::move(notices));
 }
 
 // Lets the reply go, or has the command wait for what its evaluation needs.
@@ -173,7 +174,9 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
   if (waiting == nullptr) return true;
   waiting->databases |= result.databases;
   const bool script = (call.spec->flags & kRunsScripts) != 0;
-  if (script && !claim_keys(*waiting, evaluator_.take_used_keys())) return false;
+  const KeyNames used = evaluator_.take_used_keys();
+  if (!script) waiting->partners.insert(used.begin(), used.end());
+  if (!used.empty() && !claim_keys(*waiting, used)) return false;
   if (result.outcome == Evaluation::Outcome::kNeedsChunks) {
     staged_rows_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
@@ -184,7 +187,8 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
     if (overdue) evaluator_.take_overdue(waiting->state);
     waiting->waits_for = WaitsFor::kRows;
     waiting->state.forget_rows();
-    waiting->only_reads = (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script;
+    waiting->only_reads =
+        (call.spec->flags & kReadOnly) != 0 && !result.wrote && !script && !follows_rules(*call.spec, call.argv);
     replica_.loop.run_later(overdue ? with_waiting(waiting->id, this, &CommandRunner::start_again)
                                     : with_waiting(waiting->id, &long_commands_, &LongCommands::detach));
   }

@@ -1,4 +1,4 @@
-// Looks at all rows of a range in their order, for rows of collections that no key owns and for wrong marks.
+// Looks at all rows of a range in their order, for rows of collections and series that no key owns and for wrong marks.
 #pragma once
 
 #include <set>
@@ -17,7 +17,8 @@ class RowAudit {
     if (key->user_key != user_key_) end_key({});
     user_key_ = key->user_key;
     marked_ |= key->kind == sharding::RowKind::kMark;
-    if (key->kind == sharding::RowKind::kCollection || key->kind == sharding::RowKind::kElement)
+    if (key->kind == sharding::RowKind::kCollection || key->kind == sharding::RowKind::kElement ||
+        key->kind == sharding::RowKind::kBlock)
       versions_.insert(key->version);
     if (server::MetaRow meta; key->kind == sharding::RowKind::kMeta && decode_meta_row(value, meta)) end_key(meta);
   }
@@ -31,7 +32,7 @@ class RowAudit {
   void end_key(const server::MetaRow& meta) {
     versions_.erase(meta.version);
     if (!versions_.empty()) problem_ = "nobody owns some rows of " + user_key_;
-    if (marked_ != meta.has_more_rows()) problem_ = "the mark of " + user_key_ + " is wrong";
+    if (marked_ != meta.has_more_rows()) problem_ = (marked_ ? "a mark is left of " : "no row marks ") + user_key_;
     versions_.clear();
     marked_ = false;
   }

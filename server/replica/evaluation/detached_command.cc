@@ -72,6 +72,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
   range = &facts_.range;
   level = facts_.level;
   set_retention(facts_.retention);
+  block_samples_min = options.block_samples_min;
   audience = facts_.audience.get();
   events = audience->events();
 }
