@@ -54,7 +54,7 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
           .strategy = state_.compaction_strategy(id),
           .compression = state_.compression(id),
           .rebalancing = directory().rebalancing(id),
-          .window_ms = state_.options.store.compaction.with(windows_of(id, directory().keyspace(id))).twcs.window_ms,
+          .window_ms = windows_of(id, directory().keyspace(id)).window_ms,
           .chosen = directory().keyspace(id)};
 }
 
@@ -66,7 +66,6 @@ KeyspaceFacts NodeAdmin::system_keyspace() const {
           .ranges = 1,
           .strategy = state_.options.store.strategy,
           .compression = state_.options.store.compression,
-          .window_ms = state_.options.store.compaction.twcs.window_ms,
           .chosen = {}};
 }
 

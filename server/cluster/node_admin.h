@@ -60,7 +60,7 @@ struct KeyspaceFacts {
   storage::StrategyKind strategy = storage::kDefaultStrategy;
   storage::Compression compression = storage::kDefaultCompression;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
-  uint64_t window_ms = 0;  // that twcs has, or would have
+  uint64_t window_ms = 0;  // of twcs; 0: the usual one, a day
   KeyspaceRecord chosen;   // the node's configuration decides the rest
 };
 

@@ -33,7 +33,7 @@ def settings(workspace):
     for name, body, wanted in (("metrics", {"retention": "4w"}, ("28d", "twcs", "1h")),
                                ("metrics", {"compression": "zstd"}, ("28d", "twcs", "1h")),
                                ("metrics", {"compaction": {**twcs, "window": None}}, ("28d", "twcs", "42h")),
-                               ("plain", {"compaction": twcs}, (None, "twcs", "1d")),
+                               ("plain", {"compaction": twcs}, (None, "twcs", None)),
                                ("default", {"compaction": {**twcs, "window": "90m"}}, (None, "twcs", "90m")),
                                ("default", {"compaction": {"strategy": None}}, (None, "ics", None))):
         status, answer, _ = call(node, "PATCH", "/v1/keyspaces/" + name, body)

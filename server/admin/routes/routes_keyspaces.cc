@@ -29,7 +29,7 @@ json facts_json(std::string_view name, const KeyspaceFacts& facts) {
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
   const Duration limit = gate.limit(gate.mode);
   json compaction = {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}};
-  if (facts.strategy == storage::StrategyKind::kTwcs) compaction["window"] = long_duration_text(facts.window_ms);
+  if (facts.window_ms != 0) compaction["window"] = long_duration_text(facts.window_ms);
   const uint64_t retention_ms = facts.chosen.retention_ms;
   return {{"name", name},
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
