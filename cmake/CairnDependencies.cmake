@@ -7,6 +7,10 @@ pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(URING REQUIRED IMPORTED_TARGET liburing)
 # The build as C++ raises errors as exceptions, so destructors run.
 pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-c++)
+pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
+pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
+set_property(TARGET PkgConfig::RE2 PROPERTY INTERFACE_COMPILE_OPTIONS "")  # -pthread would not fit the precompiled headers
+find_path(PROTOZERO_HEADERS protozero/pbf_reader.hpp REQUIRED)
 pkg_check_modules(JEMALLOC IMPORTED_TARGET jemalloc)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)

@@ -1,7 +1,8 @@
 # The part of the server that has no sockets and no threads: it runs unchanged inside the simulator.
 cairn_library(cairn_server_core
-  DIRS resp lua commands call session replica cluster
-  DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA ZOO)
+  DIRS resp lua commands prometheus call session replica cluster
+  DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA
+  PkgConfig::SNAPPY PkgConfig::RE2 ZOO)
 
 if(NOT CAIRN_FUZZ)
   file(GLOB shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc net/*.cc)

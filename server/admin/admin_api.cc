@@ -54,6 +54,7 @@ void describe(const RouteTable& table, Descriptions& texts) {
 
 AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(sources), guard_(std::move(guard)) {
   sources_.guard = &guard_.metrics();
+  sources_.prometheus = &prometheus_;
   RouteTable table;
   const auto texts = std::make_shared<Descriptions>();
   add_health_routes(table, sources_);
@@ -61,6 +62,8 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_cluster_routes(table, sources_);
   add_keyspace_routes(table, sources_);
   add_key_routes(table, sources_);
+  add_series_routes(table, sources_);
+  add_prometheus_routes(table, sources_);
   add_range_routes(table, sources_);
   add_placement_routes(table, sources_);
   add_recovery_routes(table, sources_);

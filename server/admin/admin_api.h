@@ -27,6 +27,13 @@ class NodeAdmin;
 class PeerTransport;
 struct CommandStats;
 
+// Of remote write and read.
+struct PrometheusMetrics {
+  Counter stored, refused;  // samples
+  Counter skipped;          // fields that are no samples
+  Counter busy;             // requests
+};
+
 // What the page of metrics and the API look at. All outlive the API; what is null is left out.
 struct AdminSources {
   NodeAdmin* node = nullptr;
@@ -37,11 +44,13 @@ struct AdminSources {
   std::vector<std::pair<const char*, const EventLoop*>> loops = {};  // by name, for profiles
   Executor* range_executor = nullptr;                                // runs what looks at `node`
   Executor* admin_executor = nullptr;                                // runs AdminApi::handle()
+  BackgroundExecutor* background = nullptr;  // decodes and encodes large bodies
   CommandStats* stats = nullptr;
   const config::NodeConfig* config = nullptr;  // read on the range loop
   LiveSources live = {};
   const HttpMetrics* http = nullptr;
   const GuardMetrics* guard = nullptr;
+  PrometheusMetrics* prometheus = nullptr;
   Instant started = 0;
 };
 
@@ -55,6 +64,7 @@ class AdminApi {
  private:
   AdminSources sources_;
   HttpGuard guard_;
+  PrometheusMetrics prometheus_;
   std::unique_ptr<Router> router_;
 };
 
@@ -63,6 +73,8 @@ void add_health_routes(RouteTable& table, const AdminSources& sources);
 void add_cluster_routes(RouteTable& table, const AdminSources& sources);
 void add_keyspace_routes(RouteTable& table, const AdminSources& sources);
 void add_key_routes(RouteTable& table, const AdminSources& sources);
+void add_series_routes(RouteTable& table, const AdminSources& sources);
+void add_prometheus_routes(RouteTable& table, const AdminSources& sources);
 void add_range_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
 void add_recovery_routes(RouteTable& table, const AdminSources& sources);

@@ -325,6 +325,13 @@ void add_admin(MetricsText& page, const AdminSources& s) {
   }
 }
 
+void add_prometheus(MetricsText& page, const PrometheusMetrics& metrics) {
+  page.counter("cairn_prometheus_samples_total", "Samples of remote write.", metrics.stored, "result=\"stored\"");
+  page.counter("cairn_prometheus_samples_total", "", metrics.refused, "result=\"refused\"");
+  page.counter("cairn_prometheus_skipped_total", "Exemplars, histograms and metadata of remote write.", metrics.skipped);
+  page.counter("cairn_prometheus_busy_total", "Remote writes and reads that found too many others.", metrics.busy);
+}
+
 // What takes disk and memory, part by part: the parts of the memory add up to what is resident.
 void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& host) {
   for (const auto& [kind, bytes] :
@@ -383,6 +390,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_peers(page, s);
   add_loops(page, s);
   add_admin(page, s);
+  if (s.prometheus != nullptr) add_prometheus(page, *s.prometheus);
   add_footprint(page, used, host);
   add_host(page, host);
   return page.take();

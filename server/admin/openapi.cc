@@ -67,7 +67,7 @@ json responses_of(const Route& route) {
   problem(421, "The Host of the request is not a name of this node.");
   if (!route.body.empty()) {
     problem(413, "The body is above the limit.");
-    problem(415, "The body is not application/json.");
+    problem(415, fmt::format("The body is not {}.", route.body_type));
   }
   problem(503, "The node does not answer in time, or is not ready for this.");
   return responses;
@@ -84,7 +84,7 @@ json openapi(const RouteTable& routes) {
                       {"responses", responses_of(route)}};
     if (!route.body.empty()) {
       operation["requestBody"] = {{"required", true},
-                                  {"content", {{std::string(kJson), {{"schema", schema_of(route.body)}}}}}};
+                                  {"content", {{std::string(route.body_type), {{"schema", schema_of(route.body)}}}}}};
     }
     if (route.access == Access::kOpen) operation["security"] = json::array({json::object()});
     std::string method(route.method);

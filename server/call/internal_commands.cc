@@ -13,6 +13,10 @@
 #include "server/commands/inner_commands.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
+#include "server/commands/series/search/delivery.h"
+#include "server/commands/series/search/key_page.h"
+#include "server/commands/series/search/plot.h"
+#include "server/commands/series/search/sample_page.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
@@ -69,7 +73,7 @@ const CommandSpec* find_any_command(std::string_view name) {
       &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
       &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
       &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand,
-      &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand};
+      &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand, &series::kKeyPageCommand, &series::kSamplePageCommand, &series::kDeliveryCommand, &series::kPlotCommand};
   if (!is_internal(name)) return find_command(name);
   const auto* const found = std::ranges::find(kBetweenNodes, name, &CommandSpec::name);
   return found != kBetweenNodes.end() ? *found : find_queued_command(name);

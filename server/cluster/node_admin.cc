@@ -218,6 +218,8 @@ void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
   });
 }
 
+SeriesClients& NodeAdmin::series() { return shards_.system().router().series(); }
+
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
 Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return survival_.losses(lost); }

@@ -27,6 +27,7 @@ class Node;
 class PlannerDriver;
 class RangeReports;
 class Scrubs;
+class SeriesClients;
 class Survival;
 struct DirectoryChange;
 struct HealthSummary;
@@ -127,6 +128,7 @@ class NodeAdmin : NodePart {
   // CAIRN.RANGE with right arguments. `done` gets the elements of its reply, which are valid during that call.
   using Elements = std::vector<std::optional<std::string_view>>;
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
+  SeriesClients& series();
   bool has_password() const;  // for clients
   // See Survival.
   Result<Losses> losses(const std::set<NodeId>& lost) const;

@@ -306,6 +306,7 @@ class Daemon {
     s.loops = {{"range", &loop_}, {"link", &link_loop_}, {"admin", &admin_loop_}};
     s.range_executor = &loop_;
     s.admin_executor = &admin_loop_;
+    s.background = &long_commands_;
     s.stats = &stats_;
     s.config = &config_;
     s.live.apply_config = [this](const LiveConfig::Changes& changes) { return live_.apply_config(changes); };

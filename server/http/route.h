@@ -15,6 +15,9 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view kJson = "application/json";
+inline constexpr std::string_view kProblemJson = "application/problem+json";
+
 enum class ParameterKind : uint8_t {
   kNumber,  // a whole number in [low, high]
   kText,
@@ -74,13 +77,11 @@ struct Route {
   RunsOn runs_on = RunsOn::kRangeLoop;
   std::vector<Parameter> parameters;
   std::string_view body;  // schema of the request, as in Answer; empty: it has none
+  std::string_view body_type = kJson;  // The handler reads a body of any other type by itself.
   std::vector<Answer> answers;
   Handler run;
 };
 using RouteTable = std::vector<Route>;
-
-inline constexpr std::string_view kJson = "application/json";
-inline constexpr std::string_view kProblemJson = "application/problem+json";
 
 // `body` with a line end, as application/json.
 AdminReply json_reply(const nlohmann::json& body, unsigned status = 200);

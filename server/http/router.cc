@@ -116,11 +116,12 @@ std::optional<Problem> read_body(const Route& route, RouteCall& call) {
     return Problem{.status = 400, .detail = "this operation takes no body"};
   }
   const std::string* type = call.request.header("content-type");
-  if (type == nullptr || !same(without_parameters(*type), kJson)) {
+  if (type == nullptr || !same(without_parameters(*type), route.body_type)) {
     return Problem{.status = 415,
-                   .detail = type == nullptr ? "the request names no Content-Type" : "the body is not application/json",
-                   .hint = "Send the header Content-Type: application/json."};
+                   .detail = type == nullptr ? "the request names no Content-Type" : fmt::format("the body is not {}", route.body_type),
+                   .hint = fmt::format("Send the header Content-Type: {}.", route.body_type)};
   }
+  if (route.body_type != kJson) return std::nullopt;
   call.body = nlohmann::json::parse(body, nullptr, false);
   if (call.body.is_discarded()) return Problem{.status = 400, .detail = "the body is not JSON", .field = "body"};
   if (const auto error = check_schema(schema_of(route.body), call.body)) {

@@ -41,7 +41,7 @@ def contents(package):
     version = must([BINARY, "version"]).split()[1]
     expect(fields["Package"] == "cairn" and fields["Version"] == version, "name and version: %s" % fields)
     needed = {d.split()[0] for d in fields["Depends"].split(", ")}
-    expect({"adduser", "libc6", "libssl3", "libjemalloc2", "liblua5.1-0", "liburing2"} <= needed, "Depends: %s" % fields["Depends"])
+    expect({"adduser", "libc6", "libssl3", "libjemalloc2", "liblua5.1-0", "liburing2", "libre2-9", "libsnappy1v5"} <= needed, "Depends: %s" % fields["Depends"])
     files = {}
     for line in must(["dpkg-deb", "--contents", package]).splitlines():
         mode, owner, _, _, _, name = line.split(None, 5)

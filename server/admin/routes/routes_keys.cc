@@ -3,8 +3,7 @@
 
 #include <algorithm>
 
-#include "config/node_config.h"
-#include "server/admin/admin_api.h"
+#include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
 #include "server/cluster/node_admin.h"
 
@@ -21,17 +20,6 @@ bool is_chosen(const RouteCall& call, std::string_view name) {
 
 std::string text_of(const RouteCall& call, std::string_view name) {
   return call.text(name) != nullptr ? *call.text(name) : "";
-}
-
-// JSON has no strings but those of UTF-8.
-void put_bytes_as(json& object, const std::string& name, std::string_view bytes) {
-  const json text = bytes;
-  const auto dump = [&](json::error_handler_t bad_bytes) { return text.dump(-1, ' ', false, bad_bytes); };
-  if (dump(json::error_handler_t::ignore) == dump(json::error_handler_t::replace)) {
-    object[name] = text;
-  } else {
-    object[name + "_escaped"] = percent_encode(bytes);
-  }
 }
 
 std::string link_to(const RouteCall& call, std::string_view bound, const std::string& key) {
@@ -66,12 +54,7 @@ AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>
 }
 
 void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  if (s.node->has_password() && (s.config == nullptr || s.config->admin_token.empty())) {
-    return done(Problem{.status = 403,
-                        .detail = "clients need a password, and this API needs none",
-                        .hint = "Set admin.token, and send it as the bearer token."}
-                    .reply());
-  }
+  if (const auto refused = refuse_without_token(s)) return done(refused->reply());
   const auto id = s.node->directory().keyspace_named(*call->text("name"));
   if (!id) return done(no_keyspace("name").reply());
   if (!is_ordered(*id))

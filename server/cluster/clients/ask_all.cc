@@ -1,5 +1,7 @@
 #include "server/cluster/clients/ask_all.h"
 
+#include <deque>
+
 #include "server/call/outcome.h"
 #include "server/cluster/clients/range_walk.h"
 #include "server/cluster/ranges/ranges.h"
@@ -7,6 +9,9 @@
 
 namespace cairn::server {
 namespace {
+constexpr size_t kPagesAtOnce = 16;  // of one question
+constexpr std::string_view kAbandoned = "-ERR the connection is closed\r\n";
+
 // A write has run on these rows, and must not run on them a second time.
 class WrittenRows {
  public:
@@ -25,10 +30,6 @@ class WrittenRows {
   }
 
  private:
-  static std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
-    if (is_ordered(keyspace)) return {span.start_key, span.end_key};
-    return {sharding::slot_bound(keyspace, span.first_slot), sharding::slot_bound(keyspace, span.last_slot + 1)};
-  }
   std::map<std::string, std::string> by_end_;  // -> start
 };
 
@@ -54,15 +55,75 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   }
 
  private:
-  void send(const sharding::RangeMap::Span& span, const AskAll::Part& part) {
-    if (part.spec == nullptr) return;
-    std::vector<std::string_view> argv{part.spec->name};
+  struct Chain {
+    AskAll::Part part;
+    Instant ask_until = kNever;  // while its range changes
+  };
+  using ChainPointer = std::shared_ptr<Chain>;
+
+  CommandCall call_of(const AskAll::Part& part, std::vector<std::string_view>& argv, ReplyDone done) {
+    argv.assign(1, part.spec->name);
     argv.insert(argv.end(), part.arguments.begin(), part.arguments.end());
     CommandCall call{part.spec, argv, question_.call.place, question_.call.proto, question_.call.target};
-    call.target.reply_to(
-        range_router_.callback([self = shared_from_this(), span](std::string_view reply) { self->take(span, reply); }));
+    call.place.slot = part.slot;
+    call.target.reply_to(range_router_.callback(std::move(done)));
+    return call;
+  }
+
+  void send(const sharding::RangeMap::Span& span, AskAll::Part part) {
+    if (part.spec == nullptr || (part.next && !error_.empty())) return;
     ++open_;
-    range_router_.route(stream_of(question_.call.target), span.range, call, question_.deadline);
+    if (part.next) return queue(std::make_shared<Chain>(Chain{std::move(part)}));
+    std::vector<std::string_view> argv;
+    const CommandCall call =
+        call_of(part, argv, [self = shared_from_this(), span](std::string_view reply) { self->take(span, reply); });
+    const bool of_client = question_.call.target.kind == ReplyTarget::Kind::kSession;
+    range_router_.route(stream_of(of_client ? question_.call.target : call.target), span.range, call, question_.deadline);
+  }
+
+  void queue(ChainPointer chain) {
+    paged_ = true;
+    chains_.push_back(std::move(chain));
+    send_page_later();
+  }
+
+  void send_page_later() {
+    if (chains_.empty() || pages_open_ == kPagesAtOnce || std::exchange(page_due_, true)) return;
+    loop_.run_later([self = shared_from_this()] {
+      self->page_due_ = false;
+      self->send_page();
+      self->send_page_later();
+    });
+  }
+
+  // Pages need no place among the commands of the connection: it sends nothing more before it has the reply.
+  void send_page() {
+    const ChainPointer chain = std::move(chains_.front());
+    chains_.pop_front();
+    if (error_.empty() && !range_router_.awaited(question_.call.target)) error_ = kAbandoned;
+    if (!error_.empty()) return end_one();
+    std::vector<std::string_view> argv;
+    const CommandCall call = call_of(
+        chain->part, argv, [self = shared_from_this(), chain](std::string_view reply) { self->take_page(chain, reply); });
+    const RangeId range = range_router_.range_at(call);
+    ++pages_open_;
+    range_router_.route(stream_of(call.target), range.value != 0 ? range : kAnyRange, call);
+  }
+
+  void take_page(const ChainPointer& chain, std::string_view reply) {
+    --pages_open_;
+    send_page_later();
+    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;  // and this node does not know yet
+    chain->ask_until = changed ? std::min(chain->ask_until, loop_.now() + kRangesChangeMax) : kNever;
+    if (changed && loop_.now() < chain->ask_until)
+      return void(loop_.run_after(kRangesChangePause, [self = shared_from_this(), chain] { self->queue(chain); }));
+    if (error_.empty() && reply.starts_with('-')) error_ = reply;
+    if (error_.empty()) {
+      chain->part = chain->part.next(reply);
+      error_ = chain->part.error;
+    }
+    if (error_.empty() && chain->part.spec != nullptr) return queue(chain);
+    end_one();
   }
 
   void take(const sharding::RangeMap::Span& span, std::string_view reply) {
@@ -78,7 +139,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   void end_one() {
     if (--open_ > 0) return;
     if (!error_.empty() && range_router_.deleted(keyspace_)) error_ = kKeyspaceDeleted;  // nothing is left in doubt
-    if (outcome_of(error_) != Outcome::kRangeChanged || loop_.now() >= question_.deadline ||
+    if (paged_ || outcome_of(error_) != Outcome::kRangeChanged || loop_.now() >= question_.deadline ||
         !range_router_.awaited(question_.call.target))
       return question_.done(replies_, error_);
     loop_.run_after(kRangesChangePause, [self = shared_from_this()] { self->begin(); });
@@ -89,13 +150,22 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   RangeRouter& range_router_;
   const AskAll question_;
   const KeyspaceId keyspace_ = question_.call.place.keyspace;
-  const bool writes_ = (question_.call.spec->flags & kWrite) != 0;
-  size_t open_ = 0;  // answers of this round
+  const bool writes_ = (question_.call.spec->flags & kWrite) != 0 && !question_.repeatable;
+  size_t open_ = 0;  // answers and chains of this round
   std::vector<std::string> replies_;
   std::string error_;
   WrittenRows written_;
+  std::deque<ChainPointer> chains_;  // whose next page is to be sent
+  size_t pages_open_ = 0;
+  bool page_due_ = false;
+  bool paged_ = false;  // Pages have been taken, so there is no other round.
 };
 }  // namespace
+
+std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+  if (is_ordered(keyspace)) return {span.start_key, span.end_key};
+  return {sharding::slot_bound(keyspace, span.first_slot), sharding::slot_bound(keyspace, span.last_slot + 1)};
+}
 
 void ask_all(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, AskAll question) {
   std::make_shared<Rounds>(loop, ranges, range_router, std::move(question))->begin();

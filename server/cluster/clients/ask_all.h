@@ -15,17 +15,28 @@ inline constexpr std::string_view kFlushedInPart =
 
 // If a range answers that it has changed, the ranges are asked again as they are then: all of them for a read, and
 // those that have not answered for a write. A command notices a split by the generation of its span, as an argument.
+//
+// A long answer comes in pages: the part of each range begins a chain of parts. These go by their slot or key, so a chain
+// follows its keys through splits and merges, and only the page that meets the change is asked again. One page is sent
+// in each turn of the loop.
 struct AskAll {
   struct Part {
-    const CommandSpec* spec = nullptr;  // null: the range is left out
+    const CommandSpec* spec = nullptr;  // null: the range is left out, or its chain ends
     std::vector<std::string> arguments = {};
+    uint16_t slot = 0;
+    // A page has this. It takes the reply, unless that is an error, and makes the next part of the chain.
+    std::function<Part(std::string_view reply)> next = {};
+    std::string error = {};  // A part with an error reply ends the question.
   };
   CommandCall call;  // without arguments; its parts run behind the earlier commands of its connection
   Instant deadline = kNever;
   std::function<Part(const sharding::RangeMap::Span& span)> part_for;
-  // It runs in a later turn, with the replies as they have come, and with the first error if there was one.
+  // It runs in a later turn, with the replies but pages as they have come, and with the first error if there was one.
   std::function<void(const std::vector<std::string>& replies, std::string_view error)> done;
+  bool repeatable = false;  // The write may run twice, so it is asked again like a read.
 };
+// The rows of the span lie from the first row key on, and below the second.
+std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span);
 void ask_all(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, AskAll question);
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 
 #include "server/cluster/clients/blocked_clients.h"
 #include "server/cluster/clients/copy_waits.h"
+#include "server/cluster/clients/series_clients.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/session/hub.h"
 #include "server/session/parts/large_commands.h"
@@ -35,6 +36,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   void stop() { blocked_.stop(); }
   // A command of CommandPlace::kWalk whose arguments are right. `done` gets its reply in a later turn.
   void walk(KeyPlace place, Argv argv, ReplyDone done);
+  SeriesClients& series() { return series_; }
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) override;
@@ -87,6 +89,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   SessionHub& hub_;
   BlockedClients blocked_{*this, ranges_, range_router_};
   CopyWaits copy_waits_{loop_, range_router_};
+  SeriesClients series_{*this, ranges_, range_router_, hub_};
   LargeCommands large_commands_;
   std::vector<std::pair<const storage::Tablet*, uint64_t>> expected_;  // scratch of expect()
   std::string expected_key_;

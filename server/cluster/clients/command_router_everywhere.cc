@@ -12,14 +12,13 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/series/search/search_commands.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
-constexpr RangeId kAnyRange{~uint64_t{0}};  // for a command that finds its range by its slot
-
 KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
   KeyspaceWalk::Slots slots;
   for (const auto& [id, range] : directory.ranges()) {
@@ -88,6 +87,7 @@ void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
 }
 
 void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
+  if (is_series_search(*call.spec)) return series_.execute(call);
   if (call.spec->place == CommandPlace::kWalk)
     return run_walk(call,
                     [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });

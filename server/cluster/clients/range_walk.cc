@@ -9,7 +9,6 @@ namespace cairn::server {
 namespace {
 constexpr Duration kScanTimeMax = 100 * kMillisecond;  // after it SCAN begins no further page
 constexpr uint64_t kScanBytesMax = 4U << 20;           // of keys: the same
-constexpr Duration kRangesChangeMax = 5 * kSecond;
 }  // namespace
 
 RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done)

@@ -1,0 +1,164 @@
+// Prometheus' remote write and read. A request is admitted on the admin thread and decoded in the background; the range
+// loop only sends its parts.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+
+#include "base/ascii.h"
+#include "server/admin/data_routes.h"
+#include "server/cluster/clients/series_clients.h"
+#include "server/cluster/node_admin.h"
+#include "server/prometheus/remote.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kProtobuf = "application/x-protobuf";
+// Together they leave 16 of the server's connections to operators.
+constexpr size_t kRemoteWritesMax = 32, kRemoteReadsMax = 16;
+constexpr size_t kRemoteBytesMax = size_t{128} << 20;  // of unpacked bodies, for writes and for reads
+
+// The requests of one route that are under way. Only the admin thread adds to the figures.
+struct InFlight {
+  std::atomic<size_t> requests = 0, bytes = 0;
+};
+
+// A request keeps its place until its work ends, even if the connection has given up.
+class RemoteCall {
+ public:
+  RemoteCall(const AdminSources& of, CallPointer call, AdminDone done, std::shared_ptr<InFlight> flight, size_t bytes)
+      : sources(of), call_(std::move(call)), done_(std::move(done)), flight_(std::move(flight)), bytes_(bytes) {
+    ++flight_->requests;
+    flight_->bytes += bytes_;
+  }
+  RemoteCall(const RemoteCall&) = delete;
+  RemoteCall& operator=(const RemoteCall&) = delete;
+  ~RemoteCall() {
+    --flight_->requests;
+    flight_->bytes -= bytes_;
+  }
+
+  std::string_view body() const { return call_->request.body; }
+  void answer(AdminReply reply) const { done_(std::move(reply)); }
+  void fail(const Error& error) const { answer(problem_of(error).reply()); }
+  void in_background(Task work) const {
+    sources.background->submit(JobPriority::kHigh, [work = std::move(work)]() mutable {
+      work();
+      return false;
+    });
+  }
+  // `use` runs on the range loop, and keeps this object alive.
+  void with_keyspace(std::function<void(KeyspaceId)> use) const {
+    sources.range_executor->post([this, use = std::move(use)] { open_series(sources, *call_, done_, use); });
+  }
+
+  const AdminSources& sources;
+
+ private:
+  const CallPointer call_;
+  const AdminDone done_;
+  const std::shared_ptr<InFlight> flight_;
+  const size_t bytes_;
+};
+using RemotePointer = std::shared_ptr<const RemoteCall>;
+
+AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteRequest& request, series::Refusals refusals) {
+  refusals.add(request.refusals.samples, request.refusals.why);
+  metrics.stored.add(request.samples - refusals.samples);
+  metrics.refused.add(refusals.samples);
+  metrics.skipped.add(request.skipped);
+  if (refusals.samples == 0) return {204, "", ""};
+  return Problem{.status = 400,
+                 .detail = fmt::format("{} of {} samples were refused, and the others are stored: {}", refusals.samples,
+                                       request.samples, refusals.why)}
+      .reply();
+}
+
+void remote_write(const RemotePointer& call) {
+  auto decoded = prometheus::decode_write(call->body());
+  if (!decoded) return call->fail(decoded.error());
+  const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
+  call->with_keyspace([call, request](KeyspaceId keyspace) {
+    call->sources.node->series().store(keyspace, {request, &request->parcels}, [call, request](const Result<series::Refusals>& refusals) {
+      if (!refusals) return call->fail(refusals.error());
+      call->answer(reply_to_write(*call->sources.prometheus, *request, *refusals));
+    });
+  });
+}
+
+struct RemoteRead {
+  std::vector<series::Search> searches;
+  std::vector<series::SamplePages> results = {};
+  size_t bytes_left = kReplyBytesMax;
+};
+
+void ask_next_query(const RemotePointer& call, KeyspaceId keyspace, const std::shared_ptr<RemoteRead>& read) {
+  if (read->results.size() == read->searches.size()) {
+    return call->in_background([call, results = std::move(read->results)] {
+      call->answer({200, std::string(kProtobuf), prometheus::encode_read(results), {{"Content-Encoding", "snappy"}}});
+    });
+  }
+  const auto found = [call, keyspace, read](Result<series::SamplePages> pages) {
+    if (!pages) return call->fail(pages.error());
+    for (const std::string& page : *pages) read->bytes_left -= page.size();
+    read->results.push_back(std::move(*pages));
+    ask_next_query(call, keyspace, read);
+  };
+  call->sources.node->series().search(keyspace, read->searches[read->results.size()], read->bytes_left, found);
+}
+
+void remote_read(const RemotePointer& call) {
+  auto searches = prometheus::decode_read(call->body());
+  if (!searches) return call->fail(searches.error());
+  const auto read = std::make_shared<RemoteRead>(RemoteRead{std::move(*searches)});
+  call->with_keyspace([call, read](KeyspaceId keyspace) { ask_next_query(call, keyspace, read); });
+}
+
+// A sender of version 2 or of zstd falls back after a 415.
+std::optional<Problem> refuse_format(const AdminRequest& request) {
+  const std::string type = ascii_lower(*request.header("content-type"));
+  if (type.contains("proto=") && !type.contains("prometheus.writerequest") && !type.contains("prometheus.readrequest"))
+    return Problem{.status = 415, .detail = "only version 1 of the protocol is served"};
+  const std::string* encoding = request.header("content-encoding");
+  if (encoding != nullptr && ascii_lower(*encoding) != "snappy")
+    return Problem{.status = 415, .detail = "the Content-Encoding is not snappy"};
+  return std::nullopt;
+}
+
+Handler remote_handler(const AdminSources& sources, size_t requests_max, void (*work)(const RemotePointer&)) {
+  return [&sources, requests_max, work, flight = std::make_shared<InFlight>()](CallPointer call, AdminDone done) {
+    if (const auto refused = refuse_format(call->request)) return done(refused->reply());
+    const Result<size_t> bytes = prometheus::unpacked_bytes(call->request.body);
+    if (!bytes) return done(problem_of(bytes.error()).reply());
+    if (flight->requests >= requests_max || flight->bytes + *bytes > kRemoteBytesMax) {
+      sources.prometheus->busy.add();
+      AdminReply reply = Problem{.status = 503, .detail = "too many such requests are under way"}.reply();
+      reply.headers.emplace_back("Retry-After", "1");
+      return done(std::move(reply));
+    }
+    const auto remote = std::make_shared<const RemoteCall>(sources, std::move(call), std::move(done), flight, *bytes);
+    remote->in_background([remote, work] { work(remote); });
+  };
+}
+}  // namespace
+
+void add_prometheus_routes(RouteTable& table, const AdminSources& sources) {
+  const auto add = [&](std::string_view path, std::string_view id, std::string_view summary, Answer success, Handler run) {
+    table.push_back({.method = "POST",
+                     .path = path,
+                     .id = id,
+                     .summary = summary,
+                     .runs_on = RunsOn::kAdminThread,
+                     .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
+                     .body = R"({"type": "string", "description": "protobuf in snappy's block format"})",
+                     .body_type = kProtobuf,
+                     .answers = series_answers(success),
+                     .run = std::move(run)});
+  };
+  add("/v1/keyspaces/{name}/prometheus/write", "writePrometheus", "Prometheus' remote write",
+      {204, "", "", "All samples are stored"}, remote_handler(sources, kRemoteWritesMax, &remote_write));
+  add("/v1/keyspaces/{name}/prometheus/read", "readPrometheus", "Prometheus' remote read",
+      {200, kProtobuf, "", "The samples of each query"}, remote_handler(sources, kRemoteReadsMax, &remote_read));
+}
+
+}  // namespace cairn::server

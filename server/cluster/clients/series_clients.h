@@ -1,0 +1,63 @@
+// What is asked of the series of many ranges: by TS.MRANGE and its kin, by Prometheus, and by the console.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "server/call/command_call.h"
+#include "server/cluster/state/shard_part.h"
+
+namespace cairn::server {
+
+class RangeRouter;
+class Ranges;
+class SessionHub;
+
+namespace series {
+struct Parcel;
+struct Plot;
+struct Refusals;
+struct Search;
+}  // namespace series
+
+// The prefix rules of the keyspace hold for all of these, as for a connection that has selected it. Every `done` runs
+// once. An error is kUnavailable if it may pass.
+class SeriesClients : ShardPart {
+ public:
+  template <class T>
+  using Done = std::function<void(Result<T>)>;
+  using Pages = std::vector<std::string>;  // see series::SamplePages
+
+  SeriesClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SessionHub& hub)
+      : ShardPart(part), ranges_(ranges), range_router_(range_router), hub_(hub) {}
+
+  // The call is one of kSearchCommands. Its reply is delivered in a later turn.
+  void execute(const CommandCall& call);
+
+  // The other functions need a keyspace from this one. kNotFound: it certainly does not exist. kUnsupported: it is
+  // convergent.
+  void open(const std::string& name, Done<KeyspaceId> done);
+  // kInvalidArgument: the pages would take more than `bytes_max`.
+  void search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
+  // The parcels have different keys, and are sorted by slot. After an error any of them may be stored.
+  void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::Parcel>> parcels,
+             Done<series::Refusals> done);
+  // None: the key is no series.
+  void plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,
+            Done<std::optional<series::Plot>> done);
+
+ private:
+  class Searching;
+  class Storing;
+  Result<KeyspaceId> judge(const std::string& name, bool current) const;
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SessionHub& hub_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,59 @@
+#include "server/commands/series/search/delivery.h"
+
+#include "server/commands/series/search/packed.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
+
+namespace cairn::server::series {
+namespace {
+// Each series has a call of its own, so all name the rows that they miss.
+EvalStatus evaluate_delivery(EvalContext& ctx, Argv argv) {
+  ctx.rows.work.allow_arguments(argv.size());
+  Refusals refusals;
+  Labels labels;
+  Samples samples;
+  EvalStatus whole = EvalStatus::kDone;
+  for (size_t at = 1; at + 1 < argv.size(); at += 2) {
+    const std::string_view key = argv[at];
+    ctx.slot = sharding::key_slot(key);
+    Call call(ctx, {});
+    Decoder in(argv[at + 1]);
+    if (!unpack_labels(in.bytes(), labels) || !in.ok()) call.refuse(kSyntaxError);
+    if (!ctx.rows.range->holds(ctx.slot, key)) call.refuse(kRangeReshaped);
+    samples.clear();
+    append_unpacked(samples, in.rest());
+    const Stored stored = call.ok() ? store(call, key, labels, samples) : Stored();
+    if (stored.refused > 0) refusals.add(stored.refused, std::string(key) + ": " + std::string(stored.error));
+    const EvalStatus status = call.finish();
+    if (status == EvalStatus::kRefused) return status;
+    if (status == EvalStatus::kNeedsRows) whole = status;
+    if (ctx.rows.work.exceeded()) return EvalStatus::kNeedsRows;
+  }
+  return whole == EvalStatus::kDone ? answer(ctx, refusals.encode()) : whole;
+}
+}  // namespace
+
+void Refusals::add(uint64_t count, std::string_view reason) {
+  if (samples == 0 && count > 0) why = reason;
+  samples += count;
+}
+
+std::string Refusals::encode() const {
+  std::string out;
+  put_varint(out, samples);
+  return out + why;
+}
+
+std::optional<Refusals> Refusals::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  Refusals refusals{in.varint(), std::string(in.rest())};
+  return in.ok() ? std::optional(std::move(refusals)) : std::nullopt;
+}
+
+const CommandSpec kDeliveryCommand = [] {
+  CommandSpec spec = internal_command("\x01TSSTORE", -3, kWrite | kDenyOom | kWorksLong | kForRange | kFollowsRules, &evaluate_delivery, true);
+  spec.step = 2;
+  return spec;
+}();
+
+}  // namespace cairn::server::series

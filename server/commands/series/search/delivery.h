@@ -1,0 +1,34 @@
+// Samples of many series, which a range stores at once.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/commands/command.h"
+
+namespace cairn::server::series {
+
+// One series of a delivery is made with these labels if it is missing.
+struct Parcel {
+  std::string key;
+  std::string bytes;  // the length of the packed labels, these, and the packed samples (packed.h)
+  uint16_t slot = 0;
+};
+
+// These samples will never be stored.
+struct Refusals {
+  uint64_t samples = 0;
+  std::string why;  // of the first
+
+  void add(uint64_t count, std::string_view reason);
+  std::string encode() const;
+  static std::optional<Refusals> decode(std::string_view bytes);
+};
+
+// Its arguments are the key and the bytes of each parcel. Its reply is a bulk string with Refusals, or kReshaped if the
+// range lacks one of the keys. It may be repeated.
+extern const CommandSpec kDeliveryCommand;
+
+}  // namespace cairn::server::series

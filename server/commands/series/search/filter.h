@@ -1,0 +1,60 @@
+// Which series a search wants, by their labels (docs/using/series-queries.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/series/access.h"
+
+namespace re2 {
+class RE2;
+}  // namespace re2
+
+namespace cairn::server::series {
+
+inline constexpr size_t kMatchersMax = 256;
+inline constexpr size_t kSearchBytesMax = size_t{256} << 10;  // of all its words together
+inline constexpr std::string_view kSearchTooLarge =
+    "ERR TSDB: a query takes at most 256 filters, and 262144 bytes of arguments";
+
+// A label that a series lacks has the empty value.
+struct Matcher {
+  std::string label;
+  std::vector<std::string> values;
+  bool negated = false;
+  bool pattern = false;  // Its one value is an expression of RE2, for the whole value of the label.
+};
+using Matchers = std::vector<Matcher>;
+
+// `words` are the filters of a command. The result is the error; empty: there is none.
+std::string_view parse_filters(Argv words, Matchers& matchers);
+// A line of filters has blanks between them, but for those in quotes.
+std::vector<std::string_view> split_filters(std::string_view line);
+std::string encode(const Matchers& matchers);
+
+// Thread safety: immutable.
+class Filter {
+ public:
+  // Each thread keeps the last few, because a search brings its filter with every page. Null: the bytes are malformed,
+  // or a pattern is.
+  static std::shared_ptr<const Filter> of(std::string_view encoded);
+
+  // `work` grows by units of a WorkBudget.
+  bool passes(const Labels& labels, uint64_t& work) const;
+
+ private:
+  struct Test {
+    Matcher matcher;  // with sorted values
+    std::shared_ptr<const re2::RE2> pattern;
+  };
+  bool decode(std::string_view encoded);
+
+  std::string encoded_;
+  std::vector<Test> tests_;
+};
+
+}  // namespace cairn::server::series

@@ -1,0 +1,156 @@
+#include "server/commands/series/search/key_page.h"
+
+#include <algorithm>
+
+#include "base/codec.h"
+#include "server/commands/series/search/filter.h"
+#include "sharding/key_encoding.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server::series {
+namespace {
+constexpr uint64_t kKeyPageWork = 8192;  // units of a WorkBudget; then the page ends
+constexpr uint64_t kRowsOfStep = 256;
+constexpr uint64_t kBytesOfStep = uint64_t{256} << 10;
+constexpr uint64_t kMetaBytesOfStep = 64;  // type, expiry and numbers
+constexpr size_t kKeyspaceIdBytes = 4, kSlotAt = 5;
+
+// The rows of a database have another id than their keyspace, and a FLUSHDB changes it.
+std::string with_id(KeyspaceId id, std::string_view row_key) {
+  std::string changed;
+  put_big_u32(changed, id.value);
+  return changed.append(row_key.substr(std::min(kKeyspaceIdBytes, row_key.size())));
+}
+
+// A walk goes through the meta rows in steps, and reads the labels of the series among them. The rows that a step misses
+// are fetched together.
+class KeyWalk {
+ public:
+  KeyWalk(EvalContext& ctx, const Filter& filter, Stretch stretch, KeyPage& page)
+      : ctx_(ctx), filter_(filter), left_(std::move(stretch)), page_(page) {}
+
+  // False: rows are missing for the first step. A later step that misses some begins the next page.
+  bool run() {
+    if (!step()) return false;
+    while (left_.from < left_.to && work_ < kKeyPageWork && step()) {
+    }
+    page_.next = left_.from;
+    return true;
+  }
+
+ private:
+  bool step() {
+    std::vector<std::string> metas;
+    std::string next;
+    if (!list_series(metas, next)) return false;
+    const size_t keys_before = page_.keys.size();
+    bool complete = true;
+    for (size_t i = 0; i < metas.size(); ++i) {
+      if (i > 0 && work_ >= kKeyPageWork) {
+        next = metas[i];
+        break;
+      }
+      complete = look_at(metas[i]) && complete;
+    }
+    if (complete) left_.from = std::move(next);
+    if (!complete) page_.keys.resize(keys_before);
+    return complete;
+  }
+
+  bool list_series(std::vector<std::string>& metas, std::string& next) {
+    storage::RowPage rows;
+    sharding::append_keyspace_prefix(rows.prefix, ctx_.keyspace);
+    rows.start_after = left_.from;
+    rows.start_included = true;
+    rows.bound = left_.to;
+    rows.rows_max = std::min(kRowsOfStep, ctx_.rows.first_page_rows);
+    rows.bytes_max = kBytesOfStep;
+    rows.value_bytes_max = kMetaBytesOfStep;
+    rows.skip = &sharding::meta_row_behind;
+    const auto take = [&](std::string_view row_key, std::string_view value) {
+      work_ += 2 * WorkBudget::of_scanned(row_key.size());
+      MetaRow meta;
+      if (decode_meta_row(value, meta) && meta.type() == ValueType::kSeries) metas.emplace_back(row_key);
+      return true;
+    };
+    RowView::PageEnd end;
+    if (ctx_.rows.page(rows, take, end) != RowState::kFound) return false;
+    next = end.complete ? left_.to : end.reached + '\0';
+    return true;
+  }
+
+  // False: rows are missing. A series that cannot be read is named too, so that the second step tells why.
+  bool look_at(std::string_view meta_key) {
+    if (!sharding::user_key_of_meta_row(meta_key, key_)) return true;
+    std::string unused;
+    RespWriter reply(unused, 2);
+    EvalContext of_key{ctx_.rows, reply, ctx_.keyspace, sharding::key_slot(key_), nullptr, false, ctx_.database};
+    Call call(of_key, {});
+    const std::optional<Labels> labels = labels_of(call, key_);
+    work_ += 2 * WorkBudget::kRow;
+    const EvalStatus status = call.finish();
+    if (status == EvalStatus::kNeedsRows) return false;
+    if (labels) {
+      for (const Label& label : *labels) work_ += (label.name.size() + label.value.size()) / 256;
+    }
+    if (status == EvalStatus::kRefused || (labels && filter_.passes(*labels, work_))) page_.keys.push_back(key_);
+    return true;
+  }
+
+  EvalContext& ctx_;
+  const Filter& filter_;
+  Stretch left_;
+  KeyPage& page_;
+  uint64_t work_ = 0;
+  std::string key_;
+};
+
+// This is all that knows how the keys are found. False: rows are missing.
+bool find_keys(EvalContext& ctx, const Filter& filter, const Stretch& stretch, KeyPage& page) {
+  return KeyWalk(ctx, filter, stretch, page).run();
+}
+
+EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
+  const auto filter = argv.size() == 5 ? Filter::of(argv[4]) : nullptr;
+  if (filter == nullptr) return fail(ctx, kSyntaxError);
+  const sharding::RangeDescriptor& range = *ctx.rows.range;
+  if (!range.holds(ctx.slot, argv[1])) return fail(ctx, kRangeReshaped);
+  const std::string range_end =
+      is_ordered(range.keyspace_id) ? range.end_key : sharding::slot_bound(range.keyspace_id, range.last_slot + 1);
+  const Stretch here{with_id(ctx.keyspace, argv[2]), with_id(ctx.keyspace, std::min<std::string_view>(argv[3], range_end))};
+  KeyPage page;
+  if (!find_keys(ctx, *filter, here, page)) return EvalStatus::kNeedsRows;
+  page.next = with_id(range.keyspace_id, page.next);
+  return answer(ctx, page.encode());
+}
+}  // namespace
+
+std::string KeyPage::encode() const {
+  std::string out;
+  put_bytes(out, next);
+  for (const std::string& key : keys) put_bytes(out, key);
+  return out;
+}
+
+std::optional<KeyPage> KeyPage::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  KeyPage page{std::string(in.bytes()), {}};
+  while (!in.at_end()) page.keys.emplace_back(in.bytes());
+  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
+}
+
+uint16_t first_slot(const Stretch& stretch) {
+  const bool has_slot = stretch.from.size() >= kSlotAt + 2 && !is_ordered({get_big_u32(stretch.from.data())});
+  return has_slot ? get_big_u16(&stretch.from[kSlotAt]) : 0;
+}
+
+std::vector<std::string> key_page_arguments(const Stretch& stretch, std::string_view filter) {
+  return {sharding::key_of_bound(stretch.from).value_or(""), stretch.from, stretch.to, std::string(filter)};
+}
+
+const CommandSpec kKeyPageCommand =
+    internal_command("\x01TSKEYS", 5, kReadOnly | kPlacedByArgument, &evaluate_key_page);
+
+}  // namespace cairn::server::series

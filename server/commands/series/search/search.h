@@ -1,0 +1,49 @@
+// What TS.MRANGE, TS.MREVRANGE, TS.MGET, TS.QUERYINDEX and Prometheus ask of many series. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/series/search/filter.h"
+
+namespace cairn::server::series {
+
+// A range sends this of each series that passes the filter.
+struct Reading {
+  enum class Kind : uint8_t { kKey, kNewest, kSamples };
+  Kind kind = Kind::kKey;
+  std::vector<std::string> query = {};  // kSamples: the words for parse_query()
+  bool reverse = false;                 // kSamples
+  bool skips_empty = false;             // kSamples: a series without any is left out
+  bool latest = false;
+  bool all_labels = false;
+  std::vector<std::string> labels = {};  // if not all
+
+  std::string encode() const;
+  static std::optional<Reading> decode(std::string_view bytes);
+};
+
+struct Search {
+  Matchers matchers;
+  Reading reading;
+};
+
+// The connection's node makes the reply of a command by this.
+struct ReplyShape {
+  struct Grouping {
+    std::string label;
+    Aggregator reducer = Aggregator::kSum;
+  };
+  Reading::Kind kind = Reading::Kind::kKey;
+  Query query;
+  bool with_labels = false;
+  std::vector<std::string> selected_labels;
+  std::optional<Grouping> grouping;
+};
+
+// `argv` is one of kSearchCommands, with its arity. The result is the error; empty: there is none.
+std::string_view parse_search(Argv argv, Search& search, ReplyShape& shape);
+
+}  // namespace cairn::server::series

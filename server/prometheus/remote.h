@@ -1,0 +1,31 @@
+// The bodies of Prometheus' remote write and read, version 1: protobuf in snappy's block format
+// (docs/using/prometheus.md). Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "server/commands/series/search/delivery.h"
+#include "server/commands/series/search/sample_page.h"
+#include "server/commands/series/search/search.h"
+
+namespace cairn::server::prometheus {
+
+// This unpacks nothing. An error says that the body is no snappy, or above 32 MiB.
+Result<size_t> unpacked_bytes(std::string_view body);
+
+struct WriteRequest {
+  std::vector<series::Parcel> parcels;  // one for each series, sorted by slot
+  uint64_t samples = 0;                 // with the refused ones
+  uint64_t skipped = 0;                 // exemplars, native histograms and metadata
+  series::Refusals refusals;            // Their samples are in no parcel.
+};
+Result<WriteRequest> decode_write(std::string_view body);
+
+Result<std::vector<series::Search>> decode_read(std::string_view body);  // one for each query
+std::string encode_read(const std::vector<series::SamplePages>& results);
+
+}  // namespace cairn::server::prometheus
