@@ -44,7 +44,7 @@ struct AdminSources {
   std::vector<std::pair<const char*, const EventLoop*>> loops = {};  // by name, for profiles
   Executor* range_executor = nullptr;                                // runs what looks at `node`
   Executor* admin_executor = nullptr;                                // runs AdminApi::handle()
-  BackgroundExecutor* background = nullptr;  // decodes and encodes large bodies
+  BackgroundExecutor* background = nullptr;                          // decodes and encodes large bodies
   CommandStats* stats = nullptr;
   const config::NodeConfig* config = nullptr;  // read on the range loop
   LiveSources live = {};

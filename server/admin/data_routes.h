@@ -11,7 +11,8 @@ namespace cairn::server {
 std::optional<Problem> refuse_without_token(const AdminSources& sources);
 Problem problem_of(const Error& error);  // of SeriesClients
 
-// `use` gets the keyspace of the parameter `name`, if the request may use its series. Otherwise `done` gets the problem.
+// `use` gets the keyspace of the parameter `name`, if the request may use its series. Otherwise `done` gets the
+// problem.
 void open_series(const AdminSources& sources, const RouteCall& call, const AdminDone& done,
                  std::function<void(KeyspaceId)> use);
 std::vector<Answer> series_answers(Answer success);

@@ -328,7 +328,8 @@ void add_admin(MetricsText& page, const AdminSources& s) {
 void add_prometheus(MetricsText& page, const PrometheusMetrics& metrics) {
   page.counter("cairn_prometheus_samples_total", "Samples of remote write.", metrics.stored, "result=\"stored\"");
   page.counter("cairn_prometheus_samples_total", "", metrics.refused, "result=\"refused\"");
-  page.counter("cairn_prometheus_skipped_total", "Exemplars, histograms and metadata of remote write.", metrics.skipped);
+  page.counter("cairn_prometheus_skipped_total", "Exemplars, histograms and metadata of remote write.",
+               metrics.skipped);
   page.counter("cairn_prometheus_busy_total", "Remote writes and reads that found too many others.", metrics.busy);
 }
 

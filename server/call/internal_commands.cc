@@ -67,13 +67,33 @@ const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyO
 
 const CommandSpec* find_any_command(std::string_view name) {
   // These may come from another node, and so may the commands that a transaction holds.
-  static constexpr std::array kBetweenNodes{
-      &kCountKeysCommand,    &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,
-      &kPutRowCommand,       &kScanRangeCommand,       &kWatchCommand,           &kExecCommand,
-      &kExecDeletingCommand, &kExecReadingCommand,     &kMemoryUsageCommand,     &kSlotKeysCommand,
-      &kAttemptCommand,      &kPublishCommand,         &kExecScriptingCommand,   &kKillScriptsCommand,
-      &kSwapRowCommand,      &kCountGenerationCommand, &kFlushGenerationCommand, &kRequestCommand,
-      &kOrderedPageCommand,  &kSwapDatabasesCommand,   &kCountDatabaseCommand, &series::kKeyPageCommand, &series::kSamplePageCommand, &series::kDeliveryCommand, &series::kPlotCommand};
+  static constexpr std::array kBetweenNodes{&kCountKeysCommand,
+                                            &kRangeStatusCommand,
+                                            &kReadIndexCommand,
+                                            &kProbeCommand,
+                                            &kPutRowCommand,
+                                            &kScanRangeCommand,
+                                            &kWatchCommand,
+                                            &kExecCommand,
+                                            &kExecDeletingCommand,
+                                            &kExecReadingCommand,
+                                            &kMemoryUsageCommand,
+                                            &kSlotKeysCommand,
+                                            &kAttemptCommand,
+                                            &kPublishCommand,
+                                            &kExecScriptingCommand,
+                                            &kKillScriptsCommand,
+                                            &kSwapRowCommand,
+                                            &kCountGenerationCommand,
+                                            &kFlushGenerationCommand,
+                                            &kRequestCommand,
+                                            &kOrderedPageCommand,
+                                            &kSwapDatabasesCommand,
+                                            &kCountDatabaseCommand,
+                                            &series::kKeyPageCommand,
+                                            &series::kSamplePageCommand,
+                                            &series::kDeliveryCommand,
+                                            &series::kPlotCommand};
   if (!is_internal(name)) return find_command(name);
   const auto* const found = std::ranges::find(kBetweenNodes, name, &CommandSpec::name);
   return found != kBetweenNodes.end() ? *found : find_queued_command(name);

@@ -76,7 +76,7 @@ struct Route {
   Access access = Access::kToken;
   RunsOn runs_on = RunsOn::kRangeLoop;
   std::vector<Parameter> parameters;
-  std::string_view body;  // schema of the request, as in Answer; empty: it has none
+  std::string_view body;               // schema of the request, as in Answer; empty: it has none
   std::string_view body_type = kJson;  // The handler reads a body of any other type by itself.
   std::vector<Answer> answers;
   Handler run;

@@ -118,7 +118,8 @@ std::optional<Problem> read_body(const Route& route, RouteCall& call) {
   const std::string* type = call.request.header("content-type");
   if (type == nullptr || !same(without_parameters(*type), route.body_type)) {
     return Problem{.status = 415,
-                   .detail = type == nullptr ? "the request names no Content-Type" : fmt::format("the body is not {}", route.body_type),
+                   .detail = type == nullptr ? "the request names no Content-Type"
+                                             : fmt::format("the body is not {}", route.body_type),
                    .hint = fmt::format("Send the header Content-Type: {}.", route.body_type)};
   }
   if (route.body_type != kJson) return std::nullopt;

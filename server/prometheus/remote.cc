@@ -82,7 +82,8 @@ class WriteDecoder {
       }
     }
     if (samples_.empty()) return;
-    if (const std::string_view error = pack_labels(); !error.empty()) return request_.refusals.add(samples_.size(), error);
+    if (const std::string_view error = pack_labels(); !error.empty())
+      return request_.refusals.add(samples_.size(), error);
     series::pack_samples(parcel().bytes, samples_);
   }
 
@@ -114,7 +115,8 @@ class WriteDecoder {
   std::string_view pack_labels() {
     if (!std::ranges::is_sorted(labels_)) std::ranges::sort(labels_);
     if (labels_.empty() || labels_[0].first.empty()) return "a series has no labels, or one without a name";
-    if (std::ranges::adjacent_find(labels_, {}, &LabelView::first) != labels_.end()) return "a series has a label twice";
+    if (std::ranges::adjacent_find(labels_, {}, &LabelView::first) != labels_.end())
+      return "a series has a label twice";
     size_t bytes = 0;
     for (const auto& [name, value] : labels_) bytes += name.size() + value.size();
     if (labels_.size() > series::kLabelsMax || bytes > series::kLabelsBytesMax)

@@ -40,7 +40,7 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
   };
   for_each_key(*call.spec, call.argv, add);
   std::ranges::for_each(partners, add);
-  return unnamed_keys || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
+  return unnamed_keys || prefixes.empty() || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 }  // namespace
 

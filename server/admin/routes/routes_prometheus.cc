@@ -62,7 +62,8 @@ class RemoteCall {
 };
 using RemotePointer = std::shared_ptr<const RemoteCall>;
 
-AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteRequest& request, series::Refusals refusals) {
+AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteRequest& request,
+                          series::Refusals refusals) {
   refusals.add(request.refusals.samples, request.refusals.why);
   metrics.stored.add(request.samples - refusals.samples);
   metrics.refused.add(refusals.samples);
@@ -79,10 +80,11 @@ void remote_write(const RemotePointer& call) {
   if (!decoded) return call->fail(decoded.error());
   const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
   call->with_keyspace([call, request](KeyspaceId keyspace) {
-    call->sources.node->series().store(keyspace, {request, &request->parcels}, [call, request](const Result<series::Refusals>& refusals) {
-      if (!refusals) return call->fail(refusals.error());
-      call->answer(reply_to_write(*call->sources.prometheus, *request, *refusals));
-    });
+    call->sources.node->series().store(keyspace, {request, &request->parcels},
+                                       [call, request](const Result<series::Refusals>& refusals) {
+                                         if (!refusals) return call->fail(refusals.error());
+                                         call->answer(reply_to_write(*call->sources.prometheus, *request, *refusals));
+                                       });
   });
 }
 
@@ -143,7 +145,8 @@ Handler remote_handler(const AdminSources& sources, size_t requests_max, void (*
 }  // namespace
 
 void add_prometheus_routes(RouteTable& table, const AdminSources& sources) {
-  const auto add = [&](std::string_view path, std::string_view id, std::string_view summary, Answer success, Handler run) {
+  const auto add = [&](std::string_view path, std::string_view id, std::string_view summary, Answer success,
+                       Handler run) {
     table.push_back({.method = "POST",
                      .path = path,
                      .id = id,

@@ -42,14 +42,16 @@ void find_series(const AdminSources& s, const CallPointer& call, const AdminDone
   series::Search search{{}, {.all_labels = true}};
   const std::string_view error = series::parse_filters(series::split_filters(*call->text("filter")), search.matchers);
   if (!error.empty()) return done(Problem{.status = 400, .detail = std::string(error), .field = "filter"}.reply());
-  const auto found = [&s, done, limit = call->number("limit").value_or(kUsualSeries)](Result<series::SamplePages> pages) {
+  const auto found = [&s, done,
+                      limit = call->number("limit").value_or(kUsualSeries)](Result<series::SamplePages> pages) {
     if (!pages) return done(problem_of(pages.error()).reply());
     s.background->submit(JobPriority::kHigh, [done, limit, pages = std::move(*pages)] {
       done(list_of_series(pages, limit));
       return false;
     });
   };
-  open_series(s, *call, done, [&s, search, found](KeyspaceId id) { s.node->series().search(id, search, kReplyBytesMax, found); });
+  open_series(s, *call, done,
+              [&s, search, found](KeyspaceId id) { s.node->series().search(id, search, kReplyBytesMax, found); });
 }
 
 AdminReply plot_reply(const std::string& key, const series::Plot& plot) {
@@ -57,11 +59,13 @@ AdminReply plot_reply(const std::string& key, const series::Plot& plot) {
   for (const series::Plot::Column& c : plot.columns) {
     json& column = columns.emplace_back(json{{"first_ms", c.first_ms}, {"last_ms", c.last_ms}, {"finite", c.finite}});
     if (c.finite > 0) column.update({{"min", c.min}, {"avg", c.avg}, {"max", c.max}});
-    for (const auto& [name, count] : {std::pair("nan", c.nans), std::pair("inf", c.above), std::pair("minus_inf", c.below)}) {
+    for (const auto& [name, count] :
+         {std::pair("nan", c.nans), std::pair("inf", c.above), std::pair("minus_inf", c.below)}) {
       if (count > 0) column[name] = count;
     }
   }
-  return json_reply({{"series", series_json(key, plot.labels)}, {"bucket_ms", plot.bucket_ms}, {"columns", std::move(columns)}});
+  return json_reply(
+      {{"series", series_json(key, plot.labels)}, {"bucket_ms", plot.bucket_ms}, {"columns", std::move(columns)}});
 }
 
 void plot_series(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -75,7 +79,8 @@ void plot_series(const AdminSources& s, const CallPointer& call, const AdminDone
   };
   open_series(s, *call, done, [&s, call, plotted](KeyspaceId keyspace) {
     s.node->series().plot(keyspace, *call->text("key"), call->number("from").value_or(0),
-                          call->number("to").value_or(series::kTimeMax), call->number("width").value_or(kUsualWidth), plotted);
+                          call->number("to").value_or(series::kTimeMax), call->number("width").value_or(kUsualWidth),
+                          plotted);
   });
 }
 }  // namespace
@@ -85,28 +90,32 @@ void add_series_routes(RouteTable& table, const AdminSources& sources) {
   const auto required = [](std::string_view name, std::string_view help, std::string_view example) {
     return Parameter{.name = name, .kind = ParameterKind::kBytes, .help = help, .example = example, .required = true};
   };
-  table.push_back({.method = "GET",
-                   .path = "/v1/keyspaces/{name}/series",
-                   .id = "findSeries",
-                   .summary = "Time series with some labels, in the order of their keys",
-                   .parameters = {keyspace,
-                                  required("filter", "filters of TS.QUERYINDEX, with blanks between them", "room=hall"),
-                                  {"limit", ParameterKind::kNumber, "series to list, 100 without it", "100", "", 1, kListedSeriesMax}},
-                   .body = {},
-                   .answers = series_answers({200, kJson, "SeriesList", "The first ones, and how many there are"}),
-                   .run = [&sources](const CallPointer& call, const AdminDone& done) { find_series(sources, call, done); }});
-  table.push_back({.method = "GET",
-                   .path = "/v1/keyspaces/{name}/series/plot",
-                   .id = "plotSeries",
-                   .summary = "One time series, summed up to the width of a picture",
-                   .parameters = {keyspace,
-                                  required("key", "key of the series", "temperature"),
-                                  {"from", ParameterKind::kNumber, "the earliest time, in ms since 1970", "0"},
-                                  {"to", ParameterKind::kNumber, "the latest time", "4000000000000"},
-                                  {"width", ParameterKind::kNumber, "columns at most, 500 without it", "500", "", 1, series::kPlotWidthMax}},
-                   .body = {},
-                   .answers = series_answers({200, kJson, "SeriesPlot", "The columns that have samples"}),
-                   .run = [&sources](const CallPointer& call, const AdminDone& done) { plot_series(sources, call, done); }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/keyspaces/{name}/series",
+       .id = "findSeries",
+       .summary = "Time series with some labels, in the order of their keys",
+       .parameters = {keyspace,
+                      required("filter", "filters of TS.QUERYINDEX, with blanks between them", "room=hall"),
+                      {"limit", ParameterKind::kNumber, "series to list, 100 without it", "100", "", 1,
+                       kListedSeriesMax}},
+       .body = {},
+       .answers = series_answers({200, kJson, "SeriesList", "The first ones, and how many there are"}),
+       .run = [&sources](const CallPointer& call, const AdminDone& done) { find_series(sources, call, done); }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/keyspaces/{name}/series/plot",
+       .id = "plotSeries",
+       .summary = "One time series, summed up to the width of a picture",
+       .parameters = {keyspace,
+                      required("key", "key of the series", "temperature"),
+                      {"from", ParameterKind::kNumber, "the earliest time, in ms since 1970", "0"},
+                      {"to", ParameterKind::kNumber, "the latest time", "4000000000000"},
+                      {"width", ParameterKind::kNumber, "columns at most, 500 without it", "500", "", 1,
+                       series::kPlotWidthMax}},
+       .body = {},
+       .answers = series_answers({200, kJson, "SeriesPlot", "The columns that have samples"}),
+       .run = [&sources](const CallPointer& call, const AdminDone& done) { plot_series(sources, call, done); }});
 }
 
 }  // namespace cairn::server

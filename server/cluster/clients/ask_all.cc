@@ -78,7 +78,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     const CommandCall call =
         call_of(part, argv, [self = shared_from_this(), span](std::string_view reply) { self->take(span, reply); });
     const bool of_client = question_.call.target.kind == ReplyTarget::Kind::kSession;
-    range_router_.route(stream_of(of_client ? question_.call.target : call.target), span.range, call, question_.deadline);
+    range_router_.route(stream_of(of_client ? question_.call.target : call.target), span.range, call,
+                        question_.deadline);
   }
 
   void queue(ChainPointer chain) {
@@ -103,8 +104,9 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     if (error_.empty() && !range_router_.awaited(question_.call.target)) error_ = kAbandoned;
     if (!error_.empty()) return end_one();
     std::vector<std::string_view> argv;
-    const CommandCall call = call_of(
-        chain->part, argv, [self = shared_from_this(), chain](std::string_view reply) { self->take_page(chain, reply); });
+    const CommandCall call = call_of(chain->part, argv, [self = shared_from_this(), chain](std::string_view reply) {
+      self->take_page(chain, reply);
+    });
     const RangeId range = range_router_.range_at(call);
     ++pages_open_;
     range_router_.route(stream_of(call.target), range.value != 0 ? range : kAnyRange, call);

@@ -16,9 +16,9 @@ inline constexpr std::string_view kFlushedInPart =
 // If a range answers that it has changed, the ranges are asked again as they are then: all of them for a read, and
 // those that have not answered for a write. A command notices a split by the generation of its span, as an argument.
 //
-// A long answer comes in pages: the part of each range begins a chain of parts. These go by their slot or key, so a chain
-// follows its keys through splits and merges, and only the page that meets the change is asked again. One page is sent
-// in each turn of the loop.
+// A long answer comes in pages: the part of each range begins a chain of parts. These go by their slot or key, so a
+// chain follows its keys through splits and merges, and only the page that meets the change is asked again. One page is
+// sent in each turn of the loop.
 struct AskAll {
   struct Part {
     const CommandSpec* spec = nullptr;  // null: the range is left out, or its chain ends

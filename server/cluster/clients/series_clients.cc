@@ -75,12 +75,14 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
   AskAll::Part next_part(const std::shared_ptr<Cursor>& cursor) {
     if (!cursor->keys.empty()) {
       std::vector<std::string> arguments{filter_, reading_, latest_ ? "LATEST" : ""};
-      std::copy_n(cursor->keys.begin(), std::min(cursor->keys.size(), cursor->keys_at_once), std::back_inserter(arguments));
+      std::copy_n(cursor->keys.begin(), std::min(cursor->keys.size(), cursor->keys_at_once),
+                  std::back_inserter(arguments));
       return {&series::kSamplePageCommand, std::move(arguments), sharding::key_slot(cursor->keys.front()),
               [this, cursor](std::string_view reply) { return take_series(cursor, reply); }};
     }
     if (cursor->left.from >= cursor->left.to) return {};
-    return {&series::kKeyPageCommand, series::key_page_arguments(cursor->left, filter_), series::first_slot(cursor->left),
+    return {&series::kKeyPageCommand, series::key_page_arguments(cursor->left, filter_),
+            series::first_slot(cursor->left),
             [this, cursor](std::string_view reply) { return take_keys(cursor, reply); }};
   }
 
@@ -130,7 +132,8 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
 
   void go_on() {
     if (has_more() && open_ < kSlicesAtOnce) send_slice();
-    if (has_more() && open_ < kSlicesAtOnce) return owner_.loop_.run_later([self = shared_from_this()] { self->go_on(); });
+    if (has_more() && open_ < kSlicesAtOnce)
+      return owner_.loop_.run_later([self = shared_from_this()] { self->go_on(); });
     if (open_ > 0 || !done_) return;
     std::exchange(done_, {})(error_ ? Result<series::Refusals>(*error_) : refusals_);
   }
@@ -159,7 +162,10 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
   void send(KeyspaceId keyspace, Slice slice) {
     if (is_ordered(keyspace)) std::ranges::sort(slice, {}, &series::Parcel::key);
     AskAll all{{&series::kDeliveryCommand, {}, {keyspace, 0}, 2, kOwnCall},
-               owner_.loop_.now() + owner_.node_.options.wait_for_leader, {}, {}, true};
+               owner_.loop_.now() + owner_.node_.options.wait_for_leader,
+               {},
+               {},
+               true};
     all.part_for = [keyspace, slice = std::move(slice)](const auto& span) { return part_of(slice, keyspace, span); };
     all.done = [this, self = shared_from_this()](const std::vector<std::string>& replies, std::string_view error) {
       --open_;
@@ -233,7 +239,8 @@ void SeriesClients::execute(const CommandCall& call) {
 void SeriesClients::open(const std::string& name, Done<KeyspaceId> done) {
   if (hub_.keyspaces.known && node_.directory.keyspace_named(name)) return done(judge(name, true));
   const auto is_current = [this] {
-    return hub_.shared != nullptr && hub_.shared->currency() == SharedValues::Currency::kCurrent && hub_.keyspaces.known;
+    return hub_.shared != nullptr && hub_.shared->currency() == SharedValues::Currency::kCurrent &&
+           hub_.keyspaces.known;
   };
   loop_.poll_until(loop_.now() + kKeyspacesAwaited, is_current,
                    [this, name, is_current, done = std::move(done)] { done(judge(name, is_current())); });

@@ -15,6 +15,7 @@
 #include "server/commands/messages/message_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/scripting/script_commands.h"
+#include "server/commands/series/search/search_commands.h"
 #include "server/commands/series/series_commands.h"
 #include "server/commands/session_commands.h"
 #include "server/commands/set/set_commands.h"
@@ -50,6 +51,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"connection", kConsistencyCommands, kProtocolsLevel},
     {"string", kSiblingCommands, kProtocolsLevel},
     {"timeseries", kSeriesCommands, kSeriesLevel},
+    {"timeseries", kSearchCommands, kSeriesLevel},
     {"generic", kWaitCommands},
     {"generic", kGenericCommands},
     {"connection", kConnectionCommands},

@@ -51,7 +51,8 @@ std::optional<Refusals> Refusals::decode(std::string_view bytes) {
 }
 
 const CommandSpec kDeliveryCommand = [] {
-  CommandSpec spec = internal_command("\x01TSSTORE", -3, kWrite | kDenyOom | kWorksLong | kForRange | kFollowsRules, &evaluate_delivery, true);
+  CommandSpec spec = internal_command("\x01TSSTORE", -3, kWrite | kDenyOom | kWorksLong | kForRange | kFollowsRules,
+                                      &evaluate_delivery, true);
   spec.step = 2;
   return spec;
 }();

@@ -24,8 +24,8 @@ std::string with_id(KeyspaceId id, std::string_view row_key) {
   return changed.append(row_key.substr(std::min(kKeyspaceIdBytes, row_key.size())));
 }
 
-// A walk goes through the meta rows in steps, and reads the labels of the series among them. The rows that a step misses
-// are fetched together.
+// A walk goes through the meta rows in steps, and reads the labels of the series among them. The rows that a step
+// misses are fetched together.
 class KeyWalk {
  public:
   KeyWalk(EvalContext& ctx, const Filter& filter, Stretch stretch, KeyPage& page)
@@ -119,7 +119,8 @@ EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
   if (!range.holds(ctx.slot, argv[1])) return fail(ctx, kRangeReshaped);
   const std::string range_end =
       is_ordered(range.keyspace_id) ? range.end_key : sharding::slot_bound(range.keyspace_id, range.last_slot + 1);
-  const Stretch here{with_id(ctx.keyspace, argv[2]), with_id(ctx.keyspace, std::min<std::string_view>(argv[3], range_end))};
+  const Stretch here{with_id(ctx.keyspace, argv[2]),
+                     with_id(ctx.keyspace, std::min<std::string_view>(argv[3], range_end))};
   KeyPage page;
   if (!find_keys(ctx, *filter, here, page)) return EvalStatus::kNeedsRows;
   page.next = with_id(range.keyspace_id, page.next);

@@ -22,12 +22,14 @@ class Plotter {
     Plot::Column& column = plot_.columns.back();
     column.last_ms = sample.ms;
     const double value = sample.value;
-    if (!std::isfinite(value)) return void(++(std::isnan(value) ? column.nans : value > 0 ? column.above : column.below));
+    if (!std::isfinite(value))
+      return void(++(std::isnan(value) ? column.nans : value > 0 ? column.above : column.below));
     if (column.finite == 0) column.min = column.max = value;
     const auto count = static_cast<double>(++column.finite);
     column.min = std::min(column.min, value);
     column.max = std::max(column.max, value);
-    column.avg = std::clamp(column.avg + (value / count - column.avg / count), column.min, column.max);  // no sum overflows
+    column.avg =
+        std::clamp(column.avg + (value / count - column.avg / count), column.min, column.max);  // no sum overflows
   }
 
  private:
@@ -76,7 +78,8 @@ std::string Plot::encode() const {
   put_bytes(out, packed);
   put_varint(out, bucket_ms);
   for (const Column& column : columns) {
-    for (const uint64_t number : {column.first_ms, column.last_ms, column.finite, column.nans, column.above, column.below})
+    for (const uint64_t number :
+         {column.first_ms, column.last_ms, column.finite, column.nans, column.above, column.below})
       put_varint(out, number);
     for (const double value : {column.min, column.avg, column.max}) put_fixed(out, value);
   }

@@ -28,7 +28,8 @@ struct Plot {
   static std::optional<Plot> decode(std::string_view bytes);
 };
 
-// Its arguments are the key, from, to and the width. Its reply is a bulk string with a Plot; null: the key is no series.
+// Its arguments are the key, from, to and the width. Its reply is a bulk string with a Plot; null: the key is no
+// series.
 extern const CommandSpec kPlotCommand;
 
 }  // namespace cairn::server::series

@@ -74,7 +74,8 @@ class SamplePage {
 
   void add_samples(Call& call, std::string_view key) {
     if (reading_.kind == Reading::Kind::kNewest) {
-      if (const std::optional<Sample> newest = newest_of(call, key, reading_.latest)) pack_samples(page_, {&*newest, 1});
+      if (const std::optional<Sample> newest = newest_of(call, key, reading_.latest))
+        pack_samples(page_, {&*newest, 1});
     } else if (reading_.kind == Reading::Kind::kSamples) {
       select(call, key, query_, [&](std::span<const Sample> samples) {
         constexpr size_t kBulkHeaderMax = 32;
@@ -107,7 +108,8 @@ EvalStatus evaluate_sample_page(EvalContext& ctx, Argv argv) {
 }  // namespace
 
 const CommandSpec kSamplePageCommand = [] {
-  CommandSpec spec = internal_command("\x01TSSAMPLES", -5, kReadOnly | kWorksLong | kFollowsRulesIfLatest, &evaluate_sample_page, true);
+  CommandSpec spec = internal_command("\x01TSSAMPLES", -5, kReadOnly | kWorksLong | kFollowsRulesIfLatest,
+                                      &evaluate_sample_page, true);
   spec.first_key = kFirstKeyAt;
   return spec;
 }();

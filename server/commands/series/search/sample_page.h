@@ -9,9 +9,9 @@
 
 namespace cairn::server::series {
 
-// Its arguments are the encoded matchers, an encoded Reading, LATEST if that has it or else nothing, and keys. It goes to the range of the first key. Its reply
-// is a bulk string: how many of the keys it has dealt with, at least one (u32), and a page of the series among them.
-// A page ends behind 1 MiB, but each series in it is whole.
+// Its arguments are the encoded matchers, an encoded Reading, LATEST if that has it or else nothing, and keys. It goes
+// to the range of the first key. Its reply is a bulk string: how many of the keys it has dealt with, at least one
+// (u32), and a page of the series among them. A page ends behind 1 MiB, but each series in it is whole.
 extern const CommandSpec kSamplePageCommand;
 
 // One series of a page points into it. packed.h has the form of labels and samples.

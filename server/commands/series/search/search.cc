@@ -8,16 +8,17 @@
 namespace cairn::server::series {
 namespace {
 constexpr size_t kSelectedLabelsMax = 50;
-constexpr std::array<std::string_view, 11> kOptionWords{
-    "LATEST",      "FILTER_BY_TS",    "FILTER_BY_VALUE", "COUNT",      "ALIGN",          "GROUPBY",
-    "AGGREGATION", "BUCKETTIMESTAMP", "EMPTY",           "WITHLABELS", "SELECTED_LABELS"};
+constexpr std::array<std::string_view, 11> kOptionWords{"LATEST", "FILTER_BY_TS", "FILTER_BY_VALUE", "COUNT",
+                                                        "ALIGN",  "GROUPBY",      "AGGREGATION",     "BUCKETTIMESTAMP",
+                                                        "EMPTY",  "WITHLABELS",   "SELECTED_LABELS"};
 
 bool is_option_word(std::string_view word) {
   return std::ranges::any_of(kOptionWords, [&](std::string_view option) { return equals_ignoring_case(word, option); });
 }
 
 size_t place_of_word(Argv words, std::string_view upper) {
-  const auto found = std::ranges::find_if(words, [&](std::string_view word) { return equals_ignoring_case(word, upper); });
+  const auto found =
+      std::ranges::find_if(words, [&](std::string_view word) { return equals_ignoring_case(word, upper); });
   return static_cast<size_t>(found - words.begin());
 }
 
@@ -95,7 +96,8 @@ std::string Reading::encode() const {
 std::optional<Reading> Reading::decode(std::string_view bytes) {
   Decoder in(bytes);
   Reading reading{static_cast<Kind>(in.u8())};
-  for (bool* flag : {&reading.reverse, &reading.skips_empty, &reading.latest, &reading.all_labels}) *flag = in.u8() != 0;
+  for (bool* flag : {&reading.reverse, &reading.skips_empty, &reading.latest, &reading.all_labels})
+    *flag = in.u8() != 0;
   reading.query = take_words(in);
   reading.labels = take_words(in);
   const bool has_times = reading.kind != Kind::kSamples || reading.query.size() >= 2;

@@ -19,7 +19,8 @@ inline constexpr std::string_view kMultiRangeArguments =
     "[BUCKETTIMESTAMP bucket-timestamp=(START|MID|END)] [EMPTY]}] [labels=(WITHLABELS|SELECTED_LABELS label...)] "
     "FILTER filter... [groupby={GROUPBY label REDUCE reducer=(AVG|SUM|MIN|MAX|RANGE|COUNT|std-p='STD.P'|"
     "std-s='STD.S'|var-p='VAR.P'|var-s='VAR.S'|COUNTNAN|COUNTALL)}]";
-inline constexpr std::string_view kSearchDiffers = "Not one moment, and not in MULTI or scripts. [Queries](series-queries.md)";
+inline constexpr std::string_view kSearchDiffers =
+    "Not one moment, and not in MULTI or scripts. [Queries](series-queries.md)";
 
 // clang-format off
 inline constexpr auto kSearchCommands = std::to_array<CommandSpec>({
