@@ -1,5 +1,7 @@
 // Any bytes as HTTP requests of one connection, through parser, guard and router: no crash, one answer for each request
-// that is handed on, and none that a header could split.
+// that is handed on, and none that a header could split. The same bytes are read as bodies of Prometheus, too.
+#include <snappy.h>
+
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -8,6 +10,7 @@
 #include "server/http/http_guard.h"
 #include "server/http/http_request.h"
 #include "server/http/router.h"
+#include "server/prometheus/remote.h"
 #include "test/fuzz/check.h"
 
 namespace cairn::server {
@@ -67,6 +70,20 @@ void request(const Router& router, const HttpGuard& guard, const HttpParser::val
   });
   check(answers == 1, "not one answer");
 }
+
+void remote_body(std::string_view body) {
+  if (const auto write = prometheus::decode_write(body)) {
+    uint64_t samples = write->refusals.samples;
+    for (const series::Parcel& parcel : write->parcels) {
+      Decoder in(parcel.bytes);
+      check(!in.bytes().empty(), "a series without labels");
+      samples += in.remaining() / sizeof(series::Sample);
+    }
+    check(samples == write->samples, "a sample is neither stored nor refused");
+  }
+  for (const series::Search& search : prometheus::decode_read(body).value_or(std::vector<series::Search>()))
+    check(series::Reading::decode(search.reading.encode()).has_value(), "a query that no range could read");
+}
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -74,6 +91,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   static const Router router(routes(), loop);
   static const HttpGuard open({"", {"db.example"}}), closed({"token", {}});
   std::string_view input(reinterpret_cast<const char*>(data), size);
+  std::string packed;
+  snappy::Compress(input.data(), input.size(), &packed);
+  remote_body(input);
+  remote_body(packed);
   for (const HttpGuard* guard : {&open, &closed}) {
     std::string_view rest = input;
     while (!rest.empty()) {

@@ -103,6 +103,7 @@ def request_body(document, operation):
 # keyspace that is not ordered.
 OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409}
 ONCE = ("createKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
+PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them
 
 
 def check_order(port, document, operation, target):
@@ -115,12 +116,24 @@ def check_order(port, document, operation, target):
         check_against(document, operation, answer, named)
 
 
+def check_series(port, document, operation, target):
+    query = [p for p in operation["parameters"] if p["in"] == "query"]
+    for left_out in [None] + query:
+        named = target + "?" + "&".join("%s=%s" % (p["name"], p["example"]) for p in query if p is not left_out)
+        answer = ask(port, "GET", named)
+        expect(answer.status == (400 if left_out and left_out["required"] else 200), "GET %s answers %d" % (named, answer.status))
+        check_against(document, operation, answer, named)
+
+
 def every_operation(workspace):
     cluster = Cluster(workspace.path).start()
     port = cluster.nodes[1].admin
     document = json.loads(http_get(port, "/v1/openapi.json"))
     expect(document["openapi"] == "3.1.0", "the version of OpenAPI")
     called, ids = 0, set()
+    with cluster.nodes[0].client_connection() as client:
+        for time_ms, value in enumerate(("21.5", "nan", "inf")):
+            client("TS.ADD", "temperature", time_ms, value, "LABELS", "room", "hall", "bytes", b"\xff")
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
             expect(operation["operationId"] not in ids, "the id %s twice" % operation["operationId"])
@@ -132,10 +145,13 @@ def every_operation(workspace):
                 jsonschema.validate(parameter["example"], parameter["schema"])
                 if parameter["in"] == "path":
                     target = target.replace("{%s}" % parameter["name"], str(parameter["example"]))
-            if operation["operationId"] in ONCE:
+            if operation["operationId"] in ONCE + PROTOBUF:
                 continue
             if "dry_run" in (parameter["name"] for parameter in operation["parameters"]):
                 check_order(port, document, operation, target)
+                continue
+            if "/series" in path:
+                check_series(port, document, operation, target)
                 continue
             body = request_body(document, operation)
             headers = {"Content-Type": "application/json"} if body is not None else {}

@@ -148,9 +148,56 @@ def asks_for_the_token(workspace):
         browser.close()
 
 
+def draws_series(workspace):
+    node = single(workspace)
+    markup = "<img/src=x>"
+    with node.client_connection() as client:
+        for key, values in (("long", [i % 1000 + i / 50 for i in range(20000)]), ("odd", [1, "nan", 1e308, "inf", -1e308, "-inf", 2]),
+                            ("one", [7]), ("none", []), (markup, [1, 2])):
+            client("TS.CREATE", key, "LABELS", "room", "hall", "note", markup)
+            if values:
+                client("TS.MADD", *(word for i, value in enumerate(values) for word in (key, 1700000000000 + 1000 * i, str(value))))
+    browser = Browser(workspace.path)
+
+    def find(words, selector, wanted):
+        browser.value("document.querySelector('#series-words').value = %s; document.querySelector('#series-form').requestSubmit()" % json.dumps(words))
+        browser.until("document.querySelector('%s').innerText.includes(%s)" % (selector, json.dumps(wanted)), wanted)
+        picture = browser.value("document.querySelector('#plot-picture').innerHTML")
+        expect("NaN" not in picture and "Infinity" not in picture, "the picture of %s: %s" % (words, picture))
+
+    def path(name):
+        return browser.value("document.querySelector('#plot .%s').getAttribute('d')" % name)
+
+    try:
+        browser.size(1280, 900)
+        browser.open("http://127.0.0.1:%d/" % node.admin)
+        browser.until("!document.getElementById('board').hidden", "the board")
+        find("one", "#plot-facts", "1 sample ")
+        expect(path("dots").count("M") == 1, "one sample is a dot")
+        find("none", "#plot-facts", "No samples")
+        find("nosuch", "#n-series", "no time series")
+        find("room!=hall", "#n-series", "at least one matcher")
+        find("room=hall note!=", "#plot-key", markup)
+        expect(browser.text("#n-series") == "5 series" and markup in browser.text("#plot-labels"), "the list and the labels")
+        expect(browser.value("document.querySelector('#series-card img') === null"), "keys and labels stay text")
+        browser.value("document.querySelectorAll('#series-list button')[1].click()")
+        browser.until("document.querySelector('#plot-facts').innerText.includes('20,000 samples')", "the long series")
+        expect(300 < path("mean").count("L") < 640, "it is summed up to the width")
+        shoot(browser, workspace, "series")
+        browser.size(390, 800, dark=True, mobile=True)
+        find("odd", "#plot-facts", "7 samples · 1 × NaN · 1 × +∞ · 1 × −∞")
+        expect(path("odd").count("M") == 3 and path("dots").count("M") == 4, "marks and dots")
+        expect(browser.value(CONTRAST % json.dumps("#plot-facts")) >= 4.5, "the contrast in the dark")
+        fits(browser, 390)
+        shoot(browser, workspace, "series-phone")
+        clean(browser, node.admin, allowed=("400", "404"))
+    finally:
+        browser.close()
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (shows_the_cluster, asks_for_the_token):
+    for check in (shows_the_cluster, asks_for_the_token, draws_series):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 
