@@ -68,7 +68,7 @@ def survives_kills(workspace):
             wait_for(lambda: any(values[-1][0] > now for values in reader.raw("up", now + 600).values()), "newer samples in Cairn", 60, 0.1)
 
         caught_up()
-        for kill in range(RUNNER.rounds(2, 20)):
+        for kill in range(20 if RUNNER.arguments.full else RUNNER.rounds(2, 20)):
             node = cluster.nodes[(kill + 2) % 3]
             wait_for(lambda: cluster.ranges_led_by(node), "a range that node %d leads" % node.number, 60, 0.1)
             node.kill()
