@@ -6,6 +6,7 @@ import time
 
 from cluster import Cluster, Node, Runner, expect, free_base, metrics, wait_for
 from remote_storage import HEADERS, Prometheus, read_request, snappy, varint, write_request
+from resp import Error
 from run_admin import TOKEN, ask, single
 
 PATH = "/v1/keyspaces/default/prometheus/"
@@ -43,6 +44,31 @@ def requests(workspace):
                                 ({"Origin": "http://other.example"}, 403), ({"Host": "other.example"}, 421)):
             post(PATH + route, good, wanted, headers)
     post("/v1/keyspaces/defualt/prometheus/write", good, 404)
+
+
+def searches_from_disk(workspace):
+    node = single(workspace, {"cluster.sharding": "whole"})
+    long = write_request([([("kind", "long")], [(t, t % 7) for t in range(60000)])])
+    many = write_request([([("kind", "many"), ("n", str(n))], [(1, n)]) for n in range(5000)])
+    for body in (long, many):
+        expect(ask(node.admin, "POST", PATH + "write", body, HEADERS).status == 204, "a write")
+    with node.client_connection() as client:
+        client.pipeline([("SELECT", 3), ("TS.CREATE", "raw"), ("TS.CREATE", "sums", "LABELS", "kind", "many"),
+                         ("TS.CREATERULE", "raw", "sums", "AGGREGATION", "sum", 10), ("TS.MADD", "raw", 1, 2, "raw", 2, 3)])
+    expect(ask(node.admin, "POST", "/v1/storage/flush").status < 300, "a flush")
+    node.terminate()
+    node.start().wait_ready()
+    with node.client_connection() as client:
+        expect(len(set(client("TS.QUERYINDEX", "kind=many"))) == 5000, "all series of the database")
+        expect([sample[0] for sample in client("TS.MRANGE", "-", "+", "FILTER", "kind=long")[0][2]] == list(range(60000)), "a long series")
+        expect(isinstance(client("TS.MRANGE", "-", "+", "AGGREGATION", "sum", 0, "FILTER", "kind=long"), Error), "buckets of no time")
+        client("SELECT", 3)
+        expect(client("TS.MGET", "LATEST", "FILTER", "kind=many") == [[b"sums", [], [0, b"5"]]], "the open bucket in another database")
+    made = ask(node.admin, "POST", "/v1/keyspaces", '{"name": "loose", "consensus": "quorum"}', {"Content-Type": "application/json"})
+    with node.client_connection() as client:
+        client("SELECT", made.json()["number"])
+        expect("convergent" in client("TS.QUERYINDEX", "kind=many"), "a convergent keyspace refuses a search")
+    expect(ask(node.admin, "POST", "/v1/keyspaces/loose/prometheus/write", many, HEADERS).status == 409, "and a write")
 
 
 def needs_the_token(workspace):
@@ -85,6 +111,6 @@ def survives_kills(workspace):
 
 
 if __name__ == "__main__":
-    for check in (requests, needs_the_token, survives_kills):
+    for check in (requests, searches_from_disk, needs_the_token, survives_kills):
         RUNNER.check("prometheus_" + check.__name__, check)
     RUNNER.finish()
