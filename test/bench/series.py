@@ -26,7 +26,7 @@ from statistics import median
 from typing import Callable, Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "process"))
-from cluster import BINARY, Cluster, Workspace, expect, free_base, http_get, http_request, wait_for  # noqa: E402
+from cluster import BINARY, Cluster, Workspace, expect, free_base, http_request, metrics, wait_for  # noqa: E402
 from resp import Client  # noqa: E402
 
 Series = dict[int, str]  # values by time
@@ -97,9 +97,8 @@ def files(workspace: Workspace, options: argparse.Namespace) -> None:
     with Client(cluster.ports()[0]) as client:
         for key, series in named.items():
             load(client, key, series)
-    for row in cluster.ranges():
-        expect(http_request(admin, "POST", f"/v1/ranges/{row['id']}/flush")[0] < 300, "a flush is refused")
-    wait_for(lambda: json.loads(http_get(admin, "/v1/storage"))["memtable_bytes"] < 1 << 16, "the flushes")
+    expect(http_request(admin, "POST", "/v1/storage/flush")[0] < 300, "the flush is refused")
+    wait_for(lambda: metrics(admin)["cairn_lsm_flushes_total"] >= len(cluster.ranges()), "the flushes")
     cluster.nodes[0].terminate()
     ours = bytes_of(Path(workspace.path, "cairn").rglob("*.sst"))
 

@@ -482,7 +482,7 @@ NOT_IN_REDIS = {b"cairn.consistency", b"cairn.range", b"cairn.resolve", b"cairn.
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
                     b"waitaof".split())  # of later versions
 NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby ts.info ts.madd ts.range "
-                    b"ts.revrange".split())  # of a module
+                    b"ts.revrange ts.mget ts.mrange ts.mrevrange ts.queryindex".split())  # of a module
 # Arguments are separated by commas.
 # Their documentation differs: Redis tells no arguments of the first two, Cairn refuses some of the third; the last is told more simply.
 OTHER_DOCS = {b"command|getkeys", b"command|getkeysandflags", b"client|tracking", b"client|kill"}

@@ -119,6 +119,7 @@ class Life {
       workload_.keyspace = ProtocolChoice::kNumber;
       o.ranges = 1;
       o.whole = false;
+      if (options_.mode == "series") o.replica.block_samples_min = static_cast<uint32_t>(r.between(2, 40));
       // What only a silent replica has is lost with it.
       if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;
     }

@@ -1,5 +1,7 @@
 #include "test/sim/protocol_choice.h"
 
+#include "storage/compaction/options.h"
+
 namespace cairn::sim {
 namespace {
 using consensus::Protocol;
@@ -59,6 +61,10 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     draw_convergent(choice, mode == "sites" ? Protocol::kSites : Protocol::kQuorum, nodes, random);
   } else if (mode == "series") {
     chosen.protocol = static_cast<Protocol>(random.below(3));
+    if (random.chance(0.5)) {
+      choice.keyspace.strategy = storage::StrategyKind::kTwcs;
+      choice.keyspace.retention_ms = uint64_t{30} * 86'400'000;
+    }
   } else {
     return std::nullopt;
   }

@@ -23,10 +23,10 @@ constexpr std::string_view kTooFewReplicas =
 constexpr std::string_view kOtherSite =
     "-CLUSTERDOWN no majority of the key's replicas in this site answers; the command was not applied\r\n";
 
-uint64_t line_of(const CommandCall& command) {
-  return hash64(key_of(*command.spec, command.argv),
-                command.target.session() * 0x9E3779B97F4A7C15ULL + command.target.node.value);
+uint64_t line_of(std::string_view key, const ReplyTarget& target) {
+  return hash64(key, target.session() * 0x9E3779B97F4A7C15ULL + target.node.value);
 }
+uint64_t line_of(const CommandCall& command) { return line_of(key_of(*command.spec, command.argv), command.target); }
 
 // Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
 std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
@@ -54,7 +54,10 @@ void Coordinator::Call::begin(Phase next_phase) {
 }
 
 bool Coordinator::is_behind(const CommandCall& command) const {
-  return !lines_.empty() && lines_.contains(line_of(command));
+  if (lines_.empty()) return false;
+  if (command.spec->place != CommandPlace::kScatter) return lines_.contains(line_of(command));
+  return std::ranges::any_of(command.argv.subspan(1),
+                             [&](std::string_view key) { return lines_.contains(line_of(key, command.target)); });
 }
 
 void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
@@ -77,7 +80,9 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   ((command.spec->flags & kWrite) != 0 ? metrics_.writes : metrics_.reads).add_owned();
   while (!by_age_.empty() && by_age_.front().expired()) by_age_.pop_front();
   by_age_.push_back(call);
+  call->parts = call->done ? 1 : 0;
   if (const CallPointer before = std::exchange(lines_[call->line], call)) {
+    call->parts += before->parts;
     before->next = call;
   } else {
     begin(call);
@@ -135,7 +140,9 @@ void Coordinator::begin(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
   if (range == nullptr || !range->coordinates() || !range->chosen) {
-    if (call->done || call->wrote) return pass_on(call);
+    const bool part_follows =
+        lines_.at(call->line)->parts != call->parts;  // it would overtake a call that is sent back
+    if (call->done || call->wrote || part_follows) return pass_on(call);
     std::vector<std::string_view> argv;
     call->phase = Call::Phase::kOver;
     host_.redispatch(call->command.call(argv), call->range);

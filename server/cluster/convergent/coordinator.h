@@ -43,6 +43,7 @@ class Coordinator : ShardPart {
     Instant deadline = 0;
     uint64_t line = 0;           // of its connection and key
     std::shared_ptr<Call> next;  // in that line
+    uint64_t parts = 0;          // of commands with several keys that have entered the line, up to this call
 
     Phase phase = Phase::kWaiting;
     uint64_t round = 0;  // answers of earlier ones are not counted

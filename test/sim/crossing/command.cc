@@ -20,7 +20,8 @@ enum class Likeness : uint8_t {
   kEqual,
   kInAnyOrder,
   kButForTimes,
-  kInShape,  // the same type and length
+  kButForBlocks,  // The two clusters end the blocks of a series at different samples.
+  kInShape,       // the same type and length
   kAny,
 };
 struct KnownLikeness {
@@ -35,6 +36,7 @@ constexpr auto kLikenesses = std::to_array<KnownLikeness>({
     {"XAUTOCLAIM", Likeness::kEqual},
     {"XPENDING", Likeness::kButForTimes},
     {"XINFO", Likeness::kButForTimes},
+    {"TS.INFO", Likeness::kButForBlocks},
     {"CAIRN.RANGE", Likeness::kAny},  // the plain cluster has no such keyspace
     {"CAIRN.SIBLINGS", Likeness::kAny},
     {"CAIRN.RESOLVE", Likeness::kAny},
@@ -64,6 +66,12 @@ bool alike(const Reply& a, const Reply& b, Likeness likeness) {
     };
     return sorted(a) == sorted(b);
   }
+  for (size_t i = 0; likeness == Likeness::kButForBlocks && i + 1 < a.items.size(); i += 2) {
+    const std::string& name = a.items[i].text;
+    const bool of_blocks = name == "memoryUsage" || name == "chunkCount" || name == "Chunks";
+    if (!of_blocks && !alike(a.items[i + 1], b.items[i + 1], Likeness::kEqual)) return false;
+  }
+  if (likeness == Likeness::kButForBlocks && !a.items.empty()) return true;
   const bool near = likeness == Likeness::kButForTimes && std::min(a.number, b.number) >= 0 &&
                     std::abs(a.number - b.number) <= kTimesDiffer;
   return (a.number == b.number || near) && a.text == b.text &&

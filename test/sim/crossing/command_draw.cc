@@ -32,6 +32,7 @@ constexpr uint64_t kWorldEpochSeconds = 1'700'000'000;
 constexpr std::string_view kMembers = "a|b|c|a|b|1|2|$long";
 constexpr std::string_view kIds = "1|2-0|3|4|5-0|0";
 constexpr std::string_view kBounds = "0|1|-1|2|(1|-inf|+inf|-|+|[a|(c";
+constexpr uint64_t kSampleStepMs = 1'000'000;  // A series that is filled has its samples so far apart.
 constexpr std::string_view kIdle = "0|0|1000000000000";
 
 // The first row that fits decides. `of` is a command, a family, or empty for all. `what` is the name, the token or the
@@ -97,6 +98,22 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"stream", "groupname", "g|g|h"},
     {"ZRANGE", "string", kBounds},
     {"ZRANGESTORE", "string", kBounds},
+    {"timeseries", "timestamp", "$time|$time|$time|$earlier-time"},
+    {"timeseries", "from-timestamp", "-|-|0|$earlier-time"},
+    {"timeseries", "to-timestamp", "+|$time|$earlier-time"},
+    {"timeseries", "align", "7|-"},
+    {"timeseries", "align-timestamp", "0|7"},
+    {"timeseries", "bucket-duration", "2000000|9000000|50000000"},
+    {"timeseries", "retention", "0|0|20000000|200000000"},
+    {"timeseries", "chunk-size", "4096"},
+    {"timeseries", "max-time-diff", "0|5000000"},
+    {"timeseries", "value", "1|20|-3|2.5|0.1|nan"},
+    {"timeseries", "count", "1|2|10|200"},
+    {"timeseries", "min-value", "-5|2"},
+    {"timeseries", "max-value", "3|100"},
+    {"timeseries", "label", "$label"},
+    {"timeseries", "label-value", "a|b"},
+    {"timeseries", "filter", "l0=a|l0=(a,b)|l0=(a,b)|l1!=b"},
     {"", "member", kMembers},
     {"sorted-set", "string", "-|+|[a|(c|[b"},
     {"sorted-set", "double", "0|1|2.5|-inf|+inf|3"},
@@ -128,6 +145,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"geo", "geo", "GEOADD", "ZREM"},
     {"hyperloglog", "hll", "PFADD", ""},
     {"stream", "stream", "XADD", "XDEL"},
+    {"timeseries", "series", "TS.MADD", "TS.DEL"},
 });
 
 const Family* family_of(std::string_view group) {
@@ -160,6 +178,9 @@ std::string CommandDraw::expand(std::string_view word) {
   if (word == "$seconds" || word == "$milliseconds") return far_time(word == "$seconds" ? 1 : 1000, 0);
   if (word.starts_with("$unix-")) return far_time(word == "$unix-seconds" ? 1 : 1000, kWorldEpochSeconds);
   if (word == "$id" || word == "$last-id") return fmt::format("{}-{}", 1000 + ++serial_, word == "$id" ? "*" : "0");
+  if (word == "$time") return std::to_string((newest_sample_ += random_.below(3)) * kSampleStepMs);
+  if (word == "$earlier-time") return std::to_string(random_.below(newest_sample_ + 1) * kSampleStepMs);
+  if (word == "$label") return fmt::format("l{}", ++serial_ % 3);
   if (word == "$pattern" || word == "$field-pattern") return key(word == "$pattern" ? "string*" : "hash*->a");
   if (word == "$payload") return payloads_[random_.below(payloads_.size())];
   if (word == "$database") return std::string(pick(setting_.databases));
@@ -204,7 +225,8 @@ void CommandDraw::add_once(const ArgumentDoc& argument, bool with_token, Words& 
 }
 
 void CommandDraw::add(const ArgumentDoc& argument, Words& words) {
-  if (argument.optional && !(waits_ && argument.token == "BLOCK") && random_.chance(0.6)) return;
+  const bool needed = argument.token == "TIMESTAMP" || (waits_ && argument.token == "BLOCK");  // or the clock decides
+  if (argument.optional && !needed && random_.chance(0.6)) return;
   for (uint64_t i = 0; i < (argument.multiple ? repetitions_ : 1); ++i)
     add_once(argument, i == 0 || argument.multiple_token, words);
 }
@@ -279,6 +301,26 @@ Command CommandDraw::with_stranger(const Commands& beside) {
   return Command(all.at(random_.below(all.size())));
 }
 
+// Half of the first series get a rule that writes to the second.
+Commands CommandDraw::fill_series(const std::string& name, bool holes) {
+  Commands commands{Command({"DEL", name}),
+                    Command({"TS.CREATE", name, "DUPLICATE_POLICY", "LAST", "LABELS", "l0", "a"})};
+  if (const std::string other = key("series2"); name != other && random_.chance(0.5)) {
+    commands.emplace_back(Words{"DEL", other});
+    commands.emplace_back(Words{"TS.CREATE", other, "LABELS", "l0", "b"});
+    commands.emplace_back(
+        Words{"TS.CREATERULE", name, other, "AGGREGATION", std::string(pick("avg|max|twa")), "5000000"});
+  }
+  newest_sample_ = holes || random_.chance(0.3) ? random_.between(30, 140) : random_.between(1, 7);
+  Words add{"TS.MADD"};
+  for (uint64_t i = 1; i <= newest_sample_; ++i)
+    add.insert(add.end(), {name, std::to_string(i * kSampleStepMs), fmt::format("{}.5", i % 9)});
+  commands.emplace_back(std::move(add));
+  if (holes)
+    commands.emplace_back(Words{"TS.DEL", name, "3000000", std::to_string((newest_sample_ - 1) * kSampleStepMs)});
+  return commands;
+}
+
 Commands CommandDraw::fill(std::string_view group, const std::string& key, bool holes) {
   const Family* family = family_of(group);
   for (const Family& other : kFamilies) {
@@ -289,6 +331,7 @@ Commands CommandDraw::fill(std::string_view group, const std::string& key, bool 
     commands.emplace_back(Words{"SET", key, expand(pick("5|abc|$long|$longer"))});
     return commands;
   }
+  if (family->add == "TS.MADD") return fill_series(key, holes);
   const bool stream = family->add == "XADD";
   const uint64_t count = holes || random_.chance(0.15) ? random_.between(30, stream ? 50 : 140) : random_.between(1, 7);
   const std::array<std::string, 6> first{"a", "b", "1", "c", "2", random_.chance(0.5) ? expand("$long") : "3"};

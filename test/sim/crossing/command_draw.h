@@ -50,12 +50,14 @@ class CommandDraw {
   std::string_view pick(std::string_view choices);
   std::string far_time(uint64_t unit, uint64_t base_seconds);
   void spoil(Words& words);
+  Commands fill_series(const std::string& name, bool holes);
 
   Random& random_;
   const Setting setting_;
   Words payloads_;
   std::map<std::string_view, std::vector<server::ArgumentDoc>> grammars_;  // by their text
   uint64_t serial_ = 0;
+  uint64_t newest_sample_ = 0;  // in steps
 
   // The command that is being drawn.
   const server::CommandSpec* spec_ = nullptr;

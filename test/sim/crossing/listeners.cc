@@ -37,7 +37,7 @@ void Listeners::collect(Connection& connection, Heard& heard) const {
   }
 }
 
-std::string Listeners::difference(const Meanwhile& meanwhile) const {
+std::string Listeners::difference(const Meanwhile& meanwhile, bool several_ranges) const {
   if (!subscribes_) {
     for (const auto& [key, nothing] : expected_) {
       if (!got_.contains(key) && !got_.contains("") && !key.empty()) return "a cache is not told of the key " + key;
@@ -49,7 +49,8 @@ std::string Listeners::difference(const Meanwhile& meanwhile) const {
   for (auto& [channel, messages] : expected) {
     Words& came = got[channel];
     // Only the events of one key keep their order, and only under one leader.
-    if (meanwhile.has(Meanwhile::kReshapes) || channel.contains("__keyevent")) {
+    if (meanwhile.has(Meanwhile::kReshapes) || channel.contains("__keyevent") ||
+        (several_ranges && channel.ends_with(kChannel))) {
       std::ranges::sort(came);
       std::ranges::sort(messages);
     }
@@ -60,16 +61,16 @@ std::string Listeners::difference(const Meanwhile& meanwhile) const {
   return {};
 }
 
-void Listeners::compare(const Meanwhile& meanwhile) {
+void Listeners::compare(const Meanwhile& meanwhile, bool several_ranges) {
   if (subject_->broken()) return;
   stage_.subject().run_for(5 * kMillisecond);
   stage_.plain().run_for(kMillisecond);
   collect(*plain_, expected_);
   const auto agree = [&] {
     collect(*subject_, got_);
-    return difference(meanwhile).empty();
+    return difference(meanwhile, several_ranges).empty();
   };
-  if (!stage_.subject().poll_until(agree, kSecond)) throw Violation(difference(meanwhile));
+  if (!stage_.subject().poll_until(agree, kSecond)) throw Violation(difference(meanwhile, several_ranges));
 }
 
 }  // namespace cairn::sim::crossing

@@ -13,12 +13,12 @@ class Listeners {
  public:
   Listeners(Stage& stage, bool subscribes);  // otherwise they track all keys
   // Requires: both clusters have run the same commands, and the subject is at rest.
-  void compare(const Meanwhile& meanwhile);
+  void compare(const Meanwhile& meanwhile, bool several_ranges);
 
  private:
   using Heard = std::map<std::string, Words>;  // messages by channel, or changed keys; the empty name stands for all
   void collect(Connection& connection, Heard& heard) const;
-  std::string difference(const Meanwhile& meanwhile) const;
+  std::string difference(const Meanwhile& meanwhile, bool several_ranges) const;
 
   Stage& stage_;
   const bool subscribes_;

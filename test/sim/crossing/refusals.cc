@@ -74,6 +74,8 @@ bool has_stranger_rule(const Attempt& attempt) { return attempt.stage.stranger_h
 bool asked_for_map(const Attempt& attempt) {
   return attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY");
 }
+bool is_convergent(const Attempt& attempt) { return attempt.stage.convergent(); }
+bool is_ordered(const Attempt& attempt) { return attempt.stage.ordered(); }
 bool is_pipelined(const Attempt& attempt) { return attempt.trial.is(kForm, "pipelined"); }
 bool always(const Attempt& /*attempt*/) { return true; }
 
@@ -89,6 +91,8 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"database 0 cannot be swapped", &has_stranger_rule},
     {"SWAPDB is not allowed in cluster mode", &lacks_databases},
     {"cannot be expressed as a merge", &is_no_merge},
+    {"a convergent keyspace holds no time series", &is_convergent},
+    {"an ordered keyspace has no rules", &is_ordered},
     {"ERR the consistenc", &concerns_other_keyspace},
     {"concerns all ranges", &has_whole_command},
     {"cannot be part of a transaction", &has_node_command},

@@ -13,6 +13,13 @@ Words event_keys(const Scene& scene, size_t count) {
   return keys;
 }
 
+// Its node learns who leads. A former leader may be killed as a door, and a write to it would be in doubt.
+Rival rival_in(Stage& stage, uint32_t number) {
+  Rival rival = stage.connect(number);
+  rival->require({"DBSIZE"});
+  return rival;
+}
+
 void delete_keys(Stage& stage, Words keys) {
   keys.insert(keys.begin(), "DEL");
   stage.connect(stage.number())->require(keys);
@@ -48,7 +55,7 @@ uint64_t wall_ms_of(Stage& stage) { return stage.subject().machines().front()->c
 std::optional<Happening> flush_neighbour(const Scene& scene) {
   Stage& stage = scene.stage;
   const uint32_t database = stage.number() == 1 && !stage.stranger_has_rule() && stage.random().chance(0.5) ? 0 : 2;
-  const Rival rival = stage.connect(stage.has_databases() ? database : Stage::kNeighbour);
+  const Rival rival = rival_in(stage, stage.has_databases() ? database : Stage::kNeighbour);
   std::vector<Words> commands;
   for (uint64_t left = stage.random().between(1, 6); left > 0; --left) {
     if (stage.random().chance(0.5)) commands.push_back({"SET", std::string(kEventKey), "1"});
@@ -58,7 +65,7 @@ std::optional<Happening> flush_neighbour(const Scene& scene) {
 }
 
 std::optional<Happening> swap_neighbours(const Scene& scene) {
-  const Rival rival = scene.stage.connect(2);
+  const Rival rival = rival_in(scene.stage, 2);
   const std::string key(kEventKey);
   std::vector<Words> commands{{"SWAPDB", "2", "4"}, {"SET", key, "kept"}};
   const uint64_t swaps = scene.stage.random().below(4);
@@ -106,7 +113,7 @@ std::optional<Happening> expire_keys(const Scene& scene) {
   std::vector<Words> commands;
   for (const std::string& key : all)
     commands.insert(commands.end(), {{"INCRBY", key, "5"}, {"PEXPIREAT", key, std::to_string(deadline)}});
-  const Rival owner = stage.connect(stage.number());
+  const Rival owner = rival_in(stage, stage.number());
   owner->send(commands);
   receive_all(*owner, commands);
   stage.subject().poll_until([&] { return wall_ms_of(stage) + 2 >= deadline; }, kSecond);
@@ -131,7 +138,7 @@ std::optional<Happening> expire_keys(const Scene& scene) {
 std::optional<Happening> race_writers(const Scene& scene) {
   Stage& stage = scene.stage;
   const Words keys = event_keys(scene, 6);
-  const Rival one = stage.connect(stage.number()), other = stage.connect(stage.number());
+  const Rival one = rival_in(stage, stage.number()), other = rival_in(stage, stage.number());
   std::vector<Words> passing, kept;
   for (const std::string& key : keys) {
     passing.push_back({"SET", key, "passing", "EX", "1000"});

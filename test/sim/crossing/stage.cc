@@ -61,6 +61,7 @@ server::NodeOptions Stage::subject_options() {
   if (tiny("chunked")) {
     replica.whole_bytes_max = random_.between(0, 40);
     replica.chunk_bytes = static_cast<uint32_t>(random_.between(10, 100));
+    replica.block_samples_min = static_cast<uint32_t>(random_.between(1, 6));
   }
   if (tiny("bulk")) {
     replica.work_here_max = random_.between(1, 120);
@@ -74,6 +75,7 @@ server::NodeOptions Stage::subject_options() {
   }
   if (tiny("paged")) {
     replica.first_page_rows = random_.between(1, 3);
+    replica.block_samples_min = 2;
     options.store.scan_steps_max = random_.between(2, 30);
     options.store.due_rows_bytes = random_.between(500, 4000);
   }
@@ -138,7 +140,7 @@ void Stage::open() {
   connect(0)->require(events);
   const auto source = connect_plain(0);
   source->require(events);
-  for (const std::string_view group : {"string", "hash", "list", "set", "sorted-set"}) {
+  for (const std::string_view group : {"string", "hash", "list", "set", "sorted-set", "timeseries"}) {
     const std::string key = commands_.key("dumped");
     for (const Command& command : commands_.fill(group, key, false)) source->require(command.words());
     commands_.add_payload(source->require({"DUMP", key}).text);

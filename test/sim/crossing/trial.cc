@@ -118,6 +118,7 @@ Manner Trial::manner_for(const Commands& unit) {
   // A script needs no names where it finds its range without them.
   const bool finds_range = form_.selects ? stage_.whole() : selected_ == stage_.number() && !stage_.ordered();
   if (finds_range && random.chance(0.4)) manner.declared.clear();
+  several_ranges_ |= manner.declared.empty() && !stage_.whole() && (form_.name == "script" || form_.name == "function");
   return manner;
 }
 
@@ -326,7 +327,7 @@ void Trial::run() {
   cluster.settle();
   cluster.audit_files();
   if (listeners && !judge_.saw_failure() && !allowance().anything && !choices_.is(kDoor, "loading node"))
-    listeners->compare(*meanwhile_);
+    listeners->compare(*meanwhile_, several_ranges_);
   listeners.reset();
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
@@ -335,6 +336,7 @@ void Trial::run() {
   if (choices_.is(kEnding, "foreign key")) {
     stage_.connect(selected_)->require({"DEL", std::string(kStranger)});
     usual.plain->require({"DEL", std::string(kStranger)});
+    if (stage_.convergent()) cluster.settle();  // The next write of that key must not be concurrent.
   }
 }
 

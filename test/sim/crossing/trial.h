@@ -50,6 +50,7 @@ class Trial {
   Judge judge_;
   SimMachine* door_ = nullptr;
   uint64_t commands_ = 0;
+  bool several_ranges_ = false;  // A script that names no key has run, perhaps in another range than the others.
 };
 
 }  // namespace cairn::sim::crossing
