@@ -39,7 +39,7 @@ ts.create(hourly)
 equal(ts.createrule(attic, hourly, "avg", 100), True)
 ts.madd([(attic, 110, 1), (attic, 120, 2), (attic, 200, 9)])
 equal(ts.range(hourly, "-", "+"), [(100, 1.5)])
-equal(ts.info(hourly).sourceKey, attic)
+equal(ts.info(hourly).source_key, attic)
 equal(ts.deleterule(attic, hourly), True)
 try:
     ts.add(hourly, 100, 7)
