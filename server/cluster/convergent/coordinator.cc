@@ -140,8 +140,8 @@ void Coordinator::begin(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
   if (range == nullptr || !range->coordinates() || !range->chosen) {
-    const bool part_follows =
-        lines_.at(call->line)->parts != call->parts;  // it would overtake a call that is sent back
+    // A part that is passed on would overtake a call that is sent back.
+    const bool part_follows = lines_.at(call->line)->parts != call->parts;
     if (call->done || call->wrote || part_follows) return pass_on(call);
     std::vector<std::string_view> argv;
     call->phase = Call::Phase::kOver;

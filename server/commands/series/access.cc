@@ -15,7 +15,7 @@ std::optional<Labels> labels_of(Call& call, std::string_view key) {
 std::optional<Sample> newest_of(Call& call, std::string_view key, bool latest) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return std::nullopt;
-  const std::optional<Sample> open = latest ? open_bucket_of(series, false) : std::nullopt;
+  const std::optional<Sample> open = latest ? open_bucket_of(series) : std::nullopt;
   return open ? open : series.newest();
 }
 
@@ -23,8 +23,7 @@ void select(Call& call, std::string_view key, const Query& query,
             const std::function<bool(std::span<const Sample>)>& visit) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return;
-  run_query({series, series.visible_from_ms(), query.latest ? open_bucket_of(series, false) : std::nullopt}, query,
-            visit);
+  run_query({series, series.visible_from_ms(), query.latest ? open_bucket_of(series) : std::nullopt}, query, visit);
 }
 
 Stored store(Call& call, std::string_view key, const Labels& labels, std::span<const Sample> samples) {

@@ -13,10 +13,10 @@ class Partner {
  public:
   enum class Role : uint8_t { kSource, kDestination };
 
-  Partner(Series& of, std::string_view key, Role role, bool hold = true) {
+  Partner(Series& of, std::string_view key, Role role) {
     Call& call = of.call();
     if (key == of.key() || is_fenced(call.ctx, key)) return;
-    if (hold && !call.ctx.rows.use_key(key)) {
+    if (!call.ctx.rows.use_key(key)) {
       call.rows_missing();
       return;
     }
@@ -155,10 +155,10 @@ uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
   return removed.count;
 }
 
-std::optional<Sample> open_bucket_of(Series& destination, bool hold) {
+std::optional<Sample> open_bucket_of(Series& destination) {
   const std::optional<std::string>& name = destination.settings().source;
   if (!name) return std::nullopt;
-  Partner partner(destination, *name, Partner::Role::kSource, hold);
+  Partner partner(destination, *name, Partner::Role::kSource);
   Series* const source = partner.get();
   const std::optional<Sample> newest = source != nullptr ? source->newest() : std::nullopt;
   if (!newest) return std::nullopt;

@@ -12,8 +12,8 @@ namespace cairn::server::series {
 std::string_view add_sample(Series& series, Sample sample, Policy policy);  // returns the error; empty: none
 uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms);
 
-// LATEST shows the open bucket of the rule that writes to this series. `hold`: see RowView::use_key().
-std::optional<Sample> open_bucket_of(Series& destination, bool hold);
+// LATEST shows the open bucket of the rule that writes to this series.
+std::optional<Sample> open_bucket_of(Series& destination);
 
 // These leave out what a deleted or replaced partner has left behind.
 std::vector<Rule> living_rules(Series& source);

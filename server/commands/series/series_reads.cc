@@ -18,8 +18,7 @@ void answer_range(Call& call, bool reverse) {
   if (!series.usable()) return;
   const size_t start = call.reply.size();
   size_t count = 0;
-  const QuerySource source{series, series.visible_from_ms(),
-                           query.latest ? open_bucket_of(series, true) : std::nullopt};
+  const QuerySource source{series, series.visible_from_ms(), query.latest ? open_bucket_of(series) : std::nullopt};
   run_query(source, query, [&](std::span<const Sample> piece) {
     for (const Sample& sample : piece) write_sample(call.reply, sample);
     count += piece.size();
@@ -169,7 +168,7 @@ void run_get(Call& call) {
   if (call.argv.size() > (latest ? 3 : 2)) return call.reply.error("ERR TSDB: unknown option");
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
-  std::optional<Sample> sample = latest ? open_bucket_of(series, true) : std::nullopt;
+  std::optional<Sample> sample = latest ? open_bucket_of(series) : std::nullopt;
   if (!sample) sample = series.newest();
   sample ? write_sample(call.reply, *sample) : call.reply.array(0);
 }

@@ -53,6 +53,7 @@ bool is_no_merge(const Attempt& attempt) {
            if (spec.name == "SET") return std::ranges::any_of(words, condition);
            if (spec.name.contains("EXPIRE") && spec.group == "generic" && command.writes()) return words.size() > 3;
            if (merges.contains(spec.name)) return false;
+           if (spec.group == "timeseries") return true;
            return command.writes() || command.keys().size() != 1 || spec.place == server::CommandPlace::kScript ||
                   (spec.flags & server::kBlocking) != 0 || server::reads_by_pattern(spec) || command.of_node();
          });

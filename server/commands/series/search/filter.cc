@@ -12,6 +12,7 @@ constexpr std::string_view kBadFilter = "ERR TSDB: failed parsing labels";
 constexpr std::string_view kNoMatcher = "ERR TSDB: please provide at least one matcher";
 constexpr size_t kFiltersKept = 8;
 constexpr int64_t kPatternMemoryMax = int64_t{2} << 20;
+constexpr int kInstructionsMax = 100'000;      // of all patterns of a filter: a loop compiles them
 constexpr uint64_t kPatternStepsOfUnit = 256;  // bytes of a value times instructions of a pattern
 
 bool is_quote(char c) { return c == '"' || c == '\''; }
@@ -52,6 +53,12 @@ bool parse_filter(std::string_view word, Matcher& matcher) {
 
 bool needs_label(const Matcher& matcher) {
   return !matcher.negated && std::ranges::none_of(matcher.values, &std::string::empty);
+}
+
+const std::string& value_for(const Matcher& matcher, const Labels& labels) {
+  static const std::string kAbsent;
+  const auto label = std::ranges::find(labels, matcher.label, &Label::name);
+  return label == labels.end() ? kAbsent : label->value;
 }
 
 std::shared_ptr<const RE2> compile_pattern(const std::string& text) {
@@ -102,6 +109,7 @@ std::string encode(const Matchers& matchers) {
 bool Filter::decode(std::string_view encoded) {
   encoded_ = encoded;
   Decoder in(encoded);
+  int instructions = 0;
   while (!in.at_end()) {
     auto& [matcher, pattern] = tests_.emplace_back();
     matcher.label = in.bytes();
@@ -110,7 +118,8 @@ bool Filter::decode(std::string_view encoded) {
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) matcher.values.emplace_back(in.bytes());
     std::ranges::sort(matcher.values);
     if (matcher.pattern && matcher.values.size() == 1) pattern = compile_pattern(matcher.values[0]);
-    if (matcher.pattern && pattern == nullptr) return false;
+    if (pattern != nullptr) instructions += pattern->ProgramSize();
+    if ((matcher.pattern && pattern == nullptr) || instructions > kInstructionsMax) return false;
   }
   std::ranges::stable_partition(tests_, [](const Test& test) { return test.pattern == nullptr; });  // the cheap ones
   return in.ok();
@@ -129,14 +138,19 @@ std::shared_ptr<const Filter> Filter::of(std::string_view encoded) {
   return kept.emplace_back(std::move(filter));
 }
 
-bool Filter::passes(const Labels& labels, uint64_t& work) const {
-  static const std::string kAbsent;
+uint64_t Filter::cost(const Labels& labels) const {
+  uint64_t units = tests_.size();
+  for (const auto& [matcher, pattern] : tests_) {
+    if (pattern == nullptr) continue;
+    units += value_for(matcher, labels).size() * static_cast<uint64_t>(pattern->ProgramSize()) / kPatternStepsOfUnit;
+  }
+  return units;
+}
+
+bool Filter::passes(const Labels& labels) const {
   return std::ranges::all_of(tests_, [&](const Test& test) {
-    const auto label = std::ranges::find(labels, test.matcher.label, &Label::name);
-    const std::string& value = label == labels.end() ? kAbsent : label->value;
-    ++work;
+    const std::string& value = value_for(test.matcher, labels);
     if (test.pattern == nullptr) return std::ranges::binary_search(test.matcher.values, value) != test.matcher.negated;
-    work += value.size() * static_cast<uint64_t>(test.pattern->ProgramSize()) / kPatternStepsOfUnit;
     return RE2::FullMatch(value, *test.pattern) != test.matcher.negated;
   });
 }

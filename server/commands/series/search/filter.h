@@ -43,8 +43,8 @@ class Filter {
   // or a pattern is.
   static std::shared_ptr<const Filter> of(std::string_view encoded);
 
-  // `work` grows by units of a WorkBudget.
-  bool passes(const Labels& labels, uint64_t& work) const;
+  uint64_t cost(const Labels& labels) const;  // of passes(), in units of a WorkBudget
+  bool passes(const Labels& labels) const;
 
  private:
   struct Test {

@@ -69,6 +69,7 @@ class KeyWalk {
     rows.bytes_max = kBytesOfStep;
     rows.value_bytes_max = kMetaBytesOfStep;
     rows.skip = &sharding::meta_row_behind;
+    rows.written_from_ms = storage::kNoBlocks;
     const auto take = [&](std::string_view row_key, std::string_view value) {
       work_ += 2 * WorkBudget::of_scanned(row_key.size());
       MetaRow meta;
@@ -95,7 +96,10 @@ class KeyWalk {
     if (labels) {
       for (const Label& label : *labels) work_ += (label.name.size() + label.value.size()) / 256;
     }
-    if (status == EvalStatus::kRefused || (labels && filter_.passes(*labels, work_))) page_.keys.push_back(key_);
+    const uint64_t cost = labels ? filter_.cost(*labels) : 0;
+    const bool dear = cost > kKeyPageWork;  // The second step filters again, and can leave the loop for it.
+    if (!dear) work_ += cost;
+    if (status == EvalStatus::kRefused || dear || (labels && filter_.passes(*labels))) page_.keys.push_back(key_);
     return true;
   }
 

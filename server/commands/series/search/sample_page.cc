@@ -49,9 +49,8 @@ class SamplePage {
   EvalStatus add(std::string_view key) {
     Call call(ctx_, {});
     const std::optional<Labels> labels = labels_of(call, key);
-    uint64_t work = 2 * WorkBudget::kRow;
-    const bool passes = labels && filter_.passes(*labels, work);
-    if (!call.spend(work) || !call.ok() || !passes) return call.finish();
+    if (!call.spend(2 * WorkBudget::kRow + (labels ? filter_.cost(*labels) : 0))) return call.finish();
+    if (!call.ok() || !labels || !filter_.passes(*labels)) return call.finish();
     const size_t start = page_.size();
     put_bytes(page_, key);
     put_bytes(page_, wanted(*labels));

@@ -12,7 +12,7 @@ constexpr bool is_series_search(const CommandSpec& spec) {
 }
 
 inline constexpr std::string_view kMultiRangeArguments =
-    "from-timestamp to-timestamp [LATEST] [FILTER_BY_TS timestamp:int...] "
+    "from-timestamp to-timestamp [LATEST] [FILTER_BY_TS timestamp:int]... "
     "[FILTER_BY_VALUE values={min-value:double max-value:double}] [COUNT count:int] "
     "[aggregation={[ALIGN align] AGGREGATION aggregator=(AVG|SUM|MIN|MAX|RANGE|COUNT|FIRST|LAST|std-p='STD.P'|"
     "std-s='STD.S'|var-p='VAR.P'|var-s='VAR.S'|TWA|COUNTNAN|COUNTALL) bucket-duration:int "
