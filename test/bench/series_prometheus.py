@@ -10,13 +10,14 @@ import random
 import statistics
 import sys
 import time
+from typing import Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "process"))
 from cluster import Cluster, Workspace, expect  # noqa: E402
 from remote_storage import HEADERS, Prometheus, labels_of, nested, sample_of, snappy  # noqa: E402
 
 
-def scrapes(options):
+def scrapes(options: argparse.Namespace) -> Iterator[list[list[bytes]]]:
     """Yields the requests of one turn after another, by sender. Each series has one sender, which keeps its order."""
     chance = random.Random(1)
     labels = [labels_of([("__name__", "http_requests_total_%d" % (n % 100)), ("code", "200"), ("handler", "/api/v1/things"),
@@ -24,7 +25,7 @@ def scrapes(options):
     values = [0] * options.series
     time_ms = int(time.time() * 1000) - 3_000_000
     while True:
-        senders = [[] for _ in range(options.senders)]
+        senders: list[list[bytes]] = [[] for _ in range(options.senders)]
         for _ in range(options.scrapes):
             time_ms += 1000
             values = [value + chance.randrange(20) for value in values]
@@ -34,14 +35,14 @@ def scrapes(options):
         yield senders
 
 
-def seconds_to_send(port, path, senders):
-    def send(bodies):
+def seconds_to_send(port: int, path: str, senders: list[list[bytes]]) -> float:
+    def send(bodies: list[bytes]) -> None:
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
         for body in bodies:
             connection.request("POST", path, body, HEADERS)
             answer = connection.getresponse()
             text = answer.read()
-            expect(answer.status == 204, "%s answers %d: %s" % (path, answer.status, text))
+            expect(answer.status == 204, "%s answers %d: %r" % (path, answer.status, text))
         connection.close()
 
     began = time.monotonic()
@@ -50,9 +51,9 @@ def seconds_to_send(port, path, senders):
     return time.monotonic() - began
 
 
-def remote_write(options, workspace):
+def remote_write(options: argparse.Namespace, workspace: Workspace) -> None:
     cluster = Cluster(workspace.path, nodes=1).start()
-    rates = {"cairn": [], "prometheus": []}
+    rates: dict[str, list[float]] = {"cairn": [], "prometheus": []}
     try:
         with Prometheus(workspace.sub("prometheus"), {}, ["--web.enable-remote-write-receiver"]) as peer:
             sides = [("cairn", cluster.nodes[0].admin, "/v1/keyspaces/default/prometheus/write"), ("prometheus", peer.port, "/api/v1/write")]
@@ -67,7 +68,7 @@ def remote_write(options, workspace):
     print("remote-write cairn / prometheus: %.2f" % (medians["cairn"] / medians["prometheus"]))
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("section", choices=["remote-write"])
     for name, usual, meaning in (("series", 10000, "series"), ("scrapes", 30, "samples of each series in a turn"), ("turns", 5, "turns"),

@@ -36,6 +36,7 @@ def requests(workspace):
     expect(b"a,(b)" in post(PATH + "read", read_request(2, "job", "a.*"), 200).body, "a pattern")
     expect(b"a,(b)" not in post(PATH + "read", read_request(2, "job", "a"), 200).body, "a pattern matches the whole value")
     post(PATH + "read", read_request(2, "job", "("), 400)
+    post(PATH + "read", read_request(2, "job", r"\pL{90}"), 400)  # It would take too long to compile.
     for route in ("write", "read"):
         for body in (varint(4_000_000_000) + b"\0a", good[:-1], snappy(b"\x0a\x7f"), b""):
             post(PATH + route, body, 400)

@@ -69,7 +69,8 @@ TEST_CASE("the bytes of blocks stay as they are") {
   Samples decimals = wandering(random, 12), floats = decimals, counter = wandering(random, 40);
   decimals[3].value = std::nextafter(decimals[3].value, 0.0);
   for (Sample& sample : floats) sample.value = static_cast<float>(sample.value);
-  for (size_t i = 0; i < counter.size(); ++i) counter[i] = {1000 * i, static_cast<double>(i * i * 4096 + i / 39)};
+  for (size_t i = 0; i < counter.size(); ++i)
+    counter[i] = {1000 * i, static_cast<double>(i * i * 4096 + (i == 39 ? 1 : 0))};
   CHECK(hex_of_block(grown_stream(decimals)) ==
         "98c596ffbc315c8fc2f528fc484098753fb8b7de7aebadbfc8228b2cb20884a82cb2c8228b4087bae1861b6ef82bacb0c20a2b80165964"
         "914516e8adb7de7aeb01228f3cf2c823a0b0c20a2bac002aa490420a2900");
