@@ -52,7 +52,9 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   const auto log = [](LogLevel, std::string_view) {};
   PeerTransport data(loop, "", log), link(loop, "", log);
   ClientServer clients(loop, node.node->shard(0).router(), &stats, {});
+  PrometheusMetrics prometheus;
   AdminSources sources;
+  sources.prometheus = &prometheus;
   sources.node = &node.node->admin();
   sources.clients = &clients;
   sources.data_net = &data;

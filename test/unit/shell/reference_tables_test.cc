@@ -74,6 +74,8 @@ TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") 
   sources.stats = &stats;
   sources.http = &http;
   sources.guard = &guard;
+  PrometheusMetrics prometheus;
+  sources.prometheus = &prometheus;
   INFO("curl -s http://127.0.0.1:8379/metrics, of a demo that has served a command, | "
        << mends("admin-api.md", "metrics"));
   CHECK(documented("admin-api.md", "metrics") == metric_table(metrics_page(sources, host_facts("/"))));

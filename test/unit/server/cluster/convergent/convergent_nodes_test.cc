@@ -177,6 +177,7 @@ TEST_CASE("every read of one key answers as in a keyspace with a leader") {
     for (const server::CommandSpec& spec : server::command_table()) {
       const bool reads_first = (spec.flags & server::kReadOnly) != 0 && spec.first_key == 1;
       if (!reads_first || spec.name.contains("RAND") || spec.name.starts_with("CAIRN")) continue;
+      if (spec.group == "timeseries") continue;  // refused below
       reads.push_back({std::string(spec.name), key});
       reads.back().resize(static_cast<size_t>(std::abs(spec.arity)), spec.last_key == 1 ? "1" : key);
     }
@@ -193,6 +194,7 @@ TEST_CASE("every read of one key answers as in a keyspace with a leader") {
     INFO(request(reads[i]));
     CHECK(replies["1"][i] == replies["0"][i]);
   }
+  CHECK(c.ask(node, {"TS.GET", "none"}).contains("cannot be expressed"));
   CHECK(c.ask(node, {"SUNION", "{a}1", "{a}2"}).contains("cannot be expressed"));
   CHECK(c.ask(node, {"SORT_RO", "{a}1", "BY", "{a}*"}).contains("cannot be expressed"));
   CHECK(c.ask(node, {"XREAD", "BLOCK", "0", "STREAMS", "none", "0"}).contains("cannot be expressed"));

@@ -38,18 +38,18 @@ struct Listening : test::NodeCluster {
 
 TEST_CASE_METHOD(Listening, "with NOLOOP a connection is not told of its own blocking pop") {
   const bool waits = GENERATE(false, true);
-  Session &popper = client(GENERATE(false, true) ? home : near), &other = client(far);
+  Session &popper = client(*nodes[GENERATE(0U, 1U, 2U)]), &other = client(far);
   ask(popper, {"HELLO", "3"});
-  REQUIRE(ask(popper, {"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "{}to", "NOLOOP"}) == "+OK\r\n");
+  REQUIRE(ask(popper, {"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "{k}to", "NOLOOP"}) == "+OK\r\n");
   h.run_for(kSecond);
   take(popper);
-  if (!waits) ask(other, {"RPUSH", "{}from", "a"});
-  popper.on_input("BLMOVE {}from {}to LEFT LEFT 0\r\n");
+  if (!waits) ask(other, {"RPUSH", "{k}from", "a"});
+  popper.on_input("BLMOVE {k}from {k}to LEFT LEFT 0\r\n");
   h.run_for(10 * kMillisecond);
-  if (waits) ask(other, {"RPUSH", "{}from", "a"});
+  if (waits) ask(other, {"RPUSH", "{k}from", "a"});
   h.run_for(kSecond);
   CHECK(take(popper) == "$1\r\na\r\n");
-  ask(other, {"DEL", "{}to"});
+  ask(other, {"DEL", "{k}to"});
   h.run_for(kSecond);
   CHECK(take(popper).contains("invalidate"));
 }
