@@ -299,6 +299,6 @@ class Model:
 
         def reduced(values):
             seen = values if reducer in OF_ALL else [value for value in values if not math.isnan(value)]
-            return float((OF_NUMBERS | OF_ALL)[reducer](seen) if seen else OF_NOTHING.get(reducer, NAN))
+            return float((OF_NUMBERS | OF_ALL)[reducer](seen) if seen or reducer == "count" else NAN)
         return {name: (keys, [(time, reduced(values[time])) for time in sorted(values, reverse=query.reverse)][:query.count])
                 for name, (keys, values) in sorted(groups.items())}
