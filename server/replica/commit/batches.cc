@@ -86,6 +86,7 @@ void Batches::repeat(const CommandCall& call, const Receipt& receipt) {
 }
 
 void Batches::announce(const CommandCall& call, std::string_view operations, Notices notices) {
+  if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Its keys are no client's.
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, writer_of(call), notices);
   if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
