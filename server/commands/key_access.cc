@@ -106,7 +106,7 @@ KeyState KeyAccess::load_expiring(size_t fields_max) {
   if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
   found_ = true;
   new_ = false;
-  if (meta_.due_ms() != 0 && meta_.due_ms() <= ctx_.rows.now_ms()) {
+  if (meta_.is_due(ctx_.rows.now_ms())) {
     ++lookups.expired;
     if (ctx_.asking) {
       --lookups.hits;
