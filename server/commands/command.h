@@ -208,6 +208,14 @@ enum class MergeEffect : uint8_t {
 // Its reply depends on these elements of the key.
 enum class MergeNeeds : uint8_t { kAll, kNone, kFirstName, kEveryName, kEveryOtherName };
 
+// The work of a command may grow with this, and with all that stands above it. `cairn-bench growth` holds it to that.
+enum class Cost : uint8_t {
+  kWords,     // its arguments and its reply
+  kChange,    // the items that it adds, moves or removes
+  kValue,     // the whole values of its keys
+  kKeyspace,  // all keys
+};
+
 struct CommandSpec {
   std::string_view name;  // upper case
   int arity = 0;          // as COMMAND says: exact, or minus the least number of arguments; the name counts
@@ -219,6 +227,7 @@ struct CommandSpec {
   CommandForm form = CommandForm::kPlain;
   MergeEffect effect = MergeEffect::kNone;
   MergeNeeds needs = MergeNeeds::kAll;
+  Cost cost = Cost::kWords;
   uint32_t categories = 0;  // bits of kAclCategories (command_table.cc)
   CommandPlace place = CommandPlace::kConnection;
   EvaluateFn evaluate = nullptr;  // kRange and kScatter

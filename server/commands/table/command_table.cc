@@ -68,7 +68,7 @@ constexpr auto kCommands = [] {
   for (const auto& [group, commands, level] : kFamilies) {
     for (const CommandSpec& spec : commands) {
       all[count] = spec;
-      all[count].level = level;
+      all[count].level = std::max(level, spec.level);
       if (spec.movable_keys.kind != MovableKeys::Kind::kNone) all[count].flags |= kMovableKeys;
       all[count++].group = group;
     }
