@@ -26,6 +26,21 @@ void note_seen(std::vector<Stamp>& seen, Stamp stamp) {
   }
 }
 
+Versioned get_stamps(Decoder& in) {
+  Versioned state;
+  const uint8_t form = in.u8();
+  if (form != kAnyState && form != kExpiredState) in.fail();
+  state.replaced = get_stamp(in);
+  state.deleted = get_stamp(in);
+  if (form == kExpiredState) state.expired = get_stamp(in);
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    const Stamp stamp = get_stamp(in);
+    if (stamp <= state.replaced || (!state.seen.empty() && stamp.actor <= state.seen.back().actor)) in.fail();
+    state.seen.push_back(stamp);
+  }
+  return state;
+}
+
 Part get_part(Decoder& in, const Versioned& state) {
   const uint8_t kind = in.u8();
   Part part{.dot = {}, .kind = static_cast<Part::Kind>(kind & ~kTimedPart)};
@@ -165,17 +180,17 @@ std::optional<Versioned> Versioned::decode(std::string_view bytes) {
     return state;
   }
   Decoder in(bytes);
-  const uint8_t form = in.u8();
-  if (form != kAnyState && form != kExpiredState) return std::nullopt;
-  state.replaced = get_stamp(in);
-  state.deleted = get_stamp(in);
-  if (form == kExpiredState) state.expired = get_stamp(in);
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    stamp = get_stamp(in);
-    if (stamp <= state.replaced || (!state.seen.empty() && stamp.actor <= state.seen.back().actor)) in.fail();
-    state.seen.push_back(stamp);
-  }
+  state = get_stamps(in);
   while (!in.at_end()) state.parts.push_back(get_part(in, state));
+  if (!in.ok()) return std::nullopt;
+  return state;
+}
+
+std::optional<Versioned> Versioned::decode_stamps(std::string_view bytes) {
+  Versioned state;
+  if (std::string_view text; decode_replaced(bytes, state.replaced, text)) return state;
+  Decoder in(bytes);
+  state = get_stamps(in);
   if (!in.ok()) return std::nullopt;
   return state;
 }

@@ -73,6 +73,7 @@ struct Versioned {
 
   void encode(std::string& out) const;  // equal states have equal bytes
   static std::optional<Versioned> decode(std::string_view bytes);
+  static std::optional<Versioned> decode_stamps(std::string_view bytes);  // without the parts, which it does not read
   // A text that has replaced all else, without a Versioned: most keys are such.
   static void encode_replaced(std::string& out, Stamp stamp, std::string_view text);
   static bool decode_replaced(std::string_view bytes, Stamp& stamp, std::string_view& text);

@@ -120,6 +120,12 @@ Result<void> OutputJob::write_rows() {
 }
 
 Result<void> OutputJob::write_row(Row row) {
+  if (plan_.newer) {
+    auto fate = plan_.newer->fate_of(row);
+    source_failed_ = !fate;
+    if (!fate) return std::move(fate).error();
+    if (*fate != RowFate::kLives) return {};
+  }
   if (writer_ && writer_->bytes() >= plan_.table_bytes_max) {
     if (auto cut = cut_before(row.key)) {
       CAIRN_TRY_VOID(put_prefixes(*cut));

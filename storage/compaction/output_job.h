@@ -12,6 +12,7 @@
 
 #include "storage/rows/row.h"
 #include "storage/sstable/sstable.h"
+#include "storage/version/newer_runs.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
@@ -71,6 +72,7 @@ struct OutputPlan {
   uint32_t level = 0;
   // Deletions whose keys they cannot have are dropped; none: all are kept.
   std::optional<OlderRuns> older;
+  std::optional<NewerRuns> newer;         // rows that they hide are dropped
   uint64_t now_ms = 0;                    // rows that expired up to it become deletions; 0: none do
   std::vector<PrefixTombstone> prefixes;  // sorted
   // All that the tablet has in files; rows lose the sequences that they do not need there. Null: they keep them.

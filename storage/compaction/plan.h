@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -41,6 +42,8 @@ struct CompactionPlan {
   bool incremental = false;
   std::string from;   // what was done of it goes up to this key; the executor's
   bool down = false;  // the inputs are all that lies below any of them, and the output goes to the oldest of their runs
+  // Of a sweep, which leaves out the rows that newer runs hide: about what will be left.
+  std::optional<uint64_t> swept_to_bytes;
   std::string_view strategy;  // whose pick it is
   CompactionCause cause = CompactionCause::kSize;
   std::string reason;  // for logs, the admin API and golden files

@@ -44,9 +44,11 @@ class Memtable {
     return write(key, value, hash, OpKind::kPut, sequence, time_ms, tag);
   }
   Written remove(std::string_view key, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
+    ++deletions_;
     return write(key, {}, hash, OpKind::kDelete, sequence, time_ms, RowTag::kOther);
   }
   void remove_prefix(std::string_view prefix, uint64_t sequence, uint64_t time_ms) {
+    ++deletions_;
     prefixes_.add(prefix, sequence, time_ms);
     prefix_bytes_ += prefix.size() + 96;
   }
@@ -57,6 +59,7 @@ class Memtable {
 
   uint64_t id() const { return id_; }
   uint64_t rows() const { return rows_; }
+  uint64_t deletions() const { return deletions_; }  // that it was given, of rows and of prefixes
   // Has been scanned, and keeps its rows in order since. Before it is sealed only.
   bool keeps_order() const { return keeps_order_; }
   void keep_order() { keeps_order_ = true; }
@@ -107,7 +110,7 @@ class Memtable {
   mutable Arena tree_arena_;
   mutable BTree tree_;
   SlotTable slots_;  // refs are the arena's plus one
-  uint64_t rows_ = 0;
+  uint64_t rows_ = 0, deletions_ = 0;
   PrefixTombstones prefixes_;
   uint64_t prefix_bytes_ = 0;
 };

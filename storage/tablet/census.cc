@@ -19,8 +19,6 @@ constexpr size_t kLookupsMax = 4;                    // of one tablet: what more
 constexpr uint64_t kFillAheadMs = 10'000;            // DueRows are filled again so long before they end
 constexpr uint64_t kForgetMs = 60'000;               // a follower keeps expired rows so long, in case it leads next
 constexpr Duration kScanShare = 4;                   // scans rest so many times as long as they take
-constexpr Duration kQuiet = 10 * kSecond;            // without writes of other rows: then hidden ones may go
-constexpr uint64_t kHiddenMin = 1u << 20;            // bytes: less is not worth a compaction of its own
 }  // namespace
 
 // What rows were below the memtable that they were first written in. Made on the loop, works in the background.
@@ -148,17 +146,7 @@ void TabletCensus::tend() {
   if (reads_.unfit()) return;
   if (!counts_.known()) scan();
   if (!first_.empty() && under_way_ == 0) look_up(JobPriority::kLow);
-  if (!first_.empty() || (!counts_.known() && !scanning_)) return arm(kLookAfter);
-  // Strategies act when more is written. Where that does not come, hidden rows would stay.
-  if (under_way_ > 0 || !mostly_hidden()) return;
-  const Instant now = reads_.store().env().clock->now();
-  if (now < looked_up_ + kQuiet) return arm(looked_up_ + kQuiet - now);
-  hidden_bytes_ = 0;
-  tablet_.compact([](const Result<void>&) {});  // an error is the tablet's, which tries again or says so
-}
-
-bool TabletCensus::mostly_hidden() const {
-  return hidden_bytes_ >= kHiddenMin && 2 * hidden_bytes_ > reads_.table_bytes();
+  if (!first_.empty() || (!counts_.known() && !scanning_)) arm(kLookAfter);
 }
 
 // The rest of its rows is looked up below it, which is easiest to say now.
@@ -217,8 +205,7 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   }
   std::erase_if(waiters_, [](const Waiter& waiter) { return waiter.left == 0; });
   for (Waiter& waiter : ready) waiter.done(waiter.sum);
-  looked_up_ = reads_.store().env().clock->now();
-  if (!counts_.known() || mostly_hidden()) arm(kLookAfter);
+  if (!counts_.known()) arm(kLookAfter);
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {

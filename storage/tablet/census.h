@@ -80,7 +80,6 @@ class TabletCensus {
   void scanned(RowScan& scan);
   void arm(Duration delay);
   void tend();
-  bool mostly_hidden() const;
 
   Tablet& tablet_;
   TabletReads& reads_;
@@ -98,7 +97,6 @@ class TabletCensus {
   Instant scan_again_ = 0;  // not before
   Instant scan_began_ = 0;
   uint64_t hidden_bytes_ = 0;
-  Instant looked_up_ = 0;      // the newest time that rows were
   uint64_t taken_ms_ = 0;      // time of the newest take_due()
   Instant asked_;              // when that call came, or when this was made
   uint64_t fill_from_ms_ = 0;  // while `filling_`: the scan brings the rows that expire from then on

@@ -120,8 +120,11 @@ void TabletImpl::maybe_compact() {
   const std::vector<SstableInfo> infos = tables();
   const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
   auto plan = choice_.strategy().pick({infos, {}, dead_before_ms(), free ? *free : ~0ull, applied_.time_ms});
-  if (plan) return start_compaction(std::move(*plan));
-  reshaped_ = {};
+  if (!plan) {
+    reshaped_ = {};
+    plan = sweeper_.pick({infos, {}});
+  }
+  if (plan) start_compaction(std::move(*plan));
 }
 
 TreeShape TabletImpl::shape() {
@@ -142,7 +145,8 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   uint64_t bytes_in = 0;
   OutputPlan output = output_plan(plan, bytes_in);
   // It would only fill the disk, and fail then.
-  const uint64_t bytes_out = plan.incremental ? std::min(bytes_in, plan.output_table_bytes_max) : bytes_in;
+  const uint64_t bytes_out =
+      plan.swept_to_bytes.value_or(plan.incremental ? std::min(bytes_in, plan.output_table_bytes_max) : bytes_in);
   const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
   if (free && *free < bytes_out) {
     return compaction_failed(plan, {ErrorCode::kNoSpace, "a compaction needs " + std::to_string(bytes_out) +
@@ -199,6 +203,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.run = plan.output_run;
   output.level = plan.output_level;
   output.older.emplace(version_, oldest);
+  if (plan.swept_to_bytes) output.newer.emplace(version_, oldest);
   output.now_ms = blocks ? applied_.time_ms : dead_before_ms();
   output.prefixes = prefixes.list();
   output.version = version_;
@@ -350,7 +355,7 @@ bool TabletImpl::install_compaction(const CompactionPlan& plan, const TabletEdit
   moved_by(plan).read.add_owned(bytes_in);
   uint64_t bytes_out = 0;
   for (const auto& [info, table] : output) bytes_out += info.bytes;
-  if (census_ && bytes_in > bytes_out) census_->dropped(bytes_in - bytes_out);
+  if (census_ && bytes_in + bytes_dropped > bytes_out) census_->dropped(bytes_in + bytes_dropped - bytes_out);
   amplification_.compacted_in_bytes += bytes_in;
   for (auto& entry : output) tables.push_back(std::move(entry));
   set_version(make_version(std::move(tables), store_.options().families), std::move(dead));
@@ -398,14 +403,7 @@ void TabletImpl::set_version(std::shared_ptr<const Version> version, std::vector
       if (info.expiring > 0) next_dead_ms_ = std::min(next_dead_ms_, info.dead_from_ms);
     }
   }
-  if (!passed_.empty()) {
-    std::vector<uint64_t> ids;
-    for (const Run& run : version_->runs) {
-      for (const SstableInfo& info : run.infos) ids.push_back(info.id);
-    }
-    std::ranges::sort(ids);
-    std::erase_if(passed_, [&](const auto& charge) { return !std::ranges::binary_search(ids, charge.first); });
-  }
+  waste_.keep_only(*version_);
   dead.push_back(std::move(before));
   store_.release_in_background(std::move(dead));
 }

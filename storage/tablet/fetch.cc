@@ -3,10 +3,12 @@
 // The job works on what was sealed when fetch() was called; nothing is sealed for its sake, except for whole
 // scans. What the loop has applied since, and what its mutable memtable held at the call, is laid over the
 // rows when they come back, so the answer is as of the moment it is given. If a memtable that the job did not
-// see was flushed in between, the job starts again on the newer version.
+// see was flushed in between, the job starts again on the newer version. So it does, after a seal, if those memtables
+// have more deletions in its way than the loop should pass.
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "storage/tablet/fetched_page.h"
 #include "storage/tablet/row_fetch.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
@@ -15,19 +17,28 @@ namespace cairn::storage {
 namespace {
 constexpr uint64_t kSliceBytes = 256u << 10;
 constexpr uint64_t kSliceRows = 2048;
-constexpr size_t kBlocksToCache = 64;  // of one fetch
+constexpr size_t kBlocksToCache = 64;    // of one fetch
+constexpr uint32_t kFetchTurnsMax = 64;  // in which the loop passes deletions for one fetch
+constexpr uint32_t kFetchSealsMax = 2;   // then it passes what has been deleted since the last one
+constexpr uint64_t kFetchPassedMin = 64;
+
+using Memtables = std::span<const std::shared_ptr<const Memtable>>;
+
+std::optional<std::string> newest_of(const std::string& key, std::optional<std::string> older, Memtables unseen) {
+  const uint64_t hash = hash64(key);
+  uint64_t covered = 0;
+  std::string_view value;
+  for (const auto& table : unseen) {
+    const MemtableAnswer answer = find_in_memtable(*table, key, hash, covered, value);
+    if (answer == MemtableAnswer::kFound) return std::string(value);
+    if (answer == MemtableAnswer::kGone) return std::nullopt;
+  }
+  return older;
+}
 }  // namespace
 
 class FetchJob {
  public:
-  using Rows = std::vector<std::pair<std::string, std::string>>;
-  struct PrefixState {
-    Rows disk;              // live rows as of the view, after start_after
-    bool complete = false;  // up to the end of the prefix
-    uint64_t wanted = 0;    // rows to have before coming back
-    uint64_t bytes = 0;     // of `disk`
-  };
-
   FetchJob(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done)
       : request(std::move(request)), done(std::move(done)) {}
 
@@ -36,8 +47,9 @@ class FetchJob {
     newest_unseen = mutable_id;
     life = tablet_life;
     rows.assign(request.rows.size(), std::nullopt);
-    prefixes.assign(request.prefixes.size(), {});
-    for (size_t i = 0; i < prefixes.size(); ++i) prefixes[i].wanted = request.prefixes[i].rows_max;
+    prefixes.clear();
+    for (const RowPage& page : request.prefixes) prefixes.emplace_back(page);
+    found.clear();
     next_row = 0;
     next_prefix = 0;
     cursor.reset();
@@ -59,12 +71,18 @@ class FetchJob {
   uint64_t newest_unseen = 0;  // id of the memtable that was mutable at the call
   uint64_t life = 0;
   std::vector<std::optional<std::string>> rows;
-  std::vector<PrefixState> prefixes;
+  std::vector<FetchedPage> prefixes;
+  EmptyStretches known;        // as of its last submission
+  uint64_t known_epoch = 0;    // of the tablet's, at its start
+  std::vector<Stretch> found;  // in `view`
+  uint64_t deleted_passed = 0;
+  uint32_t turns = 0, seals = 0;
   uint64_t reads = 0;  // of rows, that went to the runs
   RunsProbed probed;
   std::optional<Error> error;
   std::unique_ptr<DiskSource> source;
   size_t next_prefix = 0;
+  std::optional<StretchFinder> finder;
   std::unique_ptr<MergeCursor> cursor;
   bool visited = false;                                  // once only, whatever is read again
   std::vector<std::pair<std::string, uint64_t>> passed;  // rows in vain, and about where
@@ -80,6 +98,13 @@ class FetchJob {
     cursor = merge_view(view, *source, page);
     passed_before = 0;
   }
+  void close_page(const RowPage& page) {
+    if (!cursor) return;
+    note_passed();
+    cursor.reset();
+    deleted_passed += finder->passed();
+    if (shows_all_rows(*view.version, page)) std::ranges::move(finder->take_found(), std::back_inserter(found));
+  }
   bool fail(const Error& e) {
     error = e;
     return false;
@@ -92,8 +117,7 @@ class FetchJob {
       if (progress < 0) return false;
       if (progress > 0) return true;
       ++next_prefix;
-      note_passed();
-      cursor.reset();
+      close_page(request.prefixes[next_prefix - 1]);
     }
     if (!request.visit || visited) return false;
     visited = !visit();
@@ -111,17 +135,18 @@ class FetchJob {
       return true;
     }
     ++reads;
-    const FoundRow found = find_in_runs(*view.version, view.clear_sequence, key, hash, covered, *source, probed);
-    if (found.error) return fail(*found.error);
-    if (found.state == Lookup::State::kFound) rows[i] = std::string(found.value);
+    const FoundRow row = find_in_runs(*view.version, view.clear_sequence, key, hash, covered, *source, probed);
+    if (row.error) return fail(*row.error);
+    if (row.state == Lookup::State::kFound) rows[i] = std::string(row.value);
     return true;
   }
   // 1: a step was made; 0: enough of this prefix; -1: failed.
-  int extend(PrefixState& state, const RowPage& prefix) {
-    if (state.complete || state.disk.size() >= state.wanted || state.bytes >= prefix.bytes_max) return 0;
+  int extend(FetchedPage& state, const RowPage& prefix) {
+    if (state.has_enough()) return 0;
     if (!cursor) {
       open_cursor(prefix);
       cursor->stay_within(prefix);
+      cursor->leap_with(finder.emplace(known, StretchFinder::Sees::kOlderRows));
       RowPage rest = prefix;
       if (!state.disk.empty()) {
         rest.start_after = state.disk.back().first;
@@ -193,7 +218,10 @@ void TabletImpl::submit_fetch(std::shared_ptr<FetchJob> job) {
     ReadView sealed = view();
     sealed.memtables.erase(sealed.memtables.begin());
     job->start(std::move(sealed), mutable_->id(), life_);
+    job->known_epoch = empty_stretches_.epoch();
   }
+  job->known.forget();
+  for (const RowPage& page : job->request.prefixes) empty_stretches_.copy_under(page.prefix, job->known);
   store_.env().background->submit(JobPriority::kHigh,
                                   [job, loop = store_.env().loop, weak = weak_from_this(), store = store_.alive()] {
                                     if (job->step()) return true;
@@ -206,107 +234,73 @@ void TabletImpl::submit_fetch(std::shared_ptr<FetchJob> job) {
                                   });
 }
 
+void TabletImpl::account_for(FetchJob& job) {
+  count_reads(std::exchange(job.reads, 0), std::exchange(job.probed, {}));
+  if (job.life != life_) return;
+  sweeper_.passed(std::exchange(job.deleted_passed, 0));
+  for (const auto& [key, rows] : std::exchange(job.passed, {})) {
+    if (waste_.passed(*version_, key, rows)) maybe_compact();
+  }
+  for (auto& loaded : job.source->take()) {
+    if (loaded.use == BlockUse::kPoint) {
+      store_.cache().offer(loaded.table, loaded.ordinal, std::move(loaded.block));
+    } else {
+      store_.cache().insert(loaded.table, loaded.ordinal, std::move(loaded.block), loaded.use);
+    }
+  }
+}
+
+void TabletImpl::fetch_anew(const std::shared_ptr<FetchJob>& job, bool seal) {
+  if (seal) {
+    ++job->seals;
+    flush();
+  }
+  store_.release_in_background({std::make_shared<std::vector<FetchedPage>>(std::move(job->prefixes))});
+  job->view = {};
+  submit_fetch(job);
+}
+
 void TabletImpl::fetched(const std::shared_ptr<FetchJob>& job) {
   if (dropped_) return job->done(Error{ErrorCode::kUnavailable, "the tablet was dropped"});
   if (job->error) {
     if (job->life == life_) report_corruption(*job->error);
     return job->done(*job->error);
   }
-  count_reads(std::exchange(job->reads, 0), std::exchange(job->probed, {}));
-  if (job->life == life_) {
-    for (const auto& [key, rows] : std::exchange(job->passed, {})) passed_in_vain(key, rows);
-    for (auto& loaded : job->source->take()) {
-      if (loaded.use == BlockUse::kPoint) {
-        store_.cache().offer(loaded.table, loaded.ordinal, std::move(loaded.block));
-      } else {
-        store_.cache().insert(loaded.table, loaded.ordinal, std::move(loaded.block), loaded.use);
-      }
-    }
-  }
-  // Memtables the job has not seen, newest first.
-  std::vector<std::shared_ptr<const Memtable>> unseen;
-  for (auto& table : view().memtables) {
-    if (table->id() >= job->newest_unseen) unseen.push_back(table);
-  }
+  account_for(*job);
   const uint64_t oldest = sealed_.empty() ? mutable_->id() : sealed_.front().table->id();
   const bool patched = !job->request.rows.empty() || !job->request.prefixes.empty();
-  if (patched && (job->life != life_ || oldest > job->newest_unseen)) {
-    job->view = {};
-    return submit_fetch(job);
-  }
+  if (patched && (job->life != life_ || oldest > job->newest_unseen)) return fetch_anew(job, false);
+  std::vector<std::shared_ptr<const Memtable>> unseen = view().memtables;
+  std::erase_if(unseen, [&](const auto& table) { return table->id() < job->newest_unseen; });
+  const bool may_seal = job->seals < kFetchSealsMax && !job->prefixes.empty();
+  if (may_seal && std::ranges::any_of(unseen, [](const auto& table) { return table->unsorted() > kSortedOnLoop; }))
+    return fetch_anew(job, true);
+
   const bool cleared = clear_sequence_ > job->view.clear_sequence;
+  const uint64_t passed_max = std::max(store_.options().scan_steps_max, kFetchPassedMin);
+  NewerRows newer(unseen, empty_stretches_, may_seal ? passed_max : ~uint64_t{0});
+  if (job->known_epoch == empty_stretches_.epoch()) newer.confirm(std::exchange(job->found, {}), passed_max);
   FetchResult result;
-  for (size_t i = 0; i < job->rows.size(); ++i) {
-    const std::string& key = job->request.rows[i];
-    std::optional<std::string> row;
-    if (!cleared) row = job->rows[i];
-    const uint64_t hash = hash64(key);
-    uint64_t covered = 0;
-    std::string_view value;
-    for (const auto& table : unseen) {
-      const MemtableAnswer answer = find_in_memtable(*table, key, hash, covered, value);
-      if (answer == MemtableAnswer::kNothing) continue;
-      row.reset();
-      if (answer == MemtableAnswer::kFound) row = std::string(value);
-      break;
-    }
-    result.rows.push_back(std::move(row));
-  }
-  ReadView overlay{unseen, std::make_shared<Version>(), 0};
-  DiskSource nothing(0);
-  bool more = false;
-  for (size_t i = 0; i < job->prefixes.size(); ++i) {
-    const RowPage& prefix = job->request.prefixes[i];
-    FetchJob::PrefixState& state = job->prefixes[i];
-    // Both sides in key order; the overlay wins, and hides what its deleted prefixes cover.
-    FetchJob::Rows merged;
-    uint64_t bytes = 0;
-    const auto full = [&] { return prefix.full(merged.size(), bytes); };
-    const auto take = [&](std::string_view key, std::string_view value) {
-      bytes += key.size() + value.size();
-      merged.emplace_back(key, value);
-    };
-    const auto cursor = merge_view(overlay, nothing);
-    cursor->stay_within(prefix);
-    CursorState at = seek_page(*cursor, prefix);
-    const auto overlay_row = [&] { return at == CursorState::kRow && prefix.reaches(cursor->row().key); };
-    size_t d = 0;
-    while (!full()) {
-      const bool disk = d < state.disk.size();
-      if (!disk && !state.complete) break;  // nothing is known behind the last row that was read
-      if (overlay_row()) {
-        if (const std::string next = prefix.skipped_to(cursor->row().key); !next.empty()) {
-          at = prefix.reverse ? cursor->next() : cursor->seek(next);
-          continue;
-        }
-      }
-      if (overlay_row() && (!disk || !prefix.in_order(state.disk[d].first, cursor->row().key))) {
-        if (disk && cursor->row().key == state.disk[d].first) ++d;
-        if (cursor->row().kind == OpKind::kPut) take(cursor->row().key, prefix.cut(cursor->row().value));
-        at = cursor->next();
-        continue;
-      }
-      if (!disk) break;
-      const auto& [key, value] = state.disk[d++];
-      const bool gone = cleared || std::ranges::any_of(unseen, [&](const auto& table) {
-                          return !table->prefixes().empty() && table->prefixes().covering(key) != 0;
-                        });
-      if (!gone) take(key, value);
-    }
-    if (!full() && !state.complete) {
-      // Deletions ate some of the rows: read on.
-      more = true;
-      state.wanted =
-          state.disk.size() + std::max<uint64_t>(64, std::min<uint64_t>(prefix.rows_max, 4096) - merged.size());
-      state.bytes = std::min(state.bytes, bytes);
+  for (size_t i = 0; i < job->prefixes.size() && !newer.exhausted(); ++i) {
+    const RowPage& page = job->request.prefixes[i];
+    FetchedPage& older = job->prefixes[i];
+    if (cleared) older.clear();
+    if (auto rows = newer.lay_over(older, page, shows_all_rows(*job->view.version, page))) {
+      result.prefixes.push_back(std::move(*rows));
+    } else if (!newer.exhausted()) {
+      if (may_seal && older.is_mostly_deleted()) return fetch_anew(job, true);
+      older.want_more(page);
       job->next_prefix = std::min(job->next_prefix, i);
     }
-    result.prefixes.push_back(std::move(merged));
   }
-  if (more) {
-    job->cursor.reset();
-    return submit_fetch(job);
+  sweeper_.passed(newer.passed());
+  if (result.prefixes.size() < job->prefixes.size()) {
+    // The next turn leaps over what this one has passed.
+    const bool stuck = newer.exhausted() && (2 * newer.noted() < newer.passed() || ++job->turns > kFetchTurnsMax);
+    return stuck ? fetch_anew(job, true) : submit_fetch(job);
   }
+  for (size_t i = 0; i < job->rows.size(); ++i)
+    result.rows.push_back(newest_of(job->request.rows[i], cleared ? std::nullopt : std::move(job->rows[i]), unseen));
   job->done(std::move(result));
 }
 

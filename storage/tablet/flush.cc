@@ -146,6 +146,7 @@ void TabletImpl::flush_committed(Result<bool> result) {
   store_.sample_rates();
   account();
   serve_checkpoints();
+  sweeper_.flushed();
   maybe_compact();
   next_flush();
   check_quiet();
@@ -249,6 +250,8 @@ void TabletImpl::replace(uint64_t life, std::shared_ptr<const Version> version, 
   reshaped_.clear();
   corruption_.reset();
   new_census(std::nullopt);
+  empty_stretches_.forget();
+  sweeper_.begin();
   account();
 }
 

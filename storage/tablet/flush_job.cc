@@ -8,7 +8,7 @@
 namespace cairn::storage {
 namespace {
 
-// The rows of one family in a memtable, which the cursor keeps alive.
+// The rows of one family in a memtable, but for those that its deleted prefixes hide. The cursor keeps it alive.
 class FamilyCursor final : public RowCursor {
  public:
   FamilyCursor(std::shared_ptr<const Memtable> table, const RowFamilies& families, Family family, bool& passed)
@@ -19,7 +19,13 @@ class FamilyCursor final : public RowCursor {
 
  private:
   CursorState settle(CursorState at) {
-    for (; at == CursorState::kRow && families_.of_key(row().key) != family_; at = cursor_.next()) passed_ = true;
+    for (; at == CursorState::kRow; at = cursor_.next()) {
+      if (families_.of_key(row().key) != family_) {
+        passed_ = true;
+      } else if (table_->prefixes().covering(row().key) <= row().sequence) {
+        break;
+      }
+    }
     return at;
   }
 

@@ -40,7 +40,9 @@ std::shared_ptr<PinnedRows> TabletImpl::pin(std::span<const std::string> prefixe
   if (!newest) flush();
   ReadView pinned = sealed_view();
   if (newest) pinned.memtables.insert(pinned.memtables.begin(), std::move(newest));
-  return std::make_shared<PinnedRows>(std::move(pinned), life_, unfit());
+  EmptyStretches empty;
+  for (const std::string& prefix : prefixes) empty_stretches_.copy_under(prefix, empty);
+  return std::make_shared<PinnedRows>(std::move(pinned), std::move(empty), life_, unfit());
 }
 
 void TabletImpl::report(const PinnedRows& rows) {
@@ -78,11 +80,15 @@ std::optional<std::string> PinnedRows::get(std::string_view key) {
 
 void PinnedRows::scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) {
   if (error_) return;
+  StretchFinder finder(empty_, StretchFinder::Sees::kAll);
   const auto cursor = merge_view(view_, *this, page);
   cursor->stay_within(page);
+  cursor->leap_with(finder);
   CursorState state = CursorState::kEnd;
   visit_page(*cursor, page, ~uint64_t{0}, visit, state);
   if (state == CursorState::kFailed) error_ = cursor->error();
+  if (!shows_all_rows(*view_.version, page)) return;
+  for (Stretch& stretch : finder.take_found()) empty_.add(std::move(stretch));
 }
 
 }  // namespace cairn::storage

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "storage/rows/row_page.h"
+#include "storage/version/empty_stretches.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
@@ -14,8 +15,8 @@ namespace cairn::storage {
 // A failed read finds nothing, and error() keeps the cause. Thread safety: one thread at a time, any.
 class PinnedRows final : private BlockSource {
  public:
-  PinnedRows(ReadView sealed, uint64_t tablet_life, std::optional<Error> error)
-      : view_(std::move(sealed)), life_(tablet_life), error_(std::move(error)) {}
+  PinnedRows(ReadView sealed, EmptyStretches empty, uint64_t tablet_life, std::optional<Error> error)
+      : view_(std::move(sealed)), empty_(std::move(empty)), life_(tablet_life), error_(std::move(error)) {}
 
   std::optional<std::string> get(std::string_view key);
   void scan(const RowPage& page, const std::function<bool(std::string_view key, std::string_view value)>& visit);
@@ -32,6 +33,7 @@ class PinnedRows final : private BlockSource {
   Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
 
   const ReadView view_;
+  EmptyStretches empty_;
   const uint64_t life_;
   std::optional<Error> error_;
   DiskSource disk_{0};

@@ -268,7 +268,7 @@ Result<void> InstallJob::commit() {
   const std::lock_guard lock(commit_mutex_);
   if (cancelled_) return Error{ErrorCode::kUnavailable, "the range was dropped meanwhile"};
   while (true) {
-    std::vector<TabletEdit> edits = shared_->manifest->drops_of(range_);
+    std::vector<TabletEdit> edits = shared_->manifest->drops_of({range_});
     TabletEdit& create = edits.emplace_back();
     create.life = life_ = shared_->manifest->new_life();
     create.created = range_;

@@ -76,7 +76,7 @@ class StoreImpl final : public TabletStore {
   Tablet* find(RangeId range) override;
   Result<Tablet*> create(RangeId range) override;
   Result<void> create_all(std::span<const RangeId> ranges) override;
-  Result<void> drop(RangeId range) override;
+  Result<void> drop_all(std::span<const RangeId> ranges) override;
   void install(RangeId range, const std::string& dir, const std::string& manifest, const AppliedPosition& position,
                std::move_only_function<void(Result<void>)> done) override;
   Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,

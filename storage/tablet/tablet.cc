@@ -11,13 +11,8 @@
 
 namespace cairn::storage {
 namespace {
-constexpr size_t kPrefetchAhead = 6;        // rows
-constexpr uint64_t kSortedOnLoop = 40'000;  // rows: 10 ms
-// Of what scans pass in vain.
-constexpr uint64_t kPassedLook = 1 << 14;  // rows, between two looks at whether it is enough
-constexpr uint64_t kScansPerSample = 16;   // that stand for the runs of all of them
-constexpr uint64_t kRowsPerRun = 2;        // that a search in a run takes as long as
-constexpr size_t kHashesKept = 1 << 16;    // of an unusually large batch the scratch memory is given back
+constexpr size_t kPrefetchAhead = 6;     // rows
+constexpr size_t kHashesKept = 1 << 16;  // of an unusually large batch the scratch memory is given back
 
 }  // namespace
 
@@ -36,6 +31,7 @@ TabletImpl::TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shar
   new_census(rows);
   account();
   store_.tables_changed();
+  sweeper_.begin();
 }
 
 TabletImpl::~TabletImpl() = default;
@@ -71,6 +67,7 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
                                              std::to_string(position.index.value) + ": malformed operations"};
   }
   amplification_.user_bytes += user_bytes;
+  if (user_bytes > 0) sweeper_.wrote(user_bytes);
   store_.mutable_metrics().user_bytes.add_owned(user_bytes);
   // A window's rows never share a memtable with those of the next.
   if (first == 0 && choice_.ends_window(applied_.time_ms, position.time_ms) && !mutable_->empty()) flush();
@@ -98,6 +95,7 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
 }
 
 void TabletImpl::put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
+  empty_stretches_.written(op.key);
   if (!census_) {
     mutable_->put(op.key, hash, op.value, sequence, time_ms);
     return;
@@ -109,6 +107,7 @@ void TabletImpl::put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t ti
 
 void TabletImpl::remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
   const Memtable::Written written = mutable_->remove(op.key, hash, sequence, time_ms);
+  sweeper_.removed();
   if (census_ && store_.options().classify(op.key, {}).counted) census_->removed(written);
 }
 
@@ -118,11 +117,13 @@ void TabletImpl::apply_op(const Op& op, uint64_t hash, uint64_t sequence, uint64
     case OpKind::kDelete: remove(op, hash, sequence, time_ms); break;
     case OpKind::kPrefixDelete:
       mutable_->remove_prefix(op.key, sequence, time_ms);
+      sweeper_.removed_prefix(op.key);
       if (census_ && store_.options().classify(op.key, {}).counted) census_->removed_many();
       break;
     case OpKind::kClear:
       store_.release_in_background({std::exchange(mutable_, new_memtable(mutable_->keeps_order()))});
       mutable_clear_ = clear_sequence_ = sequence;
+      empty_stretches_.forget();
       hot_life_ = store_.hot_rows().new_life();
       if (census_) census_->cleared(mutable_->id());
       break;
@@ -273,41 +274,27 @@ bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
     if (sealed.table->unsorted() > kSortedOnLoop) return false;
   }
   CursorState state = CursorState::kEnd;
-  if (sealed_.empty() && version_->runs.empty() && mutable_->prefixes().empty()) {  // nothing to merge
+  const bool few_deletions = mutable_->prefixes().empty() && mutable_->deletions() < StretchFinder::kRowsMin;
+  if (sealed_.empty() && version_->runs.empty() && few_deletions) {  // nothing to merge
     MemtableCursor cursor(*mutable_);
     return visit_page(cursor, page, steps_max, visit, state);
   }
   const ReadView now = view();
   CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
+  StretchFinder finder(empty_stretches_, StretchFinder::Sees::kAll, store_.options().scan_steps_max);
   const auto cursor = merge_view(now, source, page);
   cursor->limit_steps(steps_max);
   cursor->stay_within(page);
+  cursor->leap_with(finder);
   const bool whole = visit_page(*cursor, page, ~0ull, visit, state);
-  count_scan(std::max<std::string_view>(page.prefix, page.start_after), cursor->passed_in_vain());
+  if (finder.passed() > 0 && shows_all_rows(*now.version, page)) {
+    for (Stretch& stretch : finder.take_found()) empty_stretches_.add(std::move(stretch));
+  }
+  sweeper_.passed(finder.passed());
+  if (waste_.scanned(*version_, std::max<std::string_view>(page.prefix, page.start_after), cursor->passed_in_vain()))
+    maybe_compact();
   if (state == CursorState::kFailed) report_corruption(cursor->error());
   return whole;
-}
-
-// Of a page, a sampled one tells about its runs too.
-void TabletImpl::count_scan(std::string_view from, uint64_t in_vain) {
-  if (++scans_ % kScansPerSample == 0) {
-    const auto has_key = [&](const Run& run) { return table_for(run, from) != nullptr; };
-    const auto runs = static_cast<uint64_t>(std::ranges::count_if(version_->runs_of(Family::kPlain), has_key));
-    in_vain += runs < 2 ? 0 : (runs - 1) * kScansPerSample * kRowsPerRun;
-  }
-  if (in_vain >= kPassedMin) passed_in_vain(from, in_vain);
-}
-
-// Charged to the oldest run, whose tables are the finest grid there is.
-void TabletImpl::passed_in_vain(std::string_view from, uint64_t rows) {
-  if (version_->runs_of(Family::kPlain).empty()) return;
-  const auto& infos = version_->runs.back().infos;
-  const auto at = std::ranges::lower_bound(infos, from, {}, &SstableInfo::largest);
-  passed_[at == infos.end() ? infos.back().id : at->id] += rows;
-  passed_unseen_ += rows;
-  if (passed_unseen_ < kPassedLook) return;
-  passed_unseen_ = 0;
-  maybe_compact();
 }
 
 // Only damage is a property of the tablet; a failed read may succeed next time.
@@ -357,10 +344,9 @@ TabletStats TabletImpl::stats() const {
   stats.amplification = amplification_;
   stats.amplification.total_bytes = stats.sstable_bytes;
   stats.amplification.live_bytes = estimate_live();
-  if (census_) {
-    const uint64_t hidden = std::min(census_->hidden_bytes(), stats.sstable_bytes);
-    stats.amplification.live_bytes = std::min(stats.amplification.live_bytes, stats.sstable_bytes - hidden);
-  }
+  const uint64_t hidden = std::max(census_ ? census_->hidden_bytes() : 0, sweeper_.obsolete_bytes());
+  stats.amplification.live_bytes =
+      std::min(stats.amplification.live_bytes, stats.sstable_bytes - std::min(hidden, stats.sstable_bytes));
   stats.corrupt = corruption_.has_value();
   if (corruption_) stats.corruption = corruption_->message;
   stats.health = health();
@@ -385,10 +371,7 @@ TabletHealth TabletImpl::health() const {
 std::vector<SstableInfo> TabletImpl::tables() const {
   std::vector<SstableInfo> all;
   for (const Run& run : version_->runs) all.insert(all.end(), run.infos.begin(), run.infos.end());
-  if (passed_.empty()) return all;
-  for (SstableInfo& info : all) {
-    if (const auto it = passed_.find(info.id); it != passed_.end()) info.passed = it->second;
-  }
+  waste_.fill_in(all);
   return all;
 }
 

@@ -15,14 +15,17 @@
 #include "storage/rows/write_batch.h"
 #include "storage/tablet/census.h"
 #include "storage/tablet/compaction_choice.h"
+#include "storage/tablet/scan_waste.h"
 #include "storage/tablet/store_impl.h"
+#include "storage/tablet/sweeper.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_reads.h"
 #include "storage/version/edit.h"
+#include "storage/version/empty_stretches.h"
 
 namespace cairn::storage {
 
-inline constexpr uint64_t kPassedMin = 64;  // rows that a scan passed in vain: less is not worth a note
+inline constexpr uint64_t kSortedOnLoop = 40'000;  // rows of a memtable: 10 ms
 
 class FetchJob;
 class FlushJob;
@@ -95,14 +98,17 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::optional<Error> unfreezable() const;  // why freeze() must not be called
   std::optional<RowSum> table_rows() const { return census_ ? census_->tables() : std::nullopt; }
 
- private:
-  // TabletReads
+  // For its sweeper.
   StoreImpl& store() override { return store_; }
   std::optional<Error> unfit() const override;
+  uint64_t table_bytes() const override;
+  ReadView view() const;  // with the mutable memtable: for the loop only
+
+ private:
+  // TabletReads
   uint64_t mutable_id() const override { return mutable_->id(); }
   ReadView sealed_view() const override;
   bool nothing_below() const override { return mutable_clear_ != 0 || (sealed_.empty() && version_->runs.empty()); }
-  uint64_t table_bytes() const override;
   double stored_share() const override;
   Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,
                  uint64_t& reads) override;
@@ -140,7 +146,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   bool scan(const RowPage& page, uint64_t steps_max,
             const std::function<bool(std::string_view, std::string_view)>& visit);
   void account();
-  ReadView view() const;  // with the mutable memtable: for the loop only
 
   bool seal();
   void next_flush();
@@ -165,8 +170,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void end_full(const Result<void>& result);
   // Of what a flush writes, or a compaction above older runs.
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
-  void count_scan(std::string_view from, uint64_t in_vain);
-  void passed_in_vain(std::string_view from, uint64_t rows);
   uint64_t estimate_live() const;
   // `dead`: retired tables, and whatever else ends with the version before.
   void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
@@ -180,6 +183,8 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
 
   void submit_fetch(std::shared_ptr<FetchJob> job);
   void fetched(const std::shared_ptr<FetchJob>& job);
+  void account_for(FetchJob& job);
+  void fetch_anew(const std::shared_ptr<FetchJob>& job, bool seal);
 
   StoreImpl& store_;
   RangeId range_;
@@ -222,9 +227,9 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::optional<TreeShape> shape_;              // likewise
   uint64_t shape_time_ms_ = 0;                  // when it was that
   std::vector<uint64_t> reshaped_;  // tables that the strategy before has left, until the present one wants nothing
-  std::map<uint64_t, uint64_t> passed_;  // rows that scans passed in vain, by table; see ReadOptions
-  uint64_t passed_unseen_ = 0;           // since the strategy was last asked
-  uint64_t scans_ = 0;
+  ScanWaste waste_;
+  EmptyStretches empty_stretches_;
+  Sweeper sweeper_{*this};
   std::vector<PendingCheckpoint> checkpoints_;
   std::optional<Error> corruption_;
   uint64_t corrupt_since_ms_ = 0;  // wall clock

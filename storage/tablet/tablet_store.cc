@@ -190,23 +190,27 @@ Result<void> StoreImpl::create_all(std::span<const RangeId> ranges) {
   return {};
 }
 
-Result<void> StoreImpl::drop(RangeId range) {
-  if (reshaping_.contains(range)) {
-    return Error{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being reshaped"};
+Result<void> StoreImpl::drop_all(std::span<const RangeId> ranges) {
+  const std::set<RangeId> all(ranges.begin(), ranges.end());
+  for (const RangeId range : reshaping_) {
+    if (all.contains(range))
+      return Error{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being reshaped"};
   }
   for (const auto& job : installs_) {
-    if (job->range() == range) job->cancel();
+    if (all.contains(job->range())) job->cancel();
   }
   // An installation may have put another tablet there that this store does not know yet.
-  if (const auto edits = shared_->manifest->drops_of(range); !edits.empty()) {
+  if (const auto edits = shared_->manifest->drops_of(all); !edits.empty()) {
     CAIRN_TRY(const bool fits, shared_->manifest->commit(edits));
     CAIRN_ASSERT_MSG(fits, "nobody else replaces the tablet of a range that is being dropped");
   }
-  const auto it = tablets_.find(range);
-  if (it == tablets_.end()) return {};
-  count_dropped(*it->second);
-  it->second->retire();
-  tablets_.erase(it);
+  for (const RangeId range : all) {
+    const auto it = tablets_.find(range);
+    if (it == tablets_.end()) continue;
+    count_dropped(*it->second);
+    it->second->retire();
+    tablets_.erase(it);
+  }
   return {};
 }
 

@@ -82,7 +82,8 @@ class TabletStore {
   virtual Result<void> create_all(std::span<const RangeId> ranges) = 0;  // the same for many, in one edit
   // One durable manifest edit; files go when unreferenced. Installations under way for the range end with kUnavailable,
   // however far they are. kUnavailable: a split or merge that concerns the range is under way.
-  virtual Result<void> drop(RangeId range) = 0;
+  Result<void> drop(RangeId range) { return drop_all({&range, 1}); }
+  virtual Result<void> drop_all(std::span<const RangeId> ranges) = 0;  // the same for many, in one edit
 
   // Replaces the whole content of `range` (created if needed) by the files of a received snapshot in `dir`,
   // verified against `manifest` before. Redone at recovery when the log's snapshot mark says so.

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "storage/rows/row_page.h"
+#include "storage/version/empty_stretches.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
@@ -32,6 +33,9 @@ class MergeCursor final : public TwoWayCursor {
   void limit_steps(uint64_t steps) { steps_left_ = steps; }
   // The cursor ends at a hidden row beyond the page, where a deleted collection may have millions. `page` outlives it.
   void stay_within(const RowPage& page) { page_ = &page; }
+  // The cursor leaps over the stretches that the finder knows, and answers kNeedsDisk once that is exhausted. The
+  // finder outlives it. Requires: stay_within().
+  void leap_with(StretchFinder& finder) { finder_ = &finder; }
   uint64_t dropped() const { return dropped_; }  // shadowed and hidden versions passed over
   // Tombstones shown and versions passed over that would not be there if all runs were one.
   uint64_t passed_in_vain() const { return in_vain_; }
@@ -45,6 +49,8 @@ class MergeCursor final : public TwoWayCursor {
     bool shadowed = false;  // a newer child has the same key and comes first
   };
   CursorState settle();
+  void seek_children(std::string_view key);
+  bool leap(const Row& row, bool hidden);
   void play_all();
   void advance();
   void replay();
@@ -65,10 +71,16 @@ class MergeCursor final : public TwoWayCursor {
   uint32_t newest_ = 0;  // the child that had the newest version of the last key
   uint64_t steps_left_ = ~0ull;
   const RowPage* page_ = nullptr;
+  StretchFinder* finder_ = nullptr;
 };
 
 // The cursor leaves out the runs that have nothing for the page, so it is right only within that.
 std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page = {});
+
+// False: merge_view() may leave out rows of the page's keys, so its cursor cannot tell that a stretch is empty.
+inline bool shows_all_rows(const Version& version, const RowPage& page) {
+  return page.written_from_ms == 0 || version.block_runs == 0;
+}
 
 // To the first row of a page, or to one behind its prefix.
 CursorState seek_page(TwoWayCursor& cursor, const RowPage& page);

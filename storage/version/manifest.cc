@@ -228,11 +228,11 @@ bool Manifest::has(uint64_t life) const {
   return state_.tablets.contains(life);
 }
 
-std::vector<TabletEdit> Manifest::drops_of(RangeId range) const {
+std::vector<TabletEdit> Manifest::drops_of(const std::set<RangeId>& ranges) const {
   const std::lock_guard lock(mutex_);
   std::vector<TabletEdit> edits;
   for (const auto& [life, tablet] : state_.tablets) {
-    if (tablet.range != range) continue;
+    if (!ranges.contains(tablet.range)) continue;
     TabletEdit& drop = edits.emplace_back();
     drop.life = life;
     drop.dropped = true;

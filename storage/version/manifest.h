@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -28,7 +29,7 @@ class Manifest {
   bool set_aside() const { return set_aside_; }  // a damaged one, by open()
   ManifestState state() const;
   bool has(uint64_t life) const;
-  std::vector<TabletEdit> drops_of(RangeId range) const;  // what takes away the tablet of a range, if there is one
+  std::vector<TabletEdit> drops_of(const std::set<RangeId>& ranges) const;  // what takes away their tablets
   uint64_t new_life();
 
  private:

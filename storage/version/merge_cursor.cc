@@ -13,19 +13,38 @@ MergeCursor::MergeCursor(std::vector<std::unique_ptr<TwoWayCursor>> children, st
 
 CursorState MergeCursor::seek(std::string_view lower) {
   back_ = false;
-  for (int step = 0; size() > 1 && step < TwoWayCursor::kSeekSteps; ++step) {
-    for (const Child& child : children_) child.cursor->prepare_seek(lower, step);
-  }
-  for (Child& child : children_) child.state = child.cursor->seek(lower);
-  play_all();
+  if (finder_ != nullptr) finder_->begin(back_);
+  seek_children(lower);
   return settle();
 }
 
 CursorState MergeCursor::seek_back(std::string_view upper) {
   back_ = true;
-  for (Child& child : children_) child.state = child.cursor->seek_back(upper);
-  play_all();
+  if (finder_ != nullptr) finder_->begin(back_);
+  seek_children(upper);
   return settle();
+}
+
+void MergeCursor::seek_children(std::string_view key) {
+  for (int step = 0; !back_ && size() > 1 && step < TwoWayCursor::kSeekSteps; ++step) {
+    for (const Child& child : children_) child.cursor->prepare_seek(key, step);
+  }
+  for (Child& child : children_) child.state = back_ ? child.cursor->seek_back(key) : child.cursor->seek(key);
+  play_all();
+}
+
+// True: the row lies in an empty stretch, and the children stand behind that now.
+bool MergeCursor::leap(const Row& row, bool hidden) {
+  const bool deleted = hidden || row.kind == OpKind::kDelete;
+  if (deleted && !page_->reaches(row.key)) return false;
+  const Stretch* stretch = finder_->meet(row.key, deleted);
+  if (stretch == nullptr) return false;
+  if (back_ && stretch->begin.empty()) {  // no key lies below it
+    for (Child& child : children_) child.state = CursorState::kEnd;
+  } else {
+    seek_children(back_ ? stretch->begin : stretch->end);
+  }
+  return true;
 }
 
 CursorState MergeCursor::next() {
@@ -101,7 +120,10 @@ CursorState MergeCursor::settle() {
       in_vain = newest_ >= memtables_;
     } else {
       newest_ = winner_;
-      if (!hidden(*child.row, in_vain)) {
+      const bool is_hidden = hidden(*child.row, in_vain);
+      if (finder_ != nullptr && finder_->exhausted()) return CursorState::kNeedsDisk;
+      if (finder_ != nullptr && leap(*child.row, is_hidden)) continue;
+      if (!is_hidden) {
         if (child.row->kind == OpKind::kDelete && winner_ >= memtables_) ++in_vain_;
         return CursorState::kRow;
       }

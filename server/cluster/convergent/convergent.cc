@@ -57,22 +57,18 @@ class Convergent::Parts final : public RowSteps, public ShardPart {
   }
 
   void serve_merge(ConvergentRange& range, const Note& request, const Source& source) {
-    const auto answer = std::make_shared<Note>();
     if (CAIRN_PLANTED("merge-ack-before-sync")) exchange.answer(source, request.id, {Note::Kind::kDone});
-    range.copy->change(
-        request.key,
-        [this, id = range.id, source, answer, other = std::string(request.body)](std::string_view own) {
-          const ConvergentRange& now = *ranges.find(id);
-          MergedRow merged = now.admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
-          const bool vouches = now.has_sites() || is_witness(now, source);
-          if (!merged.malformed)
-            *answer = {.kind = vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
-          return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
-        },
-        [this, source, answer, id = request.id](std::string_view error) {
-          exchange.answer(source, id, error.empty() ? *answer : Note());
-        },
-        request.number);
+    const auto vouches = std::make_shared<bool>(false);
+    const auto admits = [this, id = range.id, source, vouches] {
+      const ConvergentRange& now = *ranges.find(id);
+      *vouches = now.has_sites() || is_witness(now, source);
+      return now.admits(source);
+    };
+    const auto done = [this, source, vouches, id = request.id](const LocalCopy::Merged& merged) {
+      const Note taken{.kind = *vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
+      exchange.answer(source, id, merged.taken ? taken : Note());
+    };
+    range.copy->merge({std::string(request.key), std::string(request.body), admits, done, request.number});
   }
 
   // False: it may lack writes that it has confirmed. During a move a new replica counts before it is filled, because
@@ -139,6 +135,7 @@ void Convergent::add(Replica& replica, bool born_filled) {
 }
 
 void Convergent::forget(RangeId range) {
+  if (LocalCopy* copy = parts_->ranges.copy_of(range)) copy->end();
   parts_->ranges.remove(range);
   parts_->anti_entropy.forget(range);
   parts_->handover.forget(range);

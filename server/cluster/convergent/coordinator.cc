@@ -78,13 +78,13 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   bytes_ += call->command.size();
   for_peers_ += command.target.kind == ReplyTarget::Kind::kPeer ? 1 : 0;
   ((command.spec->flags & kWrite) != 0 ? metrics_.writes : metrics_.reads).add_owned();
-  while (!by_age_.empty() && by_age_.front().expired()) by_age_.pop_front();
-  by_age_.push_back(call);
+  while (!begun_.empty() && begun_.front().expired()) begun_.pop_front();
   call->parts = call->done ? 1 : 0;
   if (const CallPointer before = std::exchange(lines_[call->line], call)) {
     call->parts += before->parts;
     before->next = call;
   } else {
+    begun_.push_back(call);
     begin(call);
   }
 }
@@ -190,6 +190,11 @@ void Coordinator::give_up(const CallPointer& call, std::string_view refusal) {
 
 void Coordinator::finish(const CallPointer& call, std::string_view reply) {
   call->begin(Call::Phase::kOver);
+  // Waiting behind calls that get their quorums is no sign of a fault.
+  if ((call->next || call->admitted) && call->evaluated && reply == call->reply && loop_.now() < call->deadline) {
+    call->deadline = loop_.now() + node_.options.wait_for_leader;
+    if (call->admitted) large_deadline_ = call->deadline;
+  }
   call->done ? call->done(reply) : host_.deliver(call->command.target(), reply);
   leave_line(call);
 }
@@ -201,23 +206,26 @@ void Coordinator::leave_line(const CallPointer& call) {
   // A slow replica keeps the call alive, for its hint.
   call->command.reset();
   call->row = {};
+  call->others = {};
+  leave_large(*call);
   if (!call->next) return void(lines_.erase(call->line));
+  call->next->deadline = std::max(call->next->deadline, call->deadline);
   first_in_line_.push_back(std::move(call->next));
   if (std::exchange(beginning_, true)) return;
   for (; !first_in_line_.empty(); first_in_line_.pop_front()) {
     const CallPointer next = first_in_line_.front();
+    begun_.push_back(next);
     loop_.now() < next->deadline ? begin(next) : give_up(next, kNoQuorum);
   }
   beginning_ = false;
 }
 
-// The calls in front of one in its line are older, so they are over when its turn comes here.
 void Coordinator::tick(Instant now) {
-  while (!by_age_.empty()) {
-    const CallPointer call = by_age_.front().lock();
-    if (call && call->phase != Call::Phase::kOver && now < call->deadline) return;
-    by_age_.pop_front();
-    if (call && call->phase != Call::Phase::kOver) give_up(call, kNoQuorum);
+  for (const std::weak_ptr<Call>& begun : std::exchange(begun_, {})) {
+    const CallPointer call = begun.lock();
+    if (!call || call->phase == Call::Phase::kOver) continue;
+    if (call->large != 0 && !call->admitted) call->deadline = std::max(call->deadline, large_deadline_);
+    now < call->deadline ? begun_.push_back(call) : give_up(call, kNoQuorum);
   }
 }
 

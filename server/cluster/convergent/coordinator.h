@@ -14,6 +14,7 @@
 
 #include "server/cluster/convergent/hints.h"
 #include "server/cluster/convergent/range_table.h"
+#include "server/cluster/convergent/values/key_run.h"
 
 namespace cairn::server {
 
@@ -40,7 +41,7 @@ class Coordinator : ShardPart {
     std::string key;
     RangeId range;
     Done done;
-    Instant deadline = 0;
+    Instant deadline = 0;        // It moves on while the calls in front of it succeed.
     uint64_t line = 0;           // of its connection and key
     std::shared_ptr<Call> next;  // in that line
     uint64_t parts = 0;          // of commands with several keys that have entered the line, up to this call
@@ -53,8 +54,10 @@ class Coordinator : ShardPart {
     uint64_t writer = 0;  // the session of a write, for caches
     Nodes asked, answered;
     size_t outstanding = 0;
-    std::vector<std::pair<Source, std::string>> others;  // rows that differ from the one here
+    OtherRows others;
     std::string row, reply;
+    size_t large = 0;       // bytes, if it is too large for the loop
+    bool admitted = false;  // as a large one
     bool evaluated = false;
     bool wrote = false;
     bool restamped = false;
@@ -81,6 +84,14 @@ class Coordinator : ShardPart {
   void finish(const CallPointer& call, std::string_view reply);
   void leave_line(const CallPointer& call);
 
+  // coordinator_large.cc
+  bool is_large(Call& call, const ConvergentRange& range, std::string_view row);
+  bool admit_large(const CallPointer& call);
+  void begin_soon(const CallPointer& call);
+  void leave_large(Call& call);
+  void answer_from_rows(const CallPointer& call, const ConvergentRange& range);
+  void evaluate_large(const CallPointer& call, ConvergentRange& range);
+
   // coordinator_reads.cc
   void read(const CallPointer& call, ConvergentRange& range);
   void ask_readers(const CallPointer& call, ConvergentRange& range, bool all);
@@ -89,15 +100,16 @@ class Coordinator : ShardPart {
   void speculate();
 
   // coordinator_writes.cc
-  std::string run_command(Call& call, const ConvergentRange& range, std::string_view row);
+  KeyContext context_of(Call& call, const ConvergentRange& range);
   void evaluate(const CallPointer& call, ConvergentRange& range);
+  bool may_edit(const Call& call, const ConvergentRange& range) const;
   std::optional<std::string> edit(const CallPointer& call, std::string_view own);
+  std::optional<std::string> take_run(const CallPointer& call, std::string_view own, KeyRun run);
   void spread(const CallPointer& call, ConvergentRange& range, std::string_view row);
   void send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
   void owe(const Call& call, NodeId replica);
   void spread_again(const CallPointer& call);
   void on_stored(const CallPointer& call, uint64_t round, std::string_view error);
-  void answer_unrepaired(const CallPointer& call, std::string_view error);
   void judge_write(const CallPointer& call);
 
   ConvergentHost& host_;
@@ -106,7 +118,10 @@ class Coordinator : ShardPart {
   Hints& hints_;
   ConvergentMetrics& metrics_;
   std::unordered_map<uint64_t, CallPointer> lines_;  // the last call of each
-  std::deque<std::weak_ptr<Call>> by_age_;
+  std::deque<std::weak_ptr<Call>> begun_;            // the first ones of their lines, and some that are over
+  std::deque<CallPointer> large_waiting_;
+  size_t large_bytes_ = 0;      // of the admitted ones
+  Instant large_deadline_ = 0;  // No large call is overdue before it, because one has succeeded.
   std::deque<CallPointer> first_in_line_;
   bool beginning_ = false;
   bool stopped_ = false;

@@ -15,7 +15,10 @@ void Coordinator::read(const CallPointer& call, ConvergentRange& range) {
   call->asked = call->answered = {exchange_.self()};
   if ((call->command.spec()->flags & kWrite) != 0 && is_met(range, *call)) return evaluate(call, range);
   range.copy->look(
-      call->key, [call](std::string_view row) { call->row = row; },
+      call->key,
+      [this, call, &range, round = call->round](std::string_view row) {
+        if (call->round == round && (!is_large(*call, range, row) || admit_large(call))) call->row = row;
+      },
       [this, call, round = call->round](std::string_view error) {
         if (call->round != round) return;
         error.empty() ? judge_read(call, false) : again_later(call, &Coordinator::begin);
@@ -30,8 +33,7 @@ void Coordinator::judge_read(const CallPointer& call, bool failed) {
     ask_readers(call, *range, failed);
     if (call->outstanding == 0) again_later(call, &Coordinator::begin);
   } else if (call->others.empty() && (call->command.spec()->flags & kWrite) == 0) {
-    (void)run_command(*call, *range, call->row);
-    finish(call, call->reply);
+    answer_from_rows(call, *range);
   } else {
     evaluate(call, *range);
   }

@@ -9,21 +9,17 @@
 
 namespace cairn::server {
 
-std::string Coordinator::run_command(Call& call, const ConvergentRange& range, std::string_view row) {
-  const CommandCall command = call.command.call(argv_);
+KeyContext Coordinator::context_of(Call& call, const ConvergentRange& range) {
   call.ran_at_ms = loop_.wall_ms();
-  const KeyContext context{std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
-                           range.chosen && range.chosen->siblings,          loop_.random(),      exchange_.level()};
-  call.reply.clear();
-  call.evaluated = true;
-  RespWriter reply(call.reply, command.proto);
-  return run_on_key(*command.spec, command.argv, row, context, reply);
+  return {std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
+          range.chosen && range.chosen->siblings,          loop_.random(),      exchange_.level()};
 }
 
 void Coordinator::evaluate(const CallPointer& call, ConvergentRange& range) {
   call->begin(Call::Phase::kWriting);
   call->evaluated = false;
   call->outstanding = 1;
+  if (call->admitted) return evaluate_large(call, range);
   range.copy->change(
       call->key,
       [this, call, round = call->round](std::string_view own) {
@@ -32,25 +28,32 @@ void Coordinator::evaluate(const CallPointer& call, ConvergentRange& range) {
       [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer);
 }
 
-// The others get the row at once: their disks work while ours does.
+bool Coordinator::may_edit(const Call& call, const ConvergentRange& range) const {
+  return range.replicas.epoch == call.epoch && range.coordinates() &&
+         std::ranges::all_of(call.others, [&](const auto& other) { return range.admits(other.first); });
+}
+
+// A large call changes nothing here, and begins again.
 std::optional<std::string> Coordinator::edit(const CallPointer& call, std::string_view own) {
+  const ConvergentRange& range = *ranges_.find(call->range);
+  if (!may_edit(*call, range)) return std::nullopt;
+  if (!is_large(*call, range, own))
+    return take_run(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
+  if (admit_large(call)) begin_soon(call);
+  return std::nullopt;
+}
+
+// The others get the row at once: their disks work while ours does.
+std::optional<std::string> Coordinator::take_run(const CallPointer& call, std::string_view own, KeyRun run) {
   ConvergentRange& range = *ranges_.find(call->range);
-  if (range.replicas.epoch != call->epoch || !range.coordinates()) return std::nullopt;
-  std::optional<std::string> next;
-  for (const auto& [source, row] : call->others) {
-    if (!range.admits(source)) return std::nullopt;
-    MergedRow merged = row.empty() ? MergedRow() : merge_rows(next ? *next : own, row);
-    if (merged.changed && !CAIRN_PLANTED("read-ignores-others")) next = std::move(merged.row);
-  }
-  if (std::string changed = run_command(*call, range, next ? *next : own); !changed.empty()) {
-    next = std::move(changed);
-    call->wrote = true;
-  }
+  call->reply = std::move(run.reply);
+  call->evaluated = true;
+  call->wrote = call->wrote || run.wrote;
   call->actor = range.copy->actor();
-  const bool repairs = !call->others.empty() && (next || !own.empty());
+  const bool repairs = !call->others.empty() && (run.next || !own.empty());
   if (repairs) metrics_.read_repairs.add_owned();
-  if (call->wrote || repairs) spread(call, range, next ? *next : own);
-  return next;
+  if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
+  return std::move(run.next);
 }
 
 void Coordinator::spread(const CallPointer& call, ConvergentRange& range, std::string_view row) {
@@ -110,21 +113,12 @@ void Coordinator::on_stored(const CallPointer& call, uint64_t round, std::string
     const bool passes =
         error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
     if (passes) return again_later(call, &Coordinator::begin);
-    return (call->command.spec()->flags & kWrite) != 0 ? give_up(call, error) : answer_unrepaired(call, error);
+    // A read is answered although the disk here takes no repair.
+    const ConvergentRange* range = (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find(call->range);
+    return range == nullptr || !range->copy ? give_up(call, error) : answer_from_rows(call, *range);
   }
   if (error.empty()) call->answered.push_back(exchange_.self());
   judge_write(call);
-}
-
-// The disk here takes no repair.
-void Coordinator::answer_unrepaired(const CallPointer& call, std::string_view error) {
-  const ConvergentRange* range = ranges_.find(call->range);
-  if (range == nullptr || !range->copy) return give_up(call, error);
-  for (const auto& [source, row] : call->others) {
-    if (MergedRow merged = merge_rows(call->row, row); merged.changed) call->row = std::move(merged.row);
-  }
-  (void)run_command(*call, *range, call->row);
-  finish(call, call->reply);
 }
 
 // A blind write that meets a newer stamp is stamped anew, once. Two write quorums meet, so it then lies behind every
@@ -153,7 +147,7 @@ void Coordinator::spread_again(const CallPointer& call) {
       [this, call, range, round = call->round](std::string_view row) {
         if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
         // A newer stamp may have come here meanwhile. The others would not name it, because they are sent it.
-        if (const auto state = decode_row(row)) call->newer = std::max(call->newer, state->newest());
+        call->newer = std::max(call->newer, newest_time_of(row));
         spread(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {

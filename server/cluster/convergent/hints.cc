@@ -116,21 +116,15 @@ void Hints::store(ConvergentRange& range, const Note& request, const Source& sou
            (stored == copy.hints().end() || stored->second < kStoredBytesMax);
   });
   if (holder == local.end()) return exchange_.answer(source, request.id, {});
-  const auto taken = std::make_shared<bool>(false);
-  ranges_.copy_of(*holder)->change_hint(
-      range.id, request.key,
-      [this, id = range.id, source, taken, other = std::string(request.body)](std::string_view own) {
-        const ConvergentRange* now = ranges_.find(id);
-        MergedRow merged =
-            now != nullptr && now->admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
-        *taken = !merged.malformed;
-        return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
-      },
-      [this, source, taken, id = request.id](std::string_view error) {
-        const bool ok = *taken && error.empty();
-        if (ok) metrics_.hints_stored.add_owned();
-        exchange_.answer(source, id, {ok ? Note::Kind::kDone : Note::Kind::kRefused});
-      });
+  const auto admits = [this, id = range.id, source] {
+    const ConvergentRange* now = ranges_.find(id);
+    return now != nullptr && now->admits(source);
+  };
+  const auto done = [this, source, id = request.id](const LocalCopy::Merged& merged) {
+    if (merged.taken) metrics_.hints_stored.add_owned();
+    exchange_.answer(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
+  };
+  ranges_.copy_of(*holder)->merge({std::string(request.key), std::string(request.body), admits, done, 0, range.id});
 }
 
 bool Hints::certainly_none_stored(const ConvergentRange& range) {

@@ -24,7 +24,8 @@ constexpr std::string_view kControlRow = "\xff\xff\xff\xff\x04";
 constexpr std::string_view kHintRows = "\xff\xff\xff\xff\x05";
 constexpr size_t kPositionAt = 5, kPositionBytes = 6;  // in a row key
 constexpr uint64_t kPageRowsMax = 1000, kPageBytes = 128U << 10;
-constexpr uint64_t kPurgeAfterMs = 2000;  // so that one purge takes many rows
+constexpr uint64_t kPurgeAfterMs = 2000;            // so that one purge takes many rows
+constexpr size_t kLargeMergesBytesMax = 64U << 20;  // that wait; the origin of a further one keeps a hint
 constexpr uint64_t kNeverMs = ~uint64_t{0};
 constexpr std::string_view kNotOpen =
     "-CLUSTERDOWN the replica here takes no commands; the command was not applied\r\n";
@@ -33,6 +34,32 @@ std::string hint_prefix(RangeId range) {
   std::string prefix(kHintRows);
   put_big_u64(prefix, range.value);
   return prefix;
+}
+
+struct MergeUnderWay : LocalCopy::Merge {
+  LocalCopy::Merged result = {};
+  bool large = false;
+
+  std::optional<std::string> take(MergedRow merged) {
+    result = {!merged.malformed, merged.changed, merged.newest};
+    return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
+  }
+  void end(std::string_view error) { done(error.empty() ? result : LocalCopy::Merged()); }
+};
+
+LargeChange as_large_change(const std::shared_ptr<MergeUnderWay>& merge, std::string row_key) {
+  const auto merged = std::make_shared<MergedRow>();
+  const auto other = std::make_shared<const std::string>(std::move(merge->other));
+  return {.key = merge->key,
+          .row_key = std::move(row_key),
+          .writer = merge->writer,
+          .bytes = other->size(),
+          .prepare = [merged, other](const std::string& own) -> Task {
+            return [merged, other, &own] { *merged = merge_rows(own, *other); };
+          },
+          .edit = [merge, merged](
+                      std::string_view) { return merge->admits() ? merge->take(std::move(*merged)) : std::nullopt; },
+          .done = [merge](std::string_view error) { merge->end(error); }};
 }
 }  // namespace
 
@@ -116,6 +143,8 @@ void LocalCopy::begin() {
   restart_at_ = kNever;
   start_survey();
 }
+
+void LocalCopy::end() { large_.end(kNotOpen); }
 
 void LocalCopy::tick() {
   if (!open()) return;
@@ -245,6 +274,26 @@ void LocalCopy::edit_row(std::string_view key, std::string row_key, Edit edit, S
        },
        std::move(done)},
       writer);
+}
+
+void LocalCopy::change_large(LargeChange change) {
+  change.row_key = row_key(change.key);
+  large_.add(std::move(change));
+}
+
+void LocalCopy::merge(Merge merge) {
+  const auto one = std::make_shared<MergeUnderWay>(std::move(merge));
+  const auto place = [this, one] { return one->hinted ? hint_prefix(*one->hinted) + one->key : row_key(one->key); };
+  const auto edit = [one](std::string_view own) -> std::optional<std::string> {
+    if (!one->admits()) return std::nullopt;
+    one->large = is_large_merge(own, one->other);
+    return one->large ? std::nullopt : one->take(merge_rows(own, one->other));
+  };
+  const auto done = [this, one, place](std::string_view error) {
+    if (!one->large || !error.empty() || large_.bytes() > kLargeMergesBytesMax) return one->end(error);
+    large_.add(as_large_change(one, place()));
+  };
+  edit_row(one->key, place(), edit, done, one->writer);
 }
 
 void LocalCopy::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done) {

@@ -14,13 +14,13 @@
 #include "consensus/convergent/versioned.h"
 #include "server/cluster/convergent/host.h"
 #include "server/cluster/convergent/values/id_table.h"
+#include "server/cluster/convergent/values/large_changes.h"
 #include "server/cluster/convergent/values/notes.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {
 
-// A step of RowSteps, and its end. `error`: empty, or the reply that says why it may not be durable.
-using StepDone = std::move_only_function<void(std::string_view error)>;
+// A step of RowSteps, and its end.
 struct RowStep {
   std::move_only_function<bool(RowView&)> run;
   StepDone done;
@@ -38,6 +38,7 @@ class LocalCopy : ShardPart {
 
   void begin();  // RowSteps::begins()
   void tick();
+  void end();  // after Replica::abandon()
 
   Replica& replica() const { return replica_; }
   uint64_t actor() const { return actor_; }
@@ -48,12 +49,26 @@ class LocalCopy : ShardPart {
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 
-  // `edit` gets the row of the key, empty if there is none. It may return the next one, which is empty to remove it.
-  using Edit = std::move_only_function<std::optional<std::string>(std::string_view row)>;
+  using Edit = RowEdit;
   // `writer`: the session whose command this is, if any.
   void change(std::string_view key, Edit edit, StepDone done, uint64_t writer = 0) {
     edit_row(key, row_key(key), std::move(edit), std::move(done), writer);
   }
+  void change_large(LargeChange change);
+  // Merges the row of another replica into that of a key, or into the hint for `hinted`. `admits` is asked at the
+  // moment of the change. `taken` is false if that has refused, a row is malformed, or the result may not be durable.
+  struct Merged {
+    bool taken = false, changed = false;
+    uint64_t newest = 0;  // see MergedRow
+  };
+  struct Merge {
+    std::string key, other;
+    std::move_only_function<bool()> admits;
+    std::move_only_function<void(const Merged&)> done;
+    uint64_t writer = 0;
+    std::optional<RangeId> hinted = {};
+  };
+  void merge(Merge merge);
   void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done);
 
   // The rows of the leaves from `first` below `end`, behind the row `after`. `next`: where they go on; empty: nowhere.
@@ -125,6 +140,9 @@ class LocalCopy : ShardPart {
   Survey survey_;
   bool surveyed_ = false;
   Instant restart_at_ = kNever;  // after a survey has failed
+  LargeChanges large_{loop_, [this](const LargeChange& change, Edit edit, StepDone done) {
+                        edit_row(change.key, change.row_key, std::move(edit), std::move(done), change.writer);
+                      }};
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 

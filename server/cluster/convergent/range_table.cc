@@ -41,18 +41,14 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
   const auto all =
       std::make_shared<WaitGroup>([result, done = std::move(done)](bool ok) mutable { done(ok, *result); });
   for (size_t i = 0; range.copy && i < rows.size(); ++i) {
-    const auto taken = std::make_shared<bool>(false);
     all->begin();
-    range.copy->change(
-        rows[i].first,
-        [&range, source, result, taken, key = rows[i].first, other = std::move(rows[i].second)](std::string_view own) {
-          MergedRow merged = range.admits(source) ? merge_rows(own, other) : MergedRow{.malformed = true};
-          *taken = !merged.malformed;
-          result->changed += merged.changed ? 1 : 0;
-          if (merged.newest != 0) put_bytes(result->richer, key);
-          return merged.changed ? std::optional(std::move(merged.row)) : std::nullopt;
-        },
-        [all, taken](std::string_view error) { all->end(*taken && error.empty()); });
+    const auto merged = [all, result, key = rows[i].first](const LocalCopy::Merged& one) {
+      result->changed += one.changed ? 1 : 0;
+      if (one.newest != 0) put_bytes(result->richer, key);
+      all->end(one.taken);
+    };
+    range.copy->merge(
+        {rows[i].first, std::move(rows[i].second), [&range, source] { return range.admits(source); }, merged});
   }
   all->end(range.copy != nullptr);
 }

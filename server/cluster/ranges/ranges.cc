@@ -20,8 +20,8 @@ namespace cairn::server {
 namespace {
 constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
 constexpr Duration kNewbornFor = 2 * kSecond;
-constexpr Duration kCreatingAtOnce = 20 * kMillisecond;  // each new tablet waits for the disk
-constexpr size_t kTabletsAnEdit = 500;
+constexpr Duration kCreatingAtOnce = 10 * kMillisecond;  // each new tablet waits for the disk
+constexpr size_t kReplicasATurn = 128;                   // that come or go, with one edit of the manifest
 constexpr size_t kIdleATick = 32;
 constexpr size_t kIdleAQuietTick = 4;
 
@@ -281,16 +281,16 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
 }
 
 // The first ranges of a keyspace may be thousands. One edit of the manifest makes the tablets of many.
-Result<void> Ranges::prepare_tablets() {
+Result<bool> Ranges::prepare_tablets() {
   std::vector<RangeId> ranges;
   for (const auto& [id, row] : node_.directory.ranges()) {
     if (!row.is_first() || !storage_.is_home_of(id) || !may_make(row)) continue;
     if (storage_.store().find(id) == nullptr) ranges.push_back(id);
-    if (ranges.size() == kTabletsAnEdit) break;
+    if (ranges.size() == kReplicasATurn) break;
   }
   CAIRN_TRY_VOID(storage_.store().create_all(ranges));
   prepared_.insert(ranges.begin(), ranges.end());
-  return {};
+  return ranges.size() == kReplicasATurn;
 }
 
 Result<void> Ranges::begin_system() {
@@ -342,31 +342,41 @@ bool Ranges::is_needless(const Replica& replica) const {
   return is_replaced(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
 }
 
-void Ranges::destroy(RangeId range) {
-  const std::unique_ptr<Replica> replica = std::move(replicas_.extract(range).mapped());
-  attended_.erase(range);
-  heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
+void Ranges::destroy_all(std::span<const RangeId> ranges) {
+  std::vector<std::unique_ptr<Replica>> leaving;
+  for (const RangeId range : ranges) {
+    leaving.push_back(std::move(replicas_.extract(range).mapped()));
+    attended_.erase(range);
+    heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
+  }
   follow_shapes();
-  replica->abandon();
-  events_.replica_removed(*replica);
-  storage_.log().tombstone_group(range, replica->id());
-  tombstones_[range] = replica->id();
-  dropping_[range] = storage_.log().end();
+  for (const auto& replica : leaving) {
+    const RangeId range = replica->range();
+    replica->abandon();
+    events_.replica_removed(*replica);
+    storage_.log().tombstone_group(range, replica->id());
+    tombstones_[range] = replica->id();
+    dropping_[range] = storage_.log().end();
+    loop_.note(LogLevel::kInfo, range, "replica removed");
+  }
   storage_.when_log_durable(loop_.unless_stopped([this] { drop_tablets(); }));
-  loop_.note(LogLevel::kInfo, range, "replica removed");
 }
 
+// One edit of the manifest drops many.
 void Ranges::drop_tablets() {
-  std::erase_if(dropping_, [&](const auto& entry) {
-    if (storage_.log().durable() < entry.second) return false;
-    const auto dropped = storage_.store().drop(entry.first);
-    if (dropped) reconciled_ = 0;
-    if (!dropped && dropped.error().code != ErrorCode::kNoSpace) {
-      storage_.env().fatal(
-          with_context(dropped.error(), fmt::format("removing the replica of range {}", entry.first.value)));
-    }
-    return dropped.has_value();
-  });
+  std::vector<RangeId> ranges;
+  for (const auto& [range, position] : dropping_) {
+    if (position <= storage_.log().durable() && ranges.size() < kReplicasATurn) ranges.push_back(range);
+  }
+  if (ranges.empty()) return;
+  if (const auto dropped = storage_.store().drop_all(ranges); !dropped) {
+    if (dropped.error().code == ErrorCode::kNoSpace) return;
+    return storage_.env().fatal(
+        with_context(dropped.error(), fmt::format("removing the replica of range {}", ranges.front().value)));
+  }
+  for (const RangeId range : ranges) dropping_.erase(range);
+  reconciled_ = 0;
+  if (ranges.size() == kReplicasATurn) loop_.run_later([this] { drop_tablets(); });
 }
 
 // ---- the whole ----
@@ -384,14 +394,17 @@ void Ranges::reconcile() {
       needless.push_back(id);
     }
   }
-  for (const RangeId id : needless) destroy(id);
-  if (const auto prepared = prepare_tablets(); !prepared && prepared.error().code != ErrorCode::kNoSpace) {
+  if (!needless.empty()) destroy_all(std::span(needless).first(std::min(needless.size(), kReplicasATurn)));
+  if (needless.size() > kReplicasATurn) return shapes_changed();
+  const auto prepared = prepare_tablets();
+  if (!prepared && prepared.error().code != ErrorCode::kNoSpace) {
     return storage_.env().fatal(with_context(prepared.error(), "creating replicas"));
   }
   const Instant until = loop_.now() + kCreatingAtOnce;
   const size_t had = replicas_.size();
+  const bool more = prepared && *prepared;
   for (const auto& [id, row] : node_.directory.ranges()) {
-    const bool late = prepared_.empty() && loop_.now() > until && replicas_.size() > had;
+    const bool late = prepared_.empty() && (more || loop_.now() > until) && replicas_.size() > had;
     if (late && may_make(row)) return shapes_changed();
     const auto created = storage_.is_home_of(id) ? create(row) : Result<void>();
     if (created) continue;

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -88,7 +89,7 @@ class Ranges : ShardPart {
   void record(const sharding::RangeDescriptor& range);  // in the log, before its tablet is made
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
   void add_born(const sharding::RangeDescriptor& range, Birth birth);  // a split or merge has made its tablet
-  void destroy(RangeId range);
+  void destroy(RangeId range) { destroy_all({&range, 1}); }
 
  private:
   // ranges_recovery.cc
@@ -104,12 +105,13 @@ class Ranges : ShardPart {
   void begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
   Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);  // one that the log does not know
   Result<void> create(const sharding::RangeDescriptor& row);
-  Result<void> prepare_tablets();
+  Result<bool> prepare_tablets();  // true: more are to be made
   void campaign(RangeId range, Instant until);
   bool is_replaced(const Replica& replica) const;
   bool is_needless(const Replica& replica) const;
   void forget_removed(Replica& replica);
   bool needs_turns(const Replica& replica) const;
+  void destroy_all(std::span<const RangeId> ranges);
   void drop_tablets();
   void follow_shapes();
 

@@ -136,7 +136,7 @@ RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& vis
   };
   if (!own_rows().has_prefix(page.prefix)) return committed(visit);
   uint64_t batch = 0;
-  return PendingRows(own_.sorted(), page).merge(visit, end, batch, committed);
+  return PendingRows(own_.sorted(), page, work).merge(visit, end, batch, committed);
 }
 
 // The pinned rows are copied first. What this evaluation has written under `from` is then repeated under `to`.

@@ -41,7 +41,7 @@ RowState Evaluator::page(const storage::RowPage& page, const RowVisit& visit, Pa
   const bool cleared = overlay_.clear_batch() != 0;
   if (!cleared && !overlay_.has_prefix(page.prefix)) return committed_.visit(page, visit, end);
   seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
-  return PendingRows(overlay_.sorted(), page).merge(visit, end, seen_batch_, [&](const RowVisit& see) {
+  return PendingRows(overlay_.sorted(), page, work).merge(visit, end, seen_batch_, [&](const RowVisit& see) {
     end.complete = cleared;
     return cleared ? RowState::kFound : committed_.visit(page, see, end);
   });

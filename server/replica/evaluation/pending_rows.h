@@ -11,8 +11,9 @@ namespace cairn::server {
 
 class PendingRows {
  public:
-  // Both outlive this object. A reverse page names its start.
-  PendingRows(const Overlay::SortedRows& rows, const storage::RowPage& page) : rows_(rows), page_(page) {
+  // All three outlive this object. A reverse page names its start.
+  PendingRows(const Overlay::SortedRows& rows, const storage::RowPage& page, WorkBudget& work)
+      : rows_(rows), page_(page), work_(work) {
     const bool behind_start =
         page.reverse == page.start_included && page.start_after >= page.prefix && !page.start_after.empty();
     const std::string_view start = std::max(page.prefix, page.start_after);
@@ -21,15 +22,16 @@ class PendingRows {
   }
 
   // Shows `visit` these rows over the committed ones. `committed(see)` visits those and sets `end`. `seen_batch` rises
-  // to the newest batch that the visit has reached.
+  // to the newest batch that the visit has reached. kNeedsRows: also where the deleted rows exceed the budget.
   template <class Visit, class Committed>
   RowState merge(const Visit& visit, const RowView::PageEnd& end, uint64_t& seen_batch, Committed committed) {
-    bool more = true;
+    bool more = true, too_long = false;
     const auto show_pending = [&] {
       const Overlay::Row& row = *next_;
       advance();
       seen_batch = std::max(seen_batch, row.written.batch);
-      return more = row.deleted || visit(row.key, page_.cut(row.value));
+      too_long = row.deleted && !work_.spend(kDeletedRow);
+      return more = row.deleted ? !too_long : visit(row.key, page_.cut(row.value));
     };
     const auto see = [&](std::string_view key, std::string_view value) {
       while (next_ != nullptr && page_.in_order(next_->key, key)) {
@@ -39,10 +41,12 @@ class PendingRows {
     };
     if (committed(std::ref(see)) == RowState::kNeedsRows) return RowState::kNeedsRows;
     while (more && end.complete && next_ != nullptr) show_pending();
-    return RowState::kFound;
+    return too_long ? RowState::kNeedsRows : RowState::kFound;
   }
 
  private:
+  static constexpr uint64_t kDeletedRow = 2;  // units of work, with the committed row that it hides
+
   void advance() {
     while (at_ != (page_.reverse ? rows_.begin() : rows_.end())) {
       next_ = (page_.reverse ? --at_ : at_++)->newest;
@@ -56,6 +60,7 @@ class PendingRows {
 
   const Overlay::SortedRows& rows_;
   const storage::RowPage& page_;
+  WorkBudget& work_;
   Overlay::SortedRows::const_iterator at_;
   const Overlay::Row* next_ = nullptr;
 };

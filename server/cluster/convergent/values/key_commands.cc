@@ -28,6 +28,22 @@ using consensus::Versioned;
 using Effect = MergeEffect;
 using Needs = MergeNeeds;
 
+constexpr size_t kPartBytesMin = 12;  // besides its name and its value
+
+std::string too_large_error() {
+  return fmt::format("ERR a key of a keyspace without a single leader holds at most {} bytes", kVersionedBytesMax);
+}
+
+// An element that is named twice counts twice.
+bool brings_too_much(const CommandSpec& spec, Argv argv) {
+  switch (spec.effect) {
+    case Effect::kAddMembers: return brought_bytes(argv) + (argv.size() - 2) * kPartBytesMin / 2 > kVersionedBytesMax;
+    case Effect::kReplace:
+    case Effect::kSetFields: return brought_bytes(argv) > kVersionedBytesMax;
+    default: return false;
+  }
+}
+
 // It would write only if the key is in some state, and no replica can know that for all.
 bool has_condition(const CommandSpec& spec, Argv argv) {
   if (spec.effect == Effect::kExpire) return argv.size() > 3;
@@ -313,6 +329,12 @@ std::string_view key_of(const CommandSpec& spec, Argv argv) {
   return spec.first_key == 1 ? argv[1] : first_key(spec, argv);
 }
 
+size_t brought_bytes(Argv argv) {
+  size_t bytes = 0;
+  for (size_t i = 2; i < argv.size(); ++i) bytes += argv[i].size() + kPartBytesMin / 2;
+  return bytes;
+}
+
 std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   if ((spec.categories & kAclTimeSeries) != 0)
     return "ERR a time series cannot be expressed as a merge, and this keyspace has no single leader";
@@ -320,7 +342,7 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   const bool reads =
       (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));
   const bool expressed = of_client && (reads || spec.effect != Effect::kNone);
-  if (expressed && !has_condition(spec, argv)) return {};
+  if (expressed && !has_condition(spec, argv)) return brings_too_much(spec, argv) ? too_large_error() : std::string();
   std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
   if (is_internal(spec.name)) what = "this command";
   if (is_exec(spec) || &spec == &kWatchCommand) what = "a transaction";
@@ -354,8 +376,7 @@ std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row,
   }
   if (next.size() <= std::max(kVersionedBytesMax, row.size())) return next;
   reply.rollback(start);
-  reply.error(
-      fmt::format("ERR a key of a keyspace without a single leader holds at most {} bytes", kVersionedBytesMax));
+  reply.error(too_large_error());
   return {};
 }
 

@@ -10,8 +10,10 @@
 
 namespace cairn::server {
 
-// The error for a command that no merge can express. Empty: it may run.
+// The error for a command that no merge can express, or that brings more than a key holds. Empty: it may run.
 std::string merge_refusal(const CommandSpec& spec, Argv argv);
+// Its arguments behind the key, with what half a part takes besides for each.
+size_t brought_bytes(Argv argv);
 // The key of a command that may run, or the first of several.
 std::string_view key_of(const CommandSpec& spec, Argv argv);
 // Neither its reply nor the state that it leaves depends on what the key held.

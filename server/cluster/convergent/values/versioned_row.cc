@@ -20,6 +20,12 @@ std::string row_head(ValueType type, uint64_t expire_ms) {
   row[1] = static_cast<char>(row[1] | kVersioned);
   return row;
 }
+
+std::optional<Versioned> stamps_of(std::string_view row) {
+  MetaRow meta;
+  if (!decode_meta_row(row, meta) || !meta.versioned) return std::nullopt;
+  return Versioned::decode_stamps(meta.payload);
+}
 }  // namespace
 
 std::optional<ValueType> type_of(Part::Kind kind) {
@@ -50,6 +56,8 @@ std::optional<Versioned> decode_row(std::string_view row) {
   return Versioned::decode(meta.payload);
 }
 
+uint64_t newest_time_of(std::string_view row) { return stamps_of(row).value_or(Versioned()).newest(); }
+
 uint64_t dead_since_ms(std::string_view row) {
   MetaRow meta;
   return decode_meta_row(row, meta) ? meta.expire_ms : 0;
@@ -57,14 +65,12 @@ uint64_t dead_since_ms(std::string_view row) {
 
 uint64_t purgeable_from_ms(std::string_view row) {
   const uint64_t dead = dead_since_ms(row);
-  return dead == 0 ? 0 : std::max(dead, Stamp::ms_of(decode_row(row).value_or(Versioned()).newest()));
+  return dead == 0 ? 0 : std::max(dead, Stamp::ms_of(newest_time_of(row)));
 }
 
 std::string emptied_row(std::string_view row) {
-  auto state = decode_row(row);
-  if (!state || state->parts.empty()) return std::string(row);
-  state->parts.clear();
-  return encode_row(*state);
+  const auto state = stamps_of(row);
+  return state ? encode_row(*state) : std::string(row);
 }
 
 std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint64_t since_ms) {
@@ -89,6 +95,17 @@ std::string replaced_row(Stamp stamp, std::string_view text) {
 bool is_replaced_row(std::string_view row, Stamp& stamp, std::string_view& text) {
   return row.size() > 2 && row[1] == static_cast<char>(kVersioned) &&
          Versioned::decode_replaced(row.substr(2), stamp, text);
+}
+
+bool is_plain_row(std::string_view row) {
+  Stamp stamp;
+  std::string_view text;
+  return row.empty() || is_replaced_row(row, stamp, text);
+}
+
+bool is_large_merge(std::string_view own, std::string_view other) {
+  return own.size() + other.size() > kTakenApartOnLoopMax && !(is_plain_row(own) && is_plain_row(other)) &&
+         own != other;
 }
 
 MergedRow merge_rows(std::string_view own, std::string_view other) {

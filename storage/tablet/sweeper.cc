@@ -1,0 +1,196 @@
+#include "storage/tablet/sweeper.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/checksum.h"
+#include "storage/compaction/sweep.h"
+#include "storage/tablet/table_samples.h"
+#include "storage/tablet/tablet_impl.h"
+
+namespace cairn::storage {
+namespace {
+constexpr Duration kSweepLookEvery = 5 * kSecond;
+constexpr uint64_t kGainsPerMemtable = 64;  // Less is not worth a sweep, and a tablet that gets less is quiet.
+constexpr uint64_t kDoubtedShare = 16;      // of the tables' bytes, from which on samples are drawn
+constexpr size_t kNotedPrefixBytes = 16U << 10;
+constexpr uint32_t kSweepRounds = 3;
+constexpr uint64_t kAllDoubted = uint64_t{1} << 56;
+
+// The indexes tell it, within a block for each table.
+uint64_t bytes_under(const Version& version, const std::string& prefix) {
+  const std::string behind = behind_prefix(prefix);
+  uint64_t bytes = 0;
+  for (const Run& run : version.runs) {
+    auto i =
+        static_cast<size_t>(std::ranges::lower_bound(run.infos, prefix, {}, &SstableInfo::largest) - run.infos.begin());
+    for (; i < run.infos.size() && (behind.empty() || run.infos[i].smallest < behind); ++i) {
+      const Sstable& table = *run.tables[i];
+      bytes += (behind.empty() ? table.data_bytes() : table.bytes_before(behind)) - table.bytes_before(prefix);
+    }
+  }
+  return bytes;
+}
+}  // namespace
+
+uint64_t Sweeper::least_gain() const { return tablet_.store().options().memtable_bytes / kGainsPerMemtable; }
+
+void Sweeper::begin() {
+  chosen_.clear();
+  flush_awaited_ = {};
+  const std::vector<Run>& runs = tablet_.version()->runs;
+  const auto has_tombstones = [](const SstableInfo& info) { return info.tombstones > 0; };
+  if (runs.empty() || (runs.size() == 1 && std::ranges::none_of(runs.front().infos, has_tombstones))) return;
+  doubted_ = doubted_by_prefixes_ = kAllDoubted;
+  arm();
+}
+
+void Sweeper::removed_prefix(std::string_view prefix) {
+  recent_.prefix_bytes += prefix.size() + 1;
+  if (recent_.prefix_bytes <= kNotedPrefixBytes) recent_.prefixes.emplace_back(prefix);
+}
+
+void Sweeper::passed(uint64_t deleted_rows) {
+  if (deleted_rows < kPassedMin) return;
+  recent_.passed += deleted_rows;
+  arm();
+}
+
+void Sweeper::arm() {
+  if (std::exchange(armed_, true)) return;
+  tablet_.store().env().loop->run_after(kSweepLookEvery, [weak = std::weak_ptr(self_)] {
+    if (const auto self = weak.lock()) (*self)->look();
+  });
+}
+
+// A write is taken to hide as much as it brings, and a deletion a large row.
+void Sweeper::add_doubts(const Recent& recent) {
+  const Version& version = *tablet_.version();
+  uint64_t row_bytes = tablet_.store().options().block_bytes;
+  for (const Run& run : version.runs) {
+    for (const SstableInfo& info : run.infos) row_bytes = std::max(row_bytes, info.bytes / (info.entries + 1));
+  }
+  const uint64_t memtable_bytes = tablet_.store().options().memtable_bytes;
+  uint64_t under = recent.prefix_bytes > kNotedPrefixBytes ? memtable_bytes : 0;
+  for (const std::string& prefix : recent.prefixes) under += bytes_under(version, prefix);
+  // Rows under a prefix may also be on their way into a table.
+  if (!recent.prefixes.empty() && tablet_.view().memtables.size() > 1) doubted_ += memtable_bytes;
+  doubted_by_prefixes_ += under;
+  doubted_ += under + recent.bytes + recent.deletions * row_bytes;
+  passed_ += recent.passed;
+}
+
+void Sweeper::look() {
+  armed_ = false;
+  const Recent recent = std::exchange(recent_, {});
+  if (tablet_.unfit()) return;
+  add_doubts(recent);
+  if (sampling_ || !chosen_.empty()) return;  // their end arms the timer
+  const TabletStoreOptions& options = tablet_.store().options();
+  const ReadView view = tablet_.view();
+  const bool busy = recent.bytes > least_gain();
+  // Reads have paid for a flush when they have passed some of its rows, or under writes several times all of them.
+  const double price = busy ? options.compaction.reads.price : 1 / options.compaction.reads.price;
+  const uint64_t passed = busy ? recent.passed : passed_;
+  const bool for_reads = passed >= options.compaction.reads.rows_min &&
+                         static_cast<double>(passed) >= price * static_cast<double>(view.memtables.front()->rows());
+  if (for_reads && view.memtables.front()->deletions() > 0) tablet_.flush();
+  const uint64_t bytes = tablet_.table_bytes();
+  const uint64_t enough = std::clamp(bytes / kDoubtedShare, least_gain(), options.memtable_bytes);
+  const bool flushing = tablet_.view().memtables.size() > 1;
+  if (for_reads || (!busy && doubted_ >= enough && (flushing || bytes >= least_gain()))) {
+    rounds_left_ = kSweepRounds;
+    gain_min_ = for_reads ? 0 : least_gain();
+    passed_ = doubted_ = doubted_by_prefixes_ = 0;
+  }
+  if (rounds_left_ > 0 && (!busy || for_reads)) {
+    if (flushing && !busy) return;  // its end arms the timer
+    --rounds_left_;
+    return sample(false, gain_min_);
+  }
+  if (busy && doubted_by_prefixes_ >= options.memtable_bytes) {
+    doubted_by_prefixes_ = 0;
+    return sample(true, options.memtable_bytes);
+  }
+  if (busy) arm();
+}
+
+void Sweeper::sample(bool busy, uint64_t gain_min) {
+  sampling_ = true;
+  StoreImpl& store = tablet_.store();
+  store.submit_paced([job = std::make_shared<SampleJob>(tablet_.version()), busy, gain_min, life = tablet_.life(),
+                      loop = store.env().loop, weak = std::weak_ptr(self_)]() -> PacedSlice {
+    if (weak.expired()) return {};
+    const PacedSlice slice = job->step();
+    if (slice.more) return slice;
+    loop->post([job, busy, gain_min, life, weak] {
+      const auto self = weak.lock();
+      if (!self) return;
+      (*self)->sampling_ = false;
+      if ((*self)->tablet_.life() == life) (*self)->sampled(*job, busy, gain_min);
+      if ((*self)->chosen_.empty()) (*self)->arm();
+    });
+    return slice;
+  });
+}
+
+// True: they hide some row that no table hides.
+bool Sweeper::judge_by_memtables(TableSample& sample) const {
+  const ReadView view = tablet_.view();
+  bool hides = false;
+  for (TableSample::Drawn& row : sample.rows) {
+    const uint64_t hash = hash64(row.key);
+    for (const auto& memtable : view.memtables) {
+      uint64_t covered = 0;
+      std::string_view value;
+      const MemtableAnswer answer = find_in_memtable(*memtable, row.key, hash, covered, value);
+      if (answer == MemtableAnswer::kNothing) continue;
+      hides = hides || row.fate == RowFate::kLives;
+      const RowFate fate = answer == MemtableAnswer::kFound ? RowFate::kOverwritten : RowFate::kDeleted;
+      row.fate = std::max(row.fate, covered != 0 ? RowFate::kPrefixDeleted : fate);
+    }
+  }
+  return hides;
+}
+
+void Sweeper::sampled(SampleJob& job, bool busy, uint64_t gain_min) {
+  if (tablet_.unfit()) return;
+  if (job.error) return tablet_.report_corruption(*job.error);
+  bool needs_flush = false;
+  for (TableSample& sample : job.samples) {
+    const bool by_memtables = judge_by_memtables(sample);
+    if (!is_worth_a_sweep(sample, busy, tablet_.store().options().compaction.space)) continue;
+    const uint64_t gone = sample.bytes_from(RowFate::kOverwritten);
+    chosen_.push_back({sample.table, sample.bytes - gone, gone});
+    needs_flush = needs_flush || by_memtables;
+  }
+  if (chosen_.empty() || obsolete_bytes() < gain_min) {
+    chosen_.clear();
+    if (!busy) rounds_left_ = 0;
+    return;
+  }
+  if (needs_flush) {
+    flush_awaited_ = tablet_.applied().index;
+    tablet_.flush();
+  }
+  tablet_.maybe_compact();
+}
+
+// The oldest table comes first, so that tombstones above it have nothing left to hide. A table stays chosen until it is
+// gone, for its sweep may fail.
+std::optional<CompactionPlan> Sweeper::pick(const LsmView& view) {
+  if (chosen_.empty() || tablet_.flushed().index < flush_awaited_) return std::nullopt;
+  for (; !chosen_.empty(); chosen_.pop_back()) {
+    if (auto plan = plan_sweep(view, chosen_.back().table, chosen_.back().bytes_left)) return plan;
+  }
+  arm();
+  return std::nullopt;
+}
+
+uint64_t Sweeper::obsolete_bytes() const {
+  uint64_t bytes = 0;
+  for (const Chosen& chosen : chosen_) bytes += chosen.bytes_gone;
+  return bytes;
+}
+
+}  // namespace cairn::storage
