@@ -40,12 +40,17 @@ NodeId node_where(const Scene& scene, RangeId range, bool has_copy, const SimMac
 std::optional<Happening> order(const Scene& scene, const server::Request& request) {
   Cluster& cluster = scene.stage.subject();
   if (!cluster.would_grant(request)) return std::nullopt;
+  const sharding::RangeDescriptor* before = cluster.directory().find_range(request.range);
+  const sharding::Decision decided = before != nullptr ? before->decision : sharding::Decision();
   const auto reply = std::make_shared<std::shared_ptr<std::string>>();
   return Happening{[&cluster, request, reply] { *reply = cluster.ask(request); },
-                   [&cluster, request, reply] {
+                   [&cluster, request, reply, decided] {
                      if ((*reply)->empty() || !cluster.directory().with_orders().empty()) return false;
-                     return request.kind != OperatorWish::kTransfer || (*reply)->starts_with('-') ||
-                            cluster.leader_of(request.range) == cluster.machine_of(request.node);
+                     if (request.kind != OperatorWish::kTransfer || (*reply)->starts_with('-')) return true;
+                     // A CLUSTER FAILOVER among the commands may name another node afterwards.
+                     const sharding::RangeDescriptor& row = *cluster.directory().find_range(request.range);
+                     const NodeId wanted = row.decision == decided ? request.node : row.preferred;
+                     return cluster.leader_of(request.range) == cluster.machine_of(wanted);
                    }};
 }
 
