@@ -1,5 +1,7 @@
 #include "server/commands/transaction.h"
 
+#include <fmt/format.h>
+
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
@@ -10,9 +12,9 @@ namespace cairn::server {
 namespace {
 
 constexpr std::string_view kMalformed = "ERR internal error: the transaction could not be read";
-constexpr std::string_view kTooLarge =
-    "EXECABORT Transaction discarded because its effects take more than 41943040 bytes or 500000 rows; nothing was "
-    "changed";
+// In units of a WorkBudget.
+constexpr uint64_t kWorkOfCommand = 24;
+constexpr uint64_t kWrittenBytesInUnit = 64;
 
 std::string key_prefix(const EvalContext& ctx, std::string_view user_key) {
   std::string prefix;
@@ -90,11 +92,15 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
   const auto before = ctx.rows.written();
   bool needs_rows = false;
   ctx.reply.array(argv.size() - 2);
+  ctx.rows.work.allow_arguments(argv.size());
+  size_t charged = before.bytes;
   for (const std::string_view command : argv.subspan(2)) {
-    const size_t own_start = ctx.reply.size();
+    const size_t own_start = ctx.reply.size(), written = ctx.rows.written().bytes;
+    if (!ctx.rows.work.spend(kWorkOfCommand + (written - std::exchange(charged, written)) / kWrittenBytesInUnit))
+      return EvalStatus::kNeedsRows;
     const EvalStatus status = run_command(ctx, command);
-    ctx.rows.drop_kept();
-    needs_rows = status == EvalStatus::kNeedsRows || needs_rows;
+    const std::string excess = end_inner_command(ctx.rows, before);
+    needs_rows = status == EvalStatus::kNeedsRows || ctx.rows.work.exceeded() || needs_rows;
     if (needs_rows) {
       ctx.reply.rollback(start);  // the rest is of no use but for the rows that it asks for
     } else if (status == EvalStatus::kRefused) {
@@ -103,19 +109,27 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
     } else if (!ctx.reply.has_room(0)) {
       return refuse_long_reply(ctx, start);
     }
-    const auto now = ctx.rows.written();
-    if (now.bytes - before.bytes <= kTransactionEffectBytesMax && now.count - before.count <= kTransactionEffectsMax) {
-      continue;
-    }
+    if (excess.empty()) continue;
     if (needs_rows) break;
     ctx.reply.rollback(start);
-    ctx.reply.error(kTooLarge);
+    ctx.reply.error("EXECABORT Transaction discarded because its effects take " + excess + "; nothing was changed");
     return EvalStatus::kRefused;
   }
   return needs_rows ? EvalStatus::kNeedsRows : EvalStatus::kDone;
 }
 
 }  // namespace
+
+std::string end_inner_command(RowView& rows, RowView::Effects start) {
+  rows.end_command();
+  const auto beyond = [](RowView::Effects most) {
+    return fmt::format("more than {} bytes or {} rows", most.bytes, most.count);
+  };
+  if (rows.held_bytes() > kHeldBytesMax) return fmt::format("more than {} bytes of memory", kHeldBytesMax);
+  if (rows.writes_bulk()) return rows.leaves_at_most(kOwnEntryMax) ? "" : beyond(kOwnEntryMax);
+  const bool fits = rows.written().since(start).within(kSharedEntryMax);
+  return fits || !rows.work.expect(WorkBudget::kBackground) ? "" : beyond(kSharedEntryMax);
+}
 
 std::string WatchMark::encode() const {
   std::string out;

@@ -11,9 +11,14 @@
 
 namespace cairn::server {
 
-// The effects of one EXEC become one log entry.
-inline constexpr size_t kTransactionEffectBytesMax = 40u << 20;
-inline constexpr size_t kTransactionEffectsMax = 500'000;
+// The effects of one command, EXEC or script become one log entry. On the loop they share it with those of others.
+inline constexpr RowView::Effects kSharedEntryMax{40u << 20, 500'000};
+inline constexpr RowView::Effects kOwnEntryMax{64u << 20, 1'000'000};
+inline constexpr size_t kHeldBytesMax = size_t{1} << 30;  // of elements, and of rows
+
+// Ends a command of a transaction or script that began at `start`. Returns the limit that their effects exceed, such as
+// "more than 1073741824 bytes", or nothing. Where the background has more room, the work budget ends instead.
+std::string end_inner_command(RowView& rows, RowView::Effects start);
 
 // What one connection may watch. A leader remembers as much (WatchTable), so that EXEC can succeed.
 inline constexpr size_t kWatchedKeysMax = 100'000;

@@ -8,7 +8,6 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kHeldBytesMax = size_t{1} << 30;
 constexpr std::string_view kHoldsTooMuch =
     "ERR the command needs more than 1073741824 bytes of elements at once; nothing was changed";
 }  // namespace
@@ -34,16 +33,11 @@ bool Call::take(Answered answered) {
   return ok();
 }
 
-bool Call::fits_entry() const {
-  const RowView::Effects now = ctx.rows.written();
-  return now.bytes - effects_start_.bytes <= kTransactionEffectBytesMax &&
-         now.count - effects_start_.count <= kTransactionEffectsMax;
-}
-
 void Call::wrote_row() {
-  if (!spend(WorkBudget::kRow) || fits_entry()) return;
+  if (!spend(WorkBudget::kRow)) return;
+  if (ctx.rows.written().since(effects_start_).within(kSharedEntryMax)) return;
   if (ctx.rows.writes_bulk()) {
-    if (ctx.rows.written().bytes > kHeldBytesMax) refuse(kHoldsTooMuch);
+    if (ctx.rows.held_bytes() > kHeldBytesMax) refuse(kHoldsTooMuch);
   } else if (expect(WorkBudget::kBackground)) {
     refuse("ERR the transaction would write more than 41943040 bytes or 500000 rows; nothing was changed");
   }

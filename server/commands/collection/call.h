@@ -34,7 +34,6 @@ class Call {
   bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
   bool expect(uint64_t units) { return ctx.rows.work.expect(units) || take(KeyState::kNeedsRows); }
   bool hold(size_t bytes);  // of one more element that the command keeps in memory; returns ok()
-  bool fits_entry() const;  // its effects so far
   void wrote_row();         // refuses the effects when they become too large
   EvalStatus finish();
 

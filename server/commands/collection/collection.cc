@@ -212,8 +212,8 @@ void Collection::save(std::string_view header) {
   if (count == 0 && encoding_ != Encoding::kStream) return drop();
   if (!fits_inline()) {
     explode();
-  } else if (exists() && exploded() && !call_.fits_entry() &&
-             call_.ctx.rows.writes_bulk()) {  // the changes go to a copy, which nobody sees yet
+  } else if (exists() && exploded() && call_.ctx.rows.outgrows_entry(row_key({}))) {
+    // The changes go to a copy, which nobody sees yet.
     const std::string before(row_key({}));
     set_version(call_.ctx.rows.next_version());
     call_.ctx.rows.move_bulk(before, row_key({}));

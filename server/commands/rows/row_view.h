@@ -94,13 +94,14 @@ class RowView {
   virtual void remove_prefix(std::string_view prefix) = 0;
   virtual void clear_all() = 0;  // every row of the range
 
-  // Whether rows under fresh versions may fill many log entries. Only then the next two may be called. The evaluation
-  // does not read the rows under `to`, the prefix of a fresh version, afterwards.
+  // Whether rows under fresh versions may fill many log entries. Only then copy_bulk() and move_bulk() may be called.
   virtual bool writes_bulk() const { return false; }
-  // `to` gets the rows under `from` as this evaluation has left them.
+  // `to`, the prefix of a fresh version, gets the rows under `from` as this evaluation has left them.
   virtual void copy_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
   // The same, and the rows under `from` are deleted.
   virtual void move_bulk(std::string_view /*from*/, std::string_view /*to*/) {}
+  // True: the changes under this prefix of a version are too many for one entry, and should move to a fresh one.
+  virtual bool outgrows_entry(std::string_view /*prefix*/) { return false; }
 
   // Strings and values of fields of more bytes are kept in chunk rows.
   virtual uint64_t whole_bytes_max() const { return ~0ull; }
@@ -120,8 +121,14 @@ class RowView {
   struct Effects {
     size_t bytes = 0;
     size_t count = 0;
+
+    bool within(Effects most) const { return bytes <= most.bytes && count <= most.count; }
+    Effects since(Effects start) const { return {bytes - start.bytes, count - start.count}; }
   };
   virtual Effects written() const = 0;
+  // What a view with bulk rows can tell. It counts the last write of each row that is not under a fresh version.
+  virtual bool leaves_at_most(Effects /*most*/) { return true; }
+  virtual size_t held_bytes() const { return 0; }  // the memory of all its rows
 
   // This evaluation, among all of one leadership of one range.
   struct Moment {
@@ -152,8 +159,9 @@ class RowView {
   virtual bool script_may_go_on() { return true; }  // false: its time here is up, or nobody will ask for the result
   virtual uint64_t script_time_us() { return now_ms() * 1000; }  // rises with each call: scripts make names of it
 
-  // Of a command that is done, where several make one evaluation.
   void drop_kept() { kept_.clear(); }
+  // Where several commands make one evaluation, what the last one has read is no longer used.
+  virtual void end_command() { drop_kept(); }
 
   WorkBudget work;
   DatabaseUse databases;

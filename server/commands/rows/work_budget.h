@@ -34,8 +34,13 @@ class WorkBudget {
     if (!exceeded_) steps_left_ -= steps;
     return !exceeded_;
   }
-  // A command with some hundred arguments may do as much as a pipeline of as many commands.
-  void allow_arguments(size_t count) { left_ += per_argument_ * (count < kArgumentsMax ? count : kArgumentsMax); }
+  // A command with some hundred arguments may do as much as a pipeline of as many commands. The commands of a
+  // transaction share this allowance.
+  void allow_arguments(size_t count) {
+    const size_t allowed = count < arguments_left_ ? count : arguments_left_;
+    arguments_left_ -= allowed;
+    left_ += per_argument_ * allowed;
+  }
   bool exceeded() const { return exceeded_; }
 
  private:
@@ -44,6 +49,7 @@ class WorkBudget {
   uint64_t left_ = kUnlimited;
   uint64_t steps_left_ = kUnlimited;
   uint64_t per_argument_ = 0;
+  size_t arguments_left_ = kArgumentsMax;
   bool exceeded_ = false;
 };
 

@@ -52,9 +52,8 @@ class ScriptRun final : private lua::Host {
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;
-    ctx_.rows.drop_kept();
     if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
-    return status == EvalStatus::kDone && within_limits() &&
+    return status == EvalStatus::kDone && end_command() && within_limits() &&
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
   }
 
@@ -138,10 +137,12 @@ class ScriptRun final : private lua::Host {
     for (; notices_counted_ < notices.size(); ++notices_counted_) notice_bytes_ += notices[notices_counted_].bytes();
     if (notice_bytes_ > kNoticeBytesMax)
       return refuse("ERR the script sends more than 67108864 bytes of messages; nothing was changed");
-    const RowView::Effects now = ctx_.rows.written();
-    return (now.bytes - effects_start_.bytes <= kTransactionEffectBytesMax &&
-            now.count - effects_start_.count <= kTransactionEffectsMax) ||
-           refuse("ERR the script would write more than 41943040 bytes or 500000 rows; nothing was changed");
+    return true;
+  }
+
+  bool end_command() {
+    const std::string excess = end_inner_command(ctx_.rows, effects_start_);
+    return excess.empty() || refuse("ERR the script would write " + excess + "; nothing was changed");
   }
 
   bool refuse(std::string_view error) {

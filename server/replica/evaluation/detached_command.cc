@@ -3,17 +3,18 @@
 #include <utility>
 #include <vector>
 
+#include "server/commands/collection/collection.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/pending_rows.h"
-#include "sharding/key_encoding.h"
 #include "storage/tablet/pinned_rows.h"
 
 namespace cairn::server {
 namespace {
 constexpr size_t kPiecesWorthSplitting = 4;
+constexpr size_t kShareWorthMoving = 16;  // a collection has at least this part of a full entry
 constexpr size_t kEntryOperationsMax = (size_t{1} << storage::kOrdinalBits) - 1;
 constexpr std::string_view kTooManyRows =
     "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
@@ -24,18 +25,16 @@ void BulkRows::add_copy(std::string_view from, std::string_view to) {
   prefixes_.emplace(to);
 }
 
-void BulkRows::take_from(storage::WriteBatch& effects, uint64_t first_version) {
+void BulkRows::take_from(storage::WriteBatch& effects, const OwnRows& own) {
   const std::string all = effects.take();
   effects.mutable_bytes().assign(kBatchHeader, '\0');
   storage::BatchReader reader(std::string_view(all).substr(kBatchHeader));
   for (storage::Op op; reader.next(op);) {
-    const size_t version_at = sharding::key_prefix_of(op.key).size() + 1, end = version_at + sizeof(uint64_t);
-    const bool of_key = version_at > 1;  // other rows have no versions
-    if (!of_key || op.key.size() < end || get_big_u64(&op.key[version_at]) < first_version) {
+    if (!own.is_fresh(op.key)) {
       effects.add(op);
       continue;
     }
-    if (const auto prefix = op.key.substr(0, end); !prefixes_.contains(prefix)) prefixes_.emplace(prefix);
+    if (const auto prefix = version_prefix_of(op.key); !prefixes_.contains(prefix)) prefixes_.emplace(prefix);
     if (pieces_.empty() || pieces_.back().bytes().size() >= piece_bytes_) pieces_.emplace_back();
     pieces_.back().add(op);
   }
@@ -87,15 +86,18 @@ void DetachedCommand::evaluate() {
   std::vector<std::string_view> argv;
   const CommandCall call = command_.call(argv);
   RespWriter reply(reply_, call.proto);
+  OwnRows own(facts_.version_counter + 1);
+  own_ = &own;
   const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
+  own_ = nullptr;
   drop_kept();
-  own_.drop();
   if (status != EvalStatus::kDone || leader_wanted_) {
     notices.clear();
     return effects_.reset();
   }
+  own.take(effects_, [this](std::string_view from, std::string_view to) { bulk_.add_copy(from, to); });
   const bool large = effects_.bytes().size() > kPiecesWorthSplitting * options_.bulk_piece_bytes;
-  if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, facts_.version_counter + 1);
+  if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, own);
   if (effects_.count() + (bulk_.empty() ? 0 : 1) <= kEntryOperationsMax) return;
   effects_.reset();
   notices.clear();
@@ -104,62 +106,61 @@ void DetachedCommand::evaluate() {
 
 bool DetachedCommand::stopped() const { return cancelled_ || pinned_->error(); }
 
-// Later commands of a transaction or a script would read the rows.
-bool DetachedCommand::writes_bulk() const { return !is_exec(*command_.spec()) && !runs_scripts(); }
-
-// Made on demand: most large results are written last and never read.
-Overlay& DetachedCommand::own_rows() {
-  storage::BatchReader reader(
-      std::string_view(effects_.bytes()).substr(std::exchange(own_end_, effects_.bytes().size())));
-  for (storage::Op op; reader.next(op);) {
-    if (op.kind != storage::OpKind::kPrefixDelete)
-      own_.write({}, op.key, op.value, op.kind == storage::OpKind::kDelete);
-  }
-  return own_;
+bool DetachedCommand::outgrows_entry(std::string_view prefix) {
+  constexpr Effects kShare{kSharedEntryMax.bytes / kShareWorthMoving, kSharedEntryMax.count / kShareWorthMoving};
+  return !own_->written_under(prefix).within(kShare) && !own_->leaves_at_most(kSharedEntryMax);
 }
 
 RowResult DetachedCommand::get(std::string_view row_key) {
-  if (const Overlay::Row* own = own_rows().find(row_key))
+  if (const Overlay::Row* own = own_->find(row_key))
     return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
-  auto value = stopped() ? std::nullopt : pinned_->get(row_key);
+  const std::string_view version = version_prefix_of(row_key), source = own_->source_of(version);
+  const std::string in_source = source.empty() ? "" : std::string(source).append(row_key.substr(version.size()));
+  auto value = stopped() ? std::nullopt : pinned_->get(source.empty() ? row_key : in_source);
   if (!value) return {stopped() ? RowState::kNeedsRows : RowState::kAbsent, {}};
   return {RowState::kFound, value->empty() ? std::string_view() : keep(std::move(*value))};
+}
+
+// The rows of a copy are read where they still lie.
+void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisit& visit) {
+  const std::string_view version = version_prefix_of(page.prefix), source = own_->source_of(version);
+  if (source.empty()) return pinned_->scan(page, visit);
+  storage::RowPage there = page;
+  for (std::string* key : {&there.prefix, &there.start_after, &there.bound}) {
+    if (key->starts_with(version)) {
+      key->replace(0, version.size(), source);
+    } else if (!key->empty()) {  // It lies below or above all rows of the version.
+      *key = *key < version ? std::string(source) : names_under(source).to;
+    }
+  }
+  std::string key;
+  pinned_->scan(there, [&](std::string_view stored, std::string_view value) {
+    return visit(key.assign(version).append(stored.substr(source.size())), value);
+  });
 }
 
 RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
   const auto committed = [&](const RowVisit& merged) {
     const bool read = visit_to_end(page, merged, end, [&](auto see) {
-      if (!stopped()) pinned_->scan(page, see);
+      if (!stopped()) scan_committed(page, see);
       return !stopped();
     });
     return read ? RowState::kFound : RowState::kNeedsRows;
   };
-  if (!own_rows().has_prefix(page.prefix)) return committed(visit);
   uint64_t batch = 0;
-  return PendingRows(own_.sorted(), page).merge(visit, end, batch, committed);
-}
-
-// The pinned rows are copied first. What this evaluation has written under `from` is then repeated under `to`.
-void DetachedCommand::transfer(std::string_view from, std::string_view to, bool keep_source) {
-  bulk_.add_copy(from, to);
-  const std::string before = effects_.take();
-  effects_.mutable_bytes().assign(kBatchHeader, '\0');
-  own_end_ = kBatchHeader;
-  storage::BatchReader reader(std::string_view(before).substr(kBatchHeader));
-  std::string key;
-  for (storage::Op op; reader.next(op);) {
-    const bool under = op.key.starts_with(from);
-    if (keep_source || !under) effects_.add(op);
-    if (under) effects_.add({op.kind, key.assign(to).append(op.key.substr(from.size())), op.value});
-  }
-  if (!keep_source) effects_.remove_prefix(from);
+  return PendingRows(own_->sorted(), page).merge(visit, end, batch, committed);
 }
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
-  if (runs_scripts()) {  // it may never go back to the loop
+  const CommandSpec& spec = *command_.spec();
+  if (is_exec(spec) || (spec.flags & kRunsScripts) != 0) {  // Its other commands may be too much for the loop.
     LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version()};
-    while (!text.complete()) text.put_chunk(effects_, options_.chunk_bytes);
+    for (storage::WriteBatch chunk; !text.complete(); chunk.reset()) {
+      text.put_chunk(chunk, options_.chunk_bytes);
+      storage::BatchReader reader(chunk.bytes());
+      for (storage::Op op; reader.next(op);) own_->put(op.key, op.value);
+    }
     return {text.version, options_.chunk_bytes};
   }
   leader_wanted_ = true;

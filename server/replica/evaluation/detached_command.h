@@ -15,7 +15,7 @@
 #include "server/call/command_call.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
-#include "server/replica/evaluation/overlay.h"
+#include "server/replica/evaluation/own_rows.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "sharding/range_descriptor.h"
 #include "storage/rows/write_batch.h"
@@ -36,8 +36,8 @@ class BulkRows {
 
   // The rows are read when their piece is made. Copies come before all other operations.
   void add_copy(std::string_view from, std::string_view to);
-  // Takes the operations on versions from `first_version` on out of `effects`, which has a header.
-  void take_from(storage::WriteBatch& effects, uint64_t first_version);
+  // Takes the operations on fresh versions out of `effects`, which has a header.
+  void take_from(storage::WriteBatch& effects, const OwnRows& own);
 
   bool empty() const { return copies_.empty() && pieces_.empty(); }
   const Prefixes& prefixes() const { return prefixes_; }
@@ -92,25 +92,31 @@ class DetachedCommand final : private ReplicaView {
  private:
   void evaluate();
   bool stopped() const;
-  Overlay& own_rows();
+  void scan_committed(const storage::RowPage& page, const RowVisit& visit);
 
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
   bool has_marks() const override { return last_version_ >= kMarkedVersions; }
-  void put(std::string_view row_key, std::string_view value) override { effects_.put(row_key, value); }
-  void remove(std::string_view row_key) override { effects_.remove(row_key); }
-  void remove_prefix(std::string_view prefix) override { effects_.remove_prefix(prefix); }
+  void put(std::string_view row_key, std::string_view value) override { own_->put(row_key, value); }
+  void remove(std::string_view row_key) override { own_->remove(row_key); }
+  void remove_prefix(std::string_view prefix) override { own_->remove_prefix(prefix); }
   void clear_all() override { leader_wanted_ = true; }
-  bool writes_bulk() const override;
-  void copy_bulk(std::string_view from, std::string_view to) override { transfer(from, to, true); }
-  void move_bulk(std::string_view from, std::string_view to) override { transfer(from, to, false); }
-  void transfer(std::string_view from, std::string_view to, bool keep_source);
+  bool writes_bulk() const override { return true; }
+  void copy_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, true); }
+  void move_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, false); }
+  bool outgrows_entry(std::string_view prefix) override;
   uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
   ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                              std::string_view tail) override;
   uint64_t next_owner(std::string_view) override { return next_version(); }
-  Effects written() const override { return {effects_.bytes().size(), effects_.count()}; }
+  Effects written() const override { return own_->written(); }
+  bool leaves_at_most(Effects most) override { return own_->leaves_at_most(most); }
+  size_t held_bytes() const override { return own_->held_bytes(); }
+  void end_command() override {
+    drop_kept();
+    own_->release_overwritten();
+  }
   Moment watch(std::string_view) override;
   // An EXEC has checked its watched keys on the loop, and has held them since.
   bool changed_since(std::string_view, const Moment&) override { return false; }
@@ -125,7 +131,6 @@ class DetachedCommand final : private ReplicaView {
   uint64_t script_time_us() override {
     return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
   }
-  bool runs_scripts() const { return (command_.spec()->flags & kRunsScripts) != 0; }
 
   const OwnedCommand command_;
   const Facts facts_;
@@ -143,8 +148,7 @@ class DetachedCommand final : private ReplicaView {
   KeyLookups lookups_;
   storage::WriteBatch effects_, piece_;
   BulkRows bulk_;
-  Overlay own_;  // of effects_, up to this byte
-  size_t own_end_ = kBatchHeader;
+  OwnRows* own_ = nullptr;  // during the evaluation
 };
 
 }  // namespace cairn::server

@@ -79,6 +79,32 @@ TEST_CASE_METHOD(LargeSet, "a long transaction sees its own writes") {
   CHECK(audit(leader).empty());
 }
 
+TEST_CASE_METHOD(LargeSet, "a script renames a large set in pieces, and reads it under the new name") {
+  const uint64_t before = replica(leader).applied().value;
+  const std::string script =
+      "redis.call('RENAME', 'set', 'next') redis.call('SREM', 'next', 7) redis.call('RENAME', 'next', 'new') "
+      "return {#redis.call('SMEMBERS', 'new'), redis.call('SISMEMBER', 'new', 8), redis.call('EXISTS', 'next')}";
+  CHECK(ask(first, {"EVAL", script, "0"}) == "*3\r\n:999\r\n:1\r\n:0\r\n");
+  CHECK(replica(leader).applied().value > before + 10);
+  CHECK(ask(second, {"SINTERCARD", "1", "new"}) == ":999\r\n");
+  CHECK(audit(leader).empty());
+}
+
+TEST_CASE_METHOD(LargeSet, "many short commands of a transaction leave the loop, and only their result counts") {
+  std::string commands = "MULTI\r\n";
+  for (int i = 0; i < 2000; ++i) commands += test::request({"APPEND", "log", std::string(30, 'x')});
+  first.on_input(commands);
+  size_t queued = 0;
+  REQUIRE(h.run_until([&] { return (queued += take(first).size()) == 5 + 2000 * std::string("+QUEUED\r\n").size(); }));
+  h.background_hangs = true;
+  first.on_input("EXEC\r\n");
+  CHECK(ask(second, {"SET", "other", "v"}) == "+OK\r\n");
+  CHECK(take(first).empty());
+  h.background_hangs = false;
+  CHECK(reply_of(first).ends_with(":60000\r\n"));
+  CHECK(ask(second, {"STRLEN", "log"}) == ":60000\r\n");
+}
+
 TEST_CASE_METHOD(LargeSet, "a blocked client that takes many elements leaves the loop too") {
   first.on_input("BLMPOP 0 2 other list LEFT COUNT 999\r\n");
   CHECK(ask(second, numbered({"RPUSH", "list"}, 1000)) == ":1000\r\n");

@@ -1,0 +1,84 @@
+#include "server/replica/evaluation/own_rows.h"
+
+#include <catch2/catch.hpp>
+
+#include "sharding/key_encoding.h"
+
+namespace cairn::server {
+namespace {
+
+struct Written {
+  static constexpr uint64_t kOld = 5, kFresh = 10;
+
+  static std::string meta(std::string_view key) {
+    std::string row;
+    sharding::append_meta_key(row, {}, 0, key);
+    return row;
+  }
+  static std::string under(std::string_view key, uint64_t version,
+                           sharding::RowKind kind = sharding::RowKind::kCollection) {
+    return sharding::version_prefix(sharding::key_prefix_of(meta(key)), kind, version);
+  }
+  // The values, with "-" for a deleted row and "*" for a deleted prefix.
+  std::string left() {
+    storage::WriteBatch effects;
+    own.take(effects, [&](std::string_view from, std::string_view to) { copies.emplace_back(from, to); });
+    std::string text;
+    storage::BatchReader reader(effects.bytes());
+    for (storage::Op op; reader.next(op);) {
+      const std::string_view gone = op.kind == storage::OpKind::kDelete ? "-" : "*";
+      text += op.kind == storage::OpKind::kPut ? op.value : gone;
+    }
+    return text;
+  }
+
+  OwnRows own{kFresh};
+  std::vector<std::pair<std::string, std::string>> copies;
+};
+
+TEST_CASE_METHOD(Written, "own rows count the last write of each row, and none of a fresh version") {
+  for (const char* value : {"1", "2", "3"}) own.put(meta("b"), value);
+  own.put(meta("a"), "4");
+  own.put(under("a", kFresh) + "x", "5");
+  own.put(meta("b"), "6");
+  CHECK(own.written().count == 6);
+  CHECK_FALSE(own.leaves_at_most({1000, 1}));
+  CHECK(own.leaves_at_most({1000, 2}));
+  CHECK(left() == "645");
+}
+
+TEST_CASE_METHOD(Written, "an own row follows the chunks that it may name") {
+  own.put(meta("a"), "1");
+  own.put(under("a", kFresh, sharding::RowKind::kChunk) + "0000", "2");
+  own.put(meta("a"), "3");
+  CHECK(own.find(meta("a"))->value == "3");
+  CHECK(left() == "23");
+}
+
+TEST_CASE_METHOD(Written, "a deleted prefix takes the own rows before it, and leaves those behind it") {
+  const std::string prefix = under("a", kOld);
+  for (const char* value : {"1", "2"}) {
+    own.put(prefix + "x", value);
+    own.put(prefix + "y", value);
+    own.remove_prefix(prefix);
+  }
+  own.put(prefix + "x", "3");
+  CHECK(own.leaves_at_most({1000, 2}));
+  CHECK(left() == "*3");
+}
+
+TEST_CASE_METHOD(Written, "rows that move twice are copied once, with what was done to them") {
+  own.put(under("a", kOld) + "x", "1");
+  own.remove_prefix(under("a", kOld) + "z");
+  own.copy(under("a", kOld), under("b", kFresh), false);
+  own.remove(under("b", kFresh) + "y");
+  own.copy(under("b", kFresh), under("c", kFresh + 1), false);
+  CHECK(own.source_of(under("c", kFresh + 1)) == under("a", kOld));
+  CHECK(own.find(under("c", kFresh + 1) + "x")->value == "1");
+  CHECK(own.find(under("c", kFresh + 1) + "y")->deleted);
+  CHECK(left() == "*****1-");
+  CHECK(copies == decltype(copies){{under("a", kOld), under("c", kFresh + 1)}});
+}
+
+}  // namespace
+}  // namespace cairn::server
