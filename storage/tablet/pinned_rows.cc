@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "base/steps.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
 
@@ -61,6 +62,7 @@ Result<const Block*> PinnedRows::load(const Sstable& table, uint32_t ordinal, Bl
 }
 
 std::optional<std::string> PinnedRows::get(std::string_view key) {
+  count_step();
   if (error_) return std::nullopt;
   const uint64_t hash = hash64(key);
   uint64_t covered = 0;

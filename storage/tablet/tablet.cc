@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/steps.h"
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
@@ -140,6 +141,7 @@ void TabletImpl::account() {
 }
 
 Lookup TabletImpl::get(std::string_view row_key) {
+  count_step();
   CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
   RunsProbed probed;
   uint64_t reads = 0;

@@ -1,3 +1,4 @@
+#include "base/steps.h"
 #include "storage/rows/key_head.h"
 #include "storage/version/cursors.h"
 
@@ -94,6 +95,7 @@ CursorState MergeCursor::settle() {
   while (true) {
     if (steps_left_ == 0) return CursorState::kNeedsDisk;
     --steps_left_;
+    count_step();
     const Child& child = children_[winner_];
     if (child.state != CursorState::kRow) return child.state;
     bool in_vain = false;

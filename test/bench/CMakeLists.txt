@@ -5,7 +5,11 @@ if(NOT CAIRN_FUZZ)
     ${CMAKE_SOURCE_DIR}/server/runtime/background_pool.cc ${CMAKE_SOURCE_DIR}/server/runtime/cpu_pace.cc
     ${CMAKE_SOURCE_DIR}/server/runtime/polled_reads.cc
     ${CMAKE_SOURCE_DIR}/server/runtime/uring_reads.cc)
-  target_link_libraries(cairn-bench PRIVATE cairn_server_core cairn_storage PkgConfig::URING)
+  add_library(cairn_growth OBJECT growth.cc growth_keys.cc growth_node.cc ../sim/crossing/command.cc ../sim/crossing/command_draw.cc)
+  target_compile_options(cairn_growth PRIVATE -O1)  # most of its time goes into the node
+  target_link_libraries(cairn_growth PRIVATE cairn_server_core)
+  cairn_unity(cairn_growth)
+  target_link_libraries(cairn-bench PRIVATE cairn_growth cairn_server_core cairn_storage PkgConfig::URING OpenSSL::Crypto)
   if(JEMALLOC_FOUND AND NOT CAIRN_SANITIZE)
     target_link_libraries(cairn-bench PRIVATE PkgConfig::JEMALLOC)
   endif()

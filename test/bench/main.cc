@@ -32,6 +32,7 @@ int main(int argc, char** argv) {
   int code = kUsage;
   if (command == "compaction") code = run_compaction(argc - 2, argv + 2);
   if (command == "engine") code = run_engine(argc - 2, argv + 2);
+  if (command == "growth") code = run_growth(argc - 2, argv + 2);
   if (command == "tablets") code = run_tablets(argc - 2, argv + 2);
   if (command == "switch") code = run_switch(argc - 2, argv + 2);
   if (command == "series") code = run_series(argc - 2, argv + 2);
@@ -44,6 +45,7 @@ int main(int argc, char** argv) {
         "         [--key-style decimal|binary] [--rounds N] [--strategy NAME] [--cache-mb N] [--memtable-mb N]\n"
         "         [--block-kb N] [--reads uring|threads] [--polled-reads on|off]\n"
         "         [--keep-data] [--dir D] [--before OLDER_CAIRN_BENCH]\n"
+        "       cairn-bench growth [--items=10000] [--forms=12] [--only=SADD,XADD] [--all]\n"
         "       cairn-bench protocols [--help]\n"
         "       cairn-bench series FILE...\n"
         "       cairn-bench switch [--data-mb=1024] [--value-bytes=400] [--puts-per-s=40000] [--memtable-mb=16] "

@@ -60,7 +60,8 @@ class NodeHarness {
   std::map<std::string, storage::FileSystem*> disks;
   std::map<std::string, const Clock*> clocks;
   std::map<std::string, storage::DurableWriter*> writers;  // likewise
-  std::map<std::string, Executor*> loops;  // range loops that pass their tasks on to that of the machine
+  std::map<std::string, Executor*> loops;                // range loops that pass their tasks on to that of the machine
+  BackgroundExecutor* background = &machine.background;  // or one that passes its jobs on to that
 
   ~NodeHarness() {
     while (!nodes.empty()) stop(nodes.begin()->first);
@@ -89,7 +90,7 @@ class NodeHarness {
     env.clock = clock != clocks.end() ? clock->second : &machine.clock;
     env.random = &machine.random;
     env.loop = loops.contains(options.data_dir) ? loops[options.data_dir] : &machine.loop;
-    env.background = &machine.background;
+    env.background = background;
     env.fs = disk != disks.end() ? disk->second : &fs;
     env.writer = writers.contains(options.data_dir) ? writers[options.data_dir] : &writer;
     env.data = n.data.get();

@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "base/steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/rows/glob.h"
 
@@ -33,6 +34,7 @@ class MemberCursor {
 
   // Its name is that of the row. Null: at the end.
   const Member* peek() {
+    count_step();
     if (next_ == piece_.size() && !ended_) refill();
     return next_ < piece_.size() ? &piece_[next_] : nullptr;
   }

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/steps.h"
 #include "server/commands/rows/row_view.h"
 #include "server/replica/evaluation/overlay.h"
 #include "storage/rows/row_page.h"
@@ -46,6 +47,7 @@ class PendingRows {
   void advance() {
     while (at_ != (page_.reverse ? rows_.begin() : rows_.end())) {
       next_ = (page_.reverse ? --at_ : at_++)->newest;
+      count_step();
       if (!page_.reaches(next_->key)) break;
       const std::string target = page_.skipped_to(next_->key);
       if (target.empty()) return;

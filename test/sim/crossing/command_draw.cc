@@ -35,11 +35,7 @@ constexpr std::string_view kBounds = "0|1|-1|2|(1|-inf|+inf|-|+|[a|(c";
 constexpr uint64_t kSampleStepMs = 1'000'000;  // A series that is filled has its samples so far apart.
 constexpr std::string_view kIdle = "0|0|1000000000000";
 
-// The first row that fits decides. `of` is a command, a family, or empty for all. `what` is the name, the token or the
-// type of an argument. Words that begin with '$' are made by expand().
-struct Vocable {
-  std::string_view of, what, choices;
-};
+// Words that begin with '$' are made by expand().
 constexpr auto kVocabulary = std::to_array<Vocable>({
     {"", "numkeys", "$repetitions"},
     {"", "numfields", "$repetitions"},
@@ -199,14 +195,16 @@ std::string CommandDraw::value_of(const ArgumentDoc& argument) {
   if (argument.type == "key") return only_key_.empty() ? key_for(spec_->group) : only_key_;
   if (waits_ && (argument.name == "timeout" || argument.token == "BLOCK")) return "0";
   if (waits_ && argument.name == "id") return spec_->name == "XREAD" ? "0" : ">";
+  const auto fits = [&](const Vocable& row) {
+    return (row.of.empty() || row.of == spec_->name || row.of == spec_->group) &&
+           (row.what == argument.name || row.what == argument.token || row.what == argument.type);
+  };
+  if (const auto row = std::ranges::find_if(setting_.vocabulary, fits); row != setting_.vocabulary.end())
+    return setting_.expand(pick(row->choices));
   if (repetitions_ > 3 && (argument.name == "member" || argument.name == "field" || argument.name == "element"))
     return fmt::format("m{}", random_.below(2 * repetitions_));
-  for (const Vocable& row : kVocabulary) {
-    if ((row.of.empty() || row.of == spec_->name || row.of == spec_->group) &&
-        (row.what == argument.name || row.what == argument.token || row.what == argument.type))
-      return expand(pick(row.choices));
-  }
-  return "a";
+  const auto* const row = std::ranges::find_if(kVocabulary, fits);
+  return row != kVocabulary.end() ? expand(pick(row->choices)) : "a";
 }
 
 void CommandDraw::add_once(const ArgumentDoc& argument, bool with_token, Words& words) {
@@ -269,10 +267,11 @@ Command CommandDraw::draw(const CommandSpec& spec, const std::string& only_key) 
   repetitions_ = of_node || waits_                 ? 1
                  : one_key && random_.chance(0.08) ? random_.between(20, 150)
                                                    : random_.between(1, 3);
+  if (setting_.repetitions != 0) repetitions_ = setting_.repetitions;
   const auto [parsed, is_new] = grammars_.try_emplace(grammar);
   if (is_new) parsed->second = server::parse_arguments(grammar);
   for (const ArgumentDoc& argument : parsed->second) add(argument, words);
-  if (!of_node && !waits_ && random_.chance(0.06)) spoil(words);
+  if (!of_node && !waits_ && setting_.spoils && random_.chance(0.06)) spoil(words);
   return Command(std::move(words));
 }
 

@@ -2,7 +2,9 @@
 // its arguments have names whose values must be of a certain form.
 #pragma once
 
+#include <functional>
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,18 +23,29 @@ extern const std::string kScriptSha;
 inline constexpr std::string_view kStranger = "s:a";
 inline constexpr std::string_view kChannel = "news";
 
+// The values of an argument, with '|' between them. The first row that fits decides. `of` is a command, a family, or
+// empty for all. `what` is the name, the token or the type of an argument.
+struct Vocable {
+  std::string_view of, what, choices;
+};
+
 class CommandDraw {
  public:
   struct Setting {
-    std::string key_prefix;  // with the hash tag
-    std::string databases;   // the numbers that commands name, with '|' between them
+    std::string key_prefix;    // with the hash tag
+    std::string databases;     // the numbers that commands name, with '|' between them
+    bool spoils = true;        // Now and then the arguments are wrong.
+    uint64_t repetitions = 0;  // 0: they are drawn
+    // These rows come before the usual ones, and `expand` makes a value of each choice.
+    std::span<const Vocable> vocabulary = {};
+    std::function<std::string(std::string_view)> expand = {};
   };
   CommandDraw(Random& random, Setting setting) : random_(random), setting_(std::move(setting)) {}
 
   void add_payload(std::string dumped) { payloads_.push_back(std::move(dumped)); }  // for RESTORE
   std::string key(std::string_view name) const { return setting_.key_prefix + std::string(name); }
 
-  // Now and then its arguments are wrong. `only_key`: not empty for a command that shall name no other one.
+  // `only_key`: not empty for a command that shall name no other one.
   Command draw(const server::CommandSpec& spec, const std::string& only_key = {});
   // A blocking command that waits without a timeout for `key`, which is empty.
   Command waiter(const server::CommandSpec& spec, const std::string& key);

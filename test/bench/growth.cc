@@ -1,0 +1,201 @@
+// cairn-bench growth: every command at two sizes, beside the cost that its table declares. It counts steps, so each run
+// prints the same. Each command runs in a forked copy of the node, and so finds the keys as they were made.
+#include <fmt/format.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <map>
+#include <set>
+#include <stdexcept>
+
+#include "server/commands/keys.h"
+#include "test/bench/commands.h"
+#include "test/bench/growth_keys.h"
+
+namespace cairn::bench {
+namespace {
+using server::CommandSpec;
+using server::Cost;
+
+constexpr uint64_t kFactor = 10;
+constexpr double kTolerance = 1.5;  // Trees get deeper.
+// Less than this counts as this much: a page of rows, a few blocks of the log, and a turn that spends its whole budget.
+constexpr Spent kFloor{.rows = 100, .written = 8192, .turn = 8192};
+constexpr std::array<std::string_view, 3> kStates{"in memory", "on disk", "behind deletions"};
+constexpr size_t kBehindDeletions = 2;
+constexpr std::array<std::string_view, 4> kCostNames{"words", "change", "value", "keyspace"};
+
+struct GrowthOptions {
+  uint64_t items = 10'000;
+  uint64_t forms = 12;
+  std::string only;  // names of commands, with commas between
+  bool all = false;  // prints every probe
+};
+
+struct Probe {
+  const CommandSpec* spec = nullptr;
+  GrowthKeys::Form form;
+  std::string text;  // at the smaller size
+};
+
+// Behind deletions the command runs twice, and the node rests in between.
+struct Runs {
+  Spent first, again;
+};
+
+bool read_growth_options(std::span<char*> arguments, GrowthOptions& options) {
+  return std::ranges::all_of(arguments, [&](std::string_view argument) {
+    const std::string_view value = argument.substr(argument.find('=') + 1);
+    const auto number = [&](uint64_t& target, uint64_t least) {
+      return std::from_chars(value.begin(), value.end(), target).ptr == value.end() && target >= least;
+    };
+    if (argument.starts_with("--items=")) return number(options.items, 100) && options.items <= 500'000;
+    if (argument.starts_with("--forms=")) return number(options.forms, 1);
+    if (argument.starts_with("--only=")) return !(options.only = fmt::format(",{},", value)).empty();
+    return options.all = argument == "--all";
+  });
+}
+
+std::vector<Probe> draw_probes(const GrowthKeys& keys, const GrowthOptions& options) {
+  std::vector<Probe> probes;
+  for (const CommandSpec& spec : server::command_table()) {
+    if (!options.only.empty() && !options.only.contains(fmt::format(",{},", spec.name))) continue;
+    std::set<Words> known;
+    const auto add = [&](const GrowthKeys::Form& form) {
+      const auto [words, is_new] = known.insert(keys.draw(spec, form));
+      if (is_new) probes.push_back({&spec, form, sim::crossing::to_text(*words).substr(0, 110)});
+    };
+    const auto kinds = static_cast<uint64_t>(
+        std::ranges::count(server::subcommand_table(), spec.name, &server::SubcommandSpec::container));
+    const bool of_keys = spec.place != server::CommandPlace::kConnection;
+    const uint64_t forms = (of_keys ? options.forms : 1) * std::max<uint64_t>(kinds, 1);
+    for (uint64_t seed = 1; seed <= forms; ++seed) {
+      const bool any_type = spec.group == "generic" || spec.group == "server";
+      add({seed, of_keys && seed % 4 == 0});
+      for (const std::string_view type : GrowthKeys::types()) {
+        if (any_type && seed <= forms / 4 + 1) add({seed, false, type});
+      }
+    }
+  }
+  return probes;
+}
+
+Spent run_once(GrowthNode& node, GrowthKeys& keys, const Probe& probe) {
+  const Words words = keys.draw(*probe.spec, probe.form);
+  const bool changes = probe.spec->cost == Cost::kChange && words.size() > 1;
+  const uint64_t before = changes ? keys.length_of(words[1]) : 0;
+  Spent spent = node.measure(words);
+  const uint64_t after = changes ? keys.length_of(words[1]) : 0;
+  spent.change = std::max(spent.change, std::max(before, after) - std::min(before, after));
+  return spent;
+}
+
+Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twice) {
+  std::array<int, 2> ends{};
+  if (pipe(ends.data()) != 0) throw std::runtime_error("no pipe");
+  Runs runs;
+  const pid_t child = fork();
+  if (child == 0) {
+    runs.first = run_once(node, keys, probe);
+    if (twice) {
+      node.rest();
+      runs.again = run_once(node, keys, probe);
+    }
+    _exit(write(ends[1], &runs, sizeof runs) == sizeof runs ? 0 : 1);
+  }
+  close(ends[1]);
+  const bool ran = child > 0 && read(ends[0], &runs, sizeof runs) == sizeof runs;
+  close(ends[0]);
+  if (child > 0) waitpid(child, nullptr, 0);
+  if (!ran) throw std::runtime_error("no result from " + probe.text);
+  return runs;
+}
+
+// The first call draws the probes.
+std::array<std::vector<Runs>, kStates.size()> run_size(uint64_t items, const GrowthOptions& options,
+                                                       std::vector<Probe>& probes) {
+  GrowthNode node;
+  GrowthKeys keys(node, items);
+  node.rest();
+  if (probes.empty()) probes = draw_probes(keys, options);
+  std::array<std::vector<Runs>, kStates.size()> all;
+  for (size_t state = 0; state < kStates.size(); ++state) {
+    if (state == 1) {
+      node.move_to_disk();
+      node.restart();
+    }
+    if (state == kBehindDeletions) keys.delete_most();
+    for (const Probe& probe : probes) all.at(state).push_back(run_forked(node, keys, probe, state == kBehindDeletions));
+  }
+  return all;
+}
+
+double ratio(uint64_t large, uint64_t small, uint64_t floor = 1) {
+  return static_cast<double>(std::max(large, floor)) / static_cast<double>(std::max(small, floor));
+}
+
+struct Verdicts {
+  bool prints_all = false;
+  double worst = 0;
+  std::set<std::string_view> failed = {}, answered = {};
+
+  // `values_grew`: by kFactor. `rows_grew`: the command may have to pass deleted rows, but may not write more for that.
+  void judge(const Probe& probe, std::string_view state, const Spent& small, const Spent& large, bool values_grew,
+             bool rows_grew) {
+    const Cost cost = probe.spec->cost;
+    double declared = std::max(1.0, ratio(large.words, small.words));
+    if (cost >= Cost::kChange) declared = std::max(declared, ratio(large.change, small.change));
+    if (probe.form.many || (cost >= Cost::kValue && values_grew)) declared = std::max<double>(declared, kFactor);
+    const double excess = std::max(
+        {ratio(large.rows, small.rows, kFloor.rows) / (rows_grew ? std::max<double>(declared, kFactor) : declared),
+         ratio(large.written, small.written, kFloor.written) / declared, ratio(large.turn, small.turn, kFloor.turn)});
+    if (!small.refused) answered.insert(probe.spec->name);
+    worst = std::max(worst, excess);
+    if (excess > kTolerance) failed.insert(probe.spec->name);
+    if (excess <= kTolerance && !prints_all) return;
+    fmt::print("{:.2f}\t{}\t{}\trows {} {}\twritten {} {}\tturn {} {}\tus {} {}\t{}{}\n", excess,
+               kCostNames.at(static_cast<size_t>(cost)), state, small.rows, large.rows, small.written, large.written,
+               small.turn, large.turn, small.micros, large.micros, small.refused ? "refused: " : "", probe.text);
+  }
+};
+
+int compare_sizes(const GrowthOptions& options) {
+  std::vector<Probe> probes;
+  const auto small = run_size(options.items, options, probes);
+  if (probes.empty()) throw std::runtime_error("--only names no command; write the names in upper case");
+  const auto large = run_size(options.items * kFactor, options, probes);
+  Verdicts verdicts{options.all};
+  std::set<std::string_view> commands, only_refused;
+  for (size_t i = 0; i < probes.size(); ++i) {
+    commands.insert(probes[i].spec->name);
+    for (size_t state = 0; state < kStates.size(); ++state) {
+      const Runs &a = small.at(state)[i], &b = large.at(state)[i];
+      const bool deleted = state == kBehindDeletions;
+      verdicts.judge(probes[i], kStates.at(state), a.first, b.first, !deleted, deleted);
+      if (deleted) verdicts.judge(probes[i], "once more", a.again, b.again, false, false);
+    }
+  }
+  std::ranges::set_difference(commands, verdicts.answered, std::inserter(only_refused, only_refused.end()));
+  fmt::print("refused in every form: {}\nabove {} times their declared growth: {}\n", fmt::join(only_refused, " "),
+             kTolerance, verdicts.failed.empty() ? "none" : fmt::to_string(fmt::join(verdicts.failed, " ")));
+  fmt::print("{} commands in {} forms, at {} and {} items; the worst grows {:.2f} times as much as declared\n",
+             commands.size(), probes.size(), options.items, options.items * kFactor, verdicts.worst);
+  return verdicts.failed.empty() ? 0 : 1;
+}
+}  // namespace
+
+int run_growth(int argc, char** argv) {
+  GrowthOptions options;
+  if (!read_growth_options({argv, static_cast<size_t>(argc)}, options)) return kUsage;
+  try {
+    return compare_sizes(options);
+  } catch (const std::runtime_error& error) {
+    fmt::print(stderr, "cairn-bench growth: {}\n", error.what());
+    return 1;
+  }
+}
+
+}  // namespace cairn::bench
