@@ -1,6 +1,7 @@
 // A command that is evaluated again after a fetch gets further, although the time has moved.
 #include <catch2/catch.hpp>
 
+#include "base/steps.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {
@@ -52,6 +53,25 @@ TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the time ends") 
   const uint64_t before = metrics.row_fetches.get();
   CHECK(in_moving_time({{"EVAL", script, "2", "s", "clock"}}) == ":1\r\n");
   CHECK(metrics.row_fetches.get() < before + 10);
+}
+
+TEST_CASE("a read behind many deletions that are not committed yet leaves the loop") {
+  test::QuietRange range([](size_t, NodeOptions& options) {
+    options.whole = true;
+    options.replica.work_here_max = 1000;
+  });
+  Session& session = range.client(range.leader());
+  test::QuietRange::Commands adds, removals;
+  for (int i = 0; i < 1000; ++i) {
+    adds.push_back({"XADD", "s", "1-" + std::to_string(i), "f", "v"});
+    if (i != 0 && i != 999) removals.push_back({"XDEL", "s", "1-" + std::to_string(i)});
+  }
+  removals.push_back({"XRANGE", "s", "-", "+", "COUNT", "2"});
+  REQUIRE(range.last_reply(session, adds) == "$5\r\n1-999\r\n");
+  const uint64_t before = steps_of_thread();
+  test::QuietRange::send(session, removals);
+  CHECK(steps_of_thread() - before < 1000 + 2 * removals.size());
+  CHECK_THAT(range.replies(session, removals.size()).back(), Catch::StartsWith("*2\r\n") && Catch::Contains("1-999"));
 }
 
 TEST_CASE("a transaction that makes a large hash and then gives it a long value ends") {

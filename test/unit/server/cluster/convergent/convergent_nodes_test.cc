@@ -54,6 +54,93 @@ struct ConvergentNodes : UnwellNodes {
   }
 };
 
+// The key "s" has more members than the loop takes apart.
+struct LargeKeyNodes : ConvergentNodes {
+  static constexpr size_t kMembers = 400;
+  LargeKeyNodes() : ConvergentNodes(3, {.protocol = Protocol::kQuorum}, 3) {
+    std::vector<std::string> add{"CAIRN.WITH", "ALL", "SADD", "s"};
+    for (size_t i = 0; i < kMembers; ++i) add.push_back(std::string(100, 'm') + std::to_string(i));
+    REQUIRE(ask(nodes[0], add) == count(kMembers));
+  }
+  static std::string count(size_t number) { return ":" + std::to_string(number) + "\r\n"; }
+  static void send_adds(UnwellNode& node, size_t adds) {
+    for (size_t i = 0; i < adds; ++i)
+      node.running->session->on_input(request({"SADD", "s", node.name + std::to_string(i)}));
+  }
+  std::string lines(
+      UnwellNode& node, size_t wanted, const std::function<void()>& each_turn = [] {}) {
+    std::string got;
+    wait(
+        [&] {
+          each_turn();
+          return std::cmp_equal(std::ranges::count(got += node.running->take(), '\n'), wanted);
+        },
+        "the replies", 120 * kSecond);
+    return got;
+  }
+};
+
+TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, and serves other keys meanwhile") {
+  const bool writes = GENERATE(false, true);
+  h.background_hangs = true;
+  CHECK(ask(nodes[0], writes ? std::vector<std::string>{"SADD", "s", "x"} : std::vector<std::string>{"SCARD", "s"},
+            100 * kMillisecond)
+            .empty());
+  CHECK(ask(nodes[1], {"GET", "other"}, 100 * kMillisecond) == "$-1\r\n");
+  h.background_hangs = false;
+  CHECK(lines(nodes[0], 1) == count(writes ? 1 : kMembers));
+}
+
+TEST_CASE_METHOD(LargeKeyNodes, "writes of all nodes to one large key all count") {
+  constexpr size_t kAdds = 10;
+  for (UnwellNode& node : nodes) send_adds(node, kAdds);
+  for (UnwellNode& node : nodes) CHECK(lines(node, kAdds).size() == kAdds * count(1).size());
+  h.run_for(kSecond);
+  for (UnwellNode& node : nodes) CHECK(ask(node, {"CAIRN.WITH", "ONE", "SCARD", "s"}) == count(kMembers + 3 * kAdds));
+  CHECK(ask(nodes[1], {"DEL", "s"}) == count(1));
+  wait([&] { return purged() == 3; }, "the purge");
+}
+
+TEST_CASE_METHOD(LargeKeyNodes, "a pipeline may take longer than one command may wait") {
+  constexpr size_t kAdds = 60;
+  const Instant began = h.machine.clock.now();
+  h.events_a_turn = 5;
+  send_adds(nodes[0], kAdds);
+  const std::string replies = lines(nodes[0], kAdds, [&] { h.machine.clock.advance(10 * kMillisecond); });
+  REQUIRE(h.machine.clock.now() > began + nodes[0].running->options.wait_for_leader);
+  CHECK(replies.size() == kAdds * count(1).size());
+}
+
+TEST_CASE_METHOD(LargeKeyNodes, "a pipeline that finds no quorum is refused after one wait") {
+  constexpr size_t kAdds = 20;
+  cut_off(nodes[0]);
+  const Instant began = h.machine.clock.now();
+  send_adds(nodes[0], kAdds);
+  CHECK(std::ranges::count(lines(nodes[0], kAdds), '-') == kAdds);
+  CHECK(h.machine.clock.now() < began + nodes[0].running->options.wait_for_leader + kSecond);
+}
+
+TEST_CASE_METHOD(LargeKeyNodes, "a write that brings more than a key holds is refused before anybody is asked") {
+  h.background_hangs = true;
+  cut_off(nodes[0]);
+  const std::string command = GENERATE("SADD", "SET");
+  CHECK_THAT(ask(nodes[0], {command, "s", std::string((4U << 20) + 1, 'x')}, 10 * kMillisecond),
+             Catch::Contains("holds at most 4194304 bytes"));
+  h.background_hangs = false;
+}
+
+TEST_CASE_METHOD(LargeKeyNodes, "a keyspace may go while a large key is worked on") {
+  h.background_hangs = true;
+  send_adds(nodes[0], 2);
+  h.run_for(50 * kMillisecond);
+  server::KeyspaceRecord record;
+  record.name = "c";
+  REQUIRE(order({.kind = Request::Kind::kDeleteKeyspace, .text = record.encode()}) == "+");
+  h.run_for(50 * kMillisecond);
+  h.background_hangs = false;
+  CHECK(std::ranges::count(lines(nodes[0], 2), '-') == 2);
+}
+
 TEST_CASE("the first write to a new convergent range waits for the own replica, and needs no other node") {
   server::Replication chosen;
   chosen.protocol = Protocol::kQuorum;
