@@ -52,18 +52,23 @@ std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor) {
   return blank || *end != '\0' || errno == ERANGE ? kInvalidCursor : "";
 }
 
-std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed) {
-  for (size_t i = 0; i < options.size(); i += 2) {
-    if (i + 1 == options.size()) return kSyntaxError;
-    const std::string_view value = options[i + 1];
-    if (equals_ignoring_case(options[i], "COUNT")) {
+std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed, std::string_view names_only) {
+  for (size_t i = 0; i < options.size(); ++i) {
+    const std::string_view word = options[i];
+    if (!names_only.empty() && equals_ignoring_case(word, names_only)) {
+      parsed.names_only = true;
+      continue;
+    }
+    if (++i == options.size()) return kSyntaxError;
+    const std::string_view value = options[i];
+    if (equals_ignoring_case(word, "COUNT")) {
       int64_t count = 0;
       if (!parse_integer(value, count)) return kNotAnInteger;
       if (count < 1) return kSyntaxError;
       parsed.count = static_cast<uint64_t>(count);
-    } else if (equals_ignoring_case(options[i], "MATCH")) {
+    } else if (equals_ignoring_case(word, "MATCH")) {
       parsed.pattern = value;
-    } else if (with_type && equals_ignoring_case(options[i], "TYPE")) {
+    } else if (with_type && equals_ignoring_case(word, "TYPE")) {
       parsed.type = value;
     } else {
       return kSyntaxError;

@@ -53,11 +53,13 @@ struct ScanOptions {
   std::optional<std::string_view> pattern;
   std::optional<std::string_view> type;  // SCAN and CLUSTERSCAN
   std::optional<uint16_t> slot;          // CLUSTERSCAN
+  bool names_only = false;               // HSCAN and ZSCAN
 };
 uint64_t rows_to_look_at(const ScanOptions& options);  // for one page
 // Both answer an empty text, or the error in Redis' words. Cursors are read as strtoul() does.
 std::string_view parse_scan_cursor(std::string_view text, uint64_t& cursor);
-// `options`: what follows the cursor. `with_type`: TYPE is one of them.
-std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed);
+// `options`: what follows the cursor. `with_type`: TYPE is one of them. `names_only`: the word that sets that option.
+std::string_view parse_scan_options(Argv options, bool with_type, ScanOptions& parsed,
+                                    std::string_view names_only = {});
 
 }  // namespace cairn::server

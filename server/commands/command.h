@@ -45,6 +45,7 @@ struct EvalContext {
   KeyLookups* lookups = nullptr;  // null: not counted
   bool asking = false;            // asks_for_keys() of the client's command
   uint8_t database = 0;           // see databases.h; `keyspace` is the id in its rows
+  bool scripted = false;          // a script calls the command
 };
 
 // For a command that is meant for a range as it was. Who has sent it looks the ranges up again.
@@ -188,6 +189,7 @@ struct MovableKeys {
   };
   Kind kind = Kind::kNone;
   int at = 0;
+  int step = 1;  // from one counted key to the next
 };
 
 // A command leaves this state of its key in a convergent keyspace. A write without one is refused there.
@@ -244,6 +246,8 @@ struct CommandSpec {
   std::string_view differs =
       {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/using/clients.md
   uint32_t level = kFirstLevel;  // that the cluster needs for it
+  // With more words it needs kCostsLevel, because an older leader would ignore them; 0: that leader refuses them.
+  uint32_t older_words_max = 0;
 };
 
 // Commands that only nodes send to each other, through the same path as those of clients. Their names begin with \x01,

@@ -192,10 +192,15 @@ KeyState KeyAccess::read_part(size_t offset, size_t size, std::string_view& part
 }
 
 bool KeyAccess::can_put_part(size_t offset, size_t size) const {
-  return chunked() && size > 0 && offset <= meta_.count && size <= ctx_.rows.whole_bytes_max();
+  const size_t gap = offset - std::min(offset, meta_.count);
+  return chunked() && size > 0 && gap + size <= ctx_.rows.whole_bytes_max();
 }
 
 KeyState KeyAccess::put_part(size_t offset, std::string_view bytes) {
+  if (offset > meta_.count) {
+    bytes = ctx_.rows.keep(std::string(offset - meta_.count, '\0').append(bytes));
+    offset = meta_.count;
+  }
   const size_t chunk_bytes = meta_.chunk_bytes, end = offset + bytes.size(), length = std::max(meta_.count, end);
   // What stands in the first and in the last chunk before and behind the new bytes.
   const size_t start = offset / chunk_bytes * chunk_bytes;

@@ -72,10 +72,10 @@ class KeyAccess {
   KeyState visit_text(const std::function<void(std::string_view piece)>& piece);
   // Appends the whole text of a loaded string to the reply. kFound; kNeedsRows or kCorrupt: nothing was appended.
   KeyState write_text();
-  // Whether put_part() does it: a string in chunks, no gap before `offset`, and no more than is written in one entry.
+  // Whether put_part() is the better way: a string in chunks, and no more new bytes than a string in one row has.
   bool can_put_part(size_t offset, size_t size) const;
   // Writes `bytes` at `offset` of a loaded string, where they may go beyond its end: only the chunks that change.
-  // kFound, kNeedsRows or kCorrupt. Requires: can_put_part().
+  // Zero bytes fill a gap. kFound, kNeedsRows or kCorrupt. Requires: chunked().
   KeyState put_part(size_t offset, std::string_view bytes);
   // Of a string, in chunks or not; 0: absent.
   size_t text_size() const { return chunked() ? meta_.count : meta_.payload.size(); }
@@ -137,6 +137,15 @@ std::string& editable_copy(const KeyAccess& key, size_t bytes_min);
 inline EvalStatus fail(EvalContext& ctx, std::string_view error) {
   ctx.reply.error(error);
   return EvalStatus::kDone;
+}
+inline std::string needs_level(std::string_view what) {
+  return "ERR " + std::string(what) + " is available when all nodes have run the new version for cluster.upgrade_delay";
+}
+// An older leader refuses an option that it does not know. A newer one does so too while the cluster is below `level`,
+// so that success does not depend on who leads. False: the error was answered.
+inline bool allows_option(EvalContext& ctx, uint32_t level, std::string_view option) {
+  if (ctx.rows.level < level) ctx.reply.error(needs_level(option));
+  return ctx.rows.level >= level;
 }
 // The reply would become longer than one may be. What was written of it since `start` goes.
 inline EvalStatus refuse_long_reply(EvalContext& ctx, size_t start) {

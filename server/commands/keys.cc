@@ -66,11 +66,11 @@ Argv find_movable_keys(MovableKeys movable, Argv argv) {
     return last;
   }
   if (movable.kind == MovableKeys::Kind::kCounted) {
-    const auto at = static_cast<size_t>(movable.at);
+    const auto at = static_cast<size_t>(movable.at), step = static_cast<size_t>(movable.step);
     int64_t count = 0;
-    const bool valid =
-        at < argv.size() && parse_integer(argv[at], count) && static_cast<size_t>(count) < argv.size() - at;
-    return valid ? argv.subspan(at + 1, static_cast<size_t>(count)) : Argv();
+    const bool valid = at < argv.size() && parse_integer(argv[at], count) &&
+                       static_cast<size_t>(count) <= (argv.size() - at - 1) / step;
+    return valid ? argv.subspan(at + 1, static_cast<size_t>(count) * step) : Argv();
   }
   for (size_t at = 1; at < argv.size(); ++at) {
     if (equals_ignoring_case(argv[at], "STREAMS")) {

@@ -28,7 +28,7 @@ inline KeyPositions key_positions(const SubcommandSpec& sub) {
   return {2, 2, 1, sub.key_flags};
 }
 
-// Empty where the arguments are malformed. The evaluator then answers the error.
+// Every `movable.step`-th word is a key. Empty where the arguments are malformed: the evaluator answers the error.
 Argv find_movable_keys(MovableKeys movable, Argv argv);
 // It may read keys that it does not name. The queues of keys cannot order it among the commands of its connection.
 inline bool reads_by_pattern(const CommandSpec& spec) { return spec.movable_keys.kind == MovableKeys::Kind::kSort; }
@@ -48,7 +48,8 @@ void for_each_key(const KeyPositions& keys, Argv argv, Fn fn) {
   const int step = keys.step > 0 ? keys.step : 1;
   for (int i = keys.first; i > 0 && i <= last && i < argc; i += step) fn(argv[static_cast<size_t>(i)]);
   if (keys.movable.kind == MovableKeys::Kind::kNone) return;
-  for (const std::string_view key : find_movable_keys(keys.movable, argv)) fn(key);
+  const Argv words = find_movable_keys(keys.movable, argv);
+  for (size_t i = 0; i < words.size(); i += static_cast<size_t>(keys.movable.step)) fn(words[i]);
 }
 
 // EXEC has the keys of its commands and the watched ones.

@@ -164,6 +164,8 @@ void Session::execute(const Invocation& command, std::string_view refusal) {
     return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
                                      : needs_level(spec->name));
   }
+  if (spec->older_words_max != 0 && argv.size() > spec->older_words_max && sink_.level() < kCostsLevel)
+    return reject(needs_level(std::string(spec->name) + " with an option"));
   if (client_.subscribed && client_.proto == 2 && !subscribers_may_run(*spec)) {
     return reject("ERR Can't execute '" + full_name(*spec, subcommand) +
                   "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");

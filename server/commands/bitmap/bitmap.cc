@@ -1,12 +1,15 @@
 // Strings as rows of bits, the most significant bit of each byte first.
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cstring>
+#include <functional>
 #include <limits>
 #include <vector>
 
 #include "server/commands/arguments.h"
 #include "server/commands/bitmap/bitmap_commands.h"
+#include "server/commands/bitmap/touched_chunks.h"
 
 namespace cairn::server {
 namespace {
@@ -82,67 +85,100 @@ bool read_unit(EvalContext& ctx, std::string_view text, bool& bits) {
   return false;
 }
 
-// From positions given in bytes or bits to bits of `text`.
-Positions bits_within(const Positions& range, std::string_view text, bool bits) {
-  const auto bytes = static_cast<int64_t>(text.size());
+// From positions given in bytes or bits to bits of a string of `size` bytes.
+Positions bits_within(const Positions& range, size_t size, bool bits) {
+  const auto bytes = static_cast<int64_t>(size);
   if (bits) return range.within(bytes * 8);
   const Positions part = range.within(bytes);
   if (part.empty()) return {0, -1};
   return {part.start * 8, part.end * 8 + 7};
 }
 
-// ---- BITOP ----
-
-enum class BitOp : uint8_t { kNone, kAnd, kOr, kXor, kNot };
-
-BitOp bit_op(std::string_view name) {
-  if (equals_ignoring_case(name, "AND")) return BitOp::kAnd;
-  if (equals_ignoring_case(name, "OR")) return BitOp::kOr;
-  if (equals_ignoring_case(name, "XOR")) return BitOp::kXor;
-  return equals_ignoring_case(name, "NOT") ? BitOp::kNot : BitOp::kNone;
+// `visit(text, base, bits)` gets the bits `part` of a loaded string in pieces, until it returns false. `base` is the
+// bit at which `text` begins, and `bits` count from there. Pieces grow, because a command runs again for each fetch.
+template <class Visit>
+Answered visit_bits(EvalContext& ctx, KeyAccess& key, Positions part, Visit visit) {
+  constexpr size_t kFirstPieceBytes = size_t{64} << 10, kPieceGrowth = 8;
+  for (size_t most = kFirstPieceBytes; !part.empty(); most *= kPieceGrowth) {
+    const int64_t base = part.start / 8 * 8;
+    const size_t size = std::min(most, static_cast<size_t>(part.end - base) / 8 + 1);
+    if (!ctx.rows.work.spend(WorkBudget::of_scanned(size))) return EvalStatus::kNeedsRows;
+    std::string_view text;
+    if (const Answered answered = go_on(ctx, key.read_part(static_cast<size_t>(base / 8), size, text))) return answered;
+    const int64_t behind = base + 8 * static_cast<int64_t>(size);
+    if (!visit(text, base, Positions{part.start - base, std::min(part.end, behind - 1) - base})) break;
+    part.start = behind;
+  }
+  return std::nullopt;
 }
 
-// Folds `piece` into the bytes of `result` from `at` on, which has them.
-void combine(BitOp op, std::string& result, size_t at, std::string_view piece) {
+// ---- BITOP ----
+
+// From kOne on they need kCostsLevel. From kDiff on they set the first source against the union of the others.
+enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr };
+constexpr auto kBitOpNames =
+    std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
+
+template <class Combine>
+void combine_bytes(char* into, std::string_view piece, Combine combine) {
+  for (size_t i = 0; i < piece.size(); ++i) into[i] = static_cast<char>(combine(into[i], piece[i]));
+}
+
+// `piece` is folded into the bytes of `result` from `at` on, which has them. For kOne, `seen` has the bits of all
+// sources so far. For the operators behind it, `piece` is of the first source, and `result` has the union.
+void fold_piece(BitOp op, std::string& result, std::string& seen, size_t at, std::string_view piece) {
   char* into = result.data() + at;
   switch (op) {
     case BitOp::kAnd:
-      for (size_t i = 0; i < piece.size(); ++i) into[i] = static_cast<char>(into[i] & piece[i]);
-      break;
-    case BitOp::kOr:
-      for (size_t i = 0; i < piece.size(); ++i) into[i] = static_cast<char>(into[i] | piece[i]);
-      break;
-    case BitOp::kXor:
-      for (size_t i = 0; i < piece.size(); ++i) into[i] = static_cast<char>(into[i] ^ piece[i]);
-      break;
-    case BitOp::kNot:
-      for (size_t i = 0; i < piece.size(); ++i) into[i] = static_cast<char>(~piece[i]);
-      break;
-    case BitOp::kNone: break;
+    case BitOp::kAndOr: return combine_bytes(into, piece, std::bit_and());
+    case BitOp::kOr: return combine_bytes(into, piece, std::bit_or());
+    case BitOp::kXor: return combine_bytes(into, piece, std::bit_xor());
+    case BitOp::kNot: return combine_bytes(into, piece, [](char, char source) { return ~source; });
+    case BitOp::kDiff: return combine_bytes(into, piece, [](char others, char first) { return first & ~others; });
+    case BitOp::kDiff1: return combine_bytes(into, piece, [](char others, char first) { return others & ~first; });
+    case BitOp::kOne:
+      for (size_t i = 0; i < piece.size(); ++i)
+        into[i] = static_cast<char>((into[i] & ~piece[i]) | (piece[i] & ~seen[at + i]));
+      return combine_bytes(seen.data() + at, piece, std::bit_or());
   }
 }
 
-// Folds the text of a loaded key, as if zero bytes followed it, into `result`.
-KeyState fold(BitOp op, std::string& result, KeyAccess& key) {
+// The text of a source is folded into `result`, as if zero bytes followed it.
+Answered fold(EvalContext& ctx, BitOp op, std::string& result, std::string& seen, std::string_view source) {
+  KeyAccess key(ctx, source);
+  if (const Answered answered = load_key(ctx, key)) return answered;
   size_t at = 0;
   const KeyState state = key.visit_text([&](std::string_view piece) {
-    combine(op, result, at, piece);
+    fold_piece(op, result, seen, at, piece);
     at += piece.size();
   });
-  if (op == BitOp::kAnd) std::fill(result.begin() + static_cast<std::ptrdiff_t>(at), result.end(), '\0');
-  return state;
+  if (op == BitOp::kAnd || op == BitOp::kAndOr || op == BitOp::kDiff)
+    std::fill(result.begin() + static_cast<std::ptrdiff_t>(at), result.end(), '\0');
+  return go_on(ctx, state);
 }
 
-// The sources whose bits count, each once: a second time changes nothing, or undoes the first with XOR.
+// The sources whose bits count. A second time changes nothing, or undoes the first with XOR and ONE.
 std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
   std::vector<std::string_view> sorted(keys.begin(), keys.end()), counting;
   std::sort(sorted.begin(), sorted.end());
   for (auto at = sorted.begin(); at != sorted.end();) {
     const auto end = std::find_if(at, sorted.end(), [&](std::string_view key) { return key != *at; });
     if (op != BitOp::kXor || (end - at) % 2 == 1) counting.push_back(*at);
+    if (op == BitOp::kOne && end - at > 1) counting.push_back(*at);
     at = end;
   }
   return counting;
+}
+
+// One source after another: of long ones only the result is in memory.
+Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, std::string& result) {
+  const bool first_apart = op >= BitOp::kDiff;
+  const BitOp of_others = first_apart ? BitOp::kOr : op;
+  std::string seen(op == BitOp::kOne ? result.size() : 0, '\0');
+  for (const std::string_view source : counting_sources(of_others, sources.subspan(first_apart ? 1 : 0))) {
+    if (const Answered answered = fold(ctx, of_others, result, seen, source)) return answered;
+  }
+  return first_apart ? fold(ctx, op, result, seen, sources[0]) : std::nullopt;
 }
 
 // Goes on with the length of the longest source. All rows are asked for together.
@@ -297,6 +333,47 @@ FieldResult run_field_op(RespWriter& reply, std::string& text, const FieldOp& op
   return FieldResult::kChanged;
 }
 
+// Each field gets an item in the reply. The key is a loaded string, or absent; zero bytes fill it up to `bytes_min`,
+// which is 0 if no field is written. Of a string in chunks only those of the fields are read, unless it grows by much.
+EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<FieldOp> ops, size_t bytes_min,
+                         size_t reply_start) {
+  const bool grows = bytes_min > key.text_size();
+  const auto ends = [&](KeyState state) {
+    if (state == KeyState::kCorrupt) ctx.reply.rollback(reply_start);
+    return go_on(ctx, state).transform([](EvalStatus status) {
+      return status == EvalStatus::kDone ? EvalStatus::kRefused : status;
+    });
+  };
+  std::optional<TouchedChunks> chunks;
+  if (key.chunked() && (!grows || key.can_put_part(bytes_min - 1, 1))) {
+    chunks.emplace(key, bytes_min);
+    for (const FieldOp& op : ops) {
+      for (int bit = 0; bit < op.bits; bit += 8) chunks->touch(op.offset + static_cast<uint64_t>(bit));
+      chunks->touch(op.offset + static_cast<uint64_t>(op.bits) - 1);
+    }
+    if (const Answered answered = ends(chunks->read(ctx.rows.work))) return *answered;
+    for (FieldOp& op : ops) op.offset = chunks->place_of(op.offset);
+  } else if (key.chunked()) {
+    if (const Answered answered = ends(key.load_text())) return *answered;
+  }
+  if (bytes_min == 0) {
+    for (const FieldOp& op : ops)
+      ctx.reply.integer(static_cast<int64_t>(read_field(chunks ? chunks->text : key.meta().payload, op)));
+    return EvalStatus::kDone;
+  }
+  std::string& text = chunks ? chunks->text : editable_copy(key, bytes_min);
+  FieldResult most = FieldResult::kNotWritten;
+  for (const FieldOp& op : ops) most = std::max(most, run_field_op(ctx.reply, text, op));
+  if (!grows && most != FieldResult::kChanged) return EvalStatus::kDone;
+  if (!chunks) {
+    key.put_string(text, {}, key.meta().expire_ms);
+  } else if (const Answered answered = ends(chunks->write())) {
+    return *answered;
+  }
+  if (most != FieldResult::kNotWritten) notify(ctx, kStringEvent, "setbit", key.user_key());
+  return EvalStatus::kDone;
+}
+
 EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
   std::vector<FieldOp> ops;
   if (!parse_field_ops(ctx, argv, ops)) return EvalStatus::kDone;
@@ -311,31 +388,21 @@ EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
 
   const Asking asking(ctx, !writes);
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
+  if (const Answered answered = load_string(ctx, key)) return *answered;
+  const size_t reply_start = ctx.reply.size();
   ctx.reply.array(ops.size());
-  if (!writes) {
-    for (const FieldOp& op : ops) ctx.reply.integer(static_cast<int64_t>(read_field(key.meta().payload, op)));
-    return EvalStatus::kDone;
-  }
-  const bool grown = !key.found() || bytes_min > key.text_size();
-  std::string& text = editable_copy(key, bytes_min);
-  FieldResult most = FieldResult::kNotWritten;
-  for (const FieldOp& op : ops) most = std::max(most, run_field_op(ctx.reply, text, op));
-  if (!grown && most != FieldResult::kChanged) return EvalStatus::kDone;
-  key.put_string(text, {}, key.meta().expire_ms);
-  if (most != FieldResult::kNotWritten) notify(ctx, kStringEvent, "setbit", argv[1]);
-  return EvalStatus::kDone;
+  return run_field_ops(ctx, key, ops, bytes_min, reply_start);
 }
 
-// Of a string in chunks, and a byte that it has: one chunk is read and written. Goes on with any other.
+// Of a string in chunks that grows by little at most: one chunk is read and written. Goes on with any other.
 Answered set_bit_in_chunk(EvalContext& ctx, KeyAccess& key, uint64_t offset, bool bit) {
   const size_t byte = offset / 8;
-  if (byte >= key.text_size() || !key.can_put_part(byte, 1)) return std::nullopt;
+  if (!key.can_put_part(byte, 1)) return std::nullopt;
   std::string_view part;
-  if (const Answered answered = go_on(ctx, key.read_part(byte, 1, part))) return answered;
+  if (const Answered answered = go_on(ctx, key.read_part(byte, byte < key.text_size() ? 1 : 0, part))) return answered;
   const bool before = bit_at(part, offset % 8);
-  if (before != bit) {
-    std::string changed(part);
+  if (before != bit || part.empty()) {
+    std::string changed(1, part.empty() ? '\0' : part[0]);
     set_bit(changed, offset % 8, bit);
     if (const Answered answered = go_on(ctx, key.put_part(byte, changed))) return answered;
     notify(ctx, kStringEvent, "setbit", key.user_key());
@@ -378,7 +445,7 @@ EvalStatus evaluate_getbit(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_bitcount(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
+  if (const Answered answered = load_string(ctx, key)) return *answered;
   if (!key.found()) return answer(ctx, 0);
   if (argv.size() == 3 || argv.size() > 5) return fail(ctx, kSyntaxError);
   Positions range{0, -1};
@@ -388,9 +455,13 @@ EvalStatus evaluate_bitcount(EvalContext& ctx, Argv argv) {
     if (range.reversed_from_end()) return answer(ctx, 0);
     if (argv.size() == 5 && !read_unit(ctx, argv[4], bits)) return EvalStatus::kDone;
   }
-  const std::string_view text = key.meta().payload;
-  const Positions part = bits_within(range, text, bits);
-  return answer(ctx, part.empty() ? 0 : count_bits(text, part.start, part.end));
+  int64_t count = 0;
+  const auto add = [&](std::string_view text, int64_t, Positions piece) {
+    count += count_bits(text, piece.start, piece.end);
+    return true;
+  };
+  if (const Answered answered = visit_bits(ctx, key, bits_within(range, key.text_size(), bits), add)) return *answered;
+  return answer(ctx, count);
 }
 
 EvalStatus evaluate_bitpos(EvalContext& ctx, Argv argv) {
@@ -398,7 +469,7 @@ EvalStatus evaluate_bitpos(EvalContext& ctx, Argv argv) {
   if (!read_integer(ctx, argv[2], bit)) return EvalStatus::kDone;
   if (bit != 0 && bit != 1) return fail(ctx, "ERR The bit argument must be 1 or 0.");
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
+  if (const Answered answered = load_string(ctx, key)) return *answered;
   if (!key.found()) return answer(ctx, bit == 1 ? -1 : 0);
   if (argv.size() > 6) return fail(ctx, kSyntaxError);
   Positions range{0, -1};
@@ -406,18 +477,27 @@ EvalStatus evaluate_bitpos(EvalContext& ctx, Argv argv) {
   if (argv.size() > 3 && !read_integer(ctx, argv[3], range.start)) return EvalStatus::kDone;
   if (argv.size() == 6 && !read_unit(ctx, argv[5], bits)) return EvalStatus::kDone;
   if (argv.size() > 4 && !read_integer(ctx, argv[4], range.end)) return EvalStatus::kDone;
-  const std::string_view text = key.meta().payload;
-  const Positions part = bits_within(range, text, bits);
+  const Positions part = bits_within(range, key.text_size(), bits);
   if (part.empty()) return answer(ctx, -1);
-  const int64_t found = find_bit(text, part.start, part.end, bit == 1);
+  int64_t found = -1;
+  const auto search = [&](std::string_view text, int64_t base, Positions piece) {
+    if (const int64_t at = find_bit(text, piece.start, piece.end, bit == 1); at >= 0) found = base + at;
+    return found < 0;
+  };
+  if (const Answered answered = visit_bits(ctx, key, part, search)) return *answered;
   // Without an end the string goes on with zeros for ever.
   if (found < 0 && bit == 0 && argv.size() < 5) return answer(ctx, part.end + 1);
   return answer(ctx, found);
 }
 
 EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
-  const BitOp op = bit_op(argv[1]);
-  if (op == BitOp::kNone) return fail(ctx, kSyntaxError);
+  const auto* name =
+      std::ranges::find_if(kBitOpNames, [&](std::string_view word) { return equals_ignoring_case(argv[1], word); });
+  if (name == kBitOpNames.end()) return fail(ctx, kSyntaxError);
+  const auto op = static_cast<BitOp>(name - kBitOpNames.begin());
+  if (op >= BitOp::kOne && !allows_option(ctx, kCostsLevel, *name)) return EvalStatus::kDone;
+  if (op >= BitOp::kDiff && argv.size() < 5)
+    return fail(ctx, "ERR BITOP " + std::string(*name) + " must be called with at least two source keys.");
   if (op == BitOp::kNot && argv.size() != 4) {
     return fail(ctx, "ERR BITOP NOT must be called with a single source key.");
   }
@@ -426,14 +506,9 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   if (const Answered answered = longest_source(ctx, argv.subspan(3), longest)) return *answered;
   if (target_missing) return EvalStatus::kNeedsRows;
 
-  // One source after another: of long ones only the result is in memory.
   std::string& result = value_scratch();
   result.assign(longest, op == BitOp::kAnd ? '\xff' : '\0');
-  for (const std::string_view source : counting_sources(op, argv.subspan(3))) {
-    KeyAccess key(ctx, source);
-    if (const Answered answered = load_key(ctx, key)) return *answered;
-    if (const Answered answered = go_on(ctx, fold(op, result, key))) return *answered;
-  }
+  if (const Answered answered = fold_sources(ctx, op, argv.subspan(3), result)) return *answered;
   KeyAccess target(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, target)) return *answered;
   if (result.empty()) {

@@ -37,7 +37,7 @@ inline constexpr auto kBitmapCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclBitmap | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_bitop,
      .key_flags = "OW update|RO access",
      .arguments = "operation destkey:key key:key1...",
-     .summary = "Stores AND, OR, XOR or NOT of strings", .since = "2.6.0"},
+     .summary = "Stores AND, OR, XOR, NOT, ONE, DIFF, DIFF1 or ANDOR of strings", .since = "2.6.0"},
     {.name = "BITPOS", .arity = -3, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclBitmap | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_bitpos,
      .key_flags = "RO access",

@@ -82,6 +82,7 @@ bool Collection::scan(const Interval& names, const Scan& how, const Visit& visit
   auto low = inline_rows_.lower_bound(names.from), high = inline_rows_.lower_bound(names.to);
   while (low != high) {
     const auto& [name, value] = how.from == End::kLow ? *low++ : *--high;
+    if (!call_.spend(1)) return false;
     if (!visit(name, value)) break;
   }
   return true;
@@ -186,6 +187,12 @@ void Collection::drop(bool keep_expiry) {
   count = 0;
   outgrown = false;
   if (!keep_expiry) expire_ms = 0;
+}
+
+void Collection::start_over() {
+  const bool was_outgrown = outgrown;
+  drop(/*keep_expiry=*/true);
+  outgrown = was_outgrown;
 }
 
 bool Collection::fits_inline() const {

@@ -45,6 +45,8 @@ class Collection {
   bool exploded() const { return version_ != 0; }
   std::string_view header() const { return header_; }  // as the type gave it to save()
   Call& call() const { return call_; }
+  // A command that opens many keys counts each as work. False: it has to leave the loop.
+  bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size()); }
 
   // The view lasts until the row is written.
   std::optional<std::string_view> get(std::string_view name);
@@ -63,6 +65,8 @@ class Collection {
 
   // Deletes the key, of any type. What is put afterwards makes a new collection.
   void drop(bool keep_expiry = false);
+  // Deletes all rows at once, for a type that then puts back what stays. Expiry and encoding stay too.
+  void start_over();
   // Of a new collection that is certainly going to be saved with so many elements: many are not gathered in memory
   // first.
   void reserve(uint64_t elements);

@@ -25,95 +25,16 @@ std::string hash_bound(uint64_t hash) {
 struct Member {
   std::string name, value;
 };
-
-// Reads one source of set algebra in pieces.
-class MemberCursor {
- public:
-  explicit MemberCursor(Collection& rows) : rows_(rows), rest_(names_under(kMemberPart)) {}
-
-  // Its name is that of the row. Null: at the end.
-  const Member* peek() {
-    if (next_ == piece_.size() && !ended_) refill();
-    return next_ < piece_.size() ? &piece_[next_] : nullptr;
-  }
-  void advance() { ++next_; }
-  // Goes on to this row, and returns its value.
-  std::optional<std::string_view> find(std::string_view name) {
-    const Member* row = peek();
-    for (; row != nullptr && row->name < name; row = peek()) advance();
-    return row != nullptr && row->name == name ? std::optional<std::string_view>(row->value) : std::nullopt;
-  }
-
- private:
-  void refill() {
-    const size_t wanted = std::clamp<size_t>(2 * piece_.size(), 256, 2048);
-    piece_.clear();
-    next_ = 0;
-    rows_.scan(rest_, {.expected = wanted}, [&](std::string_view name, std::string_view value) {
-      piece_.push_back({std::string(name), std::string(value)});
-      return piece_.size() < wanted;
-    });
-    ended_ = piece_.size() < wanted;
-    if (!ended_) rest_.from = next_name(piece_.back().name);
-  }
-
-  Collection& rows_;
-  Interval rest_;
-  std::vector<Member> piece_;
-  size_t next_ = 0;
-  bool ended_ = false;
-};
-
-using CombinedVisit = std::function<bool(std::string_view, SourceValues)>;
-
-void unite(std::deque<Collection>& sources, const CombinedVisit& visit) {
-  std::deque<MemberCursor> cursors(sources.begin(), sources.end());
-  for (const Collection& source : sources) source.call().expect(source.count);
-  std::vector<std::optional<std::string_view>> values(sources.size());
-  for (;;) {
-    const Member* lowest = nullptr;
-    for (MemberCursor& cursor : cursors) {
-      const Member* row = cursor.peek();
-      if (row != nullptr && (lowest == nullptr || row->name < lowest->name)) lowest = row;
-    }
-    if (lowest == nullptr || !sources[0].call().ok()) return;
-    for (size_t i = 0; i < cursors.size(); ++i) {
-      const Member* row = cursors[i].peek();
-      values[i].reset();
-      if (row == nullptr || row->name != lowest->name) continue;
-      values[i] = row->value;
-      cursors[i].advance();
-    }
-    if (!visit(std::string_view(lowest->name).substr(kMemberAt), values)) return;
-  }
-}
-
-// The members of `driver` that all other sources have, or that none of them has.
-void filter(std::deque<Collection>& sources, Collection& driver, bool in_others, const CombinedVisit& visit) {
-  std::vector<std::optional<std::string_view>> values(sources.size());
-  std::deque<MemberCursor> cursors(sources.begin(), sources.end());
-  const auto find = [&](size_t i, std::string_view name) {
-    return sources[i].count / WorkBudget::kRow > driver.count ? sources[i].get(name) : cursors[i].find(name);
-  };
-  if (!driver.call().expect(driver.count * sources.size())) return;
-  for (MemberCursor cursor(driver); const Member* row = cursor.peek(); cursor.advance()) {
-    bool passes = true;
-    for (size_t i = 0; passes && i < sources.size(); ++i) {
-      const bool drives = &sources[i] == &driver;
-      values[i] = drives ? std::optional<std::string_view>(row->value) : find(i, row->name);
-      passes = drives || values[i].has_value() == in_others;
-    }
-    if (passes && driver.call().ok() && !visit(std::string_view(row->name).substr(kMemberAt), values)) return;
-  }
-}
 }  // namespace
 
 std::string member_row(std::string_view member) { return hash_bound(hash32(member)).append(member); }
+std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
+Interval member_rows() { return names_under(kMemberPart); }
 
 void visit_members(Collection& rows, const Collection::Visit& visit) {
   rows.call().expect(rows.count);
-  rows.scan(names_under(kMemberPart), {.expected = rows.count + 1},
-            [&](std::string_view name, std::string_view value) { return visit(name.substr(kMemberAt), value); });
+  rows.scan(member_rows(), {.expected = rows.count + 1},
+            [&](std::string_view name, std::string_view value) { return visit(member_of_row(name), value); });
 }
 
 std::vector<uint64_t> random_places(Collection& rows, int64_t count) {
@@ -132,14 +53,17 @@ std::vector<uint64_t> random_places(Collection& rows, int64_t count) {
   return places;
 }
 
-void scan_members(Call& call, Encoding encoding, size_t items_each, const Collection::Visit& write) {
+void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value)) {
   uint64_t cursor = 0;
   if (const auto error = parse_scan_cursor(call.argv[2], cursor); !error.empty()) return call.reply.error(error);
   Collection rows(call, call.argv[1], encoding);
   if (!rows.usable()) return;
   ScanOptions options;
-  const std::string_view error = rows.exists() ? parse_scan_options(call.argv.subspan(3), false, options) : "";
+  const std::string_view names_only = text_of != nullptr ? "NOSCORES" : "";
+  const std::string_view error =
+      rows.exists() ? parse_scan_options(call.argv.subspan(3), false, options, names_only) : "";
   if (!error.empty()) return call.reply.error(error);
+  if (options.names_only && !allows_option(call.ctx, kCostsLevel, names_only)) return;
   // A small collection comes whole, as in Redis.
   const uint64_t wanted = rows.count <= kInlineFieldsMax ? rows.count : rows_to_look_at(options);
   std::vector<Member> found;
@@ -159,16 +83,10 @@ void scan_members(Call& call, Encoding encoding, size_t items_each, const Collec
   rows.scan({hash_bound(cursor), hash_bound(kHashEnd)}, {.expected = wanted + 1}, look);
   call.reply.array(2);
   call.reply.bulk(std::to_string(next));
-  call.reply.array(found.size() * items_each);
-  for (const Member& member : found) write(member.name, member.value);
-}
-
-void combine(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit) {
-  switch (algebra) {
-    case Algebra::kUnion: return unite(sources, visit);
-    case Algebra::kDifference: return filter(sources, sources.front(), false, visit);
-    case Algebra::kIntersection:
-      return filter(sources, *std::ranges::min_element(sources, {}, &Collection::count), true, visit);
+  const bool with_values = text_of != nullptr && !options.names_only;
+  call.reply.array(found.size() * (with_values ? 2 : 1));
+  for (const Member& member : found) {
+    if (call.item(member.name) && with_values) call.item(text_of(member.value));
   }
 }
 

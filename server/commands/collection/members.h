@@ -1,8 +1,6 @@
 // The rows by which sets and sorted sets find a member. They lie in the order of the members' hashes.
 #pragma once
 
-#include <deque>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -11,6 +9,8 @@
 namespace cairn::server {
 
 std::string member_row(std::string_view member);
+std::string_view member_of_row(std::string_view row);
+Interval member_rows();
 
 // Calls `visit(member, value)`.
 void visit_members(Collection& rows, const Collection::Visit& visit);
@@ -18,13 +18,7 @@ void visit_members(Collection& rows, const Collection::Visit& visit);
 // Numbers below the number of members, each with the same chance. With a negative `count` they may repeat.
 std::vector<uint64_t> random_places(Collection& rows, int64_t count);
 
-// SSCAN and ZSCAN. `write` appends `items_each` items to the reply.
-void scan_members(Call& call, Encoding encoding, size_t items_each, const Collection::Visit& write);
-
-// Set algebra. `visit` gets each member of the result once, with its value in each source that has it.
-enum class Algebra : uint8_t { kUnion, kIntersection, kDifference };
-using SourceValues = std::span<const std::optional<std::string_view>>;
-void combine(Algebra algebra, std::deque<Collection>& sources,
-             const std::function<bool(std::string_view member, SourceValues values)>& visit);
+// SSCAN and ZSCAN. `text_of` makes the item that follows a member out of its value; a set has none.
+void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value) = nullptr);
 
 }  // namespace cairn::server

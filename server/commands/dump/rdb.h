@@ -17,6 +17,7 @@ enum class Type : uint8_t {
   kSortedSetText = 3,
   kHash = 4,
   kSortedSet = 5,
+  kModuleEarly = 6,
   kModule = 7,
   kHashZipmap = 9,
   kListZiplist = 10,
@@ -35,6 +36,8 @@ enum class Type : uint8_t {
   kExpiringListpackEarly = 23,
   kExpiringHash = 24,
   kExpiringListpack = 25,
+  kStream86 = 26,
+  kStream88 = 27,
   kSeries = 200,  // Cairn's own
 };
 inline constexpr size_t kFooterBytes = 10;

@@ -1,5 +1,7 @@
 #include "server/commands/dump/rdb_value.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cmath>
@@ -19,21 +21,24 @@ constexpr uint16_t kValkeyVersions = 80;
 class ValueReader {
  public:
   ValueReader(std::string_view bytes, uint16_t version, const std::function<bool(size_t)>& admit)
-      : in_(bytes), version_(version), admit_(admit) {}
+      : in_(bytes), size_(bytes.size()), version_(version), admit_(admit) {}
 
-  std::optional<Value> read() {
+  std::expected<Value, std::string> read() {
     value_.type = read_typed(static_cast<Type>(in_.u8()));
     const bool hash = value_.type == ValueType::kHash;
-    need(in_.at_end() && (!value_.items.empty() || value_.type == ValueType::kStream) &&
-         (!hash || value_.items.size() % 2 == 0));
-    need(std::ranges::none_of(value_.scores, [](double score) { return std::isnan(score); }));
-    need(std::ranges::all_of(value_.expiries, [](uint64_t ms) { return ms <= kFieldExpiryMax; }));
+    need(in_.at_end(), "more bytes follow the value");
+    need(!value_.items.empty() || value_.type == ValueType::kStream, "the collection is empty");
+    need(!hash || value_.items.size() % 2 == 0, "a field has no value");
+    need(std::ranges::none_of(value_.scores, [](double score) { return std::isnan(score); }), "a score is no number");
+    need(std::ranges::all_of(value_.expiries, [](uint64_t ms) { return ms <= kFieldExpiryMax; }),
+         "the expiry of a field is out of range");
     if (hash || value_.type == ValueType::kSet || value_.type == ValueType::kSortedSet) {
       std::unordered_set<std::string_view> names;
       for (size_t i = 0; i < value_.items.size() && in_.ok(); i += hash ? 2 : 1)
-        need(names.insert(value_.items[i]).second);
+        need(names.insert(value_.items[i]).second, "a member or field occurs twice");
     }
-    return in_.ok() ? std::optional(std::move(value_)) : std::nullopt;
+    if (in_.ok()) return std::move(value_);
+    return std::unexpected(fault_.empty() ? "the payload ends inside the value" : fault_);
   }
 
   std::optional<std::vector<std::string>> read_libraries() {
@@ -46,8 +51,12 @@ class ValueReader {
  private:
   using Container = bool (*)(std::string_view, const ItemSink&);
 
-  bool need(bool condition) {
-    if (!condition) in_.fail();
+  bool need(bool condition, std::string_view fault = {}) {
+    if (!condition && in_.ok()) {
+      fault_ =
+          fault.empty() ? fmt::format("the value is malformed in front of byte {}", size_ - in_.remaining()) : fault;
+      in_.fail();
+    }
     return in_.ok();
   }
 
@@ -65,7 +74,8 @@ class ValueReader {
     if (form < 3) return signed_text(in_.raw(1u << form));
     const uint64_t packed = length(), size = length();
     std::string expanded;
-    need(form == 3 && size <= kStringBytesMax && admit_(size) && expand_lzf(in_.raw(packed), size, expanded));
+    need(size <= kStringBytesMax, "a string has more than 33554432 bytes");
+    need(form == 3 && admit_(size) && expand_lzf(in_.raw(packed), size, expanded));
     return expanded;
   }
 
@@ -117,11 +127,15 @@ class ValueReader {
       case Type::kExpiringListpack: read_expiring_hash(type); return ValueType::kHash;
       case Type::kStream5:
       case Type::kStream:
-      case Type::kStream72: read_stream(type); return ValueType::kStream;
-      case Type::kModule:
+      case Type::kStream72:
+      case Type::kStream86:
+      case Type::kStream88: read_stream(type); return ValueType::kStream;
+      case Type::kModuleEarly:
+      case Type::kModule: need(false, "the value belongs to a module, and Cairn loads none"); break;
       case Type::kSeries: break;
     }
-    in_.fail();
+    need(false,
+         fmt::format("Cairn does not know the value type {} of RDB version {}", static_cast<int>(type), version_));
     return {};
   }
 
@@ -175,7 +189,9 @@ class ValueReader {
     value_.added = length();
     value_.last_id = id();
     need(value_.added == value_.entries.size() &&
-         (value_.entries.empty() || value_.entries.back().first <= value_.last_id));
+             (value_.entries.empty() || value_.entries.back().first <= value_.last_id),
+         "the length or the last id of the stream does not fit its entries");
+    value_.counts_reads = type >= Type::kStream;
     if (type >= Type::kStream) {
       id();  // of the first entry
       value_.highest_deleted = id();
@@ -185,6 +201,22 @@ class ValueReader {
       const auto [group, fresh] = value_.groups.try_emplace(text());
       if (need(fresh && admit_(group->first.size()))) read_group(type, group->second);
     });
+    if (type >= Type::kStream86) skip_producers();
+  }
+
+  // Redis remembers what each producer has sent lately, for an option of XADD that Cairn lacks.
+  void skip_producers() {
+    length();  // for how long
+    length();  // how many of each
+    repeat([&] {
+      text();
+      repeat([&] {
+        text();
+        id();
+      });
+    });
+    length();  // the entries that came so
+    length();  // and the repeated ones
   }
 
   // Its entries give their ids as differences to that of the node, and may leave out the fields that the node names.
@@ -228,27 +260,40 @@ class ValueReader {
       const Delivery delivery{raw_id(in_), {}, in_.u64(), length()};
       need(unowned.emplace(delivery.id, delivery).second);
     });
-    repeat([&] {
-      const std::string consumer = text();
-      need(group.consumers.emplace(consumer, in_.u64()).second);
-      if (type >= Type::kStream72) in_.u64();  // when it last got an entry
+    const auto read_owned = [&](const std::string& consumer) {
       repeat([&] {
         const auto delivery = unowned.extract(raw_id(in_));
-        if (need(!delivery.empty() && admit_(consumer.size())))
+        if (need(!delivery.empty(), "a consumer holds an entry that is not pending") && need(admit_(consumer.size())))
           group.deliveries.emplace_back(delivery.mapped()).consumer = consumer;
       });
+    };
+    repeat([&] {
+      const std::string consumer = text();
+      Consumer times{in_.u64(), {}, {}};
+      const uint64_t active_ms = type >= Type::kStream72 ? in_.u64() : times.seen_ms;
+      if (active_ms != UINT64_MAX) times.active_ms = active_ms;
+      need(group.consumers.emplace(consumer, times).second, "a consumer occurs twice");
+      read_owned(consumer);
     });
-    need(unowned.empty());
+    // Deliveries that XNACK has given back belong to nobody. Here the consumer with the empty name holds them.
+    if (const size_t before = group.deliveries.size(); type >= Type::kStream88) {
+      read_owned({});
+      if (group.deliveries.size() > before) group.consumers.try_emplace({});
+    }
+    need(unowned.empty(), "a pending entry has no consumer");
   }
 
   Decoder in_;
+  const size_t size_;
   const uint16_t version_;
   const std::function<bool(size_t)>& admit_;
   Value value_;
+  std::string fault_;  // empty where the decoder has failed by itself
 };
 }  // namespace
 
-std::optional<Value> read_value(std::string_view bytes, uint16_t version, const std::function<bool(size_t)>& admit) {
+std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version,
+                                             const std::function<bool(size_t)>& admit) {
   return ValueReader(bytes, version, admit).read();
 }
 

@@ -74,8 +74,9 @@ std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
   auto value = rdb::read_value(checked->body, checked->version, [&](size_t bytes) {
     return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
   });
-  if (!value) call.reject("ERR Bad data format");
-  return value;
+  if (value) return std::move(*value);
+  call.reject("ERR Bad data format: " + value.error());
+  return std::nullopt;
 }
 
 void restore_hash(Call& call, const rdb::Value& value, uint64_t expire_ms) {
@@ -102,8 +103,8 @@ void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
     Group group(stream, name);
     group.create();
     group.last_id = dumped.last_id;
-    group.entries_read = dumped.entries_read;
-    for (const auto& [consumer, seen_ms] : dumped.consumers) group.restore_consumer(consumer, seen_ms);
+    group.entries_read = value.counts_reads ? dumped.entries_read : stream.ordinal(dumped.last_id);
+    for (const auto& [consumer, times] : dumped.consumers) group.restore_consumer(consumer, times);
     for (const Delivery& delivery : dumped.deliveries) group.add_delivery(delivery);
     group.save();
   }

@@ -230,13 +230,13 @@ EvalStatus scan_at_once(EvalContext& ctx, Argv argv) {
 
 // ---- fields ----
 
-EvalStatus answer_fields(EvalContext& ctx, uint64_t cursor, const std::vector<HashField>& fields) {
+EvalStatus answer_fields(EvalContext& ctx, uint64_t cursor, const std::vector<HashField>& fields, bool names_only) {
   ctx.reply.array(2);
   ctx.reply.bulk(std::to_string(cursor));
-  ctx.reply.array(2 * fields.size());
+  ctx.reply.array((names_only ? 1 : 2) * fields.size());
   for (const HashField& field : fields) {
     ctx.reply.bulk(field.name);
-    ctx.reply.bulk(field.value);
+    if (!names_only) ctx.reply.bulk(field.value);
   }
   return EvalStatus::kDone;
 }
@@ -274,7 +274,7 @@ EvalStatus scan_elements(EvalContext& ctx, const KeyAccess& key, uint64_t cursor
   RowsFound found;
   found.rows.reserve(std::min(walk.rows + 1, kRowsExpected));
   if (walk_rows(ctx.rows, walk, found) != RowState::kFound) return EvalStatus::kNeedsRows;
-  shorten(walk, found, key.meta().encoding);
+  if (!options.names_only) shorten(walk, found, key.meta().encoding);
   std::vector<HashField> fields;
   bool needs_rows = false;
   for (const auto& [row_key, row] : found.rows) {
@@ -284,13 +284,14 @@ EvalStatus scan_elements(EvalContext& ctx, const KeyAccess& key, uint64_t cursor
     const std::string_view name = std::string_view(row_key).substr(name_at);
     if (!matches(options.pattern, name)) continue;
     std::string_view text;
-    const Answered answered = element_text(ctx, key.key_prefix(), key.meta().version, value, text);
+    const Answered answered =
+        options.names_only ? Answered() : element_text(ctx, key.key_prefix(), key.meta().version, value, text);
     if (answered == EvalStatus::kDone) return *answered;
     needs_rows = needs_rows || answered.has_value();
     fields.push_back({name, text, 0});
   }
   if (needs_rows) return EvalStatus::kNeedsRows;
-  return answer_fields(ctx, walk.position >= walk.end ? 0 : walk.position, fields);
+  return answer_fields(ctx, walk.position >= walk.end ? 0 : walk.position, fields, options.names_only);
 }
 
 }  // namespace
@@ -355,17 +356,18 @@ EvalStatus evaluate_hscan(EvalContext& ctx, Argv argv) {
   if (const std::string_view error = parse_scan_cursor(argv[2], cursor); !error.empty()) return fail(ctx, error);
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_hash(ctx, key)) return *answered;
-  if (!key.found()) return answer_fields(ctx, 0, {});
+  if (!key.found()) return answer_fields(ctx, 0, {}, false);
   ScanOptions options;
-  if (const std::string_view error = parse_scan_options(argv.subspan(3), false, options); !error.empty()) {
+  if (const std::string_view error = parse_scan_options(argv.subspan(3), false, options, "NOVALUES"); !error.empty()) {
     return fail(ctx, error);
   }
+  if (options.names_only && !allows_option(ctx, kCostsLevel, "NOVALUES")) return EvalStatus::kDone;
   if (key.exploded()) return scan_elements(ctx, key, cursor, options);
   // A small hash comes whole, whatever the cursor and the count, as Redis has it.
   std::vector<HashField> fields;
   if (!decode_fields(key.meta().payload, fields)) return fail(ctx, kCorruptRow);
   std::erase_if(fields, [&](const HashField& field) { return !matches(options.pattern, field.name); });
-  return answer_fields(ctx, 0, fields);
+  return answer_fields(ctx, 0, fields, options.names_only);
 }
 
 const CommandSpec kScanRangeCommand = internal_command("\x01SCAN", 5, kReadOnly | kForOneReplica, &scan_range);

@@ -83,7 +83,7 @@ class Sort {
       Collection set(call_, call_.argv[1], Encoding::kSet);
       if (!set.usable()) return false;
       visit_set(set, add);
-      if (!sorted_ && target_) {  // Redis stores no accidental order
+      if (!sorted_ && (target_ || call_.ctx.scripted)) {  // Neither a key nor a script gets an accidental order.
         sorted_ = alpha_ = true;
         by_ = "#";
       }

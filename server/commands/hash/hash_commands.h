@@ -88,7 +88,7 @@ inline constexpr auto kHashCommands = std::to_array<CommandSpec>({
     {.name = "HSCAN", .arity = -3, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclHash | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_hscan,
      .tips = "nondeterministic_output", .key_flags = "RO access",
-     .arguments = "key:key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
+     .arguments = "key:key cursor:int [MATCH pattern:pattern] [COUNT count:int] [NOVALUES@7.4.0]",
      .summary = "Fields and values of a hash, a part with each call", .since = "2.8.0",
      .differs = "At most 1000 fields and about 1 MiB with each call. Another order, as HGETALL"},
     {.name = "HSET", .arity = -4, .flags = kWrite | kDenyOom | kFast, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kSetFields, .needs = MergeNeeds::kEveryOtherName,

@@ -131,7 +131,7 @@ void write_movable_steps(RespWriter& reply, MovableKeys movable, bool last) {
     write_key_step(reply, "find_keys", "range", {{"lastkey", 0}, {"keystep", 1}, {"limit", 0}});
   } else if (movable.kind == MovableKeys::Kind::kCounted) {
     write_key_step(reply, "begin_search", "index", {{"index", movable.at}});
-    write_key_step(reply, "find_keys", "keynum", {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", 1}});
+    write_key_step(reply, "find_keys", "keynum", {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", movable.step}});
   } else {
     write_key_step(reply, "begin_search", "keyword", {{"startfrom", movable.at}}, "STREAMS");
     write_key_step(reply, "find_keys", "range", {{"lastkey", -1}, {"keystep", 1}, {"limit", 2}});
@@ -291,7 +291,9 @@ std::string_view resolve_flags(std::string_view flags, Argv command) {
     return std::any_of(command.begin() + 2, command.end(),
                        [&](std::string_view argument) { return equals_ignoring_case(argument, word); });
   };
-  if (equals_ignoring_case(command[0], "SET")) return has("GET") ? "RW access update" : "OW update";
+  const bool compares = has("IFEQ") || has("IFNE") || has("IFDEQ") || has("IFDNE");
+  if (equals_ignoring_case(command[0], "SET"))
+    return has("GET") ? "RW access update" : compares ? "RW update" : "OW update";
   return has("SET") || has("INCRBY") ? "RW access update" : "RO access";
 }
 

@@ -48,6 +48,7 @@ class ScriptRun final : private lua::Host {
     }
     show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
+    inner.scripted = true;
     if (!use_keys(command, inner.slot)) return false;
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
@@ -61,6 +62,7 @@ class ScriptRun final : private lua::Host {
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
       return evaluate_keyless(ctx, spec, argv, has(ScriptCall::kAnySlot) && !in_foreign_keyspace());
+    if (spec.level >= kCostsLevel && !allows_option(ctx, spec.level, spec.name)) return EvalStatus::kDone;
     const Answered answered = admit(ctx, spec, argv);
     return answered ? *answered : spec.evaluate(ctx, argv);
   }

@@ -1,6 +1,7 @@
 // The commands about sets.
 #include <algorithm>
 
+#include "server/commands/collection/algebra.h"
 #include "server/commands/row_order.h"
 #include "server/commands/set/set_commands.h"
 #include "server/commands/set/set_rows.h"
@@ -33,9 +34,11 @@ void answer_members(Collection& set) {
 bool combine_sets(Call& call, Algebra algebra, Argv keys, const std::function<bool(std::string_view)>& visit) {
   const Asking asking(call.ctx);
   std::deque<Collection> sets;
-  for (const std::string_view key : keys) sets.emplace_back(call, key, Encoding::kSet);
+  for (const std::string_view key : keys) {
+    if (!sets.emplace_back(call, key, Encoding::kSet).pay_for_opening()) return false;
+  }
   if (!std::ranges::all_of(sets, &Collection::usable)) return false;
-  combine(algebra, sets, [&](std::string_view member, SourceValues) { return visit(member); });
+  combine(algebra, sets, [&](std::string_view member, std::span<SourceValue>) { return visit(member); });
   return call.ok();
 }
 
@@ -122,12 +125,7 @@ void run_spop(Call& call) {
     return;
   }
   if (counted) call.reply.set(popped);
-  for (uint64_t i = 0; i < popped && call.spend(1); ++i) {
-    const uint64_t place = call.ctx.rows.random() % set.count;
-    const std::string member = member_at(set, place);
-    call.item(member);
-    remove_member(set, member, place);
-  }
+  pop_members(set, popped, [&](std::string_view member) { call.item(member); });
   if (popped > 0) save_set(set, "spop");
 }
 
@@ -144,9 +142,7 @@ void run_srandmember(Call& call) {
   for (const uint64_t place : places) call.item(member_at(set, place));
 }
 
-void run_sscan(Call& call) {
-  scan_members(call, Encoding::kSet, 1, [&](std::string_view member, std::string_view) { return call.item(member); });
-}
+void run_sscan(Call& call) { scan_members(call, Encoding::kSet); }
 
 void run_sunion(Call& call) { answer_combined_sets(call, Algebra::kUnion); }
 void run_sinter(Call& call) { answer_combined_sets(call, Algebra::kIntersection); }

@@ -8,6 +8,7 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kIntegerSetMax = 512;
+constexpr uint64_t kPoppedOneByOne = 64;
 
 std::string place_row(uint64_t place) {
   std::string name{'p', static_cast<char>(place >> 32)};
@@ -26,6 +27,38 @@ void add_member(Collection& set, std::string_view row, std::string_view member) 
   put_member(set, row, member, set.count++);
   int64_t number = 0;
   set.outgrown = set.outgrown || set.count > kIntegerSetMax || !parse_integer(member, number);
+}
+
+// The last member moves into its place.
+void remove_member(Collection& set, std::string_view member, uint64_t place) {
+  if (place != --set.count) {
+    const std::string last = member_at(set, set.count);
+    put_member(set, member_row(last), last, place);
+  }
+  set.remove(member_row(member));
+  set.remove(place_row(set.count));
+}
+
+// A pop looks up two rows and writes four. For a large share it is cheaper to read the set in order, and to write what
+// stays as a new one.
+void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(std::string_view)>& see) {
+  Call& call = set.call();
+  if (!call.expect(2 * WorkBudget::kRow * (set.count - count))) return;
+  std::vector<std::string> staying;
+  uint64_t unseen = set.count;
+  visit_members(set, [&](std::string_view member, std::string_view) {
+    if (call.ctx.rows.random() % unseen-- < count) {
+      --count;
+      see(member);
+    } else {
+      call.hold(staying.emplace_back(member).size());
+    }
+    return unseen > 0 && call.ok();
+  });
+  if (unseen > 0) call.refuse(kCorruptRow);
+  if (!call.ok()) return;
+  set.start_over();
+  fill_set(set, staying);
 }
 }  // namespace
 
@@ -48,13 +81,14 @@ std::string member_at(Collection& set, uint64_t place) {
   return std::string(member.value_or(""));
 }
 
-void remove_member(Collection& set, std::string_view member, uint64_t place) {
-  if (place != --set.count) {
-    const std::string last = member_at(set, set.count);
-    put_member(set, member_row(last), last, place);
+void pop_members(Collection& set, uint64_t count, const std::function<void(std::string_view)>& see) {
+  if (count >= kPoppedOneByOne && count >= set.count / 4) return pop_by_rewriting(set, count, see);
+  for (; count > 0 && set.call().spend(1); --count) {
+    const uint64_t place = set.call().ctx.rows.random() % set.count;
+    const std::string member = member_at(set, place);
+    see(member);
+    remove_member(set, member, place);
   }
-  set.remove(member_row(member));
-  set.remove(place_row(set.count));
 }
 
 void visit_set(Collection& set, const std::function<bool(std::string_view)>& visit) {

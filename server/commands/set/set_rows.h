@@ -11,8 +11,8 @@ bool set_membership(Collection& set, std::string_view member, bool wanted);
 // Of a new set. The members are distinct.
 void fill_set(Collection& set, std::span<const std::string> members);
 std::string member_at(Collection& set, uint64_t place);
-// The last member moves into its place.
-void remove_member(Collection& set, std::string_view member, uint64_t place);
+// Takes out so many random members, fewer than all, and shows each to `see`.
+void pop_members(Collection& set, uint64_t count, const std::function<void(std::string_view member)>& see);
 // A small set of integers comes in their order, as in Redis.
 void visit_set(Collection& set, const std::function<bool(std::string_view member)>& visit);
 

@@ -23,14 +23,6 @@ std::string_view separator(std::string_view below, std::string_view key) {
   return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, below).in1 - key.begin()) + 1);
 }
 
-std::string node_row(char part, size_t level, std::string_view name) {
-  std::string row;
-  row += part;
-  row += static_cast<char>(level);
-  row += name;
-  return row;
-}
-
 std::vector<TreeEntry> toggled(const TreeNode& leaf, std::span<const std::string> keys) {
   std::vector<TreeEntry> after;
   after.reserve(leaf.size() + keys.size());
@@ -65,10 +57,16 @@ struct Stretch {
 };
 }  // namespace
 
-CountedTree::CountedTree(Collection& rows) : rows_(rows), stored_(rows.count), height_(Decoder(rows.header()).u8()) {}
+std::string CountedTree::node_row(char part, size_t level, std::string_view name) const {
+  std::string row = prefix_;
+  row += part;
+  row += static_cast<char>(level);
+  row += name;
+  return row;
+}
 
 void CountedTree::clear() {
-  stored_ = height_ = 0;
+  shape_ = {};
   toggled_.clear();
 }
 
@@ -86,7 +84,7 @@ TreeNode CountedTree::load(size_t level, Entry node) {
 uint64_t CountedTree::rank(std::string_view key) {
   uint64_t lower = 0;
   Entry entry = root();
-  for (size_t level = height_ + 1; level-- > 0;) {
+  for (size_t level = size_t{shape_.height} + 1; level-- > 0;) {
     const TreeNode node = load(level, entry);
     const size_t below = node.lower_bound(key);
     if (below == 0) return lower;
@@ -106,7 +104,7 @@ std::string CountedTree::key_at(uint64_t rank) {
 }
 
 void CountedTree::walk(Walk how, const Visit& visit) {
-  if (how.low < how.high) walk_node(height_, root(), how, visit);
+  if (how.low < how.high) walk_node(shape_.height, root(), how, visit);
 }
 
 // Once a node is missing, the walk only asks for further ones: for as many keys as were expected and passed.
@@ -129,14 +127,14 @@ bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& v
   return true;
 }
 
-std::string CountedTree::write() {
-  if (!rows_.call().ok() || rows_.count == 0) return {};
+void CountedTree::write() {
+  if (!rows_.call().ok() || toggled_.empty()) return;
   std::ranges::sort(toggled_);
   Entries top;
-  change(height_, root(), toggled_, top);
-  while (top.size() > 1) store(++height_, {}, std::exchange(top, {}), {}, top);
-  if (total_of(top) != rows_.count) rows_.call().refuse(kCorruptRow);
-  return {static_cast<char>(height_)};
+  change(shape_.height, root(), toggled_, top);
+  while (top.size() > 1) store(++shape_.height, {}, std::exchange(top, {}), {}, top);
+  shape_ = top.empty() ? Shape() : Shape{top[0].count, shape_.height};
+  toggled_.clear();
 }
 
 // Appends the nodes that take the place of `entry`: none, itself, or several.

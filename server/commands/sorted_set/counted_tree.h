@@ -18,7 +18,16 @@ class CountedTree {
  public:
   static constexpr std::string_view kAboveAll = "\xff\xff";  // every key is lower
 
-  explicit CountedTree(Collection& rows);
+  // Its owner stores this.
+  struct Shape {
+    uint64_t keys = 0;
+    uint8_t height = 0;  // the level of the root; leaves have 0
+  };
+  // The names of its rows begin with `prefix`.
+  CountedTree(Collection& rows, std::string prefix, Shape shape)
+      : rows_(rows), prefix_(std::move(prefix)), shape_(shape) {}
+
+  Shape shape() const { return shape_; }
 
   uint64_t rank(std::string_view key);  // the number of lower keys
   std::string key_at(uint64_t rank);    // `rank` is below the count
@@ -34,8 +43,7 @@ class CountedTree {
 
   // Inserts the key, or erases it if it is there. Reads do not see that before write().
   void toggle(std::string key) { toggled_.push_back(std::move(key)); }
-  // Returns the header of the collection, whose count the caller has updated.
-  std::string write();
+  void write();
   void clear();  // after the collection was dropped
 
  private:
@@ -43,7 +51,8 @@ class CountedTree {
   using Entries = std::vector<Entry>;
   using Keys = std::span<const std::string>;
 
-  Entry root() const { return {{}, stored_}; }
+  Entry root() const { return {{}, shape_.keys}; }
+  std::string node_row(char part, size_t level, std::string_view name) const;
   TreeNode load(size_t level, Entry node);
   bool walk_node(size_t level, Entry entry, Walk& how, const Visit& visit);
   void change(size_t level, Entry entry, Keys keys, Entries& replacement);
@@ -54,8 +63,8 @@ class CountedTree {
   void remove_node(size_t level, std::string_view name);
 
   Collection& rows_;
-  uint64_t stored_;    // keys in the rows
-  size_t height_ = 0;  // the level of the root; leaves have 0
+  const std::string prefix_;
+  Shape shape_;  // of the rows
   std::vector<std::string> toggled_;
 };
 

@@ -3,6 +3,7 @@
 
 #include "server/commands/arguments.h"
 #include "server/commands/collection/members.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/sorted_set/sorted_set_commands.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 
@@ -48,12 +49,18 @@ void answer_scores(Call& call, bool as_array) {
 }
 
 void answer_rank(Call& call, End from) {
+  const bool scored = call.argv.size() > 3;
+  if (call.argv.size() > 4) return call.reply.error(wrong_arity_text(look_up(call.argv)));
+  if (scored && !call.is(3, "WITHSCORE")) return call.reply.error(kSyntaxError);
+  if (scored && !allows_option(call.ctx, kCostsLevel, "WITHSCORE")) return;
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   const auto score = set.score(call.argv[2]);
-  if (!score) return call.reply.null();
+  if (!score) return scored ? call.reply.null_array() : call.reply.null();
   const uint64_t rank = set.order.rank(order_key(*score, call.argv[2]));
+  if (scored) call.reply.array(2);
   call.count(from == End::kLow ? rank : set.size() - 1 - rank);
+  if (scored) write_score(call.reply, *score);
 }
 
 // Returns the order keys, from that end.
@@ -65,7 +72,7 @@ std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
     popped.emplace_back(key);
     return popped.size() < count && set.rows.call().hold(key.size());
   });
-  set.erase(popped);
+  2 * count < set.size() ? set.erase(popped) : set.erase_ranks({end == End::kLow ? 0 : set.size() - count, count});
   set.save(end == End::kLow ? "zpopmin" : "zpopmax");
   return popped;
 }
@@ -154,9 +161,7 @@ void run_zrandmember(Call& call) {
 }
 
 void run_zscan(Call& call) {
-  scan_members(call, Encoding::kSortedSet, 2, [&](std::string_view member, std::string_view score) {
-    return call.item(member) && call.item(score_text(score_of(score)));
-  });
+  scan_members(call, Encoding::kSortedSet, [](std::string_view score) { return score_text(score_of(score)); });
 }
 
 }  // namespace cairn::server

@@ -1,10 +1,9 @@
 // Unions, intersections and differences of sorted sets. A member of a plain set has the score 1.
 #include <algorithm>
 #include <cmath>
-#include <numeric>
 
 #include "base/ascii.h"
-#include "server/commands/collection/members.h"
+#include "server/commands/collection/algebra.h"
 #include "server/commands/sorted_set/sorted_set_commands.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 
@@ -25,7 +24,7 @@ class ScoredAlgebra {
     }
     std::vector<std::string> keys;
     int64_t count = 0;
-    combine(algebra_, sources_, [&](std::string_view member, SourceValues values) {
+    combine(algebra_, sources_, [&](std::string_view member, std::span<SourceValue> values) {
       if (wanted_ == Wanted::kCount) return ++count != limit_;
       keys.push_back(order_key(aggregate(values), member));
       return call_.spend(WorkBudget::kRow) && call_.hold(member.size());
@@ -52,14 +51,13 @@ class ScoredAlgebra {
       return call_.reject("ERR at least 1 input key is needed for '" + ascii_lower(call_.argv[0]) + "' command");
     if (static_cast<size_t>(keys) > call_.argv.size() - at_) return call_.reject(kSyntaxError);
     for (; keys > 0; --keys, ++at_) {
-      if (!sources_.emplace_back(call_, call_.argv[at_], Encoding::kSortedSet).wrong_type()) continue;
-      sources_.pop_back();
-      sources_.emplace_back(call_, call_.argv[at_], Encoding::kSet);
+      if (sources_.emplace_back(call_, call_.argv[at_], Encoding::kSortedSet).wrong_type()) {
+        sources_.pop_back();
+        sources_.emplace_back(call_, call_.argv[at_], Encoding::kSet);
+      }
+      if (!sources_.back().pay_for_opening()) return false;
     }
     weights_.assign(sources_.size(), 1);
-    by_size_.resize(sources_.size());
-    std::iota(by_size_.begin(), by_size_.end(), 0);
-    std::ranges::sort(by_size_, {}, [&](size_t i) { return std::pair(sources_[i].count, i); });
     return std::ranges::all_of(sources_, &Collection::usable);
   }
 
@@ -85,12 +83,13 @@ class ScoredAlgebra {
   }
 
   // Rounding and infinities make the order matter. Redis begins with the smallest source.
-  double aggregate(SourceValues values) const {
+  double aggregate(std::span<SourceValue> values) const {
+    std::ranges::sort(values, {},
+                      [&](const SourceValue& of) { return std::pair(sources_[of.source].count, of.source); });
     const auto number = [](double score) { return std::isnan(score) ? 0 : score; };
     std::optional<double> total;
-    for (const size_t i : by_size_) {
-      if (!values[i]) continue;
-      double score = weights_[i] * (sources_[i].encoding() == Encoding::kSet ? 1 : score_of(*values[i]));
+    for (const auto& [i, value] : values) {
+      double score = weights_[i] * (sources_[i].encoding() == Encoding::kSet ? 1 : score_of(value));
       if (!total || algebra_ == Algebra::kUnion) score = number(score);
       if (!total) {
         total = score;
@@ -109,7 +108,6 @@ class ScoredAlgebra {
   size_t at_;  // the next argument
   std::deque<Collection> sources_;
   std::vector<double> weights_;
-  std::vector<size_t> by_size_;
   Aggregate aggregate_ = Aggregate::kSum;
   int64_t limit_ = 0;
   bool scored_ = false;

@@ -44,6 +44,29 @@ std::string member_bound(std::string_view text, End end, double score) {
   return (text[0] == '(') == (end == End::kLow) ? next_name(key) : key;
 }
 
+// Whether the member lies in front of the place that a bound names.
+bool precedes(std::string_view member, std::string_view bound, End end) {
+  if (bound[0] == '-' || bound[0] == '+') return bound[0] == '+';
+  return (bound[0] == '(') == (end == End::kLow) ? member <= bound.substr(1) : member < bound.substr(1);
+}
+
+// The same as member_bound(), for scores that rise with the names. A search by rank finds the place.
+std::string searched_bound(SortedSet& set, std::string_view text, End end) {
+  if (text[0] == '-' || text[0] == '+') return member_bound(text, end, 0);
+  std::string bound(CountedTree::kAboveAll);
+  for (uint64_t low = 0, high = set.size(); low < high && set.rows.call().ok();) {
+    const uint64_t middle = low + (high - low) / 2;
+    std::string key = set.order.key_at(middle);
+    if (precedes(member_of(key), text, end)) {
+      low = middle + 1;
+    } else {
+      high = middle;
+      bound = std::move(key);
+    }
+  }
+  return bound;
+}
+
 bool parse_range_bounds(Call& call, RangeQuery& query) {
   const size_t at = query.key_at + 1;
   if (query.by == By::kRank) return call.integer(at, query.start) && call.integer(at + 1, query.stop);
@@ -85,12 +108,32 @@ bool parse_range_query(Call& call, RangeQuery& query) {
   return parse_range_bounds(call, query);
 }
 
-// A range by member has a meaning only if all scores are equal.
+bool has_one_score(SortedSet& set) {
+  return set.size() < 2 || score_of(set.order.key_at(0)) == score_of(set.order.key_at(set.size() - 1));
+}
+
+// A range by member has a meaning only if the order of the names is that of the set.
 Interval keys_of_query(SortedSet& set, const RangeQuery& query) {
   if (query.by == By::kScore) return query.keys;
   if (query.by == By::kRank || set.size() == 0) return {"", std::string(CountedTree::kAboveAll)};
+  if (!has_one_score(set))
+    return {searched_bound(set, query.min, End::kLow), searched_bound(set, query.max, End::kHigh)};
   const double score = score_of(set.order.key_at(0));
   return {member_bound(query.min, End::kLow, score), member_bound(query.max, End::kHigh, score)};
+}
+
+Slice ranks_of_query(SortedSet& set, const RangeQuery& query) {
+  if (query.by == By::kRank) return slice_of(query.start, query.stop, set.size());
+  const Interval keys = keys_of_query(set, query);
+  if (keys.from >= keys.to) return {};
+  const uint64_t first = set.order.rank(keys.from), behind = set.order.rank(keys.to);
+  return set.rows.call().ok() ? Slice{first, behind - first} : Slice();
+}
+
+// Where the orders disagree, other members lie between those that a range by member names.
+bool is_stray(std::string_view key, const RangeQuery& query) {
+  return query.by == By::kMember &&
+         (precedes(member_of(key), query.min, End::kLow) || !precedes(member_of(key), query.max, End::kHigh));
 }
 
 void visit_range(SortedSet& set, const RangeQuery& query, const std::function<bool(std::string_view)>& visit) {
@@ -101,7 +144,7 @@ void visit_range(SortedSet& set, const RangeQuery& query, const std::function<bo
   const Interval keys = keys_of_query(set, query);
   if (!set.rows.call().ok()) return;
   set.order.walk({keys.from, keys.to, *query.from, slice.first, std::min(slice.count, kRangeRowsAtFirst)},
-                 [&](std::string_view key) { return visit(key) && --slice.count > 0; });
+                 [&](std::string_view key) { return is_stray(key, query) || (visit(key) && --slice.count > 0); });
 }
 
 std::vector<std::string> collect_range(SortedSet& set, const RangeQuery& query) {
@@ -131,19 +174,22 @@ void count_range(Call& call, RangeQuery query) {
   if (!parse_range_query(call, query)) return;
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
-  const Interval keys = keys_of_query(set, query);
-  call.count(keys.from < keys.to ? set.order.rank(keys.to) - set.order.rank(keys.from) : 0);
+  call.count(ranks_of_query(set, query).count);
 }
 
 void remove_range(Call& call, RangeQuery query, std::string_view event) {
   if (!parse_range_query(call, query)) return;
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
-  const std::vector<std::string> keys = collect_range(set, query);
-  call.count(keys.size());
-  if (keys.empty() || !call.ok()) return;
-  set.erase(keys);
-  set.save(event);
+  const uint64_t before = set.size();
+  if (query.by == By::kMember && !has_one_score(set)) {
+    const std::vector<std::string> keys = collect_range(set, query);
+    if (!keys.empty() && call.ok()) set.erase(keys);
+  } else if (const Slice ranks = ranks_of_query(set, query); ranks.count > 0 && call.ok()) {
+    set.erase_ranks(ranks);
+  }
+  call.count(before - set.size());
+  if (set.size() != before) set.save(event);
 }
 }  // namespace
 

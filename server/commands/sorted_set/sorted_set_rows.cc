@@ -12,7 +12,8 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kSignBit = uint64_t{1} << 63;
-}
+constexpr uint64_t kErasedOneByOne = 64;
+}  // namespace
 
 std::string order_key(double score, std::string_view member) {
   const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
@@ -103,6 +104,38 @@ void SortedSet::erase(std::span<const std::string> order_keys) {
     order.toggle(key);
   }
   rows.count -= order_keys.size();
+}
+
+void SortedSet::collect(Slice ranks, std::vector<std::string>& order_keys) {
+  if (ranks.count == 0) return;
+  order.walk({.skipped = ranks.first, .expected = ranks.count}, [&](std::string_view key) {
+    return rows.call().hold(order_keys.emplace_back(key).size()) && --ranks.count > 0;
+  });
+}
+
+void SortedSet::erase_ranks(Slice ranks) {
+  Call& call = rows.call();
+  const uint64_t staying = size() - ranks.count, behind = ranks.first + ranks.count;
+  if (!call.expect(WorkBudget::kRow * std::min(staying, ranks.count))) return;
+  std::vector<std::string> keys;
+  if (staying > 0 && (ranks.count <= kErasedOneByOne || ranks.count < staying)) {
+    collect(ranks, keys);
+    if (call.ok()) erase(keys);
+    return;
+  }
+  collect({0, ranks.first}, keys);
+  collect({behind, size() - behind}, keys);
+  if (!call.ok()) return;
+  rows.start_over();
+  order.clear();
+  rows.reserve(staying);
+  for (const std::string& key : keys) set(member_of(key), std::nullopt, score_of(key));
+}
+
+void SortedSet::save() {
+  if (size() > 0) order.write();
+  if (size() > 0 && order.shape().keys != size()) rows.call().refuse(kCorruptRow);
+  rows.save(std::string(1, static_cast<char>(order.shape().height)));
 }
 
 void add_scored(Call& call, const AddOptions& options, std::span<const std::pair<double, std::string_view>> members) {

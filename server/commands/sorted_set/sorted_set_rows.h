@@ -31,7 +31,8 @@ void store_scored(Call& call, std::string_view key, const std::vector<std::strin
 
 class SortedSet {
  public:
-  SortedSet(Call& call, std::string_view key) : rows(call, key, Encoding::kSortedSet), order(rows) {}
+  SortedSet(Call& call, std::string_view key)
+      : rows(call, key, Encoding::kSortedSet), order(rows, {}, {rows.count, Decoder(rows.header()).u8()}) {}
 
   bool usable() { return rows.usable(); }
   uint64_t size() const { return rows.count; }
@@ -39,7 +40,11 @@ class SortedSet {
 
   void set(std::string_view member, std::optional<double> before, double score);
   void erase(std::span<const std::string> order_keys);
-  void save() { rows.save(order.write()); }
+  // Its work grows with the members that go or with those that stay, whichever are fewer.
+  void erase_ranks(Slice ranks);
+  // The order keys of these ranks are appended.
+  void collect(Slice ranks, std::vector<std::string>& order_keys);
+  void save();
   void save(std::string_view event) {
     save();
     rows.announce(event);

@@ -4,8 +4,9 @@
 
 namespace cairn::server {
 namespace {
-constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p';
+constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kIndexPart = 'i';
 constexpr uint64_t kDeliveriesAtFirst = 256;
+constexpr uint64_t kIndexedInOneStep = 256;
 
 void put_pending(std::string& out, const Pending& pending) {
   put_varint(out, pending.count);
@@ -13,6 +14,18 @@ void put_pending(std::string& out, const Pending& pending) {
   put_id(out, pending.high);
 }
 Pending get_pending(Decoder& in) { return {in.varint(), get_id(in), get_id(in)}; }
+
+void put_shape(std::string& out, CountedTree::Shape shape) {
+  put_varint(out, shape.keys);
+  put_u8(out, shape.height);
+}
+CountedTree::Shape get_shape(Decoder& in) { return {in.varint(), in.u8()}; }
+
+void put_optional(std::string& out, std::optional<uint64_t> number) { put_varint(out, number ? *number + 1 : 0); }
+std::optional<uint64_t> get_optional(Decoder& in) {
+  const uint64_t stored = in.varint();
+  return stored != 0 ? std::optional(stored - 1) : std::nullopt;
+}
 
 void add_pending(Pending& pending, StreamId id) {
   if (pending.count++ == 0) pending.low = pending.high = id;
@@ -22,7 +35,12 @@ void add_pending(Pending& pending, StreamId id) {
 
 Consumer decode_consumer(Call& call, std::string_view value) {
   Decoder in(value);
-  const Consumer consumer{in.varint(), get_pending(in)};
+  Consumer consumer{in.varint(), {}, get_pending(in)};
+  consumer.active_ms = consumer.seen_ms;
+  if (!in.at_end()) {
+    consumer.active_ms = get_optional(in);
+    consumer.pending.index = get_shape(in);
+  }
   if (!in.ok()) call.refuse(kCorruptRow);
   return consumer;
 }
@@ -53,29 +71,82 @@ Group::Group(Stream& stream, std::string_view name)
   Decoder in(*value);
   number_ = in.varint();
   last_id = get_id(in);
-  if (const uint64_t read = in.varint(); read != 0) entries_read = read - 1;
+  entries_read = get_optional(in);
   consumer_count_ = in.varint();
   pending_ = get_pending(in);
+  if (!in.at_end()) {
+    pending_.index = get_shape(in);
+    indexed_ = in.at_end() ? Indexed::kAll : Indexed::kPartly;
+    if (indexed_ == Indexed::kPartly) unindexed_ = get_id(in);
+  }
   if (!in.ok()) rows_.call().refuse(kCorruptRow);
 }
 
 void Group::save() {
-  if (lowest_gone_) {
+  // A leader that has not yet heard of the level keeps up the indexes that another one has begun.
+  if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kCostsLevel) indexed_ = Indexed::kPartly;
+  if (indexed_ == Indexed::kPartly) extend_indexes();
+  if (lowest_gone_ && indexed_ != Indexed::kAll) {
     for (const Delivery& lowest : deliveries({.limit = 1})) pending_.low = lowest.id;
   }
+  write_index(std::nullopt, pending_);
   std::string value;
   put_varint(value, number_);
   put_id(value, last_id);
-  put_varint(value, entries_read ? *entries_read + 1 : 0);
+  put_optional(value, entries_read);
   put_varint(value, consumer_count_);
   put_pending(value, pending_);
+  if (indexed_ != Indexed::kNone) put_shape(value, pending_.index);
+  if (indexed_ == Indexed::kPartly) put_id(value, unindexed_);
   rows_.put(row_, value);
-  for (const auto& [name, consumer] : loaded_) {
+  for (auto& [name, consumer] : loaded_) {
+    write_index(name, consumer.pending);
     value.clear();
     put_varint(value, consumer.seen_ms);
     put_pending(value, consumer.pending);
+    if (indexed_ != Indexed::kNone) {
+      put_optional(value, consumer.active_ms);
+      put_shape(value, consumer.pending.index);
+    }
     rows_.put(prefix(kConsumerPart) + name, value);
   }
+}
+
+std::string Group::index_prefix(std::optional<std::string_view> consumer) const {
+  std::string out = prefix(kIndexPart);
+  put_optional(out, consumer.transform(&std::string_view::size));
+  return out.append(consumer.value_or(""));
+}
+
+IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pending& pending) {
+  const std::string name = index_prefix(consumer);
+  return changed_indexes_.try_emplace(name, rows_, name, pending.index).first->second;
+}
+
+void Group::toggle_in_indexes(const Delivery& delivery, bool of_group) {
+  if (indexed_ != Indexed::kAll && delivery.id >= unindexed_) return;
+  const Consumer* holder = find(delivery.consumer);
+  if (holder == nullptr) return rows_.call().refuse(kCorruptRow);
+  changed_index(delivery.consumer, holder->pending).toggle(delivery.id);
+  if (of_group) changed_index(std::nullopt, pending_).toggle(delivery.id);
+}
+
+// A step takes more deliveries than its command has added, so the indexes catch up.
+void Group::extend_indexes() {
+  const uint64_t step = kIndexedInOneStep + added_;
+  std::vector<Delivery> next = deliveries({.low = unindexed_, .limit = step + 1});
+  if (next.size() > step) {
+    unindexed_ = next.back().id;
+    next.pop_back();
+  } else {
+    indexed_ = Indexed::kAll;
+  }
+  for (const Delivery& delivery : next) toggle_in_indexes(delivery, true);
+}
+
+void Group::write_index(std::optional<std::string_view> consumer, Pending& pending) {
+  if (auto changed = changed_indexes_.extract(index_prefix(consumer))) pending.index = changed.mapped().write();
+  if (indexed_ == Indexed::kAll && pending.index.keys != pending.count) rows_.call().refuse(kCorruptRow);
 }
 
 std::string Group::prefix(char part) const {
@@ -87,26 +158,33 @@ std::string Group::prefix(char part) const {
 void Group::create() {
   number_ = ++stream_.groups_made;
   ++stream_.groups;
+  if (rows_.call().ctx.rows.level >= kCostsLevel) indexed_ = Indexed::kAll;
 }
 
 void Group::destroy() {
   rows_.remove(row_);
   rows_.discard(prefix(kConsumerPart));
   rows_.discard(prefix(kDeliveryPart));
+  if (indexed_ != Indexed::kNone) rows_.discard(prefix(kIndexPart));
   --stream_.groups;
 }
 
 uint64_t Group::age_ms(uint64_t time_ms) const { return std::max(rows_.call().ctx.rows.now_ms(), time_ms) - time_ms; }
 
 std::optional<uint64_t> Group::lag() const {
-  const bool counted = entries_read && stream_.added > 0 && !stream_.has_gaps_from(last_id);
+  if (stream_.size() == 0 || last_id == stream_.last_id()) return 0;
+  if (last_id < stream_.first_id() && !stream_.has_gaps_from(kLowestId)) return stream_.size();
+  const bool counted = entries_read && !stream_.has_gaps_from(last_id);
   return (counted ? entries_read : stream_.ordinal(last_id)).transform([&](uint64_t read) {
     return stream_.added - read;
   });
 }
 
+// Counting on is wrong where the group has passed entries that are gone.
 void Group::advance(StreamId id) {
-  entries_read = entries_read && !stream_.has_gaps_from(id) ? *entries_read + 1 : stream_.ordinal(id);
+  const bool counts_on =
+      entries_read && id != stream_.last_id() && last_id >= stream_.first_id() && !stream_.has_gaps_from(last_id);
+  entries_read = counts_on ? *entries_read + 1 : stream_.ordinal(id);
   last_id = id;
 }
 
@@ -127,20 +205,25 @@ std::map<std::string, Consumer> Group::consumers() {
 }
 
 void Group::see_consumer(std::string_view name) {
-  const uint64_t before = consumer_count_;
-  restore_consumer(name, rows_.call().ctx.rows.now_ms());
-  if (consumer_count_ != before) rows_.announce("xgroup-createconsumer");
+  if (find(name) == nullptr) {
+    ++consumer_count_;
+    rows_.announce("xgroup-createconsumer");
+  }
+  loaded_[std::string(name)].seen_ms = rows_.call().ctx.rows.now_ms();
 }
 
-void Group::restore_consumer(std::string_view name, uint64_t seen_ms) {
-  if (find(name) == nullptr) ++consumer_count_;
-  loaded_[std::string(name)].seen_ms = seen_ms;
+void Group::note_activity(std::string_view name) {
+  loaded_[std::string(name)].active_ms = rows_.call().ctx.rows.now_ms();
+}
+
+void Group::restore_consumer(std::string_view name, const Consumer& times) {
+  consumer_count_ += loaded_.emplace(name, times).second;
 }
 
 uint64_t Group::remove_consumer(std::string_view name) {
   const std::vector<Delivery> held = deliveries({.consumer = name});
   for (const Delivery& delivery : held) acknowledge(delivery);
-  loaded_.erase(std::string(name));
+  if (auto gone = loaded_.extract(std::string(name))) write_index(name, gone.mapped().pending);
   rows_.remove(prefix(kConsumerPart).append(name));
   --consumer_count_;
   return held.size();
@@ -156,19 +239,41 @@ std::vector<Delivery> Group::deliveries(const Filter& filter) {
   const Consumer* holder = filter.consumer ? find(*filter.consumer) : nullptr;
   if (filter.consumer && holder == nullptr) return {};
   const Pending& among = holder != nullptr ? holder->pending : pending_;
-  const uint64_t limit = std::min(filter.limit, among.count);
-  if (limit == 0) return {};
+  Filter bounded = filter;
+  bounded.limit = std::min(filter.limit, among.count);
+  if (bounded.limit == 0) return {};
+  std::vector<Delivery> found;
+  const auto see = [&](Delivery delivery) {
+    const bool held = !filter.consumer || delivery.consumer == *filter.consumer;
+    if (held && age_ms(delivery.time_ms) >= filter.idle_ms) found.push_back(std::move(delivery));
+    return found.size() < bounded.limit;
+  };
+  indexed_ == Indexed::kAll ? walk_deliveries(bounded, among, see) : scan_deliveries(bounded, among, see);
+  return found;
+}
+
+void Group::scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
   const Interval rows{id_row(prefix(kDeliveryPart), std::max({filter.low, among.low, pending_.low})),
                       next_name(id_row(prefix(kDeliveryPart), std::min(filter.high, among.high)))};
-  std::vector<Delivery> found;
-  rows_.scan(rows, {filter.from, std::min(limit, kDeliveriesAtFirst)},
+  rows_.scan(rows, {filter.from, std::min(filter.limit, kDeliveriesAtFirst)},
              [&](std::string_view row, std::string_view value) {
-               Delivery delivery = decode_delivery(rows_.call(), id_of_row(row), value);
-               const bool held = !filter.consumer || delivery.consumer == *filter.consumer;
-               if (held && age_ms(delivery.time_ms) >= filter.idle_ms) found.push_back(std::move(delivery));
-               return found.size() < limit;
+               return see(decode_delivery(rows_.call(), id_of_row(row), value));
              });
-  return found;
+}
+
+// Once a delivery is missing, the walk only asks for further ones: for as many as are wanted and were passed.
+void Group::walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
+  uint64_t left = filter.limit;
+  IdIndex index(rows_, index_prefix(filter.consumer), among.index);
+  index.walk(filter.low, filter.high, filter.from, filter.limit, [&](StreamId id) {
+    std::optional<Delivery> found = delivery(id);
+    if (!found) {
+      rows_.call().refuse(kCorruptRow);
+      return --left > 0;
+    }
+    left += filter.idle_ms != 0;
+    return see(std::move(*found));
+  });
 }
 
 void Group::release(const Delivery& delivery) {
@@ -179,12 +284,23 @@ void Group::release(const Delivery& delivery) {
 }
 
 void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) {
-  if (before) release(*before);
   see_consumer(now.consumer);
-  add_delivery(now);
+  if (!before) return add_delivery(now);
+  release(*before);
+  if (before->consumer != now.consumer) {
+    toggle_in_indexes(*before, false);
+    toggle_in_indexes(now, false);
+  }
+  put_delivery(now);
 }
 
 void Group::add_delivery(const Delivery& delivery) {
+  ++added_;
+  toggle_in_indexes(delivery, true);
+  put_delivery(delivery);
+}
+
+void Group::put_delivery(const Delivery& delivery) {
   add_pending(loaded_[delivery.consumer].pending, delivery.id);
   add_pending(pending_, delivery.id);
   std::string value;
@@ -196,6 +312,7 @@ void Group::add_delivery(const Delivery& delivery) {
 
 void Group::acknowledge(const Delivery& delivery) {
   release(delivery);
+  toggle_in_indexes(delivery, true);
   rows_.remove(id_row(prefix(kDeliveryPart), delivery.id));
   lowest_gone_ = lowest_gone_ || delivery.id == pending_.low;
 }

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "server/commands/stream/id_index.h"
 #include "server/commands/stream/stream_rows.h"
 
 namespace cairn::server {
@@ -21,16 +22,20 @@ struct Delivery {
 // The pending deliveries of a group or of a consumer.
 struct Pending {
   uint64_t count = 0;
-  StreamId low, high;  // all lie within, so a scan passes few acknowledged ones
+  StreamId low, high;  // all lie within
+  CountedTree::Shape index = {};
 };
 
 struct Consumer {
   uint64_t seen_ms = 0;
+  std::optional<uint64_t> active_ms;  // when it last got an entry
   Pending pending;
 };
 
 std::vector<std::string> group_names(Stream& stream);
 
+// From kCostsLevel on, a group and each of its consumers have an index of their pending ids. A group of a lower level
+// gets them in steps, one with each save(), and scans its deliveries until the indexes are complete.
 class Group {
  public:
   Group(Stream& stream, std::string_view name);
@@ -59,8 +64,9 @@ class Group {
   uint64_t remove_consumer(std::string_view name);  // returns how many deliveries it had
   void advance(StreamId id);                        // the group has read this entry
   void deliver(const std::optional<Delivery>& before, const Delivery& now);
+  void note_activity(std::string_view name);  // of a consumer that exists
   // For RESTORE: without events, and a delivery does not count as seeing its consumer.
-  void restore_consumer(std::string_view name, uint64_t seen_ms);
+  void restore_consumer(std::string_view name, const Consumer& times);
   void add_delivery(const Delivery& delivery);  // its consumer exists
   void acknowledge(const Delivery& delivery);
   void save();  // the stream needs its own save() afterwards
@@ -69,9 +75,20 @@ class Group {
   std::optional<uint64_t> entries_read;
 
  private:
+  enum class Indexed : uint8_t { kNone, kPartly, kAll };
+  using SeeDelivery = std::function<bool(Delivery)>;
+
   std::string prefix(char part) const;
   Consumer* find(std::string_view name);
   void release(const Delivery& delivery);
+  void put_delivery(const Delivery& delivery);
+  void scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
+  void walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
+  std::string index_prefix(std::optional<std::string_view> consumer) const;
+  IdIndex& changed_index(std::optional<std::string_view> consumer, const Pending& pending);
+  void toggle_in_indexes(const Delivery& delivery, bool of_group);
+  void extend_indexes();
+  void write_index(std::optional<std::string_view> consumer, Pending& pending);
 
   Stream& stream_;
   Collection& rows_;
@@ -80,6 +97,10 @@ class Group {
   uint64_t consumer_count_ = 0;
   Pending pending_;
   bool lowest_gone_ = false;
+  Indexed indexed_ = Indexed::kNone;
+  StreamId unindexed_;                                   // With kPartly, the indexes have the ids below this one.
+  uint64_t added_ = 0;                                   // deliveries, by this command
+  std::map<std::string, IdIndex> changed_indexes_;       // by their prefixes
   std::map<std::string, Consumer, std::less<>> loaded_;  // save() writes them
 };
 

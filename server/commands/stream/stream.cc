@@ -1,8 +1,8 @@
 // The commands that add, delete and list the entries of a stream.
 #include <algorithm>
 
+#include "server/commands/stream/references.h"
 #include "server/commands/stream/stream_commands.h"
-#include "server/commands/stream/stream_rows.h"
 
 namespace cairn::server {
 namespace {
@@ -11,6 +11,7 @@ namespace {
 struct TrimOptions {
   std::optional<int64_t> length, limit;
   std::optional<StreamId> lowest;
+  std::optional<OnReference> on_reference;
   bool approximate = false;
   bool create = true;
   size_t next = 2;  // the argument behind them
@@ -35,6 +36,9 @@ bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
       if (!read) return false;
     } else if (left > 0 && call.is(at, "LIMIT")) {
       if (!read_not_negative(call, ++at, "LIMIT", options.limit.emplace())) return false;
+    } else if (const auto rule = parse_on_reference(call, at); rule && !options.on_reference) {
+      if (!allows_option(call.ctx, kCostsLevel, call.argv[at])) return false;
+      options.on_reference = rule;
     } else if (adding && call.is(at, "NOMKSTREAM")) {
       options.create = false;
     } else {
@@ -54,12 +58,32 @@ bool check_trim_options(Call& call, bool adding, const TrimOptions& options) {
          call.reject("ERR syntax error, LIMIT cannot be used without the special ~ option");
 }
 
+// So many of the oldest entries that the groups let go, up to `highest`.
+uint64_t trim_released(Stream& stream, OnReference rule, StreamId highest, uint64_t count) {
+  References references(stream, rule);
+  Call& call = stream.rows.call();
+  // Only kDelete changes rows, which a scan does not allow.
+  const bool spares = rule == OnReference::kSpare;
+  std::vector<StreamId> ids;
+  stream.visit_ids(std::min(highest, references.highest_released()), count, [&](StreamId id) {
+    if (!spares || references.release(id)) ids.push_back(id);
+    return ids.size() < count && (!call.ok() || call.hold(sizeof id));
+  });
+  for (size_t i = 0; !spares && i < ids.size(); ++i) references.release(ids[i]);
+  references.save();
+  stream.trim_each(ids);
+  return ids.size();
+}
+
 uint64_t trim_stream(Stream& stream, const TrimOptions& options) {
-  const uint64_t limit = options.limit > 0 ? static_cast<uint64_t>(*options.limit) : kNoLimit;
-  uint64_t count = 0;
-  if (options.lowest) count = stream.count_below(*options.lowest, limit);
+  uint64_t count = options.limit > 0 ? static_cast<uint64_t>(*options.limit) : kNoLimit;
   if (options.length)
-    count = std::min(limit, stream.size() - std::min(stream.size(), static_cast<uint64_t>(*options.length)));
+    count = std::min(count, stream.size() - std::min(stream.size(), static_cast<uint64_t>(*options.length)));
+  if (count == 0 || (!options.length && options.lowest.value_or(kLowestId) <= stream.first_id())) return 0;
+  const OnReference rule = options.on_reference.value_or(OnReference::kKeep);
+  if (rule != OnReference::kKeep && stream.groups > 0)
+    return trim_released(stream, rule, options.lowest ? options.lowest->previous() : kHighestId, count);
+  if (options.lowest) count = stream.count_below(*options.lowest, count);
   stream.trim(count);
   return count;
 }

@@ -8,10 +8,12 @@
 namespace cairn::server {
 
 void run_xack(Call& call);
+void run_xackdel(Call& call);
 void run_xadd(Call& call);
 void run_xautoclaim(Call& call);
 void run_xclaim(Call& call);
 void run_xdel(Call& call);
+void run_xdelex(Call& call);
 void run_xgroup(Call& call);
 void run_xinfo(Call& call);
 void run_xlen(Call& call);
@@ -29,10 +31,16 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_xack>,
      .key_flags = "RW update", .arguments = "key:key group id...",
      .summary = "Acknowledges deliveries of a consumer group", .since = "5.0.0"},
+    {.name = "XACKDEL", .arity = -6, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange,
+     .evaluate = &with_call<run_xackdel>, .key_flags = "RW update delete",
+     .arguments = "key:key group [condition=(KEEPREF|DELREF|ACKED)] IDS ids={numids:int id...}",
+     .summary = "Acknowledges deliveries, and deletes their entries", .since = "8.2.0", .level = kCostsLevel},
     {.name = "XADD", .arity = -5, .flags = kWrite | kDenyOom | kFast, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_xadd>,
      .tips = "nondeterministic_output", .key_flags = "RW update",
-     .arguments = "key:key [NOMKSTREAM@6.2.0] [trim={strategy=(MAXLEN|MINID@6.2.0) "
+     .arguments = "key:key [NOMKSTREAM@6.2.0] [condition=(KEEPREF|DELREF|ACKED)@8.2.0] "
+                  "[trim={strategy=(MAXLEN|MINID@6.2.0) "
                   "[operator=(equal='='|approximately='~')] threshold [LIMIT count:int@6.2.0]}] "
                   "id_or_auto=(auto_id='*'|id) field_value={field value}...",
      .summary = "Puts an entry at the end of a stream", .since = "5.0.0"},
@@ -51,6 +59,11 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_xdel>,
      .key_flags = "RW delete", .arguments = "key:key id...", .summary = "Deletes entries of a stream",
      .since = "5.0.0"},
+    {.name = "XDELEX", .arity = -5, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange,
+     .evaluate = &with_call<run_xdelex>, .key_flags = "RW delete",
+     .arguments = "key:key [condition=(KEEPREF|DELREF|ACKED)] IDS ids={numids:int id...}",
+     .summary = "Deletes entries of a stream, with regard to its groups", .since = "8.2.0", .level = kCostsLevel},
     {.name = "XGROUP", .arity = -2, .flags = kWrite | kDenyOom, .first_key = 2, .last_key = 2, .step = 1,
      .categories = kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_xgroup>,
      .session = SessionCommand::kContainer, .summary = "Changes consumer groups", .since = "5.0.0"},
@@ -94,7 +107,7 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclStream | kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_xtrim>,
      .tips = "nondeterministic_output", .key_flags = "RW delete",
      .arguments = "key:key trim={strategy=(MAXLEN|MINID@6.2.0) [operator=(equal='='|approximately='~')] threshold "
-                  "[LIMIT count:int@6.2.0]}",
+                  "[LIMIT count:int@6.2.0]} [condition=(KEEPREF|DELREF|ACKED)@8.2.0]",
      .summary = "Deletes the oldest entries of a stream", .since = "5.0.0",
      .differs = "`~` trims exactly, also in XADD"},
 });

@@ -28,10 +28,12 @@ void answer_consumers(Call& call, Stream& stream) {
   if (!group.exists()) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
   call.reply.array(group.consumer_count());
   for (const auto& [name, consumer] : group.consumers()) {
-    call.reply.map(3);
+    call.reply.map(4);
     text_field(call, "name", name);
     number_field(call, "pending", consumer.pending.count);
     number_field(call, "idle", group.age_ms(consumer.seen_ms));
+    call.reply.bulk("inactive");
+    consumer.active_ms ? call.count(group.age_ms(*consumer.active_ms)) : call.reply.integer(-1);
   }
 }
 
@@ -70,9 +72,11 @@ void write_full_group(Call& call, Stream& stream, std::string_view group_name, u
   call.reply.bulk("consumers");
   call.reply.array(group.consumer_count());
   for (const auto& [name, consumer] : group.consumers()) {
-    call.reply.map(4);
+    call.reply.map(5);
     text_field(call, "name", name);
     number_field(call, "seen-time", consumer.seen_ms);
+    call.reply.bulk("active-time");
+    consumer.active_ms ? call.count(*consumer.active_ms) : call.reply.integer(-1);
     write_deliveries(call, group, consumer.pending, {.limit = limit, .consumer = name});
   }
 }

@@ -87,6 +87,7 @@ Claimed claim_entry(Call& call, NamedGroup& named, const Claim& claim, StreamId 
   const uint64_t counted_on = (before ? before->count : 1) + (claim.ids_only ? 0 : 1);
   named.group.deliver(before, {id, std::string(call.argv[3]), claim.time_ms,
                                claim.count < 0 ? counted_on : not_below_zero(claim.count)});
+  named.group.note_activity(call.argv[3]);
   return Claimed::kYes;
 }
 

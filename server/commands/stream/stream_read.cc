@@ -17,12 +17,12 @@ class StreamRead {
     const Asking asking(call_.ctx);  // also where it is the attempt of a client that would block
     std::vector<std::optional<StreamId>> after(keys_.size());  // without a value: ">"
     for (size_t i = 0; i < keys_.size(); ++i) {
-      if (!resolve(i, after[i]) && call_.ok()) return;
+      if (!resolve(i, after[i]) && (call_.ok() || call_.ctx.rows.work.exceeded())) return;
     }
     if (!call_.ok()) return;
     const size_t start = call_.reply.size();
     size_t served = 0;
-    for (size_t i = 0; i < keys_.size(); ++i) served += serve(keys_[i], after[i]);
+    for (size_t i = 0; i < keys_.size() && !call_.ctx.rows.work.exceeded(); ++i) served += serve(keys_[i], after[i]);
     if (served == 0) return call_.reply.null_array();
     call_.close_array(start, served);
     if (call_.reply.proto() == 3) call_.reply.buffer()[start] = '%';
@@ -69,7 +69,7 @@ class StreamRead {
 
   bool resolve(size_t i, std::optional<StreamId>& after) {
     Stream stream(call_, keys_[i]);
-    if (!stream.usable()) return false;
+    if ((keys_.size() > 1 && !stream.rows.pay_for_opening()) || !stream.usable()) return false;
     if (group_ && !Group(stream, *group_).exists()) {
       return call_.reject("NOGROUP No such key '" + std::string(until_zero(keys_[i])) + "' or consumer group '" +
                           std::string(until_zero(*group_)) + "' in XREADGROUP with GROUP option");
@@ -80,12 +80,18 @@ class StreamRead {
                              "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
                              "<consumer> option.");
     }
-    if (!call_.is(at, "$")) return read_id(call_, at, after.emplace());
+    if (!call_.is(at, "$") && !call_.is(at, "+")) return read_id(call_, at, after.emplace());
+    if (grouped_) {
+      const std::string sign(call_.argv[at]);
+      return call_.reject("ERR The " + sign +
+                          " ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+                          "consumer by specifying a proper ID, or use the > ID to get new messages. The " +
+                          sign + " ID would just return an empty result set.");
+    }
     after = stream.last_id();
-    return !grouped_ || call_.reject(
-                            "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
-                            "this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
-                            "would just return an empty result set.");
+    if (call_.is(at, "$")) return true;
+    if (const auto newest = stream.newest_entry()) after = newest->previous();
+    return allows_option(call_.ctx, kCostsLevel, "XREAD with +");
   }
 
   // False: the stream has no part in the reply.
@@ -119,6 +125,8 @@ class StreamRead {
       group.advance(id);
       if (!acknowledged_) group.deliver(group.delivery(id), {id, consumer_, call_.ctx.rows.now_ms()});
     }
+    group.see_consumer(consumer_);
+    if (!acknowledged_) group.note_activity(consumer_);
     save(stream, group);
     return ids.size();
   }
@@ -131,12 +139,12 @@ class StreamRead {
       stream.write_entry(before.id, fields);
       if (fields) group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.count + 1});
     }
+    group.see_consumer(consumer_);
     save(stream, group);
     return held.size();
   }
 
-  void save(Stream& stream, Group& group) {
-    group.see_consumer(consumer_);
+  static void save(Stream& stream, Group& group) {
     group.save();
     stream.save();
   }

@@ -62,12 +62,18 @@ Interval Stream::entries(StreamId low, StreamId high) const {
 }
 
 std::optional<StreamId> Stream::newest_entry() {
+  if (fields(last_)) return last_;
   return rows.name_at(entries(first_, last_), End::kHigh).transform(id_of_row);
 }
 
 std::optional<std::string_view> Stream::fields(StreamId id) {
   if (size() == 0 || id < first_ || id > last_) return std::nullopt;
   return rows.get(id_row(entry_prefix(), id));
+}
+
+void Stream::visit_ids(StreamId high, uint64_t expected, const std::function<bool(StreamId)>& visit) {
+  rows.scan(entries(first_, high), {End::kLow, std::min(expected, kEntriesAtFirst), false},
+            [&](std::string_view row, std::string_view) { return visit(id_of_row(row)); });
 }
 
 void Stream::visit_all(const std::function<bool(StreamId, Argv)>& visit) {
@@ -129,6 +135,19 @@ bool Stream::erase(StreamId id) {
   highest_deleted = std::max(highest_deleted, id);
   if (id == first_) set_first(rows.name_at(entries(id, last_), End::kLow));
   return true;
+}
+
+void Stream::trim_each(std::span<const StreamId> ids) {
+  if (ids.empty()) return;
+  size_t oldest = 0;
+  visit_ids(ids.back(), ids.size(), [&](StreamId id) { return id == ids[oldest] && ++oldest < ids.size(); });
+  if (!rows.call().ok()) return;
+  trim(oldest);
+  for (const StreamId id : ids.subspan(oldest)) {
+    rows.remove(id_row(entry_prefix(), id));
+    --rows.count;
+    highest_deleted = std::max(highest_deleted, id);
+  }
 }
 
 uint64_t Stream::count_below(StreamId id, uint64_t limit) {

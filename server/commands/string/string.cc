@@ -5,6 +5,7 @@
 
 #include "server/commands/arguments.h"
 #include "server/commands/row_order.h"
+#include "server/commands/string/comparison.h"
 #include "server/commands/string/string_commands.h"
 
 namespace cairn::server {
@@ -13,11 +14,12 @@ namespace {
 constexpr int64_t kInt64Max = std::numeric_limits<int64_t>::max();
 constexpr int64_t kInt64Min = std::numeric_limits<int64_t>::min();
 
-// Of SET and GETEX.
+enum class OptionsOf : uint8_t { kSet, kGetex, kMsetex };
 struct Options {
   bool nx = false, xx = false, get = false, keep_ttl = false, persist = false;
   enum class Expiry : uint8_t { kNone, kEx, kPx, kExAt, kPxAt } expiry = Expiry::kNone;
   std::string_view expiry_text;
+  std::optional<Comparison> comparison;
 };
 using Expiry = Options::Expiry;
 
@@ -29,10 +31,18 @@ Expiry expiry_kind(std::string_view text) {
   return Expiry::kNone;
 }
 
+bool take_comparison(std::string_view word, std::string_view operand, Options& options) {
+  const auto comparison = Comparison::parse(word, operand);
+  if (!comparison || (options.comparison && !options.comparison->is_like(*comparison))) return false;
+  options.comparison = comparison;
+  return true;
+}
+
 // The rules of Redis for repeated and contradicting options: the same kind of expiry may be given again, the
 // last one counts; two different kinds, or one beside KEEPTTL or PERSIST, are an error.
-bool parse_options(Argv argv, bool set, Options& options) {
-  for (size_t i = set ? 3 : 2; i < argv.size(); ++i) {
+bool parse_options(Argv argv, OptionsOf of, Options& options) {
+  const bool set = of != OptionsOf::kGetex;
+  for (size_t i = 0; i < argv.size(); ++i) {
     const std::string_view text = argv[i];
     if (const Expiry kind = expiry_kind(text); kind != Expiry::kNone) {
       const bool another = options.expiry != Expiry::kNone && options.expiry != kind;
@@ -43,17 +53,19 @@ bool parse_options(Argv argv, bool set, Options& options) {
       options.nx = true;
     } else if (set && equals_ignoring_case(text, "XX") && !options.nx) {
       options.xx = true;
-    } else if (set && equals_ignoring_case(text, "GET")) {
+    } else if (of == OptionsOf::kSet && equals_ignoring_case(text, "GET")) {
       options.get = true;
     } else if (set && equals_ignoring_case(text, "KEEPTTL") && options.expiry == Expiry::kNone) {
       options.keep_ttl = true;
     } else if (!set && equals_ignoring_case(text, "PERSIST") && options.expiry == Expiry::kNone) {
       options.persist = true;
+    } else if (of == OptionsOf::kSet && i + 1 < argv.size() && take_comparison(text, argv[i + 1], options)) {
+      ++i;
     } else {
       return false;
     }
   }
-  return true;
+  return !options.comparison || !(options.nx || options.xx);
 }
 
 // False: an error was written.
@@ -131,30 +143,40 @@ EvalStatus add(EvalContext& ctx, Argv argv, int64_t delta) {
 }
 
 struct Seen {
-  bool needs_rows = false, found = false, corrupt = false;
+  bool needs_rows = false, found = false, absent = false, corrupt = false;
 };
 // Every second argument is a key. `blind`: those that may be overwritten unread are not looked at.
-Seen look_at_pairs(EvalContext& ctx, Argv argv, const RowOrder& order, bool blind) {
+Seen look_at_pairs(EvalContext& ctx, Argv pairs, const RowOrder& order, bool blind) {
   Seen seen;
-  for (size_t n = 0; n < argv.size() / 2; ++n) {
-    KeyAccess key(ctx, argv[1 + 2 * order[n]]);
+  for (size_t n = 0; n < pairs.size() / 2; ++n) {
+    KeyAccess key(ctx, pairs[2 * order[n]]);
     if (blind && !may_need_old_row(ctx, key)) continue;
     const KeyState state = key.load();
     seen.needs_rows = seen.needs_rows || state == KeyState::kNeedsRows;
     seen.found = seen.found || state == KeyState::kFound;
+    seen.absent = seen.absent || state == KeyState::kAbsent;
     seen.corrupt = seen.corrupt || state == KeyState::kCorrupt;
   }
   return seen;
 }
 
 // Requires: look_at_pairs() found nothing missing or corrupt.
-void put_pairs(EvalContext& ctx, Argv argv, const RowOrder& order) {
-  for (size_t n = 0; n < argv.size() / 2; ++n) {
-    const size_t i = 1 + 2 * order[n];
-    KeyAccess key(ctx, argv[i]);
-    load_to_overwrite(ctx, key);
-    overwrite(ctx, key, argv[i + 1], 0);
+void put_pairs(EvalContext& ctx, Argv pairs, const RowOrder& order, uint64_t expire_ms = 0, bool keep_ttl = false) {
+  for (size_t n = 0; n < pairs.size() / 2; ++n) {
+    const size_t i = 2 * order[n];
+    KeyAccess key(ctx, pairs[i]);
+    keep_ttl ? load_key(ctx, key) : load_to_overwrite(ctx, key);
+    keep_ttl ? change(ctx, key, pairs[i + 1], "set") : overwrite(ctx, key, pairs[i + 1], expire_ms);
   }
+}
+
+// The key is a loaded string, or absent.
+EvalStatus delete_if(EvalContext& ctx, KeyAccess& key, const Comparison& comparison) {
+  bool holds = false;
+  if (const Answered answered = comparison.judge(ctx, key, holds)) return *answered;
+  const bool deletes = holds && key.found();
+  if (deletes) key.erase();
+  return answer(ctx, deletes ? 1 : 0);
 }
 
 // MGET where some texts are long: the length of the reply is known before any of them is read. `counted`: the last key
@@ -233,7 +255,7 @@ EvalStatus evaluate_getset(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
   Options options;
-  if (!parse_options(argv, false, options)) return fail(ctx, kSyntaxError);
+  if (!parse_options(argv.subspan(2), OptionsOf::kGetex, options)) return fail(ctx, kSyntaxError);
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_text(ctx, key)) return *answered;
   if (!key.found()) return answer(ctx, std::nullopt);
@@ -251,7 +273,8 @@ EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
   Options options;
-  if (!parse_options(argv, true, options)) return fail(ctx, kSyntaxError);
+  if (!parse_options(argv.subspan(3), OptionsOf::kSet, options)) return fail(ctx, kSyntaxError);
+  if (options.comparison && !allows_option(ctx, kCostsLevel, "SET with a comparison")) return EvalStatus::kDone;
   uint64_t expire_ms = 0;
   if (!read_expiry(ctx, options, "set", expire_ms)) return EvalStatus::kDone;
   if (too_long(ctx, argv[2].size())) return EvalStatus::kDone;
@@ -259,16 +282,19 @@ EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (options.get) ctx.asking = true;  // keyspace_hits count it as they count a GET
   const bool old_matters = options.nx || options.xx || options.get || options.keep_ttl;
-  if (const Answered answered = options.get   ? load_text(ctx, key)
-                                : old_matters ? load_key(ctx, key)
-                                              : load_to_overwrite(ctx, key)) {
+  if (const Answered answered = options.get          ? load_text(ctx, key)
+                                : options.comparison ? load_string(ctx, key)
+                                : old_matters        ? load_key(ctx, key)
+                                                     : load_to_overwrite(ctx, key)) {
     return *answered;
   }
-  const bool found = key.found();
+  bool sets = key.found() ? !options.nx : !options.xx;
+  if (const Answered answered = options.comparison ? options.comparison->judge(ctx, key, sets) : Answered())
+    return *answered;
   if (options.get) {
     answer(ctx, text_of(key));
   }
-  if ((options.nx && found) || (options.xx && !found)) {
+  if (!sets) {
     if (!options.get) ctx.reply.null();
     return EvalStatus::kDone;
   }
@@ -291,21 +317,69 @@ EvalStatus evaluate_setnx(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_mset(EvalContext& ctx, Argv argv) {
   if (argv.size() % 2 == 0) return fail(ctx, "ERR wrong number of arguments for 'mset' command");
   const RowOrder order = order_of_keys(ctx, argv.subspan(1), 2);
-  const Seen seen = look_at_pairs(ctx, argv, order, true);
+  const Seen seen = look_at_pairs(ctx, argv.subspan(1), order, true);
   if (seen.needs_rows) return EvalStatus::kNeedsRows;
   if (seen.corrupt) return fail(ctx, kCorruptRow);
-  put_pairs(ctx, argv, order);
+  put_pairs(ctx, argv.subspan(1), order);
   return answer_ok(ctx);
 }
 
 EvalStatus evaluate_msetnx(EvalContext& ctx, Argv argv) {
   if (argv.size() % 2 == 0) return fail(ctx, "ERR wrong number of arguments for 'msetnx' command");
   const RowOrder order = order_of_keys(ctx, argv.subspan(1), 2);
-  const Seen seen = look_at_pairs(ctx, argv, order, false);
+  const Seen seen = look_at_pairs(ctx, argv.subspan(1), order, false);
   if (seen.needs_rows) return EvalStatus::kNeedsRows;
   if (seen.found || seen.corrupt) return answer(ctx, 0);
-  put_pairs(ctx, argv, order);
+  put_pairs(ctx, argv.subspan(1), order);
   return answer(ctx, 1);
+}
+
+EvalStatus evaluate_msetex(EvalContext& ctx, Argv argv) {
+  int64_t keys = 0;
+  if (!parse_integer(argv[1], keys) || keys < 1 || keys > std::numeric_limits<int32_t>::max())
+    return fail(ctx, "ERR invalid numkeys value");
+  const size_t words = 2 * static_cast<size_t>(keys);
+  if (words > argv.size() - 2) return fail(ctx, "ERR wrong number of key-value pairs");
+  Options options;
+  if (!parse_options(argv.subspan(2 + words), OptionsOf::kMsetex, options)) return fail(ctx, kSyntaxError);
+  uint64_t expire_ms = 0;
+  if (!read_expiry(ctx, options, "msetex", expire_ms)) return EvalStatus::kDone;
+  const Argv pairs = argv.subspan(2, words);
+  const RowOrder order = order_of_keys(ctx, pairs, 2);
+  const Seen seen = look_at_pairs(ctx, pairs, order, !options.nx && !options.xx && !options.keep_ttl);
+  if (seen.needs_rows) return EvalStatus::kNeedsRows;
+  if (seen.corrupt) return fail(ctx, kCorruptRow);
+  if ((options.nx && seen.found) || (options.xx && seen.absent)) return answer(ctx, 0);
+  put_pairs(ctx, pairs, order, expire_ms, options.keep_ttl);
+  return answer(ctx, 1);
+}
+
+EvalStatus evaluate_digest(EvalContext& ctx, Argv argv) {
+  KeyAccess key(ctx, argv[1], ctx.slot);
+  if (const Answered answered = load_text(ctx, key)) return *answered;
+  return key.found() ? answer(ctx, digest_of(key.meta().payload)) : answer(ctx, std::nullopt);
+}
+
+EvalStatus evaluate_delifeq(EvalContext& ctx, Argv argv) {
+  KeyAccess key(ctx, argv[1], ctx.slot);
+  if (const Answered answered = load_string(ctx, key)) return *answered;
+  return delete_if(ctx, key, {.operand = argv[2]});
+}
+
+EvalStatus evaluate_delex(EvalContext& ctx, Argv argv) {
+  if (argv.size() != 2 && argv.size() != 4) return fail(ctx, "ERR wrong number of arguments for 'delex' command");
+  KeyAccess key(ctx, argv[1], ctx.slot);
+  if (const Answered answered = load_key(ctx, key)) return *answered;
+  if (!key.found()) return answer(ctx, 0);
+  if (argv.size() == 2) {
+    key.erase();
+    return answer(ctx, 1);
+  }
+  if (key.meta().type() != ValueType::kString)
+    return fail(ctx, "ERR Key should be of string type if conditions are specified");
+  const auto comparison = Comparison::parse(argv[2], argv[3]);
+  return comparison ? delete_if(ctx, key, *comparison)
+                    : fail(ctx, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
 }
 
 EvalStatus evaluate_append(EvalContext& ctx, Argv argv) {

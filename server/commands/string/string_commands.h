@@ -10,6 +10,9 @@ namespace cairn::server {
 EvalStatus evaluate_append(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_decr(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_decrby(EvalContext& ctx, Argv argv);
+EvalStatus evaluate_delex(EvalContext& ctx, Argv argv);
+EvalStatus evaluate_delifeq(EvalContext& ctx, Argv argv);
+EvalStatus evaluate_digest(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_get(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_getdel(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_getex(EvalContext& ctx, Argv argv);
@@ -21,6 +24,7 @@ EvalStatus evaluate_incrbyfloat(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_lcs(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_mget(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_mset(EvalContext& ctx, Argv argv);
+EvalStatus evaluate_msetex(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_msetnx(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_psetex(EvalContext& ctx, Argv argv);
 EvalStatus evaluate_set(EvalContext& ctx, Argv argv);
@@ -46,6 +50,21 @@ inline constexpr auto kStringCommands = std::to_array<CommandSpec>({
      .key_flags = "RW access update",
      .arguments = "key:key decrement:int",
      .summary = "Subtracts a number from an integer", .since = "1.0.0"},
+    {.name = "DELEX", .arity = -2, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclWrite | kAclString | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_delex,
+     .key_flags = "RW delete",
+     .arguments = "key:key [condition=(IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest)]",
+     .summary = "Deletes a key, if its value or its digest meets a condition", .since = "8.4.0", .level = kCostsLevel},
+    {.name = "DELIFEQ", .arity = 3, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclWrite | kAclString | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_delifeq,
+     .key_flags = "RM delete",
+     .arguments = "key:key value",
+     .summary = "Deletes a string that has this value", .since = "9.0.0", .level = kCostsLevel},
+    {.name = "DIGEST", .arity = 2, .flags = kReadOnly | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclRead | kAclString | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_digest,
+     .key_flags = "RO access",
+     .arguments = "key:key",
+     .summary = "XXH3 hash of a string, for IFDEQ and IFDNE", .since = "8.4.0", .level = kCostsLevel},
     {.name = "GET", .arity = 2, .flags = kReadOnly | kFast, .first_key = 1, .last_key = 1, .step = 1, .form = CommandForm::kGet,
      .categories = kAclRead | kAclString | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_get,
      .key_flags = "RO access",
@@ -103,6 +122,11 @@ inline constexpr auto kStringCommands = std::to_array<CommandSpec>({
      .tips = "request_policy:multi_shard response_policy:all_succeeded", .key_flags = "OW update",
      .arguments = "key_value={key:key value}...",
      .summary = "Sets several strings", .since = "1.0.1"},
+    {.name = "MSETEX", .arity = -4, .flags = kWrite | kDenyOom, .movable_keys = {MovableKeys::Kind::kCounted, 1, 2},
+     .categories = kAclWrite | kAclString | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_msetex,
+     .tips = "request_policy:multi_shard response_policy:all_succeeded", .key_flags = "OW update",
+     .arguments = "numkeys:int data={key:key value}... [condition=(NX|XX)] [expiration=(EX seconds:int|PX milliseconds:int|EXAT unix-time-seconds:time|PXAT unix-time-milliseconds:time|KEEPTTL)]",
+     .summary = "Sets several strings, with one condition and one expiry", .since = "8.4.0", .level = kCostsLevel},
     {.name = "MSETNX", .arity = -3, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = -1, .step = 2,
      .categories = kAclWrite | kAclString | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_msetnx,
      .tips = "request_policy:multi_shard response_policy:agg_min", .key_flags = "OW insert",
@@ -116,7 +140,7 @@ inline constexpr auto kStringCommands = std::to_array<CommandSpec>({
     {.name = "SET", .arity = -3, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kReplace, .needs = MergeNeeds::kNone,
      .categories = kAclWrite | kAclString | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_set,
      .key_flags = "RW access update variable_flags",
-     .arguments = "key:key value [condition=(NX|XX)@2.6.12] [GET@6.2.0] [expiration=(EX seconds:int@2.6.12|PX milliseconds:int@2.6.12|EXAT unix-time-seconds:time@6.2.0|PXAT unix-time-milliseconds:time@6.2.0|KEEPTTL@6.0.0)]",
+     .arguments = "key:key value [condition=(NX|XX|IFEQ ifeq-value@8.4.0|IFNE ifne-value@8.4.0|IFDEQ ifdeq-digest@8.4.0|IFDNE ifdne-digest@8.4.0)@2.6.12] [GET@6.2.0] [expiration=(EX seconds:int@2.6.12|PX milliseconds:int@2.6.12|EXAT unix-time-seconds:time@6.2.0|PXAT unix-time-milliseconds:time@6.2.0|KEEPTTL@6.0.0)]",
      .summary = "Sets a string, with conditions and expiry", .since = "1.0.0",
      .key_notes = "RW and ACCESS due to the optional `GET` argument",
      .differs = "An expiry in the past deletes the key at once"},

@@ -13,10 +13,6 @@ namespace cairn::server {
 inline constexpr std::string_view kDefaultUser = "default";
 inline constexpr std::string_view kLoadingError = "LOADING cairn is loading the dataset in memory";
 
-inline std::string needs_level(std::string_view what) {
-  return "ERR " + std::string(what) + " is available when all nodes have run the new version for cluster.upgrade_delay";
-}
-
 inline bool printable(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return c >= '!' && c <= '~'; });
 }

@@ -30,6 +30,8 @@ using server::CommandSpec;
 
 constexpr uint64_t kWorldEpochSeconds = 1'700'000'000;
 constexpr std::string_view kMembers = "a|b|c|a|b|1|2|$long";
+constexpr std::string_view kTexts = "5|abc|1|$long|$longer";
+constexpr std::string_view kDigests = "65cd25028f98f158|78af5f94892f3950|short";  // of "1" and "abc"
 constexpr std::string_view kIds = "1|2-0|3|4|5-0|0";
 constexpr std::string_view kBounds = "0|1|-1|2|(1|-inf|+inf|-|+|[a|(c";
 constexpr uint64_t kSampleStepMs = 1'000'000;  // A series that is filled has its samples so far apart.
@@ -43,6 +45,12 @@ struct Vocable {
 constexpr auto kVocabulary = std::to_array<Vocable>({
     {"", "numkeys", "$repetitions"},
     {"", "numfields", "$repetitions"},
+    {"", "numids", "$repetitions"},
+    {"", "IFEQ", kTexts},
+    {"", "IFNE", kTexts},
+    {"DELIFEQ", "value", kTexts},
+    {"", "IFDEQ", kDigests},
+    {"", "IFDNE", kDigests},
     {"", "BLOCK", "1|15"},
     {"WAIT", "timeout", "1|15"},
     {"WAITAOF", "timeout", "1|15"},
@@ -74,7 +82,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"", "type", "string|hash|list"},
     {"CAIRN.RANGE", "start", "-"},
     {"CAIRN.RANGE", "end", "+"},
-    {"bitmap", "operation", "AND|OR|XOR|NOT"},
+    {"bitmap", "operation", "AND|OR|XOR|NOT|ONE|DIFF|DIFF1|ANDOR"},
     {"bitmap", "encoding", "u8|i5|u16"},
     {"bitmap", "bit", "0|1"},
     {"bitmap", "value", "0|1"},
@@ -84,7 +92,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"", "latitude", "38.11|37.5|38"},
     {"geo", "double", "1|200|100000"},
     {"XADD", "id", "$id"},
-    {"XREAD", "id", "0|2|0-0"},
+    {"XREAD", "id", "0|2|0-0|+"},
     {"XREADGROUP", "id", ">|>|>|0"},
     {"stream", "id", kIds},
     {"stream", "last-id", "$last-id|1"},

@@ -48,7 +48,7 @@ bool is_no_merge(const Attempt& attempt) {
            const server::CommandSpec& spec = command.spec();
            const Words& words = command.words();
            const auto condition = [](const std::string& word) {
-             return word == "NX" || word == "XX" || word == "GET" || word == "KEEPTTL";
+             return word == "NX" || word == "XX" || word == "GET" || word == "KEEPTTL" || word.starts_with("IF");
            };
            if (spec.name == "SET") return std::ranges::any_of(words, condition);
            if (spec.name.contains("EXPIRE") && spec.group == "generic" && command.writes()) return words.size() > 3;

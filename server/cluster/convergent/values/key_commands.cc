@@ -33,7 +33,7 @@ bool has_condition(const CommandSpec& spec, Argv argv) {
   if (spec.effect == Effect::kExpire) return argv.size() > 3;
   if (spec.effect != Effect::kReplace || spec.arity > 0) return false;  // only SET has options
   return std::ranges::any_of(argv.subspan(3), [](std::string_view word) {
-    return std::ranges::any_of(std::array{"NX", "XX", "GET", "KEEPTTL"},
+    return std::ranges::any_of(std::array{"NX", "XX", "GET", "KEEPTTL", "IFEQ", "IFNE", "IFDEQ", "IFDNE"},
                                [&](std::string_view option) { return equals_ignoring_case(word, option); });
   });
 }
