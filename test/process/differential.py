@@ -480,9 +480,11 @@ def shape(value, depth=0):
 
 NOT_IN_REDIS = {b"cairn.consistency", b"cairn.range", b"cairn.resolve", b"cairn.siblings", b"cairn.with", b"clusterscan"}  # Valkey has the last
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
-                    b"waitaof".split())  # of later versions
+                    b"waitaof delex delifeq digest msetex xackdel xdelex".split())  # of later versions
 NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby ts.info ts.madd ts.range "
                     b"ts.revrange ts.mget ts.mrange ts.mrevrange ts.queryindex".split())  # of a module
+# These take options of later versions too.
+LATER_OPTIONS = set(b"hscan set xadd xtrim zrank zrevrank zscan".split())
 # Arguments are separated by commas.
 # Their documentation differs: Redis tells no arguments of the first two, Cairn refuses some of the third; the last is told more simply.
 OTHER_DOCS = {b"command|getkeys", b"command|getkeysandflags", b"client|tracking", b"client|kill"}
@@ -575,7 +577,8 @@ class Checks:
                 continue
             if self.proto == 2:
                 self.check(sorted(entry[6]) == sorted(theirs[6]), "categories of %r" % entry[0], (entry[6], theirs[6]))
-            self.check(entry[1] == theirs[1] and entry[3:6] == theirs[3:6], "arity and keys of %r" % entry[0], (entry, theirs))
+            arity = -theirs[1] if entry[0] in LATER_OPTIONS and theirs[1] > 0 else theirs[1]
+            self.check(entry[1] == arity and entry[3:6] == theirs[3:6], "arity and keys of %r" % entry[0], (entry, theirs))
             self.check(sorted(entry[2]) == sorted(theirs[2]), "flags of %r" % entry[0], (entry[2], theirs[2]))
             self.check([type(x) for x in entry] == [type(x) for x in theirs], "types of %r" % entry[0])
             self.check(sorted(entry[7]) == sorted(theirs[7]), "tips of %r" % entry[0], (entry[7], theirs[7]))
@@ -598,7 +601,7 @@ class Checks:
         return self
 
     def same_docs(self, name, a, b):
-        for field in (b"since", b"group", b"arguments"):
+        for field in (b"since", b"group") + (b"arguments",) * (name not in LATER_OPTIONS):
             self.check(a.get(field) == b.get(field), "%r in the docs of %r" % (field, name), (a.get(field), b.get(field)))
 
     def cluster(self):

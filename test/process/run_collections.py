@@ -9,7 +9,7 @@ import shutil
 
 from cluster import Cluster, Runner, expect
 from collection_grammar import TEMPLATES, Grammar
-from differential import Client, Error, Set, shape, start_redis
+from differential import Client, Error, Map, Set, shape, start_redis
 
 LATER_REDIS = os.environ.get("REDIS_8")
 SIZES = (4, 40, 600, 7000)
@@ -17,9 +17,21 @@ UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL"}
 ALONE = {"SPOP", "SRANDMEMBER", "ZRANDMEMBER", "SSCAN", "ZSCAN", "DUMP"}  # their check takes more commands
 # Each server has its own clock, and Cairn has no radix tree.
 OWN_FIELDS = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
+# Redis 7.0 lacks the first two, and miscounts the others after a trim. run_later_servers.py compares them.
+LATER_FIELDS = {b"inactive", b"active-time", b"entries-read", b"lag"}
 CONTENT = {b"list": ["LRANGE", "0", "-1"], b"set": ["SMEMBERS"], b"zset": ["ZRANGE", "0", "-1", "WITHSCORES"],
            b"stream": ["XRANGE", "-", "+"], b"hash": ["HGETALL"]}
 SMALL_CACHES = {"storage.memtable_bytes": "64KiB", "storage.block_cache_bytes": "1MiB", "storage.hot_row_bytes": "0"}
+
+
+def without(fields, reply):
+    """The maps of an XINFO, of either protocol, lose these fields."""
+    if isinstance(reply, Map):
+        return Map((name, without(fields, value)) for name, value in reply if name not in fields)
+    if not isinstance(reply, list):
+        return reply
+    named = [isinstance(item, bytes) and item in fields for item in reply]
+    return [without(fields, item) for i, item in enumerate(reply) if not named[i] and not (i and named[i - 1])]
 
 
 def comparable(name, reply):
@@ -51,13 +63,18 @@ def overflows_in_redis(argv):
     return argv[0] == "LPOS" and ("RANK", str(-2**63)) in zip(argv, argv[1:])
 
 
+def has_later_option(argv):
+    """Redis 7.0 counts the words of these, where Cairn looks for WITHSCORE."""
+    return argv[0] in ("ZRANK", "ZREVRANK") and len(argv) > 3
+
+
 def ask(client, commands):
     client.send([[word if isinstance(word, bytes) else word.encode("latin1") for word in argv] for argv in commands])
     return [client.read() for _ in commands]
 
 
-def whole_scan(client, argv):
-    found, cursor, step = set(), "0", 2 if argv[0] == "ZSCAN" else 1
+def whole_scan(client, argv, step):
+    found, cursor = set(), "0"
     while cursor != b"0":
         cursor, items = ask(client, [argv[:2] + [cursor] + argv[3:]])[0]
         found.update((items[i], float(items[i + 1]) if step == 2 else 0) for i in range(0, len(items), step))
@@ -65,6 +82,8 @@ def whole_scan(client, argv):
 
 
 class Comparison:
+    unequal_fields = LATER_FIELDS
+
     def __init__(self, our_port, their_port, proto):
         self.ours, self.theirs = Client("127.0.0.1", our_port), Client("127.0.0.1", their_port)
         self.proto, self.commands = proto, 0
@@ -81,6 +100,8 @@ class Comparison:
         if atomic and isinstance(ours[-1], list) and isinstance(theirs[-1], list):
             sent, ours, theirs = commands, ours[-1], theirs[-1]
         for argv, a, b in zip(sent, ours, theirs, strict=True):
+            if argv[0] == "XINFO":
+                a, b = without(self.unequal_fields, a), without(self.unequal_fields, b)
             self.check(comparable(argv[0], a) == comparable(argv[0], b), argv, a, b)
 
     def run_alone(self, argv):
@@ -94,7 +115,7 @@ class Comparison:
             self.run([["XINFO", "STREAM", "copy", "FULL"]] + [["HPEXPIRETIME", "copy", "FIELDS", "3", "m1", "m2", "m3"]] * (ours[0] == 24))
             return self.contents(["copy"])
         if name.endswith("SCAN"):
-            a, b = whole_scan(self.ours, argv), whole_scan(self.theirs, argv)
+            a, b = (whole_scan(client, argv, 2 if name == "ZSCAN" else 1) for client in (self.ours, self.theirs))
             return self.check(a == b, argv, a - b, b - a)
         theirs = ask(self.theirs, [["SRANDMEMBER" if name == "SPOP" else name] + argv[1:]])[0]
         self.check(shape(list(ours) if isinstance(ours, Set) else ours) == shape(theirs), argv, ours, theirs)
@@ -114,7 +135,7 @@ class Comparison:
         rng = grammar.rng
         for _ in range(batches):
             commands = [grammar.next() for _ in range(rng.randrange(1, 20))]
-            commands = [argv for argv in commands if not overflows_in_redis(argv)]
+            commands = [argv for argv in commands if not overflows_in_redis(argv) and not has_later_option(argv)]
             self.run([argv for argv in commands if argv[0] not in ALONE], atomic=rng.random() < 0.2 or any(map(waits_long, commands)))
             for argv in commands:
                 if argv[0] in ALONE:

@@ -85,6 +85,20 @@ class ConvergentRows:
         print("  %d turns of convergent writes were answered, and are all there" % len(self.answered))
 
 
+def fill_group(node):
+    """Two consumers hold 600 entries in turns of 100."""
+    expect(ask(node, "EVAL", "for id = 1, 600 do redis.call('XADD', KEYS[1], id, 'f', 'v') end return 1", 1, "jobs") == 1, "XADD")
+    ask(node, "XGROUP", "CREATE", "jobs", "g", 0)
+    for consumer in "ababab":
+        ask(node, "XREADGROUP", "GROUP", "g", consumer, "COUNT", 100, "STREAMS", "jobs", ">")
+
+
+def check_group(node):
+    """Each call writes the group, which from level 8 on takes a step towards its indexes."""
+    entries = ask(node, "XREADGROUP", "GROUP", "g", "b", "STREAMS", "jobs", 0)[0][1]
+    expect([entry[0] for entry in entries] == [b"%d-0" % (i + 1) for i in range(600) if i // 100 % 2], "the pending entries of b")
+
+
 def upgrade(workspace):
     cluster = Cluster(workspace.path, binary=RELEASED).start()
     first, second, third = cluster.nodes
@@ -93,6 +107,8 @@ def upgrade(workspace):
     load.start()
     old_level = level_of(first)
     convergent = ConvergentRows(cluster, load.down) if old_level >= 5 else None
+    if old_level >= 3:
+        fill_group(first)
 
     def errors_since(what):
         """Error replies since the last call. Commands whose connection ended without a reply are printed only."""
@@ -123,13 +139,19 @@ def upgrade(workspace):
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
         expect(not any(map(has_level, cluster.nodes)), "level 8 in a mixed cluster")
-        if old_level < 3:
+        if old_level >= 3:
+            check_group(node)
+            reply = ask(node, "ZRANK", "ranks", "a", "WITHSCORE")
+            expect(str(reply).startswith("ERR"), "an option of level 8 in a mixed cluster: %r" % reply)
+        else:
             reply = ask(first, "LPUSH", "list", "a")
             expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
     replace(second, BINARY)
     wait_for(lambda: all(map(has_level, cluster.nodes)), "level 8 on all nodes")
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 8")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
+    for node in cluster.nodes * 2 * (old_level >= 3):
+        check_group(node)
     join(cluster)
     share = 15 if convergent else 12
     wait_for(lambda: all(abs(node["ranges_held"] - share) <= share - 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)

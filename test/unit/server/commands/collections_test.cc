@@ -147,7 +147,8 @@ TEST_CASE("RESTORE takes a whole payload, and leaves the key alone if it is cut 
   h(words_of("XREADGROUP GROUP g c STREAMS k >"));
   const std::string reply = h({"DUMP", "k"}), payload = reply.substr(reply.find('\n') + 1, std::stoul(reply.substr(1)));
   for (size_t size = 0; size < payload.size() - rdb::kFooterBytes; ++size) {
-    REQUIRE(h({"RESTORE", "k", "0", with_footer(payload.substr(0, size)), "REPLACE"}) == "-ERR Bad data format\r\n");
+    REQUIRE(h({"RESTORE", "k", "0", with_footer(payload.substr(0, size)), "REPLACE"})
+                .starts_with("-ERR Bad data format: "));
   }
   CHECK(h({"RESTORE", "k", "0", payload}) == "-BUSYKEY Target key name already exists.\r\n");
   CHECK(h({"RESTORE", "new", "0", payload + "x"}) == "-ERR DUMP payload version or checksum are wrong\r\n");
@@ -170,7 +171,7 @@ TEST_CASE("RESTORE reads the encodings of old versions, and refuses a member twi
   CHECK(restored("\x0d" + ziplist, "HGET k x") == test::bulk("-1"));
   CHECK(restored("\x09\x08\1\1x\1\1y_\xff", "HGET k x") == test::bulk("y"));
   CHECK(restored("\3\1\1x\xfe", "ZSCORE k x") == test::bulk("inf"));
-  CHECK(restored("\2\2\1x\1x", "SCARD k") == "-ERR Bad data format\r\n");
+  CHECK(restored("\2\2\1x\1x", "SCARD k") == "-ERR Bad data format: a member or field occurs twice\r\n");
 }
 
 TEST_CASE("the patterns of SORT stay in its slot") {

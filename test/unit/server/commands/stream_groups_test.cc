@@ -1,0 +1,165 @@
+// Consumer groups: the indexes of pending entries, the lag, and deletions that regard the groups.
+#include <fmt/format.h>
+
+#include <catch2/catch.hpp>
+
+#include "server/commands/dump/rdb.h"
+#include "test/support/command_lines.h"
+
+namespace cairn::server {
+namespace {
+
+using test::run_line;
+using test::SessionHarness;
+
+void add_entries(SessionHarness& h, uint64_t first, uint64_t count) {
+  for (uint64_t id = first; id < first + count; ++id) run_line(h, fmt::format("XADD s {} f v", id));
+}
+
+// The line of a reply that follows this name.
+std::string field_in(const std::string& reply, const std::string& name) {
+  const size_t at = reply.find(test::bulk(name)) + test::bulk(name).size();
+  return reply.substr(at, reply.find('\r', at) - at);
+}
+
+std::string drawn_group_command(SeededRandom& random, uint64_t& ids) {
+  const uint64_t who = random.below(4), id = random.below(ids + 1), count = 1 + random.below(40);
+  switch (random.below(12)) {
+    case 0: return fmt::format("XADD s {} f v", ++ids);
+    case 1: return fmt::format("XREADGROUP GROUP g c{} COUNT {} STREAMS s >", who, count);
+    case 2: return fmt::format("XREADGROUP GROUP g c{} COUNT {} STREAMS s {}", who, count, id);
+    case 3: return fmt::format("XACK s g {0} {1} {0} {2}", id, id + 1, id + count);
+    case 4: return fmt::format("XCLAIM s g c{0} 0 {1} {1} {2} FORCE", who, id, id + count);
+    case 5: return fmt::format("XAUTOCLAIM s g c{} {} {} COUNT {}", who, random.below(30), id, count);
+    case 6: return fmt::format("XPENDING s g IDLE {} {} + {} c{}", random.below(30), id, count, who);
+    case 7: return fmt::format("XPENDING s g - {} 5000", id);
+    case 8: return fmt::format("XDEL s {}", id);
+    case 9: return random.chance(0.1) ? fmt::format("XGROUP DELCONSUMER s g c{}", who) : "XINFO GROUPS s";
+    case 10: return random.chance(0.2) ? fmt::format("XGROUP SETID s g {}", id) : "XLEN s";
+    default: return "XPENDING s g";
+  }
+}
+
+TEST_CASE("a group of a lower level answers the same before, while and after it gets its indexes") {
+  const uint64_t pending = GENERATE(0U, 5U, 1500U);
+  SessionHarness older, upgraded;
+  older.sink.rows.level = upgraded.sink.rows.level = kCostsLevel - 1;
+  uint64_t ids = pending + 100;
+  for (SessionHarness* h : {&older, &upgraded}) {
+    add_entries(*h, 1, ids);
+    run_line(*h, "XGROUP CREATE s g 0");
+    for (uint64_t i = 0; i < pending / 5; ++i)
+      run_line(*h, fmt::format("XREADGROUP GROUP g c{} COUNT 5 STREAMS s >", i % 4));
+  }
+  CHECK(rows_of(older) == 2 + ids + pending + std::min<uint64_t>(4, pending / 5));  // It has no row of an index.
+  upgraded.sink.rows.cold = true;
+  SeededRandom random(pending);
+  for (int step = 0; step < 600; ++step) {
+    upgraded.sink.rows.level = random.chance(0.2) ? kCostsLevel - 1 : kCostsLevel;  // as under a leader that lags
+    upgraded.sink.rows.cool();
+    upgraded.sink.rows.now = ++older.sink.rows.now;
+    const std::string line = drawn_group_command(random, ids);
+    INFO(line);
+    REQUIRE(run_line(upgraded, line) == run_line(older, line));
+  }
+  CHECK(run_line(upgraded, "DUMP s") == run_line(older, "DUMP s"));
+  CHECK(rows_of(upgraded) > rows_of(older));
+  for (SessionHarness* h : {&older, &upgraded}) {
+    for (int who = 0; who < 4; ++who) run_line(*h, fmt::format("XGROUP DELCONSUMER s g c{}", who));
+  }
+  CHECK(rows_of(upgraded) == rows_of(older));
+}
+
+TEST_CASE("a consumer does not pay for the pending entries of others, also in a group of a lower level") {
+  const uint32_t level = GENERATE(kCostsLevel - 1, kCostsLevel);
+  SessionHarness h;
+  h.sink.rows.level = level;
+  add_entries(h, 1, 5002);
+  for (const char* line : {"XGROUP CREATE s g 0", "XREADGROUP GROUP g me COUNT 1 STREAMS s >",
+                           "XREADGROUP GROUP g other COUNT 5000 STREAMS s >", "XREADGROUP GROUP g me STREAMS s >"})
+    run_line(h, line);
+  h.sink.rows.level = kCostsLevel;
+  for (int step = 0; step < 20; ++step) run_line(h, "XREADGROUP GROUP g me STREAMS s 0");
+  for (const char* line : {"XREADGROUP GROUP g me STREAMS s 0", "XPENDING s g - + 10 me", "XINFO STREAM s FULL COUNT 2",
+                           "XGROUP DELCONSUMER s g me"})
+    CHECK(test::work_of(h, line) < 400);
+  CHECK(run_line(h, "XPENDING s g").starts_with("*4\r\n:5000\r\n"));
+  run_line(h, "XGROUP DESTROY s g");
+  CHECK(rows_of(h) == 1 + 5002);
+}
+
+TEST_CASE("the lag of a group is what it has still to read, however the stream is trimmed") {
+  SessionHarness h;
+  SeededRandom random(3);
+  run_line(h, "XGROUP CREATE s g 0 MKSTREAM");
+  uint64_t added = 0, unread = 0;
+  for (int step = 0; step < 500; ++step) {
+    const uint64_t count = 1 + random.below(8);
+    if (random.chance(0.5)) {
+      add_entries(h, added + 1, count);
+      added += count;
+      unread += count;
+    } else if (random.chance(0.4)) {
+      run_line(h, fmt::format("XTRIM s MAXLEN {}", count - 1));
+      unread = std::min(unread, count - 1);
+    } else {
+      run_line(h, fmt::format("XREADGROUP GROUP g c COUNT {} STREAMS s >", count));
+      unread -= std::min(unread, count);
+    }
+    REQUIRE(field_in(run_line(h, "XINFO GROUPS s"), "lag") == fmt::format(":{}", unread));
+  }
+}
+
+TEST_CASE("KEEPREF, DELREF and ACKED regard every group") {
+  SessionHarness h;
+  h.sink.rows.cold = GENERATE(false, true);
+  add_entries(h, 1, 200);
+  for (const char* line : {"XGROUP CREATE s g 0", "XGROUP CREATE s h 0", "XREADGROUP GROUP g c COUNT 9 STREAMS s >",
+                           "XREADGROUP GROUP h c COUNT 6 STREAMS s >"})
+    run_line(h, line);
+  const auto pending_in_h = [&] { return run_line(h, "XPENDING s h").substr(4, 2); };
+  CHECK(run_line(h, "XACKDEL s g ACKED IDS 4 2 3 7 10") == "*4\r\n:2\r\n:2\r\n:2\r\n:-1\r\n");
+  CHECK(run_line(h, "XACKDEL s h ACKED IDS 2 2 2") == "*2\r\n:1\r\n:-1\r\n");
+  CHECK(run_line(h, "XDELEX s IDS 2 4 4") == "*2\r\n:1\r\n:-1\r\n");
+  CHECK(pending_in_h() == ":5");
+  CHECK(run_line(h, "XDELEX s DELREF IDS 2 4 5") == "*2\r\n:-1\r\n:1\r\n");
+  CHECK(pending_in_h() == ":3");
+  run_line(h, "XACK s h 3");
+  CHECK(run_line(h, "XTRIM s MAXLEN 0 ACKED") == ":1\r\n");
+  CHECK(run_line(h, "XRANGE s - 5") == "*1\r\n*2\r\n" + test::bulk("1-0") + test::request({"f", "v"}));
+  CHECK(run_line(h, "XADD s DELREF MINID 100 300 f v") == test::bulk("300-0"));
+  CHECK(pending_in_h() == ":0");
+  CHECK(run_line(h, "XLEN s") == ":102\r\n");
+  CHECK(run_line(h, "XREAD STREAMS s +") == run_line(h, "XREAD STREAMS s 299"));
+}
+
+TEST_CASE("a consumer is inactive since it last got an entry") {
+  SessionHarness h;
+  for (const char* line : {"XADD s 1 f v", "XGROUP CREATE s g 0", "XGROUP CREATECONSUMER s g c"}) run_line(h, line);
+  CHECK(field_in(run_line(h, "XINFO CONSUMERS s g"), "inactive") == ":-1");
+  run_line(h, "XREADGROUP GROUP g c STREAMS s >");
+  h.sink.rows.now += 70;
+  run_line(h, "XREADGROUP GROUP g c STREAMS s 0");
+  CHECK(run_line(h, "XINFO CONSUMERS s g").ends_with(":0\r\n" + test::bulk("inactive") + ":70\r\n"));
+}
+
+TEST_CASE("RESTORE takes a stream of Redis 8.8, and names a type that it does not know") {
+  using namespace std::string_literals;
+  const std::string id = "\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\0"s, time(8, '\0');
+  // The stream is empty. Its group has a delivery that was given back, and it remembers one producer.
+  const std::string stream =
+      "\0\0\3\0\0\0\0\0\1"s + "\1\1g\3\0\1\1"s + id + time + "\1\0\1"s + id + "\x3c\x3c\1\1p\1\1i\3\0\1\0"s;
+  SessionHarness h;
+  const auto restore = [&](char type) {
+    std::string payload = type + stream;
+    rdb::put_footer(payload, 14);
+    return h({"RESTORE", "s", "0", payload, "REPLACE"});
+  };
+  CHECK(restore(27) == "+OK\r\n");
+  CHECK(h({"XPENDING", "s", "g", "-", "+", "9", ""}).starts_with("*1\r\n*4\r\n" + test::bulk("3-0")));
+  CHECK(restore(26) == "-ERR Bad data format: a pending entry has no consumer\r\n");
+  CHECK(restore(40) == "-ERR Bad data format: Cairn does not know the value type 40 of RDB version 14\r\n");
+}
+
+}  // namespace
+}  // namespace cairn::server
