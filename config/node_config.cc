@@ -28,12 +28,6 @@ size_t edit_distance(std::string_view a, std::string_view b) {
   return row[b.size()];
 }
 
-// Listens on every address of its machine: nobody can be told to connect to that.
-bool is_wildcard(std::string_view address) {
-  const std::string_view host = address.substr(0, address.rfind(':'));
-  return host == "0.0.0.0" || host == "0" || host == "[::]" || host == "[::0]" || host == "[0:0:0:0:0:0:0:0]";
-}
-
 using Origin = std::function<std::string(std::string_view key)>;
 
 // What can be reached from other machines needs secrets.
@@ -43,9 +37,11 @@ Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
     return invalid(origin(key), "`" + std::string(key) + "` is " + address + ", beyond loopback: set " + wanted +
                                     ", or `insecure: true`");
   };
-  const std::pair<const char*, const std::string*> bindings[] = {{"client.listen", &config.client_listen},
-                                                                 {"peer.listen", &config.peer_listen},
-                                                                 {"admin.listen", &config.admin_listen}};
+  std::vector<std::pair<const char*, const std::string*>> bindings = {{"client.listen", &config.client_listen},
+                                                                      {"peer.listen", &config.peer_listen},
+                                                                      {"admin.listen", &config.admin_listen}};
+  if (is_address(config.client_cluster_listen))
+    bindings.emplace_back("client.cluster_listen", &config.client_cluster_listen);
   for (const auto& [key, address] : bindings) {
     if (!is_loopback(*address) && (config.node.requirepass.empty() || config.peer_secret.empty())) {
       return beyond(key, *address, "`requirepass` and `peer.secret`");
@@ -55,6 +51,21 @@ Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
     return beyond("admin.listen", config.admin_listen, "`admin.token`");
   }
   return {};
+}
+
+Result<void> check_cluster_port(const NodeConfig& config, const Origin& origin) {
+  const std::string& listen = config.client_cluster_listen;
+  const auto wrong = [&](const std::string& what) {
+    return invalid(origin("client.cluster_listen"), "`client.cluster_listen` is '" + visible(listen) + "'" + what);
+  };
+  if (listen != "auto" && listen != "off" && !is_address(listen)) return wrong("; allowed: auto, off or HOST:PORT");
+  if (listen == config.client_listen || listen == config.peer_listen || listen == config.admin_listen)
+    return wrong(", where this node listens for others; it needs a port of its own");
+  if (config.client_cluster_advertise.empty()) return {};
+  if (!is_address(listen)) return wrong(", but `client.cluster_advertise` is set: name the HOST:PORT that it leads to");
+  if (config.client_cluster_advertise != config.client_advertise) return {};
+  return invalid(origin("client.cluster_advertise"),
+                 "`client.cluster_advertise` is the address of plain clients; it needs a port of its own");
 }
 
 std::string port_of(const std::string& address) { return address.substr(address.rfind(':')); }
@@ -82,6 +93,11 @@ bool has_node(const std::string& data_dir) {
 }
 
 }  // namespace
+
+bool is_wildcard(std::string_view address) {
+  const std::string_view host = address.substr(0, address.rfind(':'));
+  return host == "0.0.0.0" || host == "0" || host == "[::]" || host == "[::0]" || host == "[0:0:0:0:0:0:0:0]";
+}
 
 std::string nearest(std::string_view name, const std::vector<std::string>& names, size_t& distance) {
   constexpr size_t kLongest = 100;  // no key is so long; more of `name` would only cost time
@@ -140,6 +156,7 @@ Result<void> validate(const NodeConfig& config) {
     const char* key = by_max ? "storage.io_bytes_per_second_max" : "storage.io_bytes_per_second_min";
     return invalid(origin(key), "`storage.io_bytes_per_second_min` is above `storage.io_bytes_per_second_max`");
   }
+  CAIRN_TRY_VOID(check_cluster_port(config, origin));
   return check_bindings(config, origin);
 }
 

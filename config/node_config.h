@@ -25,7 +25,9 @@ struct NodeConfig {
 
   std::string data_dir;
   std::string client_listen = "127.0.0.1:6379";
-  std::string client_advertise;  // empty: as listen
+  std::string client_advertise;                // empty: as listen
+  std::string client_cluster_listen = "auto";  // or "off", or an address
+  std::string client_cluster_advertise;
   std::string peer_listen = "127.0.0.1:7379";
   std::string peer_advertise;
   std::string peer_secret;
@@ -111,6 +113,8 @@ std::string rewritten(const std::string& text, const NodeConfig& config);
 // "HOST:PORT": a name, an IPv4 address or an IPv6 address in brackets; port 1..65535.
 bool is_address(std::string_view text);
 bool is_loopback(std::string_view address);
+// The address means every one of its machine: nobody can be told to connect to that.
+bool is_wildcard(std::string_view address);
 // "8MiB", "512 KiB", "1g", plain bytes.
 Result<uint64_t> parse_bytes(std::string_view text);
 // "5s", "200ms", "50 us", "2m".

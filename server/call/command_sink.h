@@ -46,6 +46,7 @@ struct TopologyNode {
   bool connected = true;
   uint64_t connected_ms = 0;                         // since when, milliseconds since 1970; 0: not known
   std::vector<std::pair<uint16_t, uint16_t>> slots;  // advertised owner of these, both ends inside
+  uint16_t plain_port = 0;                           // `port` is its cluster port, if it has one
 };
 struct Topology {
   uint64_t epoch = 0;  // version of the advertised slot map

@@ -8,6 +8,7 @@
 #include "base/executor.h"
 #include "base/result.h"
 #include "server/commands/messages/audience.h"
+#include "server/commands/rows/level.h"
 
 namespace cairn::server {
 
@@ -29,11 +30,14 @@ class Peers {
  public:
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
+  virtual uint32_t level() const { return kBuildLevel; }  // of the cluster
   virtual const Audience& audience() const = 0;
   // This node has so many listeners now. The others are told.
   virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
   // Best effort, and in order. Node 0: all others.
   virtual void tell(NodeId node, const Notice& notice) = 0;
+  // A reply is about to leave for that node. The invalidations and counts of its command go first.
+  virtual void before_reply(NodeId /*node*/) {}
   // `done` runs when all nodes within reach have what they were told so far, 200 ms later at most; perhaps in this
   // call.
   virtual void when_heard(Task done) = 0;

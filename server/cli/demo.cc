@@ -211,7 +211,8 @@ std::optional<Failure> Demo::check_environment() {
   for (unsigned i = 1; i <= nodes_; ++i) {
     const auto loaded = config::load({file(i).string(), {}, process_environment()});
     if (!loaded) return Failure{.text = loaded.error().message};
-    for (const char* own : {"data_dir", "client.listen", "peer.listen", "admin.listen", "peer.advertise"}) {
+    for (const char* own :
+         {"data_dir", "client.listen", "peer.listen", "admin.listen", "peer.advertise", "client.cluster_advertise"}) {
       const std::string& origin = loaded->origins.at(own);
       if (nodes_ == 1 || !origin.starts_with("environment ")) continue;
       return Failure{.text = fmt::format("{} is set, and every node needs a `{}` of its own: unset it", origin, own)};

@@ -57,6 +57,9 @@ class Node final : private ShardHost {
   std::function<void(const Identity& identity)> on_identity;
   // Called once if the node has been decommissioned: the shell stops it in order. Unset: that is fatal.
   std::function<void()> on_removed;
+  // Called once, when the cluster has all its initial nodes and can name cluster ports: the shell opens one, and
+  // returns the address to advertise, or nothing. Unset: the node's record stands.
+  std::function<std::string(const Directory& directory, NodeId self)> open_cluster_port;
   // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
   std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
 

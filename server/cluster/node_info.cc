@@ -124,7 +124,8 @@ Topology Node::topology() const {
     TopologyNode node;
     node.id = id;
     node.hex_id = node_name(state_.identity.cluster, id);
-    std::tie(node.host, node.port) = split_address(record.addresses.client);
+    std::tie(node.host, node.port) = split_address(record.map_address());
+    node.plain_port = split_address(record.addresses.client).second;
     node.bus_port = split_address(record.addresses.peer).second;
     node.connected = state_.reaches(id);
     if (const auto since = reachable_since_ms_.find(id); since != reachable_since_ms_.end()) {

@@ -127,6 +127,10 @@ void Node::system_applied(std::string_view operations) {
 
 void Node::directory_changed() {
   joining_.update_peers();
+  const Directory& directory = state_.directory;
+  if (open_cluster_port && !state_.cluster_address && state_.directory_loaded && !state_.draining &&
+      directory.level() >= kCostsLevel && !directory.foreign() && directory.range_map().covers({}))
+    state_.cluster_address = open_cluster_port(directory, state_.identity.node);
   for (const auto& shard : shards_) shard->directory_changed();
   leaderships_.hand_back();
   const auto self = state_.directory.all_nodes().find(state_.identity.node);

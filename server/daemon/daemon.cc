@@ -14,13 +14,16 @@
 #include "server/admin/admin_api.h"
 #include "server/cluster/membership/early_calls.h"
 #include "server/cluster/node.h"
+#include "server/daemon/cluster_port.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
 #include "server/http/http_server.h"
 #include "server/net/client_server.h"
+#include "server/net/endpoints.h"
 #include "server/net/loading_server.h"
+#include "server/net/own_addresses.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
 #include "server/observe/logging.h"
@@ -51,6 +54,12 @@ int exit_code(const Error& error) {
   return kExitRunTime;
 }
 
+int give_up(const Error& error) {
+  log_line(LogLevel::kError, to_string(error));
+  std::fprintf(stderr, "cairnd: %s\n", to_string(error).c_str());
+  return exit_code(error);
+}
+
 [[noreturn]] void die(const Error& error) {
   log_line(LogLevel::kError, "fatal: " + to_string(error));
   flush_log();
@@ -66,8 +75,22 @@ uint64_t entropy() {
   return seed;
 }
 
-NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags) {
+ClusterPort cluster_port(const config::NodeConfig& config) {
+  return {config, is_own_host(config.client_advertise.substr(0, config.client_advertise.rfind(':')))};
+}
+
+Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
+  boost::asio::io_context context;
+  return cluster_port(config).offer([&](const std::string& address) -> Result<void> {
+    if (address == config.peer_listen || address == config.admin_listen) return Error{ErrorCode::kInUse, address};
+    boost::asio::ip::tcp::acceptor acceptor(context);
+    return bind_to(acceptor, address);
+  });
+}
+
+NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags, std::string cluster_address) {
   NodeOptions options;
+  options.cluster_address = std::move(cluster_address);
   static_cast<config::NodeSettings&>(options) = config.node;
   options.data_dir = config.data_dir;
   options.addresses = {config.peer_advertise, config.client_advertise, config.admin_advertise};
@@ -90,7 +113,8 @@ ClientServer::Options client_options(const config::NodeConfig& config) {
 // Everything of the process, in the order in which it has to go away again.
 class Daemon {
  public:
-  Daemon(const config::NodeConfig& config, const config::LoadRequest& loaded_from, const StartFlags& flags)
+  Daemon(const config::NodeConfig& config, const config::LoadRequest& loaded_from, const StartFlags& flags,
+         const std::string& cluster_address)
       : live_(config, loaded_from, [this](const config::NodeConfig& changed) { apply(changed); }),
         config_(live_.current()),
         random_(entropy()),
@@ -102,7 +126,7 @@ class Daemon {
         peer_secrets_(config.peer_secret, config.peer_secret_second),
         data_net_(loop_, peer_secrets_, log_line),
         link_net_(link_loop_, peer_secrets_, log_line),
-        node_(environment(), node_options(config, flags)),
+        node_(environment(), node_options(config, flags, cluster_address)),
         clients_(loop_, shard_.router(), &stats_, client_options(config)),
         listener_(
             link_loop_, peer_secrets_,
@@ -123,6 +147,7 @@ class Daemon {
         early_signals_(admin_loop_.context(), SIGTERM, SIGINT),
         hang_up_(loop_.context(), SIGHUP) {
     shard_.router().hub().set_parameters(live_);
+    shard_.router().hub().stats = &stats_;
     apply(config_);
     data_net_.set_events(&shard_);
     node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
@@ -130,6 +155,10 @@ class Daemon {
       loop_.post([this, hello] { node_.founding().claimed(hello.cluster, hello.from.node, hello.to); });
     };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
+    node_.open_cluster_port = [this](const Directory& directory, NodeId self) {
+      const auto listen = [this](const std::string& address) { return clients_.listen_for_cluster_clients(address); };
+      return cluster_port(config_).open(directory, self, listen, log_line);
+    };
     allow_huge_pages(huge_pages_.wanted());
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
   }
@@ -200,12 +229,6 @@ class Daemon {
   }
 
  private:
-  static int give_up(const Error& error) {
-    log_line(LogLevel::kError, to_string(error));
-    std::fprintf(stderr, "cairnd: %s\n", to_string(error).c_str());
-    return exit_code(error);
-  }
-
   // Other nodes may ask who this one is before it has loaded anything.
   Result<void> answer_early() {
     CAIRN_TRY(const bool exists, fs_->exists(storage::join_path(config_.data_dir, "IDENTITY")));
@@ -498,7 +521,8 @@ int run_daemon(const config::NodeConfig& config, const config::LoadRequest& load
              fmt::format("client.max is {}, but this process may have {} descriptors: {} clients at most",
                          config.connections.clients_max, descriptor_limit(), most));
   }
-  return Daemon(config, loaded_from, flags).run();
+  const Result<std::string> offered = offered_cluster_address(config);
+  return offered ? Daemon(config, loaded_from, flags, *offered).run() : give_up(offered.error());
 }
 
 }  // namespace cairn::server

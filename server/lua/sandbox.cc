@@ -39,9 +39,9 @@ void add_strings(lua_State* state) {
 
 void push_common_globals(lua_State* state) {
   constexpr std::pair<const char*, void (*)(lua_State*)> kLibraries[] = {
-      {"bit", push_bit_library},    {"cjson", push_json_library},    {"cmsgpack", push_msgpack_library},
-      {"math", push_math_library},  {"struct", push_struct_library}, {"coroutine", push_coroutine_library},
-      {"table", push_table_library}};
+      {"bit", push_bit_library},     {"cjson", push_json_library},    {"cmsgpack", push_msgpack_library},
+      {"math", push_math_library},   {"struct", push_struct_library}, {"coroutine", push_coroutine_library},
+      {"table", push_table_library}, {"os", push_os_library}};
   push_base_library(state);
   add_strings(state);
   for (const auto& [name, push_library] : kLibraries) {
@@ -59,7 +59,10 @@ Slot globals_slot(Scope scope) {
 void finish_scope(lua_State* state, Scope scope) {
   push_redis_library(state, scope);
   if (scope == Scope::kLoading) refuse_unknown_names(state);
-  add_read_only(state, "redis");
+  make_read_only(state);
+  lua_pushvalue(state, -1);
+  lua_setfield(state, -3, "server");
+  lua_setfield(state, -2, "redis");
   refuse_unknown_names(state);
   pop_to_slot(state, globals_slot(scope));
 }

@@ -60,21 +60,30 @@ ClientServer::ClientServer(EventLoop& loop, CommandRouter& router, CommandStats*
       router_(router),
       stats_(stats),
       options_(options),
-      acceptor_(loop.context()),
+      plain_{tcp::acceptor(loop.context())},
+      cluster_{tcp::acceptor(loop.context())},
       readiness_(loop.context(), [this](const Readiness::Event& event) { ready(event); }) {}
 
 ClientServer::~ClientServer() { close_all(); }
 
 Result<void> ClientServer::listen(const std::string& address) {
   CAIRN_TRY_VOID(readiness_.open());
-  CAIRN_TRY_VOID(listen_on(acceptor_, address));
-  local_address_ = address;
+  CAIRN_TRY_VOID(listen_on(plain_.acceptor, address));
+  plain_.address = address;
+  return {};
+}
+
+Result<void> ClientServer::listen_for_cluster_clients(const std::string& address) {
+  tcp::acceptor acceptor(loop_.context());
+  CAIRN_TRY_VOID(listen_on(acceptor, address));
+  cluster_ = {std::move(acceptor), address};
+  accept_next(cluster_);
   return {};
 }
 
 void ClientServer::serve(std::vector<LoadedClient> clients) {
   for (LoadedClient& client : clients) {
-    SessionOptions options = session_options();
+    SessionOptions options = session_options(plain_);
     options.fd = client.fd;
     options.peer_address = client.peer_address;
     const auto connection = enter(client.id, std::move(options));
@@ -82,13 +91,14 @@ void ClientServer::serve(std::vector<LoadedClient> clients) {
     LoadingSession::go_on(std::move(client.rest), connection->session);
     mark(connection);
   }
-  accept_next();
+  accept_next(plain_);
   tick();
 }
 
 void ClientServer::stop_accepting() {
   ErrorCodeT ignored;
-  acceptor_.close(ignored);
+  plain_.acceptor.close(ignored);
+  cluster_.acceptor.close(ignored);
 }
 
 void ClientServer::close_all() {
@@ -108,34 +118,35 @@ void ClientServer::close_all() {
   unread_.clear();
 }
 
-void ClientServer::accept_next() {
-  acceptor_.async_accept([this](const ErrorCodeT& error, tcp::socket socket) {
-    if (closed_ || error == asio::error::operation_aborted || !acceptor_.is_open()) return;
+void ClientServer::accept_next(Port& port) {
+  port.acceptor.async_accept([this, &port](const ErrorCodeT& error, tcp::socket socket) {
+    if (closed_ || error == asio::error::operation_aborted || !port.acceptor.is_open()) return;
     if (error) {  // out of descriptors: not again at once
-      loop_.run_after(50 * kMillisecond, [this] {
-        if (!closed_ && acceptor_.is_open()) accept_next();
+      loop_.run_after(50 * kMillisecond, [this, &port] {
+        if (!closed_ && port.acceptor.is_open()) accept_next(port);
       });
       return;
     }
-    add(std::move(socket));
-    accept_next();
+    add(std::move(socket), port);
+    accept_next(port);
   });
 }
 
-SessionOptions ClientServer::session_options() const {
+SessionOptions ClientServer::session_options(const Port& port) const {
   SessionOptions session;
   session.limits = options_.limits;
-  session.local_address = local_address_;
+  session.local_address = port.address;
+  session.cluster_port = &port == &cluster_;
   session.stats = stats_;
   return session;
 }
 
-void ClientServer::add(tcp::socket socket) {
+void ClientServer::add(tcp::socket socket, const Port& port) {
   if (connections_.size() >= options_.clients_max) {
     metrics_.rejected.add_owned();
     return refuse_client(std::move(socket));
   }
-  SessionOptions session = session_options();
+  SessionOptions session = session_options(port);
   if (prepare_client(std::move(socket), options_.keepalive, session) < 0) return;
   (void)enter(router_.new_session_id(), std::move(session));
 }

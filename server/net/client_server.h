@@ -34,7 +34,9 @@ class ClientServer {
   ~ClientServer();
 
   Result<void> listen(const std::string& address);  // kInUse. Clients wait until serve()
-  int listening() { return acceptor_.native_handle(); }
+  // Whoever connects there is a cluster client. It may be called before serve(), or after it.
+  Result<void> listen_for_cluster_clients(const std::string& address);
+  int listening() { return plain_.acceptor.native_handle(); }
   // From now on clients are accepted. `clients` were, while the node was loading its data.
   void serve(std::vector<LoadedClient> clients);
   // What is different from now on; connections that exist keep their parser limits and keepalive.
@@ -58,10 +60,14 @@ class ClientServer {
 
  private:
   struct Connection;
-  void accept_next();
-  void add(boost::asio::ip::tcp::socket socket);
+  struct Port {
+    boost::asio::ip::tcp::acceptor acceptor;
+    std::string address = {};
+  };
+  void accept_next(Port& port);
+  void add(boost::asio::ip::tcp::socket socket, const Port& port);
   std::shared_ptr<Connection> enter(uint64_t id, SessionOptions session);  // null: no memory
-  SessionOptions session_options() const;
+  SessionOptions session_options(const Port& port) const;
   void end(Connection& connection);
   void discard(const std::shared_ptr<Connection>& connection);
   void watch_end(Instant deadline, Task done);
@@ -90,8 +96,7 @@ class ClientServer {
   CommandRouter& router_;
   CommandStats* stats_;
   Options options_;
-  boost::asio::ip::tcp::acceptor acceptor_;
-  std::string local_address_;
+  Port plain_, cluster_;
   Readiness readiness_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   std::vector<std::shared_ptr<Connection>> dirty_;

@@ -20,6 +20,13 @@ std::optional<HostPort> split(const std::string& address) {
   if (host.size() > 2 && host.front() == '[') host = host.substr(1, host.size() - 2);
   return HostPort{host, address.substr(colon + 1)};
 }
+
+Result<void> listening_result(const std::string& address, const ErrorCodeT& error) {
+  if (!error) return {};
+  const bool in_use = error == asio::error::address_in_use;
+  return Error{in_use ? ErrorCode::kInUse : ErrorCode::kInvalidArgument,
+               "listening on " + address + ": " + error.message()};
+}
 }  // namespace
 
 std::optional<tcp::endpoint> numeric_endpoint(const std::string& address) {
@@ -42,18 +49,21 @@ Result<tcp::endpoint> resolve(asio::io_context& context, const std::string& addr
   return found.begin()->endpoint();
 }
 
-Result<void> listen_on(tcp::acceptor& acceptor, const std::string& address) {
+Result<void> bind_to(tcp::acceptor& acceptor, const std::string& address) {
   auto endpoint = resolve(static_cast<asio::io_context&>(acceptor.get_executor().context()), address);
   if (!endpoint) return endpoint.error();
   ErrorCodeT error;
   acceptor.open(endpoint->protocol(), error);
   if (!error) acceptor.set_option(tcp::acceptor::reuse_address(true), error);
   if (!error) acceptor.bind(*endpoint, error);
-  if (!error) acceptor.listen(1024, error);
-  if (!error) return {};
-  const bool in_use = error == asio::error::address_in_use;
-  return Error{in_use ? ErrorCode::kInUse : ErrorCode::kInvalidArgument,
-               "listening on " + address + ": " + error.message()};
+  return listening_result(address, error);
+}
+
+Result<void> listen_on(tcp::acceptor& acceptor, const std::string& address) {
+  CAIRN_TRY_VOID(bind_to(acceptor, address));
+  ErrorCodeT error;
+  acceptor.listen(1024, error);
+  return listening_result(address, error);
 }
 
 }  // namespace cairn::server

@@ -14,6 +14,8 @@ namespace cairn::server {
 Result<boost::asio::ip::tcp::endpoint> resolve(boost::asio::io_context& context, const std::string& address);
 // nullopt: the host is a name, or this is not an address.
 std::optional<boost::asio::ip::tcp::endpoint> numeric_endpoint(const std::string& address);
+// Only binds, which keeps nobody else from listening there; kInUse if somebody does.
+Result<void> bind_to(boost::asio::ip::tcp::acceptor& acceptor, const std::string& address);
 // Binds and listens; kInUse if somebody else does.
 Result<void> listen_on(boost::asio::ip::tcp::acceptor& acceptor, const std::string& address);
 

@@ -58,6 +58,14 @@ std::string default_interface() {
 
 }  // namespace
 
+bool is_own_host(const std::string& host) {
+  ifaddrs* list = nullptr;
+  if (::getifaddrs(&list) != 0) return false;
+  const std::vector<Address> found = addresses(list, host.starts_with('[') ? AF_INET6 : AF_INET);
+  ::freeifaddrs(list);
+  return std::ranges::find(found, host, &Address::host) != found.end();
+}
+
 std::string own_host() {
   ifaddrs* list = nullptr;
   if (::getifaddrs(&list) != 0) return {};

@@ -152,6 +152,17 @@ void Accounts::late_reply(const CommandTrace& trace, std::string_view reply, Ins
   account(trace, reply, trace.handed_over - trace.started);
 }
 
+void Accounts::refused(std::string_view reply) {
+  if (stats_ == nullptr) return;
+  stats_->count_error(reply);
+  if (dispatched_ == nullptr) return;
+  CommandStats::Entry& entry = stats_->of(*dispatched_->spec, dispatched_->subcommand);
+  if (!reply.starts_with("-MOVED ") && !reply.starts_with("-CROSSSLOT ")) return entry.failed.add();
+  // A command in the wrong place was not called.
+  entry.calls.set(std::max<uint64_t>(entry.calls.get(), 1) - 1);
+  entry.rejected.add();
+}
+
 // The time that it waited is neither slow nor idle. The trace ends here.
 void Accounts::unblocked(CommandTrace& trace, std::string_view reply) {
   input_came();

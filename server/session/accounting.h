@@ -40,6 +40,9 @@ class Accounts final : public ReplyObserver {
   void answered(const Account& account, std::string_view reply, Instant served_at = 0);
   void answered_later(const Account& account, CommandTrace& trace, bool commits = false);
   void late_reply(const CommandTrace& trace, std::string_view reply, Instant at) override;
+  // The session answers an error by itself. It counts for the command that is being dispatched, if there is one.
+  void set_dispatched(const Invocation* command) { dispatched_ = command; }
+  void refused(std::string_view reply);
   void unblocked(CommandTrace& trace, std::string_view reply);
 
  private:
@@ -53,6 +56,7 @@ class Accounts final : public ReplyObserver {
   SessionHub& hub_;
   CommandStats* const stats_;
   const Duration slice_;
+  const Invocation* dispatched_ = nullptr;
   Instant last_input_;
   Instant started_ = 0;  // of the command being executed; its end is the start of the next one of the pipeline
   Duration worked_ = 0;  // in this turn

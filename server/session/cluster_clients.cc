@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/call/command_sink.h"
 #include "server/session/hub.h"
 #include "server/session/parts/client_state.h"
 
@@ -20,7 +21,7 @@ bool ClusterClients::asked(std::string_view host, std::string_view library, Inst
 }
 
 const ClusterClients::Client* ClusterClients::find(std::string_view host, std::string_view library) const {
-  if (clients_.empty() || library.empty()) return nullptr;
+  if (empty() || library.empty()) return nullptr;
   const auto found = clients_.find({std::string(host), std::string(library)});
   return found == clients_.end() ? nullptr : &found->second;
 }
@@ -37,25 +38,29 @@ uint64_t ClusterClients::map_of(std::string_view host, std::string_view library)
 
 // ---- what a session makes of it ----
 
-void note_map_asked(ClientState& client, SessionHub& hub, Instant now) {
+void note_map_asked(ClientState& client, CommandSink& sink) {
   client.cluster_client = client.asked_for_map = true;
+  SessionHub& hub = sink.hub();
   ClusterClients& clients = hub.cluster_clients;
-  if (clients.asked(client.host(), client.library_name, now, clients.map()) && hub.cluster_client_met) {
+  if (clients.asked(client.host(), client.library_name, sink.now(), clients.map()) && hub.cluster_client_met) {
     hub.cluster_client_met(client.host(), client.library_name);
   }
 }
 
-bool is_cluster_client(const ClientState& client, const SessionHub& hub, Instant now) {
-  return client.asked_for_map ||
-         (!client.plain_client && hub.cluster_clients.knows(client.host(), client.library_name, now));
+bool is_cluster_client(const ClientState& client, CommandSink& sink) {
+  if (sink.whole()) return false;
+  if (client.cluster_port || client.asked_for_map || sink.redirect_mode() == RedirectMode::kAlways) return true;
+  return !client.plain_client && sink.hub().cluster_clients.knows(client.host(), client.library_name, sink.now());
 }
 
-// Whoever has the map of this node sends nothing to the wrong node: this connection does not go by the map.
-bool follows_old_map(ClientState& client, const SessionHub& hub, Instant now) {
-  if (!is_cluster_client(client, hub, now)) return false;
-  const uint64_t map = hub.cluster_clients.map_of(client.host(), client.library_name);
-  client.plain_client = client.plain_client || map == hub.cluster_clients.map();
-  return !client.plain_client && map < hub.cluster_clients.map();
+bool takes_moved(ClientState& client, CommandSink& sink) {
+  if (client.cluster_port || client.cluster_client || sink.redirect_mode() == RedirectMode::kAlways) return true;
+  if (!is_cluster_client(client, sink)) return false;
+  // Whoever has the map of this node sends nothing to the wrong node: such a connection does not go by the map.
+  const ClusterClients& guess = sink.hub().cluster_clients;
+  const uint64_t map = guess.map_of(client.host(), client.library_name);
+  client.plain_client = map == guess.map();
+  return map < guess.map();
 }
 
 }  // namespace cairn::server

@@ -1,5 +1,5 @@
-// Which client libraries, on which hosts, go by the advertised slot map. Such a library asks for the map on one
-// connection and sends its commands on others; its name (CLIENT SETINFO) and its host tell that they belong together.
+// A cluster client goes by the slot map, and adds up what the nodes say. These rules tell its connections from those
+// of plain clients (docs/internals/decisions/cluster-port.md).
 #pragma once
 
 #include <cstdint>
@@ -12,6 +12,18 @@
 
 namespace cairn::server {
 
+class CommandSink;
+struct ClientState;
+
+// The client has asked for the slot map.
+void note_map_asked(ClientState& client, CommandSink& sink);
+// The connection sees only this node's share of keys, events and counts.
+bool is_cluster_client(const ClientState& client, CommandSink& sink);
+// The connection has sent a key of another node, and is told MOVED.
+bool takes_moved(ClientState& client, CommandSink& sink);
+
+// Only a node without a cluster port guesses. A library asks for the map on one connection and sends its commands on
+// others; its name (CLIENT SETINFO) and its host suggest that they belong together.
 // Thread safety: one thread. Pure: the time comes with each call.
 class ClusterClients {
  public:
@@ -25,7 +37,8 @@ class ClusterClients {
   // The version that this node advertises. Nodes learn of a new one at different times.
   void set_map(uint64_t version) { map_ = version; }
   uint64_t map() const { return map_; }
-  bool empty() const { return clients_.empty(); }
+  void set_guessing(bool guessing) { guessing_ = guessing; }
+  bool empty() const { return !guessing_ || clients_.empty(); }
   bool knows(std::string_view host, std::string_view library, Instant now) const;
   uint64_t map_of(std::string_view host, std::string_view library) const;  // that it got last; map() if it is unknown
 
@@ -40,6 +53,7 @@ class ClusterClients {
 
   std::map<Key, Client> clients_;
   uint64_t map_ = 0;
+  bool guessing_ = true;
 };
 
 }  // namespace cairn::server

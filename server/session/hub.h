@@ -79,6 +79,7 @@ class SessionHub {
   KeyspaceChoices keyspaces;                  // as the directory has them
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
+  CommandStats* stats = nullptr;              // for the commands of scripts; null: nobody counts
   Peers* peers = nullptr;                     // the node sets these two when it has loaded
   SharedValues* shared = nullptr;
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
@@ -102,6 +103,8 @@ class SessionHub {
   void pause(PauseMode mode, Instant until, Instant now);
   void unpause();
   void resume_postponed();
+  bool paused() const { return pause_ != PauseMode::kNone; }
+  bool pauses_all() const { return pause_ == PauseMode::kAll; }
   bool pauses(const CommandSpec& spec) const {
     return pause_ == PauseMode::kAll || (pause_ == PauseMode::kWrites && (spec.flags & (kWrite | kSendsMessages)) != 0);
   }

@@ -10,6 +10,7 @@ namespace {
 
 constexpr size_t kSharedFrom = 4096;         // bytes: of a longer message all subscribers have one copy
 constexpr size_t kShownBytesMax = 1u << 20;  // of one command
+constexpr size_t kMovedChannelSteps = 2000;  // channels and subscribers of one turn
 
 // As redis-cli quotes.
 void append_quoted(std::string& out, std::string_view word) {
@@ -74,9 +75,53 @@ void Listeners::show(uint64_t wall_us, uint32_t database, std::string_view clien
   post({.kind = Notice::Kind::kCommand, .data = std::move(line += "\r\n")});
 }
 
+void Listeners::post(Notice notice, bool foreign) {
+  if (notice.kind == Notice::Kind::kAllChanged) tracking.tell_flushers();
+  inbox_.emplace_back(Posted{std::move(notice), foreign});
+}
+
+void Listeners::post(Tracking::Change change) {
+  change.writer_told = tracking.tell_writer(change);
+  inbox_.emplace_back(std::move(change));
+}
+
+void Listeners::set_slots(const Slots& own) {
+  const Slots lost = std::exchange(own_slots_, own) & ~own;
+  lost_slots_ = (lost_slots_ & ~own) | lost;
+  if (lost.none()) return;
+  next_channel_.clear();
+  if (!looks_later_) end_moved_channels();
+}
+
+void Listeners::end_moved_channels() {
+  const Subscriptions::Names& channels = subscriptions_.names(Topic::kShardChannel);
+  size_t steps = 0;
+  auto channel = channels.lower_bound(next_channel_);
+  for (; channel != channels.end() && steps < kMovedChannelSteps; ++steps) {
+    const auto& [name, sessions] = *channel++;
+    if (!lost_slots_[sharding::key_slot(name)]) continue;
+    steps += sessions.size();
+    const std::string moved = name;  // The entry goes with its last subscriber.
+    for (const uint64_t id : std::vector(sessions.begin(), sessions.end())) {
+      if (Session* session = hub_.find(id)) session->channel_moved(moved);
+    }
+  }
+  looks_later_ = channel != channels.end();
+  if (!looks_later_) {
+    lost_slots_.reset();
+    return;
+  }
+  next_channel_ = channel->first;
+  hub_.run_after(kMillisecond, [this] { end_moved_channels(); });
+}
+
 void Listeners::deliver() {
   for (; !inbox_.empty(); inbox_.pop_front()) {
-    const auto& [notice, foreign] = inbox_.front();
+    if (const auto* change = std::get_if<Tracking::Change>(&inbox_.front())) {
+      tracking.changed(*change);
+      continue;
+    }
+    const auto& [notice, foreign] = std::get<Posted>(inbox_.front());
     if (notice.kind == Notice::Kind::kMessage || notice.kind == Notice::Kind::kShardMessage) {
       publish(notice, foreign);
     } else if (notice.kind != Notice::Kind::kCommand) {

@@ -1,5 +1,7 @@
 #include "server/session/sender.h"
 
+#include <algorithm>
+
 #include "server/call/outcome.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
@@ -29,7 +31,7 @@ void CommandSender::answer_error(std::string_view text) {
   RespWriter reply(replies_.immediate(), client_.proto);
   const size_t start = reply.size();
   reply.error(text);
-  if (accounts_.stats() != nullptr) accounts_.stats()->count_error(std::string_view(reply.buffer()).substr(start));
+  accounts_.refused(std::string_view(reply.buffer()).substr(start));
   replies_.settle();
 }
 
@@ -47,6 +49,11 @@ void CommandSender::write_answer(const Invocation& command, std::string& target,
 }
 
 void CommandSender::answer_own(const Invocation& command) {
+  if (command.spec->name == "SSUBSCRIBE") {
+    const uint16_t slot = sharding::key_slot(command.argv[1]);
+    const auto in_slot = [slot](std::string_view channel) { return sharding::key_slot(channel) == slot; };
+    if (std::ranges::all_of(command.argv.subspan(2), in_slot) && redirected(*command.spec, {{}, slot})) return;
+  }
   std::string& target = replies_.immediate();
   const size_t start = target.size();
   LateAnswer late;
@@ -62,11 +69,10 @@ void CommandSender::answer_own(const Invocation& command) {
 
 bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
   const RedirectMode mode = sink_.redirect_mode();
-  const bool asks = mode == RedirectMode::kAuto && !client_.cluster_client;
-  if (mode == RedirectMode::kNever || (asks && hub_.cluster_clients.empty()) || sink_.whole() ||
-      !is_default(place.keyspace))
-    return false;
-  if (sink_.advertised_here(place, &moved_to_) || (asks && !follows_old_map(client_, hub_, sink_.now()))) return false;
+  const bool plain =
+      mode == RedirectMode::kAuto && !client_.cluster_port && !client_.cluster_client && hub_.cluster_clients.empty();
+  if (mode == RedirectMode::kNever || plain || sink_.whole() || !is_default(place.keyspace)) return false;
+  if (sink_.advertised_here(place, &moved_to_) || !takes_moved(client_, sink_)) return false;
   const bool reads = (spec.flags & kReadOnly) != 0 && &spec != &kWatchCommand;
   if (client_.read_only && reads && sink_.has_replica(place)) return false;
   answer_error("MOVED " + std::to_string(place.slot) + " " + moved_to_);
@@ -85,7 +91,7 @@ ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, In
 void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence) {
   Tracking& tracking = hub_.listeners.tracking;
   const Tracking::Mode* mode = tracking.find(client_.id);
-  if (mode == nullptr || !mode->reads || &spec == &kWatchCommand) return;
+  if (mode == nullptr || !(mode->reads || mode->broadcast) || &spec == &kWatchCommand) return;
   if (is_exec(spec)) {
     std::vector<std::string_view> words;
     for (const std::string_view command : argv.subspan(2)) {
@@ -143,11 +149,13 @@ void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace 
   if (replied) deliver(sequence, bytes);
 }
 
-void CommandSender::send_to_range(const CommandSpec& spec, Argv argv) {
+void CommandSender::send_to_range(const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  const Argv argv = command.argv;
   const auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (redirected(spec, *place) || (reads_by_pattern(spec) && !run_alone(spec, argv))) return;
-  send(spec, argv, *place, {{&spec, nullptr, argv}});
+  send(spec, argv, *place, {command});
 }
 
 }  // namespace cairn::server

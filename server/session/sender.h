@@ -51,7 +51,7 @@ class CommandSender {
 
   // A command takes one of these ways.
   void answer_own(const Invocation& command);
-  void send_to_range(const CommandSpec& spec, Argv argv);
+  void send_to_range(const Invocation& command);
   void send_everywhere(const CommandSpec& spec, Argv argv);
   void send_blocking(const CommandSpec& spec, Argv argv);
   void send_swap(const CommandSpec& spec, Argv argv);
@@ -98,6 +98,8 @@ inline size_t bytes_of(Argv argv) {
   return bytes;
 }
 bool blocks(const CommandSpec& spec, Argv argv);
+// `word` names the script or function of EVAL or its kin.
+bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view word);
 
 // These subcommands run on the leader of a range: MEMORY USAGE, CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
 bool runs_in_range(const Invocation& command, const CommandSink& sink);

@@ -27,7 +27,7 @@ Result<FoundProgram> find_program(SessionHub& hub, const CommandSpec& spec, std:
     return FoundProgram{{library->text, library->sha, function->name}, function->flags};
   }
   CAIRN_TRY(const ScriptCache::Script* script,
-            spec.form == CommandForm::kScriptBySha ? hub.scripts.find(word) : hub.scripts.load(word));
+            spec.form == CommandForm::kScriptBySha ? hub.scripts.find(word) : hub.scripts.evaluate(word));
   if (script == nullptr) return script_error("NOSCRIPT No matching script. Please use EVAL.");
   return FoundProgram{{script->text, script->sha, {}}, script->flags, script->text.starts_with("#!")};
 }
@@ -72,6 +72,12 @@ Result<const CommandSpec*> resolve_script(SessionHub& hub, const KeyPlaces& plac
 
 }  // namespace
 
+bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view word) {
+  if (hub.shared == nullptr) return false;
+  const auto found = find_program(hub, spec, word);
+  return found && (found->flags & lua::kNoWrites) != 0;
+}
+
 void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const auto place = places_.of_keys(spec, argv);
   const bool whole = place && places_.is_whole(place->keyspace);
@@ -82,10 +88,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const auto carrier = resolve_script(hub_, places_, spec, argv, places_.selection(),
                                       place ? place->keyspace : places_.selection().keyspace,
                                       unplaced ? ScriptCall::kUnplaced : 0, header, words);
-  if (!carrier) {
-    if (accounts_.stats() != nullptr) accounts_.stats()->of(spec).failed.add();
-    return answer_error(carrier.error().message);
-  }
+  if (!carrier) return answer_error(carrier.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
   if (!unplaced) return send(**carrier, words, *place, account);

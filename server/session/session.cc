@@ -23,6 +23,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
   client_.id = id;
   client_.peer_address = std::move(options_.peer_address);
   client_.local_address = std::move(options_.local_address);
+  client_.cluster_port = options_.cluster_port;
   client_.authenticated = sink_.requirepass().empty();
 }
 
@@ -81,6 +82,25 @@ void Session::push(std::string_view bytes, bool behind_replies, const SharedByte
     output_.set_aside();
   }
   if (hub_.output_ready) hub_.output_ready(client_.id);
+}
+
+void Session::push_behind(uint64_t sequence, std::string_view bytes) {
+  if (sender_.barrier() == Barrier::Kind::kBlocked) return push(bytes, false);
+  replies_.append_behind(sequence, bytes);
+}
+
+void Session::channel_moved(const std::string& channel) {
+  if (sink_.redirect_mode() == RedirectMode::kNever || !(client_.cluster_client || of_cluster_client())) return;
+  hub_.listeners.unsubscribe(id(), Topic::kShardChannel, channel);
+  const auto count = [&](Topic topic) { return hub_.listeners.subscriptions().of(id(), topic).size(); };
+  client_.subscribed = count(Topic::kChannel) + count(Topic::kPattern) + count(Topic::kShardChannel) > 0;
+  std::string text;
+  RespWriter notice(text, client_.proto);
+  notice.push(3);
+  notice.bulk("sunsubscribe");
+  notice.bulk(channel);
+  notice.integer(static_cast<int64_t>(count(Topic::kShardChannel)));
+  push(text, true);
 }
 
 void Session::stop_blocking() {

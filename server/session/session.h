@@ -37,6 +37,7 @@ struct SessionOptions {
   SessionLimits limits;
   std::string peer_address;       // "host:port" of the client
   std::string local_address;      // "host:port" it connected to
+  bool cluster_port = false;      // that address is the one that the slot map names for cluster clients alone
   int fd = -1;                    // only shown
   CommandStats* stats = nullptr;  // may be null; outlives the session
 };
@@ -82,6 +83,9 @@ class Session {
   // A message or an invalidation, never while a command of this connection runs. `shared` has the same bytes, or is
   // null. A client that has not taken client.pubsub_hard_bytes is killed.
   void push(std::string_view bytes, bool behind_replies, const SharedBytes* shared = nullptr);
+  // An invalidation leaves right behind that reply, or behind the next one if that has left. Requires:
+  // outstanding_commands().
+  void push_behind(uint64_t sequence, std::string_view bytes);
   bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest(); }
 
   // True: read nothing more from the client for now.
@@ -121,8 +125,9 @@ class Session {
     return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
   }
   bool authenticated() const { return client_.authenticated || sink_.requirepass().empty(); }
-  // Its client adds up what the nodes say of their slots: it has asked for the slot map, here or on another connection.
-  bool of_cluster_client() const { return is_cluster_client(client_, hub_, sink_.now()); }
+  bool of_cluster_client() const { return is_cluster_client(client_, sink_); }
+  // The slot of the channel has gone to another node. A cluster client subscribes there, so it is unsubscribed here.
+  void channel_moved(const std::string& channel);
   bool read_only() const { return client_.read_only; }  // READONLY was sent: reads may be served by followers
   Instant last_input() const { return accounts_.last_input(); }
   Instant created() const { return created_; }
@@ -156,6 +161,7 @@ class Session {
   std::string objection(const Invocation& command) const;
   void execute(const Invocation& command, std::string_view refusal = {});
   void dispatch(const Invocation& command);
+  void take_way(const Invocation& command);
 
   CommandSink& sink_;
   SessionHub& hub_;  // the sink's

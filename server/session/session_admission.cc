@@ -21,10 +21,19 @@ std::optional<Consistency> prefixed_consistency(const ClientState& client, const
   return parse_consistency(argv[1]);
 }
 
-bool is_paused(const SessionHub& hub, const ClientState& client, const CommandSpec& spec) {
-  const auto pauses = [&](const QueuedCommand& command) { return hub.pauses(*command.spec); };
-  return hub.pauses(spec) ||
-         (spec.session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), pauses));
+bool pause_holds(SessionHub& hub, const CommandSpec& spec, Argv argv) {
+  return hub.pauses(spec) &&
+         (hub.pauses_all() || spec.place != CommandPlace::kScript || !declares_no_writes(hub, spec, argv[1]));
+}
+
+// Requires: the command has its arity.
+bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& command) {
+  const auto holds = [&](const QueuedCommand& queued) {
+    std::vector<std::string_view> words;
+    return hub.pauses(*queued.spec) && read_words(queued.words, words) && pause_holds(hub, *queued.spec, words);
+  };
+  return pause_holds(hub, *command.spec, command.argv) ||
+         (command.spec->session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), holds));
 }
 
 // A subscriber of RESP2 could not tell other replies from messages.
@@ -114,7 +123,7 @@ bool Session::admit(Argv argv) {
   if (sender_.with()) command = look_up(words());
   const CommandSpec* spec = command.spec;
   std::string_view refusal;  // if it would have to wait, and cannot
-  if (spec != nullptr && is_paused(hub_, client_, *spec) && objection(command).empty()) {
+  if (spec != nullptr && hub_.paused() && objection(command).empty() && is_paused(hub_, client_, command)) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
   } else if (spec != nullptr && needs_shared_values(*spec, command.argv) && spec->level <= sink_.level() &&
@@ -180,10 +189,17 @@ void Session::execute(const Invocation& command, std::string_view refusal) {
   if (listeners.tracking.connections() != 0) begin_tracked(listeners.tracking.find(client_.id), *spec);
   if (own == SessionCommand::kClient && subcommand->name == "REPLY") switch_replies(client_, replies_, argv[2]);
   if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
+  if (own == SessionCommand::kSubscription) replies_.set_muted(false);  // Its confirmations are pushes.
   dispatch(command);
 }
 
 void Session::dispatch(const Invocation& command) {
+  accounts_.set_dispatched(&command);
+  take_way(command);
+  accounts_.set_dispatched(nullptr);
+}
+
+void Session::take_way(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
@@ -196,7 +212,7 @@ void Session::dispatch(const Invocation& command) {
     return;
   }
   switch (spec.place) {
-    case CommandPlace::kRange: return sender_.send_to_range(spec, argv);
+    case CommandPlace::kRange: return sender_.send_to_range(command);
     case CommandPlace::kScatter: return scatter_.begin(spec, argv, input_.view());
     case CommandPlace::kEverywhere:
     case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);

@@ -1,5 +1,8 @@
 #include "server/session/tracking.h"
 
+#include <algorithm>
+
+#include "server/commands/transaction.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
@@ -10,19 +13,46 @@ bool is_writer(uint64_t session, uint64_t writer) { return writer != 0 && own_pa
 NodeId node_of_session(uint64_t session) { return NodeId{session >> kSessionBits}; }
 
 // RESP2 has no pushes: there it is a message of a channel.
-std::string invalidation(int proto, const std::string* key) {
+std::string invalidation(int proto, Argv keys) {
   std::string text;
   RespWriter push(text, proto);
   push.push(proto == 3 ? 2 : 3);
   if (proto == 2) push.bulk("message");
   push.bulk(proto == 3 ? "invalidate" : Tracking::kChannel);
-  if (key == nullptr) {
-    push.null();
-  } else {
-    push.array(1);
-    push.bulk(*key);
-  }
+  keys.empty() ? push.null() : push.array(keys.size());
+  for (const std::string_view key : keys) push.bulk(key);
   return text;
+}
+
+std::vector<std::string_view> sorted_keys(const Tracking::Change& change) {
+  std::vector<std::string_view> keys(change.keys.begin(), change.keys.end());
+  std::ranges::sort(keys);
+  return keys;
+}
+
+Argv with_prefix(Argv sorted, std::string_view prefix) {
+  const auto first = std::ranges::lower_bound(sorted, prefix);
+  return {first, std::partition_point(first, sorted.end(), [&](auto key) { return key.starts_with(prefix); })};
+}
+
+size_t hash_of_key(std::string_view key) { return std::hash<std::string_view>()(key); }
+
+void note_reading(Tracking::Mode& mode, const Session& session, uint64_t sequence, std::string_view key) {
+  auto& order = mode.reading_order;
+  for (; !order.empty() && !session.owes_reply(order.front().second); order.pop_front()) {
+    const auto last = mode.reading.find(order.front().first);
+    if (last != mode.reading.end() && !session.owes_reply(last->second)) mode.reading.erase(last);
+  }
+  mode.reading[order.emplace_back(hash_of_key(key), sequence).first] = sequence;
+}
+
+uint64_t last_read_of(const Tracking::Mode& mode, Argv keys) {
+  uint64_t sequence = 0;
+  for (const std::string_view key : keys) {
+    if (const auto read = mode.reading.find(hash_of_key(key)); read != mode.reading.end())
+      sequence = std::max(sequence, read->second);
+  }
+  return sequence;
 }
 
 }  // namespace
@@ -43,6 +73,8 @@ void Tracking::start(uint64_t session, Mode mode) {
   if (Mode* earlier = find(session)) {
     mode.prefixes.merge(earlier->prefixes);
     mode.confirmed = earlier->confirmed;
+    mode.reading = std::move(earlier->reading);
+    mode.reading_order = std::move(earlier->reading_order);
   }
   if (is_remote(mode.redirect)) {
     hub_.peers->tell(node_of_session(mode.redirect),
@@ -73,6 +105,12 @@ void Tracking::closed(uint64_t session) {
 }
 
 void Tracking::read(uint64_t session, uint64_t sequence, std::string_view key) {
+  Mode& mode = modes_.at(session);
+  mode.told_all = 0;
+  if (mode.broadcast) {
+    if (const Session* reader = hub_.find(session)) note_reading(mode, *reader, sequence, key);
+    return;
+  }
   const auto [entry, is_new] = readers_.try_emplace(std::string(key));
   if (is_new) key_bytes_ += key.size();
   reads_ += entry->second.insert_or_assign(session, sequence).second ? 1 : 0;
@@ -81,7 +119,7 @@ void Tracking::read(uint64_t session, uint64_t sequence, std::string_view key) {
   auto victim = entry;
   for (int i = 0; i < 2; ++i) {
     if (++victim == readers_.end()) victim = readers_.begin();
-    hub_.listeners.post({.kind = Notice::Kind::kChanged, .name = victim->first, .number = 1});
+    hub_.listeners.post({.kind = Notice::Kind::kChanged, .name = victim->first});
   }
 }
 
@@ -92,10 +130,9 @@ void Tracking::take(const Notice& notice) {
                      {.kind = Notice::Kind::kRedirectBroken, .sender = notice.sender, .number = notice.number});
   };
   switch (notice.kind) {
-    case Notice::Kind::kChanged:
-      return notice.number != 0 ? tell_readers(notice.name, 0) : changed(notice.name, notice.sender);
+    case Notice::Kind::kChanged: return tell_readers(notice.name, {});  // The key makes room.
     case Notice::Kind::kAllChanged:
-      for (const uint64_t target : targets_) redirected(target, nullptr);
+      for (const uint64_t target : targets_) redirected(target, {});
       return all_changed();
     case Notice::Kind::kRedirectBroken: return redirect_broken(notice.sender, notice.number);
     case Notice::Kind::kRedirect:
@@ -104,26 +141,77 @@ void Tracking::take(const Notice& notice) {
       return;
     default:
       if (is_remote(notice.number)) return hub_.peers->tell(node_of_session(notice.number), notice);
-      if (!redirected(notice.number, notice.kind == Notice::Kind::kRedirectedKey ? &notice.name : nullptr))
-        answer_broken();
+      std::vector<std::string_view> keys;
+      if (notice.kind == Notice::Kind::kRedirectedKey) keys = {notice.name};
+      if (notice.kind == Notice::Kind::kRedirectedKeys && !read_words(notice.data, keys)) return;
+      if (!redirected(notice.number, keys)) answer_broken();
   }
 }
 
-void Tracking::changed(const std::string& key, uint64_t writer) {
-  tell_readers(key, writer);
+// With NOLOOP a connection may cache what it has written.
+bool Tracking::is_spared(uint64_t session, const Change& change) const {
+  return is_writer(session, change.writer) && (change.writer_told || modes_.at(session).no_loop);
+}
+
+void Tracking::changed(const Change& change) {
+  for (const std::string& key : change.keys) tell_readers(key, change);
+  if (prefixes_.empty()) return;
+  const std::vector<std::string_view> all = sorted_keys(change);
   for (const auto& [prefix, sessions] : prefixes_) {
-    if (!key.starts_with(prefix)) continue;
+    const Keys keys = with_prefix(all, prefix);
+    if (keys.empty()) continue;
     for (const uint64_t id : sessions) {
-      // The node does not know which of its keys the connection is reading just now.
       Session* session = hub_.find(id);
-      if (session != nullptr && !(is_writer(id, writer) && modes_.at(id).no_loop)) invalidate(*session, &key, true);
+      if (session != nullptr && !is_spared(id, change)) invalidate(*session, keys, true);
     }
+  }
+}
+
+// The invalidation follows the next reply, which is that of the write or an earlier one. It lets only reads of its keys
+// go first.
+bool Tracking::tell_writer(const Change& change) {
+  if (change.writer == 0) return false;
+  const uint64_t id = tracks(change.writer) ? change.writer : own_part_of(change.writer);
+  const Mode* mode = find(id);
+  Session* session = mode != nullptr ? hub_.find(id) : nullptr;
+  if (session == nullptr || mode->no_loop || mode->redirect != 0 || session->client().proto != 3 ||
+      session->outstanding_commands() == 0)
+    return false;
+  if (!mode->broadcast) {
+    for (const std::string& key : change.keys) tell_reading_writer(*session, key);
+    return true;
+  }
+  const std::vector<std::string_view> all = sorted_keys(change);
+  for (const std::string& prefix : mode->prefixes) {
+    if (const Keys keys = with_prefix(all, prefix); !keys.empty())
+      session->push_behind(last_read_of(*mode, keys), invalidation(3, keys));
+  }
+  return true;
+}
+
+void Tracking::tell_reading_writer(Session& session, const std::string& key) {
+  const auto entry = readers_.find(key);
+  if (entry == readers_.end() || !entry->second.contains(session.id())) return;
+  const uint64_t sequence = entry->second.at(session.id());
+  const std::string_view keys[] = {key};
+  session.push_behind(sequence, invalidation(3, keys));
+  // tell_readers() removes an empty entry.
+  if (!session.owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
+}
+
+// Such a command runs alone, so its connection reads nothing now.
+void Tracking::tell_flushers() {
+  for (auto& [id, mode] : modes_) {
+    Session* session = mode.flush && mode.redirect == 0 ? hub_.find(id) : nullptr;
+    if (session == nullptr || !session->owes_reply(*mode.flush)) continue;
+    invalidate(*session, {}, false);
+    ++mode.told_all;
   }
 }
 
 // A read without a reply may bring the old value or the new one. So its invalidation goes behind the reply, and the key
 // stays tracked. Other invalidations pass the replies that are late.
-void Tracking::tell_readers(const std::string& key, uint64_t writer) {
+void Tracking::tell_readers(const std::string& key, const Change& change) {
   const auto entry = readers_.find(key);
   if (entry == readers_.end()) return;
   reads_ -= std::erase_if(entry->second, [&](const auto& reader) {
@@ -131,9 +219,10 @@ void Tracking::tell_readers(const std::string& key, uint64_t writer) {
     Session* session = hub_.find(id);
     const Mode* mode = find(id);
     if (session == nullptr || mode == nullptr || mode->broadcast) return true;
-    if (is_writer(id, writer) && mode->no_loop) return false;  // it may cache what it has written
+    if (is_spared(id, change)) return false;
     const bool reading = session->owes_reply(sequence);
-    invalidate(*session, &key, reading);
+    const std::string_view keys[] = {key};
+    invalidate(*session, keys, reading);
     return !reading;
   });
   if (!entry->second.empty()) return;
@@ -143,36 +232,48 @@ void Tracking::tell_readers(const std::string& key, uint64_t writer) {
 
 void Tracking::all_changed() {
   bool reading = false;
-  for (const auto& [id, mode] : modes_) {
+  for (auto& [id, mode] : modes_) {
     Session* session = hub_.find(id);
     if (session == nullptr || !mode.confirmed) continue;
-    invalidate(*session, nullptr, false);
+    if (mode.told_all > 0) {
+      --mode.told_all;
+      continue;
+    }
+    invalidate(*session, {}, false);
     if (session->outstanding_commands() == 0) continue;
     reading = true;
-    if (mode.redirect == 0) invalidate(*session, nullptr, true);
+    if (mode.redirect == 0) invalidate(*session, {}, true);
   }
   if (reading) return;
   readers_ = {};
   reads_ = key_bytes_ = 0;
 }
 
-void Tracking::invalidate(Session& session, Key key, bool behind_replies) {
+void Tracking::invalidate(Session& session, Keys keys, bool behind_replies) {
   const uint64_t target = modes_.at(session.id()).redirect;
-  if (target != 0) {
-    take({.kind = key != nullptr ? Notice::Kind::kRedirectedKey : Notice::Kind::kRedirectedAll,
-          .name = key != nullptr ? *key : "",
-          .sender = session.id(),
-          .number = target});
-  } else if (session.client().proto == 3) {
-    session.push(invalidation(3, key), behind_replies);
+  if (target == 0) {
+    if (session.client().proto == 3) session.push(invalidation(3, keys), behind_replies);
+    return;
+  }
+  Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
+  if (keys.empty()) return take(notice);
+  if (keys.size() > 1 && (!is_remote(target) || hub_.peers->level() >= kCostsLevel)) {
+    notice.kind = Notice::Kind::kRedirectedKeys;
+    append_words(notice.data, keys);
+    return take(notice);
+  }
+  notice.kind = Notice::Kind::kRedirectedKey;
+  for (const std::string_view key : keys) {
+    notice.name = key;
+    take(notice);
   }
 }
 
-bool Tracking::redirected(uint64_t target, Key key) {
+bool Tracking::redirected(uint64_t target, Keys keys) {
   Session* session = hub_.find(target);
   if (session == nullptr) return false;
   if (session->client().proto == 3 || session->client().subscribed)
-    session->push(invalidation(session->client().proto, key), true);
+    session->push(invalidation(session->client().proto, keys), true);
   return true;
 }
 

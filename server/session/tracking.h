@@ -1,11 +1,15 @@
 // CLIENT TRACKING: which connections of this node cache which keys (docs/internals/decisions/messages.md).
 #pragma once
 
+#include <deque>
 #include <map>
+#include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <vector>
 
 #include "server/commands/rows/notice.h"
 
@@ -30,6 +34,17 @@ class Tracking {
     bool caching = false;    // CLIENT CACHING was the last command
     bool reads = false;      // those of the present command are tracked
     bool confirmed = false;  // the other nodes know
+    // With `broadcast`, these reads may lack their reply: their sequences by the hash of the key, and in their order.
+    std::unordered_map<size_t, uint64_t> reading = {};
+    std::deque<std::pair<size_t, uint64_t>> reading_order = {};
+    std::optional<uint64_t> flush = {};  // the sequence of its last command that changes all keys
+    size_t told_all = 0;  // It has heard of so many changes of all keys ahead of the others, and read nothing since.
+  };
+  // One command, transaction or script has written these keys. Each stands once.
+  struct Change {
+    std::vector<std::string> keys;
+    uint64_t writer = 0;  // a connection of this node, or 0
+    bool writer_told = false;
   };
 
   explicit Tracking(SessionHub& hub) : hub_(hub) {}
@@ -43,20 +58,28 @@ class Tracking {
 
   // The command with this place among the replies of its connection is about to read the key.
   void read(uint64_t session, uint64_t sequence, std::string_view key);
+  void flushes(uint64_t session, uint64_t sequence) {  // and this one to change all keys
+    if (Mode* mode = find(session)) mode->flush = sequence;
+  }
   void take(const Notice& notice);
+  void changed(const Change& change);
+  // A connection hears of its own write before its next reply, so these two are called at once, also during a command.
+  bool tell_writer(const Change& change);  // false: it hears of it with the others, or not at all
+  void tell_flushers();
 
   size_t connections() const { return modes_.size(); }
   size_t keys() const { return readers_.size(); }
 
  private:
-  using Key = const std::string*;                // null: all keys
-  using Readers = std::map<uint64_t, uint64_t>;  // connection -> sequence of its last read
+  using Keys = std::span<const std::string_view>;  // none: all keys
+  using Readers = std::map<uint64_t, uint64_t>;    // connection -> sequence of its last read
 
-  void changed(const std::string& key, uint64_t writer);
-  void tell_readers(const std::string& key, uint64_t writer);
+  bool is_spared(uint64_t session, const Change& change) const;
+  void tell_readers(const std::string& key, const Change& change);
+  void tell_reading_writer(Session& session, const std::string& key);
   void all_changed();
-  void invalidate(Session& session, Key key, bool behind_replies);
-  bool redirected(uint64_t target, Key key);  // false: there is no such connection
+  void invalidate(Session& session, Keys keys, bool behind_replies);
+  bool redirected(uint64_t target, Keys keys);  // false: there is no such connection
   void redirect_broken(uint64_t session, uint64_t target);
 
   SessionHub& hub_;

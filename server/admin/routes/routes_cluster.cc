@@ -119,6 +119,7 @@ json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& pe
   }
   return {{"id", peer.record.id.value},
           {"client_addr", peer.record.addresses.client},
+          {"cluster_addr", peer.record.cluster_address},
           {"peer_addr", peer.record.addresses.peer},
           {"admin_addr", peer.record.addresses.admin},
           {"incarnation", peer.incarnation.value},

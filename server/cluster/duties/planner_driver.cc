@@ -134,7 +134,10 @@ PlannerFacts PlannerDriver::facts() const {
     cluster.replication_factor = options.replication_factor;
     cluster.level = kBuildLevel;
     cluster.rebalancing = options.rebalancing;
-    facts.founding = {std::move(cluster), NodeRecord{facts.self, state_.identity.uuid, options.addresses}};
+    cluster.cluster_ports = !options.whole;
+    NodeRecord founder{facts.self, state_.identity.uuid, options.addresses};
+    if (cluster.cluster_ports) founder.cluster_address = options.cluster_address;
+    facts.founding = {std::move(cluster), std::move(founder)};
   }
   for (const auto& [id, report] : state_.liveness) {
     facts.nodes[id] = {report.liveness.reachable, state_.leaving.leaving(id), true, report.reachable};

@@ -18,6 +18,7 @@ constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
 constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
 constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
+constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
 
 std::string refusal(std::string cluster, std::string why) {
   JoinReplyFrame reply;
@@ -60,6 +61,7 @@ void Joining::ask(size_t attempt) {
   join.uuid = state_.identity.uuid;
   join.addresses = state_.options.addresses;
   if (names_level_) join.level = kBuildLevel;
+  if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
     answered(std::move(reply), attempt);
@@ -86,6 +88,7 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
   }
   if (answer->status == JoinReplyFrame::Status::kRefused) {
     if (answer->detail == kLevelTooLow && !std::exchange(names_level_, true)) return ask(attempt);
+    if (answer->detail == kNameClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
     env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
     return;
   }
@@ -148,7 +151,11 @@ void Joining::record_level() {
 void Joining::announce_addresses() {
   const auto self = state_.directory.nodes().find(state_.identity.node);
   const bool known = self != state_.directory.nodes().end();
-  const bool recorded = known ? self->second.addresses == state_.options.addresses : addresses_accepted_;
+  const auto is_right = [&](const NodeRecord& own) {
+    return own.addresses == state_.options.addresses &&
+           (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
+  };
+  const bool recorded = known ? is_right(self->second) : addresses_accepted_;
   // Nobody tells a node that was removed. It learns that by asking.
   if (recorded && (state_.draining || hears_the_cluster())) return;
   const Replica* system = shards_.system_replica();
@@ -159,6 +166,8 @@ void Joining::announce_addresses() {
   frame.uuid = state_.identity.uuid;
   frame.cluster = state_.identity.cluster;
   frame.addresses = state_.options.addresses;
+  frame.cluster_address = state_.cluster_address;
+  if (frame.cluster_address) frame.level = kBuildLevel;
   if (shards_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
@@ -378,7 +387,11 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool
   if (!shards_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() || state_.directory.foreign())
     return done(ask_other());
   if (known == nullptr && frame.level < state_.directory.level()) return done(refusal({}, std::string(kLevelTooLow)));
-  if (known != nullptr && known->addresses == frame.addresses) return done(acceptance(known->id));
+  if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
+    return done(refusal({}, std::string(kNameClusterPort)));
+  const std::string cluster_address = frame.cluster_address.value_or(known != nullptr ? known->cluster_address : "");
+  if (known != nullptr && known->addresses == frame.addresses && known->cluster_address == cluster_address)
+    return done(acceptance(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
   if (known == nullptr && !called_back) return call_back(frame, std::move(done));
@@ -386,6 +399,7 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool
   NodeRecord record =
       known != nullptr ? *known : NodeRecord{state_.directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
   record.addresses = frame.addresses;
+  record.cluster_address = cluster_address;
   admit(std::move(record), std::move(done));
 }
 

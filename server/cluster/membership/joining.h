@@ -104,7 +104,7 @@ class Joining : NodePart {
   std::string announce_to_;                         // whom the last answer named; empty: none
   std::set<NodeId> told_;                           // know this life
   Instant tell_at_ = 0;
-  bool names_level_ = false;  // in requests to join
+  bool names_level_ = false, names_cluster_port_ = false;  // in requests to join
   Instant record_level_at_ = 0;
   bool taking_part_ = false;
 };

@@ -191,6 +191,10 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
         (fetched == nullptr || busy(call.target.id, replica.range())))
       seen_[{call.target.id, replica.range()}] = replica.applied();
     metrics_.lookups.add(lookups);
+    for (const Notice& notice : view.notices) {
+      if (notice.kind == Notice::Kind::kScriptCalls && hub_.stats != nullptr)
+        hub_.stats->count_script_calls(notice.data);
+    }
     return status;
   }
   reply.rollback(start);

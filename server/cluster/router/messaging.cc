@@ -20,6 +20,8 @@ constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;
 
 NodeId Messaging::self() const { return node_.identity.node; }
 
+uint32_t Messaging::level() const { return node_.level(); }
+
 void Messaging::listen(Topic topic, std::string_view name, uint64_t listeners) {
   audience_->set(self(), topic, name, listeners);
   tell({}, {Notice::Kind::kListeners, std::string(name), {}, 0, listeners, static_cast<uint16_t>(topic)});
@@ -35,6 +37,16 @@ void Messaging::tell(NodeId node, const Notice& notice) {
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self()) tell(id, notice);
   }
+}
+
+void Messaging::tell_before_reply(NodeId node, const Notice& notice) {
+  peers_[node].precede_replies = true;
+  tell(node, notice);
+}
+
+void Messaging::before_reply(NodeId node) {
+  const auto peer = peers_.find(node);
+  if (peer != peers_.end() && peer->second.precede_replies) flush(node, peer->second);
 }
 
 uint64_t Messaging::queued_for(NodeId node) const {
@@ -53,6 +65,7 @@ void Messaging::flush(NodeId node, Peer& peer) {
   put_varint(frame, ++peer.sent);
   frame += std::exchange(peer.pending, {});
   peer.sent_at = loop_.now();
+  peer.precede_replies = false;
   const NodeId hop = relay_.hop_to(node);
   if (hop.value != 0 && queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
 }
@@ -111,6 +124,7 @@ void Messaging::on_frame(const PeerIdentity& from, std::string_view frame) {
   peer.heard_at = loop_.now();
   if (std::exchange(peer.silent, false) || gap || restarted) {
     if (gap) counters_.notice_gaps.add_owned();
+    peer.changed = {};
     deliver({.kind = Notice::Kind::kAllChanged});
     tell(from.node, {.kind = Notice::Kind::kAskListeners});
     tell_listeners(from.node);
@@ -133,6 +147,7 @@ void Messaging::take(NodeId from, Notice notice) {
       });
     case Notice::Kind::kConfirmed: return confirmed(notice.number, from);
     case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // its sender has checked it
+    case Notice::Kind::kChanged: return take_change(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
     default: return deliver(std::move(notice));
   }

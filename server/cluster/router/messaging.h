@@ -28,9 +28,11 @@ class Messaging final : ShardPart, public Peers {
 
   // Peers
   NodeId self() const override;
+  uint32_t level() const override;
   const Audience& audience() const override { return *audience_; }
   void listen(Topic topic, std::string_view name, uint64_t listeners) override;
   void tell(NodeId node, const Notice& notice) override;
+  void before_reply(NodeId node) override;
   void when_heard(Task done) override;
   void stamp(Notice& message, uint64_t session) override;
   void kill_scripts(ReplyDone done) override;
@@ -53,12 +55,14 @@ class Messaging final : ShardPart, public Peers {
   struct Peer {
     uint64_t sent = 0;  // frames
     Instant sent_at = 0;
-    std::string pending;  // notices of the next one
+    std::string pending;           // notices of the next one
+    bool precede_replies = false;  // some of them do
 
     Incarnation life;
     uint64_t received = 0;
     Instant heard_at = 0;
     bool silent = false;
+    std::vector<std::string> changed;  // keys of a write whose last one has not come yet
   };
   struct Confirmation {
     std::set<NodeId> missing;
@@ -82,7 +86,9 @@ class Messaging final : ShardPart, public Peers {
 
   // messaging_delivery.cc
   void send_message(RangeId range, Notice message);
-  void send_change(NodeId client_node, Notice notice);
+  void send_change(NodeId client_node, Notices notices);
+  void tell_before_reply(NodeId node, const Notice& notice);
+  void take_change(NodeId from, Notice notice);
   void deliver(Notice notice);
   bool is_repeated(const Notice& message);
 

@@ -1,5 +1,6 @@
 // The way of a notice from the leader that has made it to the connections that listen.
 #include <array>
+#include <unordered_set>
 
 #include "base/checksum.h"
 #include "server/call/outcome.h"
@@ -15,7 +16,23 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kHomewardBytesMax = 64u << 20;
+constexpr size_t kChangedKeysMax = 1u << 20;  // of one write; further ones make another message
+
+// This returns the keys in the order of their first notices, and whether any other key may have changed too.
+std::pair<std::vector<std::string_view>, bool> distinct_keys(const Notices& notices) {
+  std::vector<std::string_view> keys;
+  std::unordered_set<std::string_view> seen;
+  bool all = false;
+  for (const Notice& notice : notices) {
+    if (notice.kind != Notice::Kind::kChanged) {
+      all = true;
+    } else if (notices.size() == 1 || seen.insert(notice.name).second) {
+      keys.push_back(notice.name);
+    }
+  }
+  return {std::move(keys), all};
 }
+}  // namespace
 
 // The messages of one connection for one home keep their order, so their numbers rise at every node.
 void Messaging::stamp(Notice& message, uint64_t session) {
@@ -26,6 +43,7 @@ void Messaging::stamp(Notice& message, uint64_t session) {
 
 void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
   if (client_node.value == 0) client_node = self();
+  Notices changes;
   for (Notice& notice : notices) {
     switch (notice.kind) {
       case Notice::Kind::kMessage:
@@ -41,9 +59,14 @@ void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
         loop_.note(kLevels[notice.number % std::size(kLevels)], "script: " + notice.data);
         break;
       }
-      default: send_change(client_node, std::move(notice));
+      case Notice::Kind::kScriptCalls:
+        client_node == self() || level() < kCostsLevel ? deliver(std::move(notice))
+                                                       : tell_before_reply(client_node, notice);
+        break;
+      default: changes.push_back(std::move(notice));
     }
   }
+  if (!changes.empty()) send_change(client_node, std::move(changes));
 }
 
 void Messaging::send_message(RangeId range, Notice message) {
@@ -83,15 +106,38 @@ void Messaging::send_homewards() {
   }
 }
 
-// Only the writer's node can tell which of its connections `sender` is.
-void Messaging::send_change(NodeId client_node, Notice notice) {
+// The notices are those of one atomic write. Only the writer's node can tell which of its connections `sender` is.
+void Messaging::send_change(NodeId client_node, Notices notices) {
   const auto& tracked = audience_->names(Topic::kChanges);
   if (tracked.empty()) return;
-  const uint64_t writer = full_session_id(client_node, notice.sender);
+  const auto& [keys, all] = distinct_keys(notices);
+  const uint64_t writer = full_session_id(client_node, std::ranges::max_element(notices, {}, &Notice::sender)->sender);
+  const uint16_t more = level() >= kCostsLevel ? Notice::kMoreKeys : Notice::kNoSlot;
   for (const auto& [node, listeners] : tracked.begin()->second) {
-    notice.sender = node.value == writer >> kSessionBits ? writer : 0;
-    node == self() ? deliver(notice) : tell(node, notice);
+    const uint64_t sender = node.value == writer >> kSessionBits ? writer : 0;
+    if (all) {
+      const Notice notice{.kind = Notice::Kind::kAllChanged};
+      node == self() ? deliver(notice) : tell_before_reply(node, notice);
+    }
+    if (node == self()) {
+      if (!keys.empty()) hub_.listeners.post(Tracking::Change{{keys.begin(), keys.end()}, sender});
+      continue;
+    }
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const Notice notice{.kind = Notice::Kind::kChanged,
+                          .name = std::string(keys[i]),
+                          .sender = sender,
+                          .slot = i + 1 < keys.size() ? more : Notice::kNoSlot};
+      sender != 0 ? tell_before_reply(node, notice) : tell(node, notice);
+    }
   }
+}
+
+void Messaging::take_change(NodeId from, Notice notice) {
+  std::vector<std::string>& keys = peers_[from].changed;
+  keys.push_back(std::move(notice.name));
+  if (notice.slot != Notice::kMoreKeys || keys.size() == kChangedKeysMax)
+    hub_.listeners.post(Tracking::Change{std::exchange(keys, {}), notice.sender});
 }
 
 bool Messaging::is_repeated(const Notice& message) {
@@ -119,10 +165,13 @@ void Messaging::deliver(Notice notice) {
       if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
         listeners.show(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua", words);
       return;
-    case Notice::Kind::kChanged:
+    case Notice::Kind::kScriptCalls:
+      if (hub_.stats != nullptr) hub_.stats->count_script_calls(notice.data);
+      return;
     case Notice::Kind::kAllChanged:
     case Notice::Kind::kRedirect:
     case Notice::Kind::kRedirectedKey:
+    case Notice::Kind::kRedirectedKeys:
     case Notice::Kind::kRedirectedAll:
     case Notice::Kind::kRedirectBroken: return listeners.post(std::move(notice));
     default: return;  // of a later version

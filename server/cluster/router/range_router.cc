@@ -236,7 +236,7 @@ bool RangeRouter::awaited(const ReplyAddress& address) const {
 void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
     case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
-    case ReplyTarget::Kind::kPeer: return peer_commands_.answer(target, reply);
+    case ReplyTarget::Kind::kPeer: hub_.peers->before_reply(target.node); return peer_commands_.answer(target, reply);
     case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
     case ReplyTarget::Kind::kCallback:
       if (const auto done = callbacks_.extract(target.id)) done.mapped()(reply);

@@ -77,6 +77,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   void renew(RangeId range) override;
 
   // shard_open.cc
+  void follow_slot_map();
   void follow_keyspaces();
   void follow_keyspace(Replica& replica);
   void follow_times(Replica& replica);

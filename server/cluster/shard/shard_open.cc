@@ -91,7 +91,7 @@ void Shard::options_changed() {
 }
 
 void Shard::directory_changed() {
-  hub_.cluster_clients.set_map(node_.directory.slot_map().version);
+  follow_slot_map();
   ranges_.stir();
   shared_rows_.follow_directory();
   follow_keyspaces();
@@ -105,6 +105,20 @@ void Shard::directory_changed() {
   }
   ranges_.reconcile();
   driver_.touch_those_with_orders();
+}
+
+void Shard::follow_slot_map() {
+  const Directory& directory = node_.directory;
+  hub_.cluster_clients.set_map(directory.slot_map().version);
+  const auto self = directory.nodes().find(node_.identity.node);
+  if (self != directory.nodes().end()) hub_.cluster_clients.set_guessing(self->second.cluster_address.empty());
+  if (!node_.directory_loaded || directory.whole() || !directory.range_map().covers({})) return;
+  Listeners::Slots own;
+  for (const sharding::RangeMap::Span& span : directory.range_map().spans({})) {
+    if (directory.other_owner({{}, static_cast<uint16_t>(span.first_slot)}, node_.identity.node) != nullptr) continue;
+    for (size_t slot = span.first_slot; slot <= span.last_slot; ++slot) own[slot] = true;
+  }
+  hub_.listeners.set_slots(own);
 }
 
 void Shard::follow_keyspaces() {

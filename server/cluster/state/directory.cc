@@ -49,7 +49,7 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
-  if (last_keyspace == 0 && given_up.empty()) return out;
+  if (last_keyspace == 0 && given_up.empty() && !cluster_ports) return out;
   put_varint(out, last_keyspace);
   put_varint(out, last_number);
   put_varint(out, last_range.value);
@@ -57,6 +57,7 @@ std::string ClusterRecord::encode() const {
   for (const NodeId node : given_up) put_varint(out, node.value);
   put_varint(out, dropped.size());
   for (const RangeId range : dropped) put_varint(out, range.value);
+  if (cluster_ports) put_u8(out, 1);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -77,6 +78,7 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.given_up.insert(in.number<NodeIdTag>());
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) r.dropped.insert(in.number<RangeIdTag>());
   }
+  if (in.ok() && !in.at_end()) r.cluster_ports = in.u8() != 0;
   if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;
@@ -93,6 +95,7 @@ std::string NodeRecord::encode() const {
   put_u8(out, static_cast<uint8_t>(membership));
   put_bytes(out, zone);
   put_varint(out, leaves_with);
+  if (!cluster_address.empty()) put_bytes(out, cluster_address);
   return out;
 }
 std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
@@ -109,6 +112,7 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
     r.zone = in.bytes();
     r.leaves_with = in.varint();
   }
+  if (in.ok() && !in.at_end()) r.cluster_address = in.bytes();
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }
@@ -245,7 +249,10 @@ void Directory::rebuild_nodes() {
   nodes_ = recorded_;
   std::erase_if(nodes_, [](const auto& node) { return node.second.membership == Membership::kGone; });
   if (!foreign()) return;
-  for (auto& [id, node] : nodes_) node.addresses = {};
+  for (auto& [id, node] : nodes_) {
+    node.addresses = {};
+    node.cluster_address.clear();
+  }
 }
 
 const sharding::RangeMap& Directory::range_map() const {

@@ -36,6 +36,7 @@ struct ClusterRecord {
   // By recoveries (recovery.h): the nodes, and the ranges whose replicas were of no use any more.
   std::set<NodeId> given_up = {};
   std::set<RangeId> dropped = {};
+  bool cluster_ports = false;  // It was founded with them, so its nodes open one without being told.
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };
@@ -55,7 +56,10 @@ struct NodeRecord {
   NodeAddresses addresses;
   Membership membership = Membership::kUp;
   std::string zone = {};
-  uint64_t leaves_with = 0;  // replicas that it had when it began to leave
+  uint64_t leaves_with = 0;          // replicas that it had when it began to leave
+  std::string cluster_address = {};  // of its cluster port; empty: it has none
+  // The slot map and MOVED name this one.
+  const std::string& map_address() const { return cluster_address.empty() ? addresses.client : cluster_address; }
   bool leaves() const { return membership >= Membership::kLeaving; }
   std::string encode() const;
   static std::optional<NodeRecord> decode(std::string_view bytes);

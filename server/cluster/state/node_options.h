@@ -27,6 +27,7 @@ namespace cairn::server {
 struct NodeOptions : config::NodeSettings {
   std::string data_dir;
   NodeAddresses addresses;                        // to advertise
+  std::string cluster_address;                    // of the cluster port that it offers to a new cluster; empty: none
   bool bootstrap = false;                         // create a cluster (founding.h); no effect on existing data
   uint32_t initial_nodes = 1;                     // with bootstrap: the ranges are created once so many have joined
   std::vector<std::string> join;                  // peer addresses of members

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <string>
 
 #include "consensus/replicated_log.h"
 #include "server/call/agreed_time.h"
@@ -34,6 +36,8 @@ struct NodeState final : consensus::LivenessView {
   Identity identity;
   bool first_life = false;  // the data directory was empty when this process started
   bool draining = false;
+  // The cluster port of this process is open there, or it has none. Until that is known, the node's record stands.
+  std::optional<std::string> cluster_address;
   Directory directory;
   bool directory_loaded = false;
   std::map<NodeId, PeerReport> liveness;

@@ -226,6 +226,7 @@ std::string JoinFrame::encode() const {
   put_bytes(out, addresses.client);
   put_bytes(out, addresses.admin);
   if (level > kFirstLevel) put_varint(out, level);
+  if (level >= kCostsLevel && cluster_address) put_bytes(out, *cluster_address);
   return out;
 }
 std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
@@ -240,6 +241,7 @@ std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
   if (!in.at_end()) {
     f.level = static_cast<uint32_t>(in.varint());
     if (f.level <= kFirstLevel) return std::nullopt;
+    if (f.level >= kCostsLevel && !in.at_end()) f.cluster_address = in.bytes();
   }
   if (f.uuid.size() != 16 || (!f.cluster.empty() && f.cluster.size() != 16)) return std::nullopt;
   return finish(in, std::move(f));

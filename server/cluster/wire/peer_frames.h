@@ -164,6 +164,8 @@ struct JoinFrame {
   std::string cluster;  // 16 bytes; empty: any
   NodeAddresses addresses;
   uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
+  // It is sent only to a cluster of kCostsLevel, and with `level`. Empty: the node has no cluster port.
+  std::optional<std::string> cluster_address = {};
   std::string encode() const;
   static std::optional<JoinFrame> decode(std::string_view frame);
 };

@@ -247,7 +247,7 @@ void answer_info(Argv names, RespWriter& reply) {
   reply.array(rows.size());
   for (const auto& [spec, sub, words] : rows) {
     if (spec == nullptr) {
-      reply.null_array();
+      reply.null();
     } else {
       sub != nullptr ? write_subcommand(reply, *spec, *sub) : write_info(reply, *spec);
     }
@@ -278,7 +278,7 @@ void answer_list(Argv argv, RespWriter& reply) {
   if (by_category || of_series) names = commands_of_category(pattern).value_or(names);
   for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
     std::string name = full_name(*spec, sub);
-    if (kind.empty() || (by_pattern && glob_matches(pattern, name))) names.push_back(std::move(name));
+    if (kind.empty() || (by_pattern && glob_matches(pattern, name, true))) names.push_back(std::move(name));
   }
   reply.set(names.size());
   for (const std::string& name : names) reply.bulk(name);

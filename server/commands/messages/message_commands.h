@@ -33,7 +33,7 @@ inline constexpr auto kMessageCommands = std::to_array<CommandSpec>({
     {.name = "SSUBSCRIBE", .arity = -2, .flags = kSubscriberFlags, .first_key = 1, .last_key = -1, .step = 1,
      .categories = kAclPubsub | kAclSlow, .session = SessionCommand::kSubscription, .key_flags = "not_key",
      .arguments = "shardchannel...", .summary = "Listens to shard channels", .since = "7.0.0",
-     .differs = "Every node takes channels of any slots"},
+     .differs = "Takes channels of several slots. Only a cluster client is told MOVED"},
     {.name = "SUBSCRIBE", .arity = -2, .flags = kSubscriberFlags, .categories = kAclPubsub | kAclSlow,
      .session = SessionCommand::kSubscription, .arguments = "channel...", .summary = "Listens to channels",
      .since = "2.0.0"},

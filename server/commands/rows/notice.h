@@ -27,10 +27,11 @@ struct Notice {
   enum class Kind : uint8_t {
     kMessage = 1,       // `data` for the channel `name`; `sender` and `number` tell a repetition, unless they are 0
     kShardMessage = 2,  // the same, of SPUBLISH
-    kChanged = 3,       // the key `name` was written by the connection `sender`; with `number` it is only forgotten
+    kChanged = 3,       // the key `name` was written by the connection `sender`
     kAllChanged = 4,    // any key may have been
     kCommand = 5,       // a script ran the words in `data`, in the database `number`
     kLogLine = 6,       // a script logs `data` at the level `number`
+    kScriptCalls = 7,   // `data` counts the commands of a script (scripting/script_calls.h)
 
     kListeners = 16,      // the sending node has `number` of them for the topic `slot` and `name`
     kListenersAnew = 17,  // it has none but those that follow
@@ -43,8 +44,10 @@ struct Notice {
     kRedirectedKey = 24,   // one of them, for the key `name`
     kRedirectedAll = 25,   // and one for all keys
     kRedirectBroken = 26,  // there is no connection `number`
+    kRedirectedKeys = 27,  // as kRedirectedKey, for the words in `data`
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
+  static constexpr uint16_t kMoreKeys = 0xFFFE;  // As the slot of kChanged: the next one is of the same write.
 
   Kind kind = Kind::kMessage;
   std::string name = {};

@@ -5,6 +5,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/scripting/keyless_commands.h"
+#include "server/commands/scripting/script_calls.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -21,7 +22,12 @@ class ScriptRun final : private lua::Host {
       : ctx_(ctx), call_(call), effects_start_(ctx.rows.written()), notices_counted_(ctx.rows.notices.size()) {}
 
   EvalStatus run() {
+    const size_t start = ctx_.reply.size();
     const lua::Outcome outcome = lua::run(call_.program, call_.keys, call_.arguments, *this, ctx_.reply);
+    if (outcome == lua::Outcome::kReplied && !calls_.empty()) {
+      calls_.finish(std::string_view(ctx_.reply.buffer()).substr(start));
+      ctx_.rows.notices.push_back({.kind = Notice::Kind::kScriptCalls, .data = calls_.encode()});
+    }
     if (outcome != lua::Outcome::kStopped)
       return outcome == lua::Outcome::kReplied ? EvalStatus::kDone : EvalStatus::kRefused;
     if (!refusal_.empty()) {
@@ -44,6 +50,7 @@ class ScriptRun final : private lua::Host {
     const CommandSpec* spec = command.spec;
     if (const std::string_view error = objection(command); !error.empty()) {
       reply.error(error);
+      calls_.note(command, false, std::string_view(text).substr(start));
       return true;
     }
     show(argv);
@@ -53,6 +60,7 @@ class ScriptRun final : private lua::Host {
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;
     ctx_.rows.drop_kept();
+    if (status == EvalStatus::kDone) calls_.note(command, true, std::string_view(text).substr(start));
     if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
     return status == EvalStatus::kDone && within_limits() &&
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
@@ -155,6 +163,7 @@ class ScriptRun final : private lua::Host {
   const RowView::Effects effects_start_;
   size_t notices_counted_;
   size_t notice_bytes_ = 0;
+  ScriptCalls calls_;
   bool placed_ = false;  // it has used a key
   std::string refusal_;  // a whole reply
 };

@@ -36,7 +36,7 @@ constexpr auto kSubcommands = std::to_array<SubcommandSpec>({
     {"CLIENT", "INFO", 2, kNoScript | kLoading | kStale, kAclSlow | kAclConnection, "nondeterministic_output",
      "", "This connection, as a line of CLIENT LIST", "6.2.0"},
     {"CLIENT", "KILL", -3, kAdmin | kNoScript | kLoading | kStale, kAclAdmin | kAclSlow | kAclDangerous | kAclConnection, "",
-     "filter=(ip:port|new-format=(ID client-id:int@2.8.12|TYPE type=(NORMAL|MASTER@3.2.0|SLAVE|REPLICA@5.0.0|PUBSUB)@2.8.12|USER username|ADDR ip:port|LADDR ip:port@6.2.0|SKIPME yes/no)...)", "Closes connections of this node", "2.4.0"},
+     "filter=(ip:port|new-format=(ID client-id:int@2.8.12|TYPE type=(NORMAL|MASTER@3.2.0|SLAVE|REPLICA@5.0.0|PUBSUB)@2.8.12|USER username|ADDR ip:port|LADDR ip:port@6.2.0|SKIPME yes/no|MAXAGE maxage:int@7.4.0)...)", "Closes connections of this node", "2.4.0"},
     {"CLIENT", "LIST", -2, kAdmin | kNoScript | kLoading | kStale, kAclAdmin | kAclSlow | kAclDangerous | kAclConnection, "nondeterministic_output",
      "[TYPE normal_master_replica_pubsub=(NORMAL|MASTER|REPLICA|PUBSUB)@5.0.0] [ID id={client-id:int...}@6.2.0]", "Connections of this node", "2.4.0"},
     {"CLIENT", "NO-EVICT", 3, kAdmin | kNoScript | kLoading | kStale, kAclAdmin | kAclSlow | kAclDangerous | kAclConnection, "",

@@ -11,6 +11,7 @@ namespace cairn::server::lua {
 void push_base_library(lua_State* state);
 void push_coroutine_library(lua_State* state);
 void push_math_library(lua_State* state);
+void push_os_library(lua_State* state);
 void push_string_library(lua_State* state);
 void push_table_library(lua_State* state);
 void push_bit_library(lua_State* state);

@@ -186,6 +186,10 @@ void push_redis_library(lua_State* state, Scope scope) {
   set_constants(state, {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}});
   set_constants(state, {{"REDIS_VERSION_NUM", 0x07'00'0F}});
   set_text_field(state, "REDIS_VERSION", "7.0.15");
+  // Scripts for Valkey read these.
+  set_text_field(state, "SERVER_NAME", "cairn");
+  set_text_field(state, "VALKEY_VERSION", "7.0.15");
+  set_constants(state, {{"VALKEY_VERSION_NUM", 0x07'00'0F}});
   if (scope == Scope::kLoading) return add_register_function(state);
 
   set_functions(state, {{"acl_check_cmd", redis_acl_check_cmd},

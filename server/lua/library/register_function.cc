@@ -12,7 +12,7 @@ std::string string_or_raise(lua_State* state, int index, std::string_view error)
   if (!lua_isstring(state, index)) raise_redis_error(state, error);
   lua_pushvalue(state, index);  // a key must not become a string while lua_next needs it
   spend(lua_objlen(state, -1));
-  std::string text(until_nul(text_at(state, -1)));
+  std::string text(text_at(state, -1));
   lua_pop(state, 1);
   return text;
 }
@@ -24,7 +24,7 @@ uint8_t read_function_flags(lua_State* state) {
   }
   uint8_t flags = 0;
   for (int i = 1; lua_rawgeti(state, -1, i), !lua_isnil(state, -1); ++i) {
-    const auto flag = flag_named(ascii_lower(string_or_raise(state, -1, "unknown flag given")));
+    const auto flag = flag_named(ascii_lower(until_nul(string_or_raise(state, -1, "unknown flag given"))));
     if (!flag) raise_redis_error(state, "unknown flag given");
     flags |= *flag;
     lua_pop(state, 1);
@@ -44,8 +44,8 @@ Function read_named_arguments(lua_State* state) {
   bool named = false;
   lua_settop(state, 2);
   for (lua_pushnil(state); lua_next(state, 1); lua_pop(state, 1)) {
-    const std::string key =
-        ascii_lower(string_or_raise(state, -2, "named argument key given to redis.register_function must be a string"));
+    const std::string key = ascii_lower(
+        until_nul(string_or_raise(state, -2, "named argument key given to redis.register_function must be a string")));
     const std::string must_be = key + " argument given to redis.register_function must be a ";
     if (key == "function_name") {
       function.name = string_or_raise(state, -1, must_be + "string");

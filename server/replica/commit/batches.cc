@@ -1,5 +1,7 @@
 #include "server/replica/commit/batches.h"
 
+#include <algorithm>
+
 #include "base/plant.h"
 #include "server/call/peers.h"
 #include "server/commands/databases.h"
@@ -60,6 +62,7 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
   const bool leased = replica_.core().may_serve(replica_.served_at);
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
   uint64_t round = leased ? 0 : round_;
+  if (!notices.empty()) send_counts(call, notices);
   if (!notices.empty()) {  // they leave exactly if the reply does
     const Parcel& parcel = add_notices({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = parcel.batch;
@@ -90,6 +93,13 @@ void Batches::announce(const CommandCall& call, std::string_view operations, Not
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, writer_of(call), notices);
   if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
+}
+
+// The counts of a script tell of no data. As a parcel they would make its reply wait for the writes of others.
+void Batches::send_counts(const CommandCall& call, Notices& notices) {
+  const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
+  if (std::ranges::all_of(notices, are_counts))
+    replica_.host.send_notices(replica_.range, call.target.node, std::exchange(notices, {}));
 }
 
 const Batches::Parcel& Batches::add_notices(Parcel parcel) {

@@ -72,6 +72,7 @@ class Batches {
   void commit_oldest();
   const Parcel& add_notices(Parcel parcel);  // it also waits for all that those before it wait for
   void release_notices();
+  void send_counts(const CommandCall& call, Notices& notices);
 
   ReplicaState& replica_;
   Evaluator& evaluator_;

@@ -25,12 +25,13 @@ struct KillFilter {
   std::optional<std::string_view> peer;
   std::optional<std::string_view> local;
   std::optional<std::string_view> type;
+  uint64_t age_seconds = 0;  // at least
   bool skip_me = true;
 
-  bool matches(const Session& session, uint64_t me) const {
-    return (!type || is_of_type(session, *type)) && (!id || session.id() == *id) &&
-           (!peer || session.client().peer_address == *peer) && (!local || session.client().local_address == *local) &&
-           !(skip_me && session.id() == me);
+  bool matches(const Session& session, uint64_t me, Instant now) const {
+    return (now - std::min(now, session.created())) / kSecond >= age_seconds && (!type || is_of_type(session, *type)) &&
+           (!id || session.id() == *id) && (!peer || session.client().peer_address == *peer) &&
+           (!local || session.client().local_address == *local) && !(skip_me && session.id() == me);
   }
 };
 
@@ -47,6 +48,11 @@ bool parse_kill_filter(Argv options, KillFilter& filter, RespWriter& reply) {
       int64_t id = 0;
       if (!parse_integer(value, id) || id < 1) return fail("ERR client-id should be greater than 0");
       filter.id = static_cast<uint64_t>(id);
+    } else if (equals_ignoring_case(options[i], "MAXAGE")) {
+      int64_t age = 0;
+      if (!parse_integer(value, age)) return fail("ERR maxage is not an integer or out of range");
+      if (age < 1) return fail("ERR maxage should be greater than 0");
+      filter.age_seconds = static_cast<uint64_t>(age);
     } else if (equals_ignoring_case(options[i], "TYPE")) {
       if (!is_client_type(value)) return fail(quoted_error("ERR Unknown client type '", value));
       filter.type = value;
@@ -132,7 +138,7 @@ void kill(const OwnCall& call) {
   SessionHub& hub = call.hub;
   int64_t killed = 0;
   for (Session* session : hub.in_order()) {
-    if (!filter.matches(*session, call.client.id)) continue;
+    if (!filter.matches(*session, call.client.id, call.sink.now())) continue;
     ++killed;
     hub.limits.killed.add();
     if (session == &call.session) {

@@ -138,7 +138,7 @@ void answer_links(const Topology& topology, RespWriter& reply) {
 // It dials nobody.
 void answer_meet(const Topology& topology, Argv argv, RespWriter& reply) {
   const auto is_there = [&](const TopologyNode& node) {
-    return node.host == argv[2] && std::to_string(node.port) == argv[3];
+    return node.host == argv[2] && (std::to_string(node.port) == argv[3] || std::to_string(node.plain_port) == argv[3]);
   };
   if (std::ranges::any_of(topology.nodes, is_there)) return reply.ok();
   reply.error("ERR a node joins when it is started with --join and the peer address of a member");
@@ -175,12 +175,10 @@ void failover(const OwnCall& call) {
 
 void cluster(const OwnCall& call) {
   const std::string_view subcommand = call.subcommand_name();
-  if (subcommand == "SLOTS" || subcommand == "SHARDS" || subcommand == "NODES") {
-    note_map_asked(call.client, call.hub, call.sink.now());
-  }
   const Topology topology = call.sink.topology();
   RespWriter& reply = call.reply;
   if (!topology.cluster_mode) return reply.error(kNoClusterSupport);
+  if (subcommand == "SLOTS" || subcommand == "SHARDS" || subcommand == "NODES") note_map_asked(call.client, call.sink);
   if (subcommand == "SLOTS") return answer_slots(topology, reply);
   if (subcommand == "SHARDS") return answer_shards(topology, reply);
   if (subcommand == "NODES") return answer_nodes(topology, reply);

@@ -2,6 +2,7 @@
 #include <set>
 
 #include "base/ascii.h"
+#include "server/commands/databases.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/own_commands.h"
@@ -17,6 +18,8 @@ void get(const OwnCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
+  // A node that loads does not know its cluster.
+  if (call.hub.shared != nullptr && has_databases(call.sink)) parameters["databases"] = std::to_string(kDatabases);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
     for (const std::string_view pattern : call.argv.subspan(2)) {

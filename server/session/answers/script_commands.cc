@@ -142,7 +142,12 @@ void function_restore(const OwnCall& call) {
     for (const auto& [name, library] : restored.all()) {
       if (replace) libraries.remove(name);
     }
-    for (const auto& [name, library] : restored.all()) CAIRN_TRY_VOID(add_library(libraries, library, false, repeats));
+    for (const auto& [name, library] : restored.all()) {
+      const bool known = libraries.all().contains(name);
+      if (known && !(repeats && libraries.all().at(name).text == library.text))
+        return Error{ErrorCode::kAlreadyExists, "ERR Library " + name + " already exists"};
+      CAIRN_TRY_VOID(libraries.add(library, known));
+    }
     return {};
   });
 }

@@ -11,8 +11,6 @@
 
 namespace cairn::server {
 
-class SessionHub;
-
 // Thread safety: none; part of its session.
 struct ClientState {
   uint64_t id = 0;
@@ -35,6 +33,7 @@ struct ClientState {
   Transaction transaction;
 
   // See cluster_clients.h.
+  bool cluster_port = false;    // it has connected there
   bool cluster_client = false;  // may be told MOVED
   bool asked_for_map = false;
   bool plain_client = false;  // named a library that asked for the map, and does not go by it
@@ -42,11 +41,5 @@ struct ClientState {
   bool listens() const { return subscribed || monitor; }
   std::string_view host() const { return std::string_view(peer_address).substr(0, peer_address.rfind(':')); }
 };
-
-// The client has asked for the slot map.
-void note_map_asked(ClientState& client, SessionHub& hub, Instant now);
-bool is_cluster_client(const ClientState& client, const SessionHub& hub, Instant now);
-// The connection has not asked for the map, and belongs to a client that has, before the map changed.
-bool follows_old_map(ClientState& client, const SessionHub& hub, Instant now);
 
 }  // namespace cairn::server

@@ -9,6 +9,7 @@
 
 #include "base/metrics.h"
 #include "server/commands/command.h"
+#include "server/commands/scripting/script_calls.h"
 #include "server/session/parts/command_latency.h"
 #include "server/session/parts/latency.h"
 
@@ -50,16 +51,30 @@ struct CommandStats {
   }
   // `reply`: an error as it is sent, "-ERR ...". A kind beyond kErrorKindsMax is only counted in the sum.
   void count_error(std::string_view reply) {
-    error_replies.add();
     if (reply.starts_with('!')) reply.remove_prefix(std::min(reply.size(), reply.find('\n')));
     reply.remove_prefix(reply.empty() ? 0 : 1);
-    reply = reply.substr(0, reply.find_first_of(" \r\n"));
-    const auto known = errors.find(reply);
+    count_errors(reply.substr(0, reply.find_first_of(" \r\n")), 1);
+  }
+  void count_errors(std::string_view kind, uint64_t number) {
+    error_replies.add(number);
+    const auto known = errors.find(kind);
     if (known != errors.end()) {
-      ++known->second;
+      known->second += number;
     } else if (errors.size() < kErrorKindsMax) {
-      errors.emplace(reply, 1);
+      errors.emplace(kind, number);
     }
+  }
+  // Their time is that of their script.
+  void count_script_calls(std::string_view encoded) {
+    const ScriptCalls script = ScriptCalls::decode(encoded);
+    for (const ScriptCalls::Count& count : script.counts()) {
+      Entry& entry = of(*count.spec, count.subcommand);
+      entry.calls.add_owned(count.calls);
+      entry.failed.add_owned(count.failed);
+      entry.rejected.add_owned(count.rejected);
+      commands.add_owned(count.calls);
+    }
+    for (const auto& [kind, number] : script.errors()) count_errors(kind, number);
   }
   void reset() {
     for (Entry& entry : by_command) {

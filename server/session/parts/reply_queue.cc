@@ -65,6 +65,11 @@ void ReplyQueue::append_behind(std::string_view push) {
   muted_ = muted;
 }
 
+void ReplyQueue::append_behind(uint64_t sequence, std::string_view push) {
+  pushes_[std::max(sequence, head_)].append(push);
+  reply_bytes_ += push.size();
+}
+
 void ReplyQueue::settle() {
   unheard_.clear();
   if (muted_ || count_ == 0) return;
@@ -136,6 +141,11 @@ void ReplyQueue::drain() {
       output_.swap(slot.bytes);
     } else {
       output_.append(slot.bytes);
+    }
+    if (!pushes_.empty() && pushes_.begin()->first == head_) [[unlikely]] {
+      output_.append(pushes_.begin()->second);
+      reply_bytes_ -= pushes_.begin()->second.size();
+      pushes_.erase(pushes_.begin());
     }
     reply_bytes_ -= slot.counted;
     slot.counted = 0;

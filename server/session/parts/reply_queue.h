@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -71,6 +72,8 @@ class ReplyQueue {
   // afterwards.
   std::string& immediate();
   void append_behind(std::string_view push);  // behind all replies so far, muted or not
+  // The push follows the reply of `sequence`, or the oldest one. It may come at any time. Requires: !empty().
+  void append_behind(uint64_t sequence, std::string_view push);
 
   // Reserves the place of a reply that may come later. `request_bytes` counts until it comes.
   uint64_t open(size_t request_bytes);
@@ -133,6 +136,7 @@ class ReplyQueue {
   size_t waiting_ = 0;  // slots without a reply
   size_t late_bytes_ = 512 * 1024;
   std::vector<std::unique_ptr<Gathering>> spare_scatters_;
+  std::map<uint64_t, std::string> pushes_;  // by the sequence of the reply that they follow
 };
 
 }  // namespace cairn::server

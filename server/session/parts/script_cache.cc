@@ -1,32 +1,45 @@
 #include "server/session/parts/script_cache.h"
 
+#include <utility>
+
 #include "base/ascii.h"
 #include "server/lua/vm/engine.h"
 
 namespace cairn::server {
 
-Result<const ScriptCache::Script*> ScriptCache::load(std::string_view text) {
+Result<const ScriptCache::Script*> ScriptCache::add(std::string_view text, bool loaded) {
   if (text.size() > kTextBytesMax) return Error{ErrorCode::kInvalidArgument, std::string(kTooLong)};
-  if (const auto known = by_text_.find(text); known != by_text_.end()) return find(known->second->sha);
+  if (const auto known = by_text_.find(text); known != by_text_.end())
+    return use(known->second, loaded || known->second->loaded);
   CAIRN_TRY(const uint8_t flags, lua::check_script(text));
   std::string sha = lua::sha1_hex(text);
   if (by_sha_.contains(sha)) return Error{ErrorCode::kAlreadyExists, "ERR another script has the same SHA-1"};
-  for (bytes_ += text.size(); bytes_ > kBytesMax || size() == kScriptsMax; scripts_.pop_back()) {
-    bytes_ -= scripts_.back().text.size();
-    by_sha_.erase(scripts_.back().sha);
-    by_text_.erase(scripts_.back().text);
+  Kind& own = kind(loaded);
+  own.bytes += text.size();
+  const Script& script = own.scripts.emplace_front(Script{std::move(sha), std::string(text), flags, loaded});
+  by_sha_[script.sha] = by_text_[script.text] = own.scripts.begin();
+  return use(own.scripts.begin(), loaded);
+}
+
+// The script moves to the front of that kind, and pushes out what is too much there.
+const ScriptCache::Script* ScriptCache::use(Place script, bool loaded) {
+  Kind& from = kind(std::exchange(script->loaded, loaded));
+  Kind& to = kind(loaded);
+  to.scripts.splice(to.scripts.begin(), from.scripts, script);
+  from.bytes -= script->text.size();
+  for (to.bytes += script->text.size(); to.bytes > kBytesMax || to.scripts.size() > kScriptsMax;
+       to.scripts.pop_back()) {
+    to.bytes -= to.scripts.back().text.size();
+    by_sha_.erase(to.scripts.back().sha);
+    by_text_.erase(to.scripts.back().text);
   }
-  const Script& script = scripts_.emplace_front(Script{std::move(sha), std::string(text), flags});
-  by_sha_[script.sha] = by_text_[script.text] = scripts_.begin();
-  return &script;
+  return &*script;
 }
 
 const ScriptCache::Script* ScriptCache::find(std::string_view sha) {
   auto found = by_sha_.find(sha);
   if (found == by_sha_.end() && sha.size() == 40) found = by_sha_.find(ascii_lower(sha));
-  if (found == by_sha_.end()) return nullptr;
-  scripts_.splice(scripts_.begin(), scripts_, found->second);
-  return &scripts_.front();
+  return found == by_sha_.end() ? nullptr : use(found->second, found->second->loaded);
 }
 
 }  // namespace cairn::server
