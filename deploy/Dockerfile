@@ -24,7 +24,7 @@ COPY deploy/container.yaml /etc/cairn/cairn.yaml
 COPY deploy/package/copyright /usr/share/doc/cairn/copyright
 USER cairn
 VOLUME /data
-EXPOSE 6379 7379 8379
+EXPOSE 6379 7379 8379 9379
 # cairnd ends in order on SIGTERM, as process 1 too.
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["cairnd", "health", "--config", "/etc/cairn/cairn.yaml"]

@@ -37,9 +37,11 @@ services:
     command: ["--bootstrap", "--initial-nodes", "3", "--join", "172.30.67.12:7379,172.30.67.13:7379"]
     environment:
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6379
+      CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:9379
+      CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9379
       CAIRN_PEER__ADVERTISE: 172.30.67.11:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8379
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:8379:8379"]
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:8379:8379", "127.0.0.1:9379:9379"]
     volumes: ["node1:/data"]
     networks:
       cairn:
@@ -49,9 +51,11 @@ services:
     command: ["--join", "172.30.67.11:7379,172.30.67.13:7379"]
     environment:
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6380
+      CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:9379
+      CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9380
       CAIRN_PEER__ADVERTISE: 172.30.67.12:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8380
-    ports: ["127.0.0.1:6380:6379", "127.0.0.1:8380:8379"]
+    ports: ["127.0.0.1:6380:6379", "127.0.0.1:8380:8379", "127.0.0.1:9380:9379"]
     volumes: ["node2:/data"]
     networks:
       cairn:
@@ -61,9 +65,11 @@ services:
     command: ["--join", "172.30.67.11:7379,172.30.67.12:7379"]
     environment:
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6381
+      CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:9379
+      CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9381
       CAIRN_PEER__ADVERTISE: 172.30.67.13:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8381
-    ports: ["127.0.0.1:6381:6379", "127.0.0.1:8381:8379"]
+    ports: ["127.0.0.1:6381:6379", "127.0.0.1:8381:8379", "127.0.0.1:9381:9379"]
     volumes: ["node3:/data"]
     networks:
       cairn:

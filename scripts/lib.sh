@@ -28,6 +28,7 @@ TEST_PACKAGES=(
   redis-server redis-tools python3-redis libhiredis-dev prometheus-redis-exporter strace python3 iproute2 procps util-linux curl jq
   chromium prometheus python3-jsonschema python3-yaml systemd mandoc mmdebstrap
   librocksdb-dev libleveldb-dev
+  php-cli php-redis ruby-redis  # cluster clients that do not name their library
   python3-celery python3-rq  # job queues that run on Cairn
 )
 

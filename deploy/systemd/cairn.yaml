@@ -4,6 +4,7 @@ data_dir: /var/lib/cairn
 client:
   listen: 0.0.0.0:6379
   advertise: 192.0.2.11:6379   # this node, as clients reach it
+  cluster_listen: 0.0.0.0:9379 # the slot map sends cluster clients to this port
 peer:
   listen: 0.0.0.0:7379
   advertise: 192.0.2.11:7379   # this node, as the others reach it

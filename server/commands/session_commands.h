@@ -86,7 +86,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
      .summary = "Number of keys", .since = "1.0.0",
-     .differs = "[SCAN](clients.md#scan) says which keys a cluster client gets"},
+     .differs = "A [cluster client](clients.md#cluster-clients) gets the share of this node"},
     {.name = "FLUSHALL", .arity = -1, .flags = kWrite, .form = CommandForm::kAllKeyspaces,
      .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kEverywhere,
      .evaluate = &evaluate_flush, .tips = "request_policy:all_shards response_policy:all_succeeded",

@@ -51,12 +51,12 @@ def wait_for(condition, what, limit=20.0, pause=0.01):
 
 
 def free_base(count=1):
-    """A port P with P..P+count-1, and the same at +1000 and +2000, free on loopback."""
+    """A port P with P..P+count-1, and the same at +1000, +2000 and +3000, free on loopback."""
     for attempt in range(200):
         base = 10000 + (os.getpid() * 37 + attempt * 101 + time.monotonic_ns() // 1000) % 18000
         held = []
         try:
-            for offset in (0, 1000, 2000):
+            for offset in (0, 1000, 2000, 3000):
                 for i in range(count):
                     s = socket.socket()
                     held.append(s)

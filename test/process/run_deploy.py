@@ -59,8 +59,8 @@ def unit(workspace):
 def configured(workspace, text, base):
     """deploy/systemd/cairn.yaml as an operator completes it."""
     text = text.replace("192.0.2.11", "127.0.0.1").replace("/var/lib/cairn", "data")
-    for i, port in enumerate(("6379", "7379", "8379")):
-        text = text.replace(port, str(base + 1000 * i))
+    for i, port in enumerate(("6379", "7379", "8379", "9379")):
+        text = text.replace(":" + port, ":%d" % (base + 1000 * i))
     return node_file(workspace.path, text)
 
 
@@ -266,6 +266,8 @@ class Service:
             self.environment["CAIRN_%s__LISTEN" % key] = "0.0.0.0:%d" % port
             if key != "PEER":
                 self.environment["CAIRN_%s__ADVERTISE" % key] = "127.0.0.1:%d" % port
+        self.environment["CAIRN_CLIENT__CLUSTER_LISTEN"] = "0.0.0.0:%d" % (mapped["client"] + 3000)
+        self.environment["CAIRN_CLIENT__CLUSTER_ADVERTISE"] = "127.0.0.1:%d" % (mapped["client"] + 3000)
         self.process = None
 
     def map(self, text):
@@ -304,13 +306,15 @@ def compose(workspace):
     seen = set()
     for name, spec in services.items():
         for port in spec["ports"]:
-            expect(re.fullmatch(r"127\.0\.0\.1:\d+:(6379|8379)", port) and port.rsplit(":", 1)[0] not in seen, "%s publishes %s" % (name, port))
+            expect(re.fullmatch(r"127\.0\.0\.1:\d+:(6379|8379|9379)", port) and port.rsplit(":", 1)[0] not in seen, "%s publishes %s" % (name, port))
             seen.add(port.rsplit(":", 1)[0])
         expect(spec["volumes"] == ["%s:/data" % name] and spec["read_only"] and spec["cap_drop"] == ["ALL"] and spec["env_file"] == "cairn.env", name)
         expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "unless-stopped", name)
         expect(spec["ulimits"]["nice"] == 25, "%s: the nice value of cairn-link" % name)
         published = dict((p.split(":")[2], ":".join(p.split(":")[:2])) for p in spec["ports"])
         expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["6379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
+        expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:9379"
+               and spec["environment"]["CAIRN_CLIENT__CLUSTER_ADVERTISE"] == published["9379"], "%s: the cluster port" % name)
     secrets = make_secrets(workspace)
     base = free_base(3)
     addresses = {spec["environment"]["CAIRN_PEER__ADVERTISE"]: base + 1000 + i for i, spec in enumerate(services.values())}
@@ -331,6 +335,7 @@ def compose(workspace):
             expect(client("AUTH", password) == b"OK", "AUTH")
             for i in range(200):
                 expect(client("SET", "k%d" % i, "v%d" % i) == b"OK", "SET")
+            expect({row[2][1] for row in client("CLUSTER", "SLOTS")} == {base + 3000 + i for i in range(3)}, "the ports of the slot map")
         expect(ask(base + 2000, "GET", "/v1/cluster").status == 401, "the admin API without the token")
 
         def whole():  # a node is ready with a majority of copies; leaders report the last copy up to a second later

@@ -31,7 +31,7 @@ JOBS = "plain delayed retried"
 SOCKETS = "all0 all1 room0 room1 fetch0 fetch1"
 # Where a library runs: with one range; with hash slots and a plain client; with hash slots and a cluster client.
 WHOLE, PLAIN, ANYWHERE = ("whole",), ("whole", "hash"), ("whole", "hash", "cluster")
-HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-cli", "php-redis", "php-laravel-framework"]}
+HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-laravel-framework"]}
 # These can end or hang when redis-server is killed. The same fate on Cairn is printed as a note.
 END_WITH_A_WRITE = {"rq", "celery"}  # whose outcome is lost
 END_WITH_THEIR_CONNECTION = {"socketio_node_redis"}

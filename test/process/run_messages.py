@@ -35,6 +35,8 @@ TRACKING = [
     ["a 1 CLIENT TRACKING ON BCAST PREFIX p PREFIX q", "b 1 SET k 1", "b 1 SET p1 1", "a 1", "c 1 HSET q f 1", "a 1"],
     ["a 1 CLIENT TRACKING ON OPTIN", "a 1 CLIENT CACHING YES", "a 1 MULTI", "a 1 GET k", "a 1 GET l", "a 1 EXEC",
      """b 1 EVAL "redis.call('set', 'l', 1)" 0""", "a 1"],
+    ["a 1 CLIENT TRACKING ON BCAST PREFIX p PREFIX q", "b 1 MSET p2 1 k 1 p1 1 p2 2", "a 1",
+     """c 1 EVAL "for i = 1, 9 do redis.call('incr', 'q' .. i % 2) end" 0""", "a 1"],
     ["b 1 SET k 1", "a 1 CLIENT TRACKING ON", "a 1 GET k", "b 1 PEXPIRE k 300", "a 1", "a 1 GET k", "a 1"],
 ]
 

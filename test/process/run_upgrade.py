@@ -130,6 +130,7 @@ def upgrade(workspace):
     wait_for(lambda: all(map(has_level, cluster.nodes)), "level 8 on all nodes")
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 8")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
+    expect({row[2][1] for row in ask(third, "CLUSTER", "SLOTS")} <= set(cluster.ports()), "an upgraded cluster names new ports")
     join(cluster)
     share = 15 if convergent else 12
     wait_for(lambda: all(abs(node["ranges_held"] - share) <= share - 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)

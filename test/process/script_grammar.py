@@ -62,7 +62,7 @@ RULES = {
         redis.call(<failing>)
         local x=unpack({},<small>,1e7)"""),
     "failing": ["", "'nope'", "'get'", "'get',{}", "'incrby',KEYS[1],'x'", "'set',KEYS[1],true"],
-    "global": words("os io print getfenv setfenv newproxy dofile loadfile require module debug package x type string cjson"),
+    "global": words("io print getfenv setfenv newproxy dofile loadfile require module debug package x type string cjson"),
     "shared": words("_G redis string table math cjson cmsgpack struct bit coroutine"),
     "api": words("sha1hex setresp set_repl error_reply status_reply"),
     "class": words("a b c . . %a %d %s %w %p %l %u %x %c %z %A %S %W %. %% %( [ab] [^a] [a-c] [%d%s] []] [^]] [a-] [%a-z] 1"),

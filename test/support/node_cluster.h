@@ -41,9 +41,10 @@ struct NodeCluster {
     }
   }
   // One more connection to a node.
-  server::Session& client(HarnessNode& n, const std::string& address = "10.0.0.9:50000") {
+  server::Session& client(HarnessNode& n, const std::string& address = "10.0.0.9:50000", bool cluster_port = false) {
     server::SessionOptions options;
     options.peer_address = address;
+    options.cluster_port = cluster_port;
     clients.emplace_back(&n, std::make_unique<server::Session>(n.node->shard(0).router().new_session_id(),
                                                                n.node->shard(0).router(), options));
     n.node->shard(0).router().add_session(*clients.back().second);

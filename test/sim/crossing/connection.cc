@@ -8,7 +8,8 @@
 
 namespace cairn::sim::crossing {
 
-Connection::Connection(Cluster& cluster, SimMachine& machine) : cluster_(cluster), machine_(machine) {
+Connection::Connection(Cluster& cluster, SimMachine& machine, Port port)
+    : cluster_(cluster), machine_(machine), port_(port) {
   cluster_.observe(*this);
   if (machine_.running()) open();
 }
@@ -38,6 +39,7 @@ void Connection::open() {
   const uint64_t id = router.new_session_id();
   server::SessionOptions options;
   options.peer_address = fmt::format("client{}:1", id);
+  options.cluster_port = port_ == Port::kCluster;
   session_ = std::make_unique<server::Session>(id, router, options);
   router.add_session(*session_);
 }

@@ -14,7 +14,8 @@ namespace cairn::sim::crossing {
 
 class Connection final : private Cluster::Observer {
  public:
-  Connection(Cluster& cluster, SimMachine& machine);
+  enum class Port : uint8_t { kPlain, kCluster };
+  Connection(Cluster& cluster, SimMachine& machine, Port port = Port::kPlain);
   // Connects to a machine that is off, as if it loaded its data, and sends `early`. Then the machine starts, and takes
   // the connection over.
   Connection(Cluster& cluster, SimMachine& machine, const std::vector<Words>& early);
@@ -44,6 +45,7 @@ class Connection final : private Cluster::Observer {
 
   Cluster& cluster_;
   SimMachine& machine_;
+  const Port port_;
   std::unique_ptr<server::Session> session_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   bool pumping_ = false;

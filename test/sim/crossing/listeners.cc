@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 namespace cairn::sim::crossing {
 
@@ -23,7 +24,11 @@ void Listeners::collect(Connection& connection, Heard& heard) const {
     const Reply& last = push.items.back();
     if (!subscribes_) {
       if (last.nil()) heard[""];
-      for (const Reply& key : last.items) heard[key.text];
+      std::set<std::string> keys;
+      for (const Reply& key : last.items) {
+        if (!keys.insert(key.text).second) throw Violation("one invalidation names a key twice: " + key.text);
+        heard[key.text];
+      }
       continue;
     }
     std::string channel = push.items[push.items.size() - 2].text;

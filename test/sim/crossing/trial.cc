@@ -164,7 +164,6 @@ std::vector<Words> Trial::greeting(uint32_t selected) const {
   if (form_.name != "CAIRN.WITH" && !form_.selects)
     commands.push_back({"CAIRN.CONSISTENCY", std::string(choices_.name(kLevel))});
   if (choices_.is(kDoor, "READONLY")) commands.push_back({"READONLY"});
-  if (choices_.is(kDoor, "cluster client") && !stage_.whole()) commands.push_back({"CLUSTER", "SLOTS"});
   if (choices_.is(kListener, "tracking")) commands.push_back({"CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP"});
   return commands;
 }
@@ -185,8 +184,10 @@ bool Trial::enter(Line& line, uint32_t selected, bool loading) {
     }
     commands = std::move(again);
   } else {
+    const bool by_map = choices_.is(kDoor, "cluster client") && !stage_.whole();
     line.subject =
-        std::make_unique<Connection>(cluster, door_->running() ? *door_ : cluster.any_running(stage_.random()));
+        std::make_unique<Connection>(cluster, door_->running() ? *door_ : cluster.any_running(stage_.random()),
+                                     by_map ? Connection::Port::kCluster : Connection::Port::kPlain);
   }
   commands.push_back({"ECHO", "entered"});
   const std::vector<Reply> replies = line.subject->ask_all(commands);

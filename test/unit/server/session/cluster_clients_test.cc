@@ -173,3 +173,87 @@ TEST_CASE("a connection goes by the slot map if its library asked on another one
   CHECK(get(*plain) == "$-1\r\n");
   CHECK(get(*early) == "-MOVED 12182 10.0.0.2:6380\r\n");
 }
+
+namespace {
+void offer_cluster_port(size_t number, NodeOptions& options) {
+  options.cluster_address = "host:" + std::to_string(9379 + number);
+}
+Session& at_cluster_port(NodeCluster& c, HarnessNode& node) { return c.client(node, "10.0.0.9:1", true); }
+}  // namespace
+
+TEST_CASE("the port says who is a cluster client, whatever its host and library have done") {
+  NodeCluster c(offer_cluster_port);
+  fill(c);
+  int64_t sum = 0;
+  for (HarnessNode* n : c.nodes) {
+    Session &asks = c.client(*n), &plain = c.client(*n), &sends = at_cluster_port(c, *n);
+    for (Session* session : {&asks, &plain}) c.ask(*session, {"CLIENT", "SETINFO", "LIB-NAME", "ioredis"});
+    const std::string map = c.ask(asks, {"CLUSTER", "NODES"});
+    for (const char* address : {" host:9379@", " host:9380@", " host:9381@"}) CHECK(map.contains(address));
+    CHECK(number(c.ask(plain, {"DBSIZE"})) == kKeys);
+    c.ask(sends, {"RESET"});
+    const int64_t share = number(c.ask(sends, {"DBSIZE"}));
+    CHECK(number(c.ask(asks, {"DBSIZE"})) == share);
+    int64_t moved = 0;
+    for (int i = 0; i < kKeys; ++i) moved += c.ask(sends, {"GET", "key:" + std::to_string(i)}).contains(" host:93");
+    CHECK(share + moved == kKeys);
+    sum += share;
+  }
+  CHECK(sum == kKeys);
+}
+
+TEST_CASE("with `redirect: always` a node lists only the keys that it serves") {
+  NodeCluster c([](size_t, NodeOptions& options) { options.redirect = RedirectMode::kAlways; });
+  for (int i = 0; i < kKeys; ++i) {
+    const std::string key = "key:" + std::to_string(i);
+    REQUIRE(c.ask(c.client(c.leader_of(key)), {"SET", key, "v"}) == "+OK\r\n");
+  }
+  size_t listed = 0;
+  for (HarnessNode* n : c.nodes) {
+    Session& client = c.client(*n);
+    for (const std::string& key : scan(c, client, "SCAN")) {
+      CHECK(c.ask(client, {"GET", key}) == bulk("v"));
+      ++listed;
+    }
+  }
+  CHECK(listed == kKeys);
+}
+
+TEST_CASE("a refused CLUSTER SLOTS makes no cluster client") {
+  NodeCluster c([](size_t, NodeOptions& options) { options.whole = true; });
+  REQUIRE(c.ask(c.client(*c.nodes[0]), {"CONFIG", "SET", "notify-keyspace-events", "KA"}) == "+OK\r\n");
+  for (HarnessNode* n : c.nodes) {
+    Session& listener = c.client(*n);
+    CHECK(c.ask(listener, {"CLUSTER", "SLOTS"}).starts_with("-ERR"));
+    CHECK(c.ask(listener, {"CONFIG", "GET", "databases"}) == request({"databases", "16"}));
+    c.ask(listener, {"SUBSCRIBE", "__keyspace@0__:k"});
+    c.ask(c.client(*n), {"SET", "k", "v"});
+    c.h.run_for(10 * kMillisecond);
+    CHECK(c.take(listener) == request({"message", "__keyspace@0__:k", "set"}));
+  }
+}
+
+TEST_CASE("a cluster client's shard subscriptions end when their slot moves, and those of a plain client stay") {
+  constexpr size_t kChannels = 2500;  // more than one turn ends
+  NodeCluster c(offer_cluster_port);
+  HarnessNode& old = c.leader_of("news");
+  HarnessNode& next = *c.nodes[&old == c.nodes[0] ? 1 : 0];
+  Session &follows = at_cluster_port(c, old), &plain = c.client(old);
+  CHECK(c.ask(at_cluster_port(c, next), {"SSUBSCRIBE", "news"}).starts_with("-MOVED "));
+  std::vector<std::string> words{"SSUBSCRIBE", "news"};
+  c.ask(plain, words);
+  while (words.size() <= kChannels) words.push_back("{news}" + std::to_string(words.size()));
+  c.ask(follows, words);
+
+  const RangeId range = old.node->directory().range_map().find({{}, sharding::key_slot("news")});
+  old.node->shard(0).shared_rows().request(
+      {.kind = Request::Kind::kTransfer, .range = range, .node = next.node->identity().node},
+      [](std::string_view reply) { CHECK(reply.starts_with('+')); });
+  std::string heard;
+  REQUIRE(c.h.run_until([&] { return (heard += c.take(follows)).ends_with(":0\r\n"); }));
+  CHECK(heard.starts_with("*3\r\n" + bulk("sunsubscribe") + bulk("news") + ":2499\r\n"));
+  CHECK(c.ask(c.client(next), {"SPUBLISH", "news", "m"}) == ":1\r\n");
+  c.h.run_for(10 * kMillisecond);
+  CHECK(c.take(plain) == request({"smessage", "news", "m"}));
+  CHECK(c.ask(follows, {"ECHO", "free"}) == bulk("free"));
+}

@@ -206,7 +206,7 @@ TEST_CASE("COMMAND") {
             bulk("flags") + "*2\r\n+RO\r\n+access\r\n" + bulk("begin_search") + "*4\r\n" + bulk("type") +
             bulk("index") + bulk("spec") + "*2\r\n" + bulk("index") + ":1\r\n" + bulk("find_keys") + "*4\r\n" +
             bulk("type") + bulk("range") + bulk("spec") + "*6\r\n" + bulk("lastkey") + ":0\r\n" + bulk("keystep") +
-            ":1\r\n" + bulk("limit") + ":0\r\n*0\r\n*-1\r\n");
+            ":1\r\n" + bulk("limit") + ":0\r\n*0\r\n$-1\r\n");
   CHECK(h({"COMMAND", "GETKEYS", "mget", "a", "b"}) == "*2\r\n" + bulk("a") + bulk("b"));
   CHECK(h({"COMMAND", "GETKEYS", "SET", "a"}) == "-ERR Invalid number of arguments specified for command\r\n");
   CHECK(h({"COMMAND", "GETKEYS", "nosuch", "a"}) == "-ERR Invalid command specified\r\n");

@@ -54,6 +54,46 @@ TEST_CASE_METHOD(Listening, "with NOLOOP a connection is not told of its own blo
   CHECK(take(popper).contains("invalidate"));
 }
 
+std::string invalid(const std::vector<std::string>& keys) {
+  return ">2\r\n$10\r\ninvalidate\r\n" + test::request(keys);
+}
+
+TEST_CASE_METHOD(Listening, "a connection hears of its own write before its next reply") {
+  const bool broadcast = GENERATE(false, true);
+  for (test::HarnessNode* node : nodes) {
+    Session& writer = client(*node);
+    ask(writer, {"HELLO", "3"});
+    writer.on_input(broadcast ? "CLIENT TRACKING ON BCAST\r\n" : "CLIENT TRACKING ON\r\n");
+    const auto replies = [&](const char* commands) {
+      h.run_for(50 * kMillisecond);
+      take(writer);
+      writer.on_input(commands);
+      h.run_for(50 * kMillisecond);
+      return take(writer);
+    };
+    replies("GET k\r\n");
+    CHECK(replies("SET k 1\r\nPING\r\n") == "+OK\r\n" + invalid({"k"}) + "+PONG\r\n");
+    // The old value comes first, or it would stay in the cache.
+    CHECK(replies("SET k 1\r\nGET k\r\nSET k 2\r\nPING\r\n").ends_with(invalid({"k"}) + "+OK\r\n+PONG\r\n"));
+    CHECK(replies("FLUSHALL\r\nPING\r\n").ends_with(kAllInvalid + "+OK\r\n+PONG\r\n"));
+  }
+}
+
+TEST_CASE_METHOD(Listening, "BCAST sends one message for each prefix and atomic write, on every node") {
+  Session &cache = client(*nodes[GENERATE(0U, 1U, 2U)]), &target = client(near), &source = client(far);
+  for (Session* session : {&cache, &target}) ask(*session, {"HELLO", "3"});
+  ask(cache, {"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "{k}a", "PREFIX", "{k}b"});
+  ask(source, {"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "{k}a", "REDIRECT", std::to_string(target.id())});
+  h.run_for(kSecond);
+  take(cache);
+  take(target);
+  const std::string wide = "{k}a" + std::string(70'000, 'x');  // It ends a frame.
+  ask(client(far), {"MSET", wide, "1", "{k}b", "1", "{k}a2", "1", "{k}c", "1", wide, "2"});
+  h.run_for(50 * kMillisecond);
+  CHECK(take(cache) == invalid({"{k}a2", wide}) + invalid({"{k}b"}));
+  CHECK(take(target) == invalid({"{k}a2", wide}));
+}
+
 TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and arrives once") {
   Session &listener = subscriber(far), &publisher = client(near);
   cut(home, near);

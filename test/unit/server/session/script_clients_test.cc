@@ -1,0 +1,91 @@
+// Connections count, pause and keep scripts, and they are answered while their replies are off.
+#include <catch2/catch.hpp>
+
+#include "test/support/node_cluster.h"
+
+namespace cairn::server {
+namespace {
+
+TEST_CASE("the commands of a script count on the node of its client, and each error once") {
+  test::NodeCluster c;
+  for (test::HarnessNode* node : c.nodes) {
+    CommandStats stats;
+    node->node->shard(0).router().hub().stats = &stats;
+    Session& client = c.client(*node);
+    const auto run = [&](const std::string& text) { return c.ask(client, {"EVAL", text, "1", "k"}); };
+    const auto of = [&](const char* name) -> CommandStats::Entry& { return stats.of(*find_command(name)); };
+    run("for i = 1, 3 do redis.call('set', 'k', 'word') end redis.pcall('incr', 'k') redis.pcall('get')");
+    CHECK(of("SET").calls.get() == 3);
+    CHECK(of("INCR").failed.get() == 1);
+    CHECK(of("GET").rejected.get() == 1);
+    CHECK(stats.errors.at("ERR") == 2);
+    CHECK(run("return redis.call('llen', 'k')").starts_with("-WRONGTYPE"));
+    CHECK(of("LLEN").failed.get() == 1);
+    CHECK_FALSE(stats.errors.contains("WRONGTYPE"));  // A session counts it with the script's reply.
+    node->node->shard(0).router().hub().stats = nullptr;
+  }
+}
+
+TEST_CASE("CLIENT PAUSE WRITE lets scripts run that declare no writes") {
+  test::NodeCluster c;
+  Session& client = c.client(*c.nodes[0]);
+  const std::string reads = "#!lua flags=no-writes\nreturn 1";
+  c.ask(client, {"FUNCTION", "LOAD",
+                 "#!lua name=l\nserver.register_function{function_name='f', flags={'no-writes'}, "
+                 "callback=function() return 2 end}"});
+  c.ask(client, {"CLIENT", "PAUSE", "60000", "WRITE"});
+  CHECK(c.ask(client, {"EVAL", reads, "0"}) == ":1\r\n");
+  CHECK(c.ask(client, {"FCALL", "f", "0"}) == ":2\r\n");
+  c.ask(client, {"MULTI"});
+  CHECK(c.ask(client, {"EVAL", reads, "0"}) == "+QUEUED\r\n");
+  CHECK(c.ask(client, {"EXEC"}) == "*1\r\n:1\r\n");
+  CHECK(c.ask(c.client(*c.nodes[0]), {"EVAL", "return 1", "0"}, kSecond).empty());
+  c.ask(client, {"CLIENT", "PAUSE", "60000", "ALL"});
+  CHECK(c.ask(client, {"EVAL", reads, "0"}, kSecond).empty());
+}
+
+TEST_CASE("EVAL pushes out only scripts that came by EVAL") {
+  ScriptCache cache;
+  const std::string loaded = (*cache.load("return 'loaded'"))->sha;
+  const std::string both = (*cache.evaluate("return 'both'"))->sha;
+  const std::string evaluated = (*cache.evaluate("return 'evaluated'"))->sha;
+  REQUIRE((cache.load("return 'both'") && cache.evaluate("return 'loaded'")));
+  for (size_t i = 0; i < ScriptCache::kScriptsMax; ++i) (void)cache.evaluate("return " + std::to_string(i));
+  CHECK(cache.find(loaded) != nullptr);
+  CHECK(cache.find(both) != nullptr);
+  CHECK(cache.find(evaluated) == nullptr);
+  CHECK(cache.size() == ScriptCache::kScriptsMax + 2);
+}
+
+TEST_CASE("scripts have `server` and a clock, and a function's name is not cut") {
+  test::NodeCluster c;
+  Session& client = c.client(*c.nodes[0]);
+  CHECK(c.ask(client, {"EVAL", "return server == redis and server.call('ping')", "0"}) == "+PONG\r\n");
+  CHECK(c.ask(client, {"EVAL", "local t = os.clock() while os.clock() < t + 1e-4 do end return os.exit", "0"}) ==
+        "$-1\r\n");
+  CHECK(c.ask(client, {"FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('a\\0b', function() end)"})
+            .contains("can only contain letters"));
+}
+
+TEST_CASE("a subscription is confirmed after CLIENT REPLY OFF") {
+  test::NodeCluster c;
+  Session& client = c.client(*c.nodes[0]);
+  client.on_input(GENERATE("CLIENT REPLY OFF\r\n", "CLIENT REPLY SKIP\r\n"));
+  CHECK(c.ask(client, {"SUBSCRIBE", "c"}) == "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
+}
+
+TEST_CASE("CLIENT KILL MAXAGE closes the connections of that age and more") {
+  test::NodeCluster c;
+  const Session& old = c.client(*c.nodes[0]);
+  c.h.run_for(2 * kSecond);
+  const Session& young = c.client(*c.nodes[0]);
+  Session& client = c.client(*c.nodes[0]);
+  CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "0"}) == "-ERR maxage should be greater than 0\r\n");
+  CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "x"}) == "-ERR maxage is not an integer or out of range\r\n");
+  CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "2"}) == ":1\r\n");
+  CHECK(old.killed());
+  CHECK_FALSE(young.killed());
+}
+
+}  // namespace
+}  // namespace cairn::server
