@@ -90,12 +90,13 @@ void Batches::repeat(const CommandCall& call, const Receipt& receipt) {
 
 void Batches::announce(const CommandCall& call, std::string_view operations, Notices notices) {
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Its keys are no client's.
+  if (!notices.empty()) send_counts(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, writer_of(call), notices);
   if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
 }
 
-// The counts of a script tell of no data. As a parcel they would make its reply wait for the writes of others.
+// The counts of a script tell of no data. As a parcel they would make replies and messages wait for writes.
 void Batches::send_counts(const CommandCall& call, Notices& notices) {
   const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
   if (std::ranges::all_of(notices, are_counts))
