@@ -115,6 +115,7 @@ Versioned merge(const Versioned& a, const Versioned& b) {
   std::erase_if(out.seen, [&](Stamp stamp) { return stamp <= out.replaced; });
   if (out.deleted <= out.replaced) out.deleted = {};
   if (out.expired <= out.replaced) out.expired = {};
+  out.parts.reserve(std::max(a.parts.size(), b.parts.size()) + 1);
   const auto keep_unseen = [&](const Part& part, const Versioned& other) {
     const bool kept = CAIRN_PLANTED("removal-forgotten") && part.kind == Part::Kind::kMember && part.dot > out.replaced;
     if (!other.has_seen(part) || kept) out.parts.push_back(part);

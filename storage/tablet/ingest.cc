@@ -189,7 +189,7 @@ Result<void> TabletImpl::ingested(IngestJob& job) {
   set_version(make_version(std::move(tables), store_.options().families));
   new_census(std::nullopt);
   empty_stretches_.forget();
-  sweeper_.wrote(job.raw_bytes());
+  sweeper_.wrote(0, job.raw_bytes());
   thaw();
   serve_checkpoints();
   if (store_.env().on_flushed) store_.env().on_flushed(range_);  // last: the owner may drop the tablet

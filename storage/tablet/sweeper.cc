@@ -57,16 +57,16 @@ void Sweeper::passed(uint64_t deleted_rows) {
 }
 
 void Sweeper::arm() {
-  if (std::exchange(armed_, true)) return;
+  if ((tablet_.version()->runs.empty() && recent_.passed == 0) || std::exchange(armed_, true)) return;
   tablet_.store().env().loop->run_after(kSweepLookEvery, [weak = std::weak_ptr(self_)] {
     if (const auto self = weak.lock()) (*self)->look();
   });
 }
 
-// A write is taken to hide as much as it brings, and a deletion a large row.
+// A write is taken to hide as much as it brings and a usual row, and a deletion a block besides.
 void Sweeper::add_doubts(const Recent& recent) {
   const Version& version = *tablet_.version();
-  uint64_t row_bytes = tablet_.store().options().block_bytes;
+  uint64_t row_bytes = 0;
   for (const Run& run : version.runs) {
     for (const SstableInfo& info : run.infos) row_bytes = std::max(row_bytes, info.bytes / (info.entries + 1));
   }
@@ -76,7 +76,7 @@ void Sweeper::add_doubts(const Recent& recent) {
   // Rows under a prefix may also be on their way into a table.
   if (!recent.prefixes.empty() && tablet_.view().memtables.size() > 1) doubted_ += memtable_bytes;
   doubted_by_prefixes_ += under;
-  doubted_ += under + recent.bytes + recent.deletions * row_bytes;
+  doubted_ += under + recent.bytes + recent.rows * row_bytes + recent.deletions * tablet_.store().options().block_bytes;
   passed_ += recent.passed;
 }
 

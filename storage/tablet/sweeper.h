@@ -26,7 +26,8 @@ class Sweeper {
   ~Sweeper() = default;
 
   void begin();  // with tables that it knows nothing of
-  void wrote(uint64_t bytes) {
+  void wrote(uint64_t rows, uint64_t bytes) {
+    recent_.rows += rows;
     recent_.bytes += bytes;
     if (!armed_) arm();
   }
@@ -40,7 +41,7 @@ class Sweeper {
 
  private:
   struct Recent {
-    uint64_t bytes = 0, deletions = 0, passed = 0;
+    uint64_t rows = 0, bytes = 0, deletions = 0, passed = 0;
     std::vector<std::string> prefixes;
     size_t prefix_bytes = 0;  // of those too that found no room
   };

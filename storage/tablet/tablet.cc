@@ -68,7 +68,7 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
                                              std::to_string(position.index.value) + ": malformed operations"};
   }
   amplification_.user_bytes += user_bytes;
-  if (user_bytes > 0) sweeper_.wrote(user_bytes);
+  if (user_bytes > 0) sweeper_.wrote(hashes_.size(), user_bytes);
   store_.mutable_metrics().user_bytes.add_owned(user_bytes);
   // A window's rows never share a memtable with those of the next.
   if (first == 0 && choice_.ends_window(applied_.time_ms, position.time_ms) && !mutable_->empty()) flush();

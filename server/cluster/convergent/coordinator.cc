@@ -183,6 +183,7 @@ void Coordinator::again_later(const CallPointer& call, void (Coordinator::*step)
 
 // A read whose repair fails is answered all the same.
 void Coordinator::give_up(const CallPointer& call, std::string_view refusal) {
+  call->given_up = true;
   if (call->evaluated && !call->wrote) return finish(call, call->reply);
   metrics_.unavailable.add_owned();
   finish(call, call->wrote ? kNoWriteQuorum : refusal);
@@ -191,7 +192,7 @@ void Coordinator::give_up(const CallPointer& call, std::string_view refusal) {
 void Coordinator::finish(const CallPointer& call, std::string_view reply) {
   call->begin(Call::Phase::kOver);
   // Waiting behind calls that get their quorums is no sign of a fault.
-  if ((call->next || call->admitted) && call->evaluated && reply == call->reply && loop_.now() < call->deadline) {
+  if ((call->next || call->admitted) && !call->given_up && call->evaluated && reply == call->reply) {
     call->deadline = loop_.now() + node_.options.wait_for_leader;
     if (call->admitted) large_deadline_ = call->deadline;
   }
@@ -225,7 +226,7 @@ void Coordinator::tick(Instant now) {
     const CallPointer call = begun.lock();
     if (!call || call->phase == Call::Phase::kOver) continue;
     if (call->large != 0 && !call->admitted) call->deadline = std::max(call->deadline, large_deadline_);
-    now < call->deadline ? begun_.push_back(call) : give_up(call, kNoQuorum);
+    now < call->deadline || may_take_longer(*call, now) ? begun_.push_back(call) : give_up(call, kNoQuorum);
   }
 }
 

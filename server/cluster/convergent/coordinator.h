@@ -58,6 +58,7 @@ class Coordinator : ShardPart {
     std::string row, reply;
     size_t large = 0;       // bytes, if it is too large for the loop
     bool admitted = false;  // as a large one
+    bool given_up = false;
     bool evaluated = false;
     bool wrote = false;
     bool restamped = false;
@@ -87,6 +88,7 @@ class Coordinator : ShardPart {
   // coordinator_large.cc
   bool is_large(Call& call, const ConvergentRange& range, std::string_view row);
   bool admit_large(const CallPointer& call);
+  bool may_take_longer(const Call& call, Instant now);
   void begin_soon(const CallPointer& call);
   void leave_large(Call& call);
   void answer_from_rows(const CallPointer& call, const ConvergentRange& range);
@@ -121,7 +123,7 @@ class Coordinator : ShardPart {
   std::deque<std::weak_ptr<Call>> begun_;            // the first ones of their lines, and some that are over
   std::deque<CallPointer> large_waiting_;
   size_t large_bytes_ = 0;      // of the admitted ones
-  Instant large_deadline_ = 0;  // No large call is overdue before it, because one has succeeded.
+  Instant large_deadline_ = 0;  // No call that waits for its turn is overdue before it: one has succeeded.
   std::deque<CallPointer> first_in_line_;
   bool beginning_ = false;
   bool stopped_ = false;

@@ -7,6 +7,7 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kLargeBytesAtOnce = 4U << 20;  // of admitted calls, below which one more is admitted
+constexpr uint64_t kLargeExtraWaits = 11;       // of cluster.wait_for_leader: a minute in all, as a rule
 
 // A background thread has all of it to itself.
 struct LargeRun {
@@ -40,6 +41,14 @@ bool Coordinator::admit_large(const CallPointer& call) {
   call->others = {};
   large_waiting_.push_back(call);
   return false;
+}
+
+// Its work waits for processors on several nodes. That is no fault while they all answer.
+bool Coordinator::may_take_longer(const Call& call, Instant now) {
+  if (call.large == 0 || stopped_ || now - call.deadline >= kLargeExtraWaits * node_.options.wait_for_leader)
+    return false;
+  const ConvergentRange* range = ranges_.find(call.range);
+  return range != nullptr && range->coordinates() && can_reach_quorums(*range, call, true);
 }
 
 void Coordinator::begin_soon(const CallPointer& call) {

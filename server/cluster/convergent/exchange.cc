@@ -5,6 +5,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kAnswerWithin = 5 * kSecond;
+constexpr size_t kBodyBytesASecond = 64U << 10;  // more: a large row waits its turn, and is merged in the background
 constexpr size_t kAskedMax = 500'000;
 constexpr uint64_t kCongestedBytes = 32U << 20;  // a peer for which more wait takes frames more slowly than they come
 constexpr size_t kFullFrameBytes = 64U << 10;
@@ -25,7 +26,8 @@ Source Exchange::source(uint64_t epoch) { return {self(), {node_.identity.incarn
 bool Exchange::ask(NodeId to, Note request, Answered answered) {
   const consensus::PeerLiveness& peer = node_.peer(to);
   if (!peer.reachable || asked_.size() >= kAskedMax || sender_.queued(to) > kCongestedBytes) return false;
-  request.id = asked_.add({to, request.epoch, loop_.now(), std::move(answered)});
+  const Instant deadline = loop_.now() + kAnswerWithin + request.body.size() / kBodyBytesASecond * kSecond;
+  request.id = asked_.add({to, request.epoch, deadline, std::move(answered)});
   add(to, peer.incarnation, request);
   return true;
 }
@@ -83,7 +85,7 @@ void Exchange::peer_lost(NodeId peer) {
 }
 
 void Exchange::tick(Instant now) {
-  give_up([&](const Asked& asked) { return now > asked.at + kAnswerWithin; });
+  give_up([&](const Asked& asked) { return now > asked.deadline; });
 }
 
 }  // namespace cairn::server

@@ -41,7 +41,7 @@ class Exchange : ShardPart {
   struct Asked {
     NodeId to;
     uint64_t epoch = 0;
-    Instant at = 0;
+    Instant deadline = 0;
     Answered answered;
   };
   struct Outgoing {

@@ -21,7 +21,7 @@ namespace {
 constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
 constexpr Duration kNewbornFor = 2 * kSecond;
 constexpr Duration kCreatingAtOnce = 10 * kMillisecond;  // each new tablet waits for the disk
-constexpr size_t kReplicasATurn = 128;                   // that come or go, with one edit of the manifest
+constexpr size_t kReplicasATurn = 64;                    // that come or go, with one edit of the manifest
 constexpr size_t kIdleATick = 32;
 constexpr size_t kIdleAQuietTick = 4;
 

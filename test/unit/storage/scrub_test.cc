@@ -126,7 +126,7 @@ TEST_CASE("a scrub keeps to its rate, which may change while it runs") {
   REQUIRE(f.open());
   for (uint64_t i = 1; i <= 4000; ++i) put(f.tablet(), i, "key" + std::to_string(i), std::string(1000, 'v'));
   f.tablet()->flush();
-  f.machine.settle();
+  run_out(f);
   const auto seconds = [&](uint64_t rate) {
     f.store->set_scrub_rate(rate);
     const Instant begin = f.machine.clock.now();

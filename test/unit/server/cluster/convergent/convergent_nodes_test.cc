@@ -80,13 +80,14 @@ struct LargeKeyNodes : ConvergentNodes {
   }
 };
 
-TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, and serves other keys meanwhile") {
+TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, serves other keys meanwhile, and has patience") {
   const bool writes = GENERATE(false, true);
   h.background_hangs = true;
   CHECK(ask(nodes[0], writes ? std::vector<std::string>{"SADD", "s", "x"} : std::vector<std::string>{"SCARD", "s"},
             100 * kMillisecond)
             .empty());
   CHECK(ask(nodes[1], {"GET", "other"}, 100 * kMillisecond) == "$-1\r\n");
+  h.run_for(2 * nodes[0].running->options.wait_for_leader);
   h.background_hangs = false;
   CHECK(lines(nodes[0], 1) == count(writes ? 1 : kMembers));
 }

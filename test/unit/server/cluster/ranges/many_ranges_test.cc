@@ -8,7 +8,7 @@
 namespace cairn::test {
 
 TEST_CASE("a keyspace of many ranges comes and goes in portions, with few edits of the manifest") {
-  constexpr size_t kRanges = 400, kPortion = 128;
+  constexpr size_t kRanges = 400, kPortion = 64;
   size_t syncs = 0;
   UnwellNodes cluster(1, 1);
   UnwellNode& node = cluster.nodes[0];
