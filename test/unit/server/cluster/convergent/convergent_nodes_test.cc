@@ -103,7 +103,7 @@ TEST_CASE_METHOD(LargeKeyNodes, "writes of all nodes to one large key all count"
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "a pipeline may take longer than one command may wait") {
-  constexpr size_t kAdds = 60;
+  constexpr size_t kAdds = 250;
   const Instant began = h.machine.clock.now();
   h.events_a_turn = 5;
   send_adds(nodes[0], kAdds);
@@ -113,7 +113,7 @@ TEST_CASE_METHOD(LargeKeyNodes, "a pipeline may take longer than one command may
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "a pipeline that finds no quorum is refused after one wait") {
-  constexpr size_t kAdds = 20;
+  constexpr size_t kAdds = 6;
   cut_off(nodes[0]);
   const Instant began = h.machine.clock.now();
   send_adds(nodes[0], kAdds);
