@@ -80,8 +80,7 @@ TEST_CASE("a tablet whose flushes fail takes no writes until one succeeds, and t
   f.machine.settle();
   CHECK(f.tablet(2)->flushed().index == LogIndex{1});
   CHECK(!f.tablet(1)->writable());
-  REQUIRE(f.machine.loop.fire_timer());
-  f.machine.settle();
+  while (f.machine.loop.fire_timer()) f.machine.settle();  // the other tablet has one too
   CHECK(f.tablet(1)->writable());
   CHECK(f.tablet(1)->flushed().index == LogIndex{1});
   CHECK(f.tablet(1)->stats().health.condition == TabletCondition::kOk);
