@@ -33,12 +33,15 @@ PacedSlice SampleJob::step() {
   }
   const Run& run = version_->runs[run_];
   auto read = draw(run, table_);
-  if (!read) error = std::move(read).error();
+  if (!read) {
+    error = std::move(read).error();
+    return {};
+  }
   if (++table_ == run.tables.size()) {
     table_ = 0;
     ++run_;
   }
-  return {!error, error ? 0 : *read};
+  return {true, *read};
 }
 
 Result<uint64_t> SampleJob::draw(const Run& run, size_t index) {
