@@ -21,6 +21,8 @@ using server::CommandSpec;
 using server::Cost;
 
 constexpr uint64_t kFactor = 10;
+constexpr uint64_t kDrawsAForm = 12;
+constexpr size_t kTextBytes = 110;
 constexpr double kTolerance = 1.5;  // Trees get deeper.
 // Less than this counts as this much: a page of rows, a few blocks of the log, and a turn that spends its whole budget.
 constexpr Spent kFloor{.rows = 100, .written = 8192, .turn = 8192};
@@ -41,7 +43,7 @@ struct Probe {
   std::string text;  // at the smaller size
 };
 
-// Behind deletions the command runs twice, and the node rests in between.
+// Behind deletions the command runs twice: only the first run may pass them.
 struct Runs {
   Spent first, again;
 };
@@ -57,30 +59,6 @@ bool read_growth_options(std::span<char*> arguments, GrowthOptions& options) {
     if (argument.starts_with("--only=")) return !(options.only = fmt::format(",{},", value)).empty();
     return options.all = argument == "--all";
   });
-}
-
-std::vector<Probe> draw_probes(const GrowthKeys& keys, const GrowthOptions& options) {
-  std::vector<Probe> probes;
-  for (const CommandSpec& spec : server::command_table()) {
-    if (!options.only.empty() && !options.only.contains(fmt::format(",{},", spec.name))) continue;
-    std::set<Words> known;
-    const auto add = [&](const GrowthKeys::Form& form) {
-      const auto [words, is_new] = known.insert(keys.draw(spec, form));
-      if (is_new) probes.push_back({&spec, form, sim::crossing::to_text(*words).substr(0, 110)});
-    };
-    const auto kinds = static_cast<uint64_t>(
-        std::ranges::count(server::subcommand_table(), spec.name, &server::SubcommandSpec::container));
-    const bool of_keys = spec.place != server::CommandPlace::kConnection;
-    const uint64_t forms = (of_keys ? options.forms : 1) * std::max<uint64_t>(kinds, 1);
-    for (uint64_t seed = 1; seed <= forms; ++seed) {
-      const bool any_type = spec.group == "generic" || spec.group == "server";
-      add({seed, of_keys && seed % 4 == 0});
-      for (const std::string_view type : GrowthKeys::types()) {
-        if (any_type && seed <= forms / 4 + 1) add({seed, false, type});
-      }
-    }
-  }
-  return probes;
 }
 
 Spent run_once(GrowthNode& node, GrowthKeys& keys, const Probe& probe) {
@@ -100,10 +78,7 @@ Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twi
   const pid_t child = fork();
   if (child == 0) {
     runs.first = run_once(node, keys, probe);
-    if (twice) {
-      node.rest();
-      runs.again = run_once(node, keys, probe);
-    }
+    if (twice) runs.again = run_once(node, keys, probe);
     _exit(write(ends[1], &runs, sizeof runs) == sizeof runs ? 0 : 1);
   }
   close(ends[1]);
@@ -114,13 +89,46 @@ Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twi
   return runs;
 }
 
+// Drawn arguments often do not fit each other. A form that the node refuses counts only where it takes none.
+void add_probes(GrowthNode& node, GrowthKeys& keys, const CommandSpec& spec, GrowthKeys::Form form, uint64_t wanted,
+                std::vector<Probe>& probes) {
+  std::set<Words> known;
+  const size_t start = probes.size();
+  Probe probe;
+  for (form.seed = 1; form.seed <= wanted * kDrawsAForm && probes.size() < start + wanted; ++form.seed) {
+    const auto [words, is_new] = known.insert(keys.draw(spec, form));
+    if (!is_new) continue;
+    probe = {&spec, form, sim::crossing::to_text(*words).substr(0, kTextBytes)};
+    if (!run_forked(node, keys, probe, false).first.refused) probes.push_back(probe);
+  }
+  if (probes.size() == start && form.type.empty() && !form.many) probes.push_back(probe);
+}
+
+std::vector<Probe> draw_probes(GrowthNode& node, GrowthKeys& keys, const GrowthOptions& options) {
+  std::vector<Probe> probes;
+  for (const CommandSpec& spec : server::command_table()) {
+    if (!options.only.empty() && !options.only.contains(fmt::format(",{},", spec.name))) continue;
+    const auto subcommands = static_cast<uint64_t>(
+        std::ranges::count(server::subcommand_table(), spec.name, &server::SubcommandSpec::container));
+    const bool has_keys = server::key_positions(spec).any();
+    const bool of_node = spec.place == server::CommandPlace::kConnection;
+    add_probes(node, keys, spec, {}, of_node ? 1 + 2 * subcommands : options.forms * (1 + subcommands), probes);
+    const uint64_t some = (options.forms + 3) / 4;
+    if (has_keys && spec.arguments.contains("...")) add_probes(node, keys, spec, {.many = true}, some, probes);
+    for (const std::string_view type : GrowthKeys::types()) {
+      if (has_keys && spec.group == "generic") add_probes(node, keys, spec, {.type = type}, some, probes);
+    }
+  }
+  return probes;
+}
+
 // The first call draws the probes.
 std::array<std::vector<Runs>, kStates.size()> run_size(uint64_t items, const GrowthOptions& options,
                                                        std::vector<Probe>& probes) {
   GrowthNode node;
   GrowthKeys keys(node, items);
   node.rest();
-  if (probes.empty()) probes = draw_probes(keys, options);
+  if (probes.empty()) probes = draw_probes(node, keys, options);
   std::array<std::vector<Runs>, kStates.size()> all;
   for (size_t state = 0; state < kStates.size(); ++state) {
     if (state == 1) {

@@ -18,7 +18,8 @@ uint64_t writer_of(const CommandCall& call) {
 
 }  // namespace
 namespace {
-void add_changed_keys(std::string_view operations, uint64_t writer, Notices& notices) {
+// A convergent range removes only rows that are dead already.
+void add_changed_keys(std::string_view operations, bool convergent, uint64_t writer, Notices& notices) {
   storage::BatchReader reader(operations);
   std::string_view last;
   std::string meta_key;
@@ -26,6 +27,7 @@ void add_changed_keys(std::string_view operations, uint64_t writer, Notices& not
     if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow)
       notices.push_back({.kind = Notice::Kind::kAllChanged});
     const std::string_view prefix = sharding::key_prefix_of(op.key);
+    if (convergent && op.kind == storage::OpKind::kDelete) continue;
     if (prefix.empty() || std::exchange(last, prefix) == prefix) continue;
     Notice& changed = notices.emplace_back(Notice{.kind = Notice::Kind::kChanged, .sender = writer});
     sharding::user_key_of_meta_row(meta_key.assign(prefix) += static_cast<char>(sharding::RowKind::kMeta),
@@ -92,7 +94,7 @@ void Batches::announce(const CommandCall& call, std::string_view operations, Not
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Its keys are no client's.
   if (!notices.empty()) send_counts(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
-    add_changed_keys(operations, writer_of(call), notices);
+    add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
   if (!notices.empty()) add_notices({evaluator_.batch_number(), 0, call.target.node, std::move(notices)});
 }
 
