@@ -17,7 +17,7 @@ EvalStatus evaluate_setbit(EvalContext& ctx, Argv argv);
 
 // clang-format off
 inline constexpr auto kBitmapCommands = std::to_array<CommandSpec>({
-    {.name = "BITCOUNT", .arity = -2, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "BITCOUNT", .arity = -2, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclRead | kAclBitmap | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_bitcount,
      .key_flags = "RO access",
      .arguments = "key:key [index={start:int end:int [index_unit=(BYTE|BIT)@7.0.0]}]",
@@ -33,12 +33,12 @@ inline constexpr auto kBitmapCommands = std::to_array<CommandSpec>({
      .key_flags = "RO access",
      .arguments = "key:key [GET encoding_offset={encoding offset:int}]...!",
      .summary = "Reads integers of any width in a string", .since = "6.0.0"},
-    {.name = "BITOP", .arity = -4, .flags = kWrite | kDenyOom, .first_key = 2, .last_key = -1, .step = 1,
+    {.name = "BITOP", .arity = -4, .flags = kWrite | kDenyOom, .first_key = 2, .last_key = -1, .step = 1, .cost = Cost::kValue,
      .categories = kAclWrite | kAclBitmap | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_bitop,
      .key_flags = "OW update|RO access",
      .arguments = "operation destkey:key key:key1...",
      .summary = "Stores AND, OR, XOR, NOT, ONE, DIFF, DIFF1 or ANDOR of strings", .since = "2.6.0"},
-    {.name = "BITPOS", .arity = -3, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "BITPOS", .arity = -3, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclRead | kAclBitmap | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_bitpos,
      .key_flags = "RO access",
      .arguments = "key:key bit:int [index={start:int [end_index={end:int [index_unit=(BYTE|BIT)@7.0.0]}]}]",

@@ -37,7 +37,8 @@ inline constexpr auto kGeoCommands = std::to_array<CommandSpec>({
      .categories = kAclRead | kAclGeo | kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_geopos>,
      .key_flags = "RO access", .arguments = "key:key member...", .summary = "Coordinates of places", .since = "3.2.0"},
     {.name = "GEORADIUS", .arity = -6, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
-     .movable_keys = {MovableKeys::Kind::kStore, 6}, .categories = kAclWrite | kAclGeo | kAclSlow,
+     .movable_keys = {MovableKeys::Kind::kStore, 6}, .cost = Cost::kValue,
+     .categories = kAclWrite | kAclGeo | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &with_call<run_georadius>,
      .key_flags = "RO access|OW update|OW update",
      .arguments = "key:key longitude:double latitude:double radius:double unit=(M|KM|FT|MI) [WITHCOORD] [WITHDIST] "
@@ -45,28 +46,29 @@ inline constexpr auto kGeoCommands = std::to_array<CommandSpec>({
                   "key:key2]",
      .summary = "Finds or stores the places around a point", .since = "3.2.0",
      .deprecated = {"6.2.0", "`GEOSEARCH GEOSEARCHSTORE BYRADIUS`"}},
-    {.name = "GEORADIUS_RO", .arity = -6, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "GEORADIUS_RO", .arity = -6, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclRead | kAclGeo | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_georadius_ro>, .key_flags = "RO access",
      .arguments = "key:key longitude:double latitude:double radius:double unit=(M|KM|FT|MI) [WITHCOORD] [WITHDIST] "
                   "[WITHHASH] [count={COUNT count:int [ANY@6.2.0]}] [order=(ASC|DESC)]",
      .summary = "The places around a point", .since = "3.2.10", .deprecated = {"6.2.0", "`GEOSEARCH BYRADIUS`"}},
     {.name = "GEORADIUSBYMEMBER", .arity = -5, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
-     .movable_keys = {MovableKeys::Kind::kStore, 5}, .categories = kAclWrite | kAclGeo | kAclSlow,
+     .movable_keys = {MovableKeys::Kind::kStore, 5}, .cost = Cost::kValue,
+     .categories = kAclWrite | kAclGeo | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &with_call<run_georadiusbymember>,
      .key_flags = "RO access|OW update|OW update",
      .arguments = "key:key member radius:double unit=(M|KM|FT|MI) [WITHCOORD] [WITHDIST] [WITHHASH] [count={COUNT "
                   "count:int [ANY]}] [order=(ASC|DESC)] [STORE key:key1] [STOREDIST key:key2]",
      .summary = "Finds or stores the places around a member", .since = "3.2.0",
      .deprecated = {"6.2.0", "`GEOSEARCH GEOSEARCHSTORE BYRADIUS FROMMEMBER`"}},
-    {.name = "GEORADIUSBYMEMBER_RO", .arity = -5, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "GEORADIUSBYMEMBER_RO", .arity = -5, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclRead | kAclGeo | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_georadiusbymember_ro>, .key_flags = "RO access",
      .arguments = "key:key member radius:double unit=(M|KM|FT|MI) [WITHCOORD] [WITHDIST] [WITHHASH] [count={COUNT "
                   "count:int [ANY]}] [order=(ASC|DESC)]",
      .summary = "The places around a member", .since = "3.2.10",
      .deprecated = {"6.2.0", "`GEOSEARCH BYRADIUS FROMMEMBER`"}},
-    {.name = "GEOSEARCH", .arity = -7, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "GEOSEARCH", .arity = -7, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclRead | kAclGeo | kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_geosearch>,
      .key_flags = "RO access",
      .arguments = "key:key from=(FROMMEMBER member|FROMLONLAT longitude_latitude={longitude:double latitude:double}) "
@@ -74,7 +76,7 @@ inline constexpr auto kGeoCommands = std::to_array<CommandSpec>({
                   "unit=(M|KM|FT|MI)}) [order=(ASC|DESC)] [count={COUNT count:int [ANY]}] [WITHCOORD] [WITHDIST] "
                   "[WITHHASH]",
      .summary = "The places in a circle or a box", .since = "6.2.0"},
-    {.name = "GEOSEARCHSTORE", .arity = -8, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 2, .step = 1,
+    {.name = "GEOSEARCHSTORE", .arity = -8, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 2, .step = 1, .cost = Cost::kValue,
      .categories = kAclWrite | kAclGeo | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_geosearchstore>, .key_flags = "OW update|RO access",
      .arguments = "destination:key source:key1 from=(FROMMEMBER member|FROMLONLAT "

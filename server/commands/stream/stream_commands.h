@@ -36,7 +36,7 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
      .evaluate = &with_call<run_xackdel>, .key_flags = "RW update delete",
      .arguments = "key:key group [condition=(KEEPREF|DELREF|ACKED)] IDS ids={numids:int id...}",
      .summary = "Acknowledges deliveries, and deletes their entries", .since = "8.2.0", .level = kCostsLevel},
-    {.name = "XADD", .arity = -5, .flags = kWrite | kDenyOom | kFast, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "XADD", .arity = -5, .flags = kWrite | kDenyOom | kFast, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kChange,
      .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_xadd>,
      .tips = "nondeterministic_output", .key_flags = "RW update",
      .arguments = "key:key [NOMKSTREAM@6.2.0] [condition=(KEEPREF|DELREF|ACKED)@8.2.0] "
@@ -64,7 +64,7 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
      .evaluate = &with_call<run_xdelex>, .key_flags = "RW delete",
      .arguments = "key:key [condition=(KEEPREF|DELREF|ACKED)] IDS ids={numids:int id...}",
      .summary = "Deletes entries of a stream, with regard to its groups", .since = "8.2.0", .level = kCostsLevel},
-    {.name = "XGROUP", .arity = -2, .flags = kWrite | kDenyOom, .first_key = 2, .last_key = 2, .step = 1,
+    {.name = "XGROUP", .arity = -2, .flags = kWrite | kDenyOom, .first_key = 2, .last_key = 2, .step = 1, .cost = Cost::kChange,
      .categories = kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_xgroup>,
      .session = SessionCommand::kContainer, .summary = "Changes consumer groups", .since = "5.0.0"},
     {.name = "XINFO", .arity = -2, .flags = kReadOnly, .first_key = 2, .last_key = 2, .step = 1,
@@ -103,7 +103,7 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
      .evaluate = &with_call<run_xsetid>, .key_flags = "RW update",
      .arguments = "key:key last-id [ENTRIESADDED entries_added:int@7.0.0] [MAXDELETEDID max_deleted_entry_id@7.0.0]",
      .summary = "Sets the last id of a stream", .since = "5.0.0"},
-    {.name = "XTRIM", .arity = -4, .flags = kWrite, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "XTRIM", .arity = -4, .flags = kWrite, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kChange,
      .categories = kAclWrite | kAclStream | kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_xtrim>,
      .tips = "nondeterministic_output", .key_flags = "RW delete",
      .arguments = "key:key trim={strategy=(MAXLEN|MINID@6.2.0) [operator=(equal='='|approximately='~')] threshold "

@@ -24,16 +24,20 @@ inline constexpr std::string_view kSearchDiffers =
 
 // clang-format off
 inline constexpr auto kSearchCommands = std::to_array<CommandSpec>({
-    {.name = "TS.MGET", .arity = -3, .flags = kReadOnly, .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
+    {.name = "TS.MGET", .arity = -3, .flags = kReadOnly, .cost = Cost::kKeyspace,
+     .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
      .arguments = "[LATEST] [labels=(WITHLABELS|SELECTED_LABELS label...)] FILTER filter...",
      .summary = "The newest sample of each series with some labels", .since = "1.0.0", .differs = kSearchDiffers},
-    {.name = "TS.MRANGE", .arity = -4, .flags = kReadOnly, .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
+    {.name = "TS.MRANGE", .arity = -4, .flags = kReadOnly, .cost = Cost::kKeyspace,
+     .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
      .arguments = kMultiRangeArguments,
      .summary = "Samples of the series with some labels, the oldest first", .since = "1.0.0", .differs = kSearchDiffers},
-    {.name = "TS.MREVRANGE", .arity = -4, .flags = kReadOnly, .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
+    {.name = "TS.MREVRANGE", .arity = -4, .flags = kReadOnly, .cost = Cost::kKeyspace,
+     .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
      .arguments = kMultiRangeArguments,
      .summary = "Samples of the series with some labels, the newest first", .since = "1.0.0", .differs = kSearchDiffers},
-    {.name = "TS.QUERYINDEX", .arity = -2, .flags = kReadOnly, .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
+    {.name = "TS.QUERYINDEX", .arity = -2, .flags = kReadOnly, .cost = Cost::kKeyspace,
+     .categories = kAclRead | kAclTimeSeries | kAclSlow, .place = CommandPlace::kEverywhere,
      .arguments = "filter...",
      .summary = "The keys of the series with some labels", .since = "1.0.0", .differs = kSearchDiffers},
 });

@@ -312,6 +312,20 @@ TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   CHECK(node.running->take().contains("invalidate"));
 }
 
+TEST_CASE("no cache hears of a purge") {
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum});
+  UnwellNode& node = c.nodes[0];
+  c.ask(node, {"SET", "k", "v"});
+  c.ask(node, {"DEL", "k"});
+  c.h.run_for(100 * kMillisecond);
+  c.ask(node, {"HELLO", "3"});
+  REQUIRE(c.ask(node, {"CLIENT", "TRACKING", "ON", "BCAST"}).ends_with("+OK\r\n"));
+  REQUIRE(c.purged() == 0);
+  c.wait([&] { return c.purged() == 3; }, "the purge");
+  c.h.run_for(kSecond);
+  CHECK_FALSE(node.running->take().contains("$1\r\nk\r\n"));
+}
+
 TEST_CASE("no write is answered by fewer disks than its write_quorum") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum, .write_quorum = 4}, 5);
   for (const Protocol protocol : {Protocol::kQuorum, Protocol::kMultiPaxos})
