@@ -24,13 +24,13 @@ SUITES = {
     "strings": ("REDIS_8", None, f"""{STRINGS} DIGEST <k>; {MSETEX}; DELEX <k> [((IFEQ|IFNE) <text>|(IFDEQ|IFDNE) <digest>)];
         SET <k> <text> ((IFEQ|IFNE) <text>|(IFDEQ|IFDNE) <digest>) [GET] {EXPIRY};
         BITOP (DIFF|DIFF1|ANDOR|ONE|XOR) <k> <k> [<k>] [<k>] [<any>]"""),
-    "ranks": ("REDIS_8", "zset", RANKS + "HSCAN <lex> 0 [MATCH m1*] NOVALUES [COUNT 50]"),
+    "ranks": ("REDIS_8", "zset", RANKS + "HSCAN <lex> 0 [MATCH m1*] NOVALUES COUNT 200"),
     "deletions": ("REDIS_8", "stream", f"""{GROUPS} XDELEX <k> {RULE} {IDS}; XACKDEL <k> <g> {RULE} {IDS}; XDELEX <k> {IDS} {RULE};
         XTRIM <k> (MAXLEN <length>|MINID <old>) {RULE}; XADD <k> {RULE} (MAXLEN <length>|MINID <old>) <new> f v;
         XREAD [COUNT <n>] STREAMS <k> <k> + (+|<id>)"""),
     "progress": ("REDIS_8", "stream", f"""{GROUPS} XTRIM <k> MAXLEN <length>; XINFO GROUPS <k>; XINFO GROUPS <k>"""),
     "valkey_strings": ("VALKEY_9", None, f"{STRINGS} DELIFEQ <k> <text>; SET <k> <text> IFEQ <text> [GET] {EXPIRY}"),
-    "valkey_ranks": ("VALKEY_9", "zset", RANKS + "ZSCAN <k> 0 [MATCH m1*] NOSCORES [COUNT 50]"),
+    "valkey_ranks": ("VALKEY_9", "zset", RANKS + "ZSCAN <k> 0 [MATCH m1*] NOSCORES COUNT 200"),
 }
 TEXTS = ["", "1", "abc", "abd", "\xff\0\x0f", "x" * 300]
 DIGESTS = ["65cd25028f98f158", "78AF5F94892F3950", "0" * 16]  # of "1", of "abc", and of none
@@ -43,7 +43,8 @@ class LaterGrammar(Grammar):
 
     def next(self):
         argv = self.expand(self.rng.choice(self.own))
-        if self.rng.random() < 0.05 and not argv[0].endswith("SCAN"):
+        # The errors of XREAD keep the words of Redis 7.0.
+        if self.rng.random() < 0.05 and not argv[0].endswith("SCAN") and not argv[0].startswith("XREAD"):
             argv = argv[:self.rng.randrange(1, len(argv) + 1)]
         return argv
 
