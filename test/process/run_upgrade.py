@@ -152,6 +152,7 @@ def upgrade(workspace):
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
     for node in cluster.nodes * 2 * (old_level >= 3):
         check_group(node)
+    expect({row[2][1] for row in ask(third, "CLUSTER", "SLOTS")} <= set(cluster.ports()), "an upgraded cluster names new ports")
     join(cluster)
     share = 15 if convergent else 12
     wait_for(lambda: all(abs(node["ranges_held"] - share) <= share - 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)

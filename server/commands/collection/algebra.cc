@@ -4,6 +4,7 @@
 #include <bit>
 #include <vector>
 
+#include "base/steps.h"
 #include "server/commands/collection/members.h"
 
 namespace cairn::server {
@@ -28,6 +29,7 @@ class MemberCursor {
   size_t source() const { return source_; }
   // The row lasts until the next peek() behind an advance(). It is null at the end.
   const SourceRow* peek() {
+    count_step();
     if (next_ == piece_.size() && !ended_) refill();
     return next_ < piece_.size() ? &piece_[next_] : nullptr;
   }
