@@ -108,13 +108,20 @@ bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& c
 void BlockingCommands::serve_woken(CommandRunner& runner) {
   serving_ = true;
   answer_dismissed();
+  // The waiter may leave while it runs, so this is a copy. One copy serves all its keys that follow each other.
+  OwnedCommand command;
+  std::vector<std::string_view> argv;
+  CommandCall call;
+  std::optional<Attempt> attempt;
   for (size_t served = 0; served < kWakesAtOnce && runner.leads(); ++served) {
     const auto [waiter, key] = waiters_.next_woken();
     if (waiter == nullptr) break;
-    const OwnedCommand command = waiter->command;  // the waiter may leave while it runs
-    std::vector<std::string_view> argv;
-    const CommandCall call = command.call(argv);
-    const auto attempt = Attempt::parse(call.argv);
+    if (!attempt || attempt->ticket.client != waiter->ticket.client ||
+        attempt->ticket.attempt != waiter->ticket.attempt) {
+      command = waiter->command;
+      call = command.call(argv);
+      attempt = Attempt::parse(call.argv);
+    }
     if (!attempt) continue;
     std::vector<std::string_view> words = for_one_key(*attempt->spec, attempt->argv, attempt->wait, key);
     words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});

@@ -7,6 +7,7 @@
 #include <limits>
 #include <vector>
 
+#include "base/codec.h"
 #include "server/commands/arguments.h"
 #include "server/commands/bitmap/bitmap_commands.h"
 #include "server/commands/bitmap/touched_chunks.h"
@@ -119,9 +120,19 @@ enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr 
 constexpr auto kBitOpNames =
     std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
 
+// `combine(mine, theirs)` gets eight bytes of `into` and of `piece` at a time, from the first on. Zeros fill the last.
 template <class Combine>
 void combine_bytes(char* into, std::string_view piece, Combine combine) {
-  for (size_t i = 0; i < piece.size(); ++i) into[i] = static_cast<char>(combine(into[i], piece[i]));
+  const auto step = [&](size_t at, size_t bytes) {
+    uint64_t mine = 0, theirs = 0;
+    std::memcpy(&mine, into + at, bytes);
+    std::memcpy(&theirs, piece.data() + at, bytes);
+    mine = combine(mine, theirs);
+    std::memcpy(into + at, &mine, bytes);
+  };
+  size_t at = 0;
+  for (; at + sizeof(uint64_t) <= piece.size(); at += sizeof(uint64_t)) step(at, sizeof(uint64_t));
+  if (at < piece.size()) step(at, piece.size() - at);
 }
 
 // `piece` is folded into the bytes of `result` from `at` on, which has them. For kOne, `seen` has the bits of all
@@ -133,12 +144,16 @@ void fold_piece(BitOp op, std::string& result, std::string& seen, size_t at, std
     case BitOp::kAndOr: return combine_bytes(into, piece, std::bit_and());
     case BitOp::kOr: return combine_bytes(into, piece, std::bit_or());
     case BitOp::kXor: return combine_bytes(into, piece, std::bit_xor());
-    case BitOp::kNot: return combine_bytes(into, piece, [](char, char source) { return ~source; });
-    case BitOp::kDiff: return combine_bytes(into, piece, [](char others, char first) { return first & ~others; });
-    case BitOp::kDiff1: return combine_bytes(into, piece, [](char others, char first) { return others & ~first; });
+    case BitOp::kNot: return combine_bytes(into, piece, [](uint64_t, uint64_t source) { return ~source; });
+    case BitOp::kDiff:
+      return combine_bytes(into, piece, [](uint64_t others, uint64_t first) { return first & ~others; });
+    case BitOp::kDiff1:
+      return combine_bytes(into, piece, [](uint64_t others, uint64_t first) { return others & ~first; });
     case BitOp::kOne:
-      for (size_t i = 0; i < piece.size(); ++i)
-        into[i] = static_cast<char>((into[i] & ~piece[i]) | (piece[i] & ~seen[at + i]));
+      combine_bytes(into, piece, [&, next = at](uint64_t once, uint64_t source) mutable {
+        const auto earlier = get_fixed<uint64_t>(&seen[std::exchange(next, next + sizeof once)]);
+        return (once & ~source) | (source & ~earlier);
+      });
       return combine_bytes(seen.data() + at, piece, std::bit_or());
   }
 }
@@ -174,7 +189,7 @@ std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
 Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, std::string& result) {
   const bool first_apart = op >= BitOp::kDiff;
   const BitOp of_others = first_apart ? BitOp::kOr : op;
-  std::string seen(op == BitOp::kOne ? result.size() : 0, '\0');
+  std::string seen(op == BitOp::kOne ? result.size() + sizeof(uint64_t) : 0, '\0');
   for (const std::string_view source : counting_sources(of_others, sources.subspan(first_apart ? 1 : 0))) {
     if (const Answered answered = fold(ctx, of_others, result, seen, source)) return answered;
   }

@@ -6,6 +6,7 @@
 
 namespace cairn::server {
 namespace {
+constexpr uint64_t kFirstPieceIds = 256;
 
 // The options of XADD and XTRIM. An approximate trim is exact too, up to its limit.
 struct TrimOptions {
@@ -58,21 +59,25 @@ bool check_trim_options(Call& call, bool adding, const TrimOptions& options) {
          call.reject("ERR syntax error, LIMIT cannot be used without the special ~ option");
 }
 
-// So many of the oldest entries that the groups let go, up to `highest`.
+// The oldest entries that the groups let go are deleted: at most `count`, and none above `highest`.
 uint64_t trim_released(Stream& stream, OnReference rule, StreamId highest, uint64_t count) {
   References references(stream, rule);
   Call& call = stream.rows.call();
-  // Only kDelete changes rows, which a scan does not allow.
-  const bool spares = rule == OnReference::kSpare;
-  std::vector<StreamId> ids;
-  stream.visit_ids(std::min(highest, references.highest_released()), count, [&](StreamId id) {
-    if (!spares || references.release(id)) ids.push_back(id);
-    return ids.size() < count && (!call.ok() || call.hold(sizeof id));
-  });
-  for (size_t i = 0; !spares && i < ids.size(); ++i) references.release(ids[i]);
+  std::vector<StreamId> going;
+  highest = std::min(highest, references.highest_released());
+  StreamId low = kLowestId;
+  // Pieces grow, because a command runs again for each fetch.
+  for (uint64_t piece = std::min(count, kFirstPieceIds); going.size() < count && call.ok(); piece *= 4) {
+    const std::vector<StreamId> ids = stream.ids(low, highest, piece);
+    for (size_t i = 0; i < ids.size() && going.size() < count; ++i) {
+      if (references.release(ids[i]) && call.hold(sizeof(StreamId))) going.push_back(ids[i]);
+    }
+    if (ids.size() < piece || ids.back() == highest) break;
+    low = ids.back().next();
+  }
   references.save();
-  stream.trim_each(ids);
-  return ids.size();
+  stream.trim_each(going);
+  return going.size();
 }
 
 uint64_t trim_stream(Stream& stream, const TrimOptions& options) {

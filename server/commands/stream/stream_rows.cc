@@ -71,9 +71,13 @@ std::optional<std::string_view> Stream::fields(StreamId id) {
   return rows.get(id_row(entry_prefix(), id));
 }
 
-void Stream::visit_ids(StreamId high, uint64_t expected, const std::function<bool(StreamId)>& visit) {
-  rows.scan(entries(first_, high), {End::kLow, std::min(expected, kEntriesAtFirst), false},
-            [&](std::string_view row, std::string_view) { return visit(id_of_row(row)); });
+std::vector<StreamId> Stream::ids(StreamId low, StreamId high, uint64_t limit) {
+  std::vector<StreamId> found;
+  rows.scan(entries(low, high), {End::kLow, limit, false}, [&](std::string_view row, std::string_view) {
+    found.push_back(id_of_row(row));
+    return found.size() < limit;
+  });
+  return found;
 }
 
 void Stream::visit_all(const std::function<bool(StreamId, Argv)>& visit) {
@@ -137,13 +141,13 @@ bool Stream::erase(StreamId id) {
   return true;
 }
 
-void Stream::trim_each(std::span<const StreamId> ids) {
-  if (ids.empty()) return;
-  size_t oldest = 0;
-  visit_ids(ids.back(), ids.size(), [&](StreamId id) { return id == ids[oldest] && ++oldest < ids.size(); });
+void Stream::trim_each(std::span<const StreamId> going) {
+  if (going.empty()) return;
+  const std::vector<StreamId> first = ids(first_, going.back(), going.size());
   if (!rows.call().ok()) return;
+  const auto oldest = static_cast<size_t>(std::ranges::mismatch(going, first).in1 - going.begin());
   trim(oldest);
-  for (const StreamId id : ids.subspan(oldest)) {
+  for (const StreamId id : going.subspan(oldest)) {
     rows.remove(id_row(entry_prefix(), id));
     --rows.count;
     highest_deleted = std::max(highest_deleted, id);

@@ -29,7 +29,7 @@ class Stream {
   StreamId last_id() const { return last_; }    // its entry may be gone
   std::optional<StreamId> newest_entry();
   std::optional<std::string_view> fields(StreamId id);
-  void visit_ids(StreamId high, uint64_t expected, const std::function<bool(StreamId)>& visit);  // from the first
+  std::vector<StreamId> ids(StreamId low, StreamId high, uint64_t limit);  // both ends are included
   void visit_all(const std::function<bool(StreamId, Argv fields)>& visit);
 
   // These write to the reply. `low` and `high` are included.
@@ -40,8 +40,8 @@ class Stream {
 
   void append(StreamId id, Argv fields);
   bool erase(StreamId id);
-  // The ids are those of entries, in their order. Those in front of all that stay count as trimmed, and leave no gap.
-  void trim_each(std::span<const StreamId> ids);
+  // `going` has the ids of entries, in their order. Those in front of all that stay count as trimmed, and leave no gap.
+  void trim_each(std::span<const StreamId> going);
   uint64_t count_below(StreamId id, uint64_t limit);
   void trim(uint64_t count);  // the oldest entries, at most size()
   void set_last_id(StreamId id);
