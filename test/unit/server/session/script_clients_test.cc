@@ -82,7 +82,7 @@ TEST_CASE("CLIENT KILL MAXAGE closes the connections of that age and more") {
   Session& client = c.client(*c.nodes[0]);
   CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "0"}) == "-ERR maxage should be greater than 0\r\n");
   CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "x"}) == "-ERR maxage is not an integer or out of range\r\n");
-  CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "2"}) == ":1\r\n");
+  CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "2"}) == ":2\r\n");  // The harness has one of its own.
   CHECK(old.killed());
   CHECK_FALSE(young.killed());
 }
