@@ -172,7 +172,8 @@ TEMPLATES = {
         local c=coroutine.wrap(function(...) return coroutine.yield(...) end) return show(c(<anys>))..show(c(<anys>))..show(pcall(c))
         local t={'return ',<small>,<string>} local f,e=load(function() return table.remove(t,1) end) return f and 1 or e
         return show(rawget(<shared>,'x'),rawget(string,'len'),getmetatable(redis),getmetatable(<any>)~=nil,redis.sha1hex(<any>))
-        local n,r=0,{} for k in pairs(_G) do if k~='os' and k~='server' then n=n+1 end end for k,v in pairs(redis) do if not (k:find('^VALKEY') or k=='SERVER_NAME') then r[k]=v end end return show(n,r,cjson,struct,bit,table,string,math,coroutine)
+        local n=0 for k in pairs(_G) do if k~='os' and k~='server' then n=n+1 end end return show(n,cjson,struct,bit,table,string,math,coroutine)
+        local r={} for k,v in pairs(redis) do if not (k:find('^VALKEY') or k=='SERVER_NAME') then r[k]=v end end return show(r)
         return [[ <subject> [[ ]=] ]] --[[ [[ ]]"""),
     "cjson": lines("""
         return cjson.encode(<value>)

@@ -231,7 +231,7 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
       }
     }
     CHECK(names.insert(name).second);
-    const std::string value = key.kind == KeyKind::kAddress    ? "127.0.0.1:9"
+    const std::string value = key.range.ends_with("HOST:PORT") ? "127.0.0.1:9"
                               : key.kind == KeyKind::kBool     ? "true"
                               : key.kind == KeyKind::kBytes    ? "32MiB"
                               : key.kind == KeyKind::kDuration ? (key.low > kMillisecond ? "1s" : "1ms")
@@ -241,6 +241,7 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
     std::vector<std::pair<std::string, std::string>> flags{{"data_dir", "d"}};
     const bool second = key.kind == KeyKind::kSecret && key.name.ends_with("_second");
     if (second) flags.emplace_back(key.name.substr(0, key.name.size() - 7), "first");
+    if (key.name == "client.cluster_advertise") flags.emplace_back("client.cluster_listen", "127.0.0.1:10");
     const auto config = load({"", flags, {{name, value}}});
     REQUIRE(config);
     CHECK(config->origins.at(std::string(key.name)) ==

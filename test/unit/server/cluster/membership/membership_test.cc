@@ -35,7 +35,7 @@ bool gets_ready(NodeHarness& h, const HarnessNode& node) {
 // is only its request.
 Result<std::string> ask_to_join(NodeCluster& c, const std::string& uuid, const std::string& cluster,
                                 const std::string& advertised) {
-  const JoinFrame frame{uuid, cluster, {advertised, "new:6379", "new:8379"}, kBuildLevel};
+  const JoinFrame frame{uuid, cluster, {advertised, "new:6379", "new:8379"}, kBuildLevel, ""};
   std::optional<Result<std::string>> answer;
   c.nodes[0]->data->call("one:7379", frame.encode(), [&](Result<std::string> reply) { answer = std::move(reply); });
   REQUIRE(c.h.run_until([&] { return answer.has_value(); }));
