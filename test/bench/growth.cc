@@ -24,8 +24,11 @@ constexpr uint64_t kFactor = 10;
 constexpr uint64_t kDrawsAForm = 12;
 constexpr size_t kTextBytes = 110;
 constexpr double kTolerance = 1.5;  // Trees get deeper.
-// Less than this counts as this much: a page of rows, a few blocks of the log, and a turn that spends its whole budget.
-constexpr Spent kFloor{.rows = 100, .written = 8192, .turn = 8192};
+// Less than this counts as this much: some pages of rows, a HyperLogLog, and a turn that spends its whole budget.
+constexpr Spent kFloor{.rows = 1000, .written = 32768, .turn = 4096};
+constexpr uint64_t kRowsOfDeletion = 4;  // An item has up to two rows, and each has a tombstone.
+// With these a command reads the whole value.
+constexpr std::array<std::string_view, 2> kDigestOptions{" IFDEQ ", " IFDNE "};
 constexpr std::array<std::string_view, 3> kStates{"in memory", "on disk", "behind deletions"};
 constexpr size_t kBehindDeletions = 2;
 constexpr std::array<std::string_view, 4> kCostNames{"words", "change", "value", "keyspace"};
@@ -150,16 +153,18 @@ struct Verdicts {
   double worst = 0;
   std::set<std::string_view> failed = {}, answered = {};
 
-  // `values_grew`: by kFactor. `rows_grew`: the command may have to pass deleted rows, but may not write more for that.
+  // `values_grew`: by kFactor. The smaller run may pass `deleted` items, but may not write more for that.
   void judge(const Probe& probe, std::string_view state, const Spent& small, const Spent& large, bool values_grew,
-             bool rows_grew) {
-    const Cost cost = probe.spec->cost;
+             uint64_t deleted) {
+    const bool digests = std::ranges::any_of(kDigestOptions, [&](auto option) { return probe.text.contains(option); });
+    const Cost cost = digests ? Cost::kValue : probe.spec->cost;
     double declared = std::max(1.0, ratio(large.words, small.words));
     if (cost >= Cost::kChange) declared = std::max(declared, ratio(large.change, small.change));
     if (probe.form.many || (cost >= Cost::kValue && values_grew)) declared = std::max<double>(declared, kFactor);
-    const double excess = std::max(
-        {ratio(large.rows, small.rows, kFloor.rows) / (rows_grew ? std::max<double>(declared, kFactor) : declared),
-         ratio(large.written, small.written, kFloor.written) / declared, ratio(large.turn, small.turn, kFloor.turn)});
+    const double rows = ratio(large.rows, small.rows, std::max(kFloor.rows, kRowsOfDeletion * deleted));
+    const double excess = std::max({rows / (deleted > 0 ? std::max<double>(declared, kFactor) : declared),
+                                    ratio(large.written, small.written, kFloor.written) / declared,
+                                    ratio(large.turn, small.turn, kFloor.turn)});
     if (!small.refused) answered.insert(probe.spec->name);
     worst = std::max(worst, excess);
     if (excess > kTolerance) failed.insert(probe.spec->name);
@@ -182,8 +187,8 @@ int compare_sizes(const GrowthOptions& options) {
     for (size_t state = 0; state < kStates.size(); ++state) {
       const Runs &a = small.at(state)[i], &b = large.at(state)[i];
       const bool deleted = state == kBehindDeletions;
-      verdicts.judge(probes[i], kStates.at(state), a.first, b.first, !deleted, deleted);
-      if (deleted) verdicts.judge(probes[i], "once more", a.again, b.again, false, false);
+      verdicts.judge(probes[i], kStates.at(state), a.first, b.first, !deleted, deleted ? options.items : 0);
+      if (deleted) verdicts.judge(probes[i], "once more", a.again, b.again, false, 0);
     }
   }
   std::ranges::set_difference(commands, verdicts.answered, std::inserter(only_refused, only_refused.end()));

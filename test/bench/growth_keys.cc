@@ -14,7 +14,8 @@ namespace {
 using sim::crossing::CommandDraw;
 using sim::crossing::Vocable;
 
-constexpr uint64_t kKept = 5;  // at each end
+constexpr uint64_t kKept = 5;    // at each end
+constexpr uint64_t kAbsent = 3;  // the number of a key
 constexpr uint64_t kSmallItems = 10;
 constexpr uint64_t kPieceItems = 200;
 constexpr uint64_t kItemBytes = 16;  // of a string
@@ -86,6 +87,8 @@ GrowthKeys::GrowthKeys(GrowthNode& node, uint64_t items) : node_(node), items_(i
     for (uint64_t i = 0; i < items / kSmallItems; ++i) fill(type, small_key(type, i), i * kSmallItems, kSmallItems);
   }
   for_each_piece({"MSET"}, 0, items, [](uint64_t i) { return Words{"{t}" + name_of(i), "1"}; });
+  node.require({"SCRIPT", "LOAD", sim::crossing::kScript});
+  node.require({"FUNCTION", "LOAD", sim::crossing::kLibrary});
   const std::string reply = node.ask({"DUMP", key_of("zset", 1)});
   server::ReplyHead head;
   if (read_reply_head(reply, head) == server::ReplyState::kComplete) dumped_ = head.text;
@@ -190,9 +193,8 @@ Words GrowthKeys::draw(const server::CommandSpec& spec, const Form& form) const 
   for (std::string& word : words | std::views::drop(1)) {
     if (word.starts_with("{t}") && !word.contains('*')) {
       if (type.empty()) type = type_of(word);
-      const uint64_t number = word.ends_with('1') ? 1 : 2;
-      word = form.many && !one_key ? small_key(type, keys % (items_ / kSmallItems))
-                                   : key_of(type, 1 + (number + keys) % 2);
+      const uint64_t number = form.seed % 8 == 7 ? kAbsent : 1 + (keys + (word.ends_with('1') ? 0 : 1)) % 2;
+      word = form.many && !one_key ? small_key(type, keys % (items_ / kSmallItems)) : key_of(type, number);
       ++keys;
     } else if (form.many && word.size() == name_of(0).size() && word.starts_with('m')) {
       word = name_of(names++ * kSmallItems);

@@ -31,6 +31,7 @@ void GrowthNode::start() {
   options.replica.chunk_bytes = 1024;
   options.replica.work_here_max = 1024;
   options.replica.arguments_here_max = 1024;
+  options.store.scan_steps_max = 512;
   node_ = &harness_.start(options);
   if (!harness_.run_until([&] { return node_->node->ready(nullptr); }))
     throw std::runtime_error("the node is not ready");

@@ -75,6 +75,7 @@ class Sort {
     };
     const End from = descending_ && !sorted_ ? End::kHigh : End::kLow;
     if (List list(call_, call_.argv[1]); !list.rows().wrong_type()) {
+      if (!call_.expect(WorkBudget::kRow * list.size())) return false;
       list.walk(from, list.size(), [&](std::string_view, std::string_view element) { return add(element); });
     } else if (SortedSet scored(call_, call_.argv[1]); !scored.rows.wrong_type()) {
       scored.order.walk({.from = from, .expected = scored.size()},

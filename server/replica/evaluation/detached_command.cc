@@ -153,18 +153,13 @@ RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& vis
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
-  const CommandSpec& spec = *command_.spec();
-  if (is_exec(spec) || (spec.flags & kRunsScripts) != 0) {  // Its other commands may be too much for the loop.
-    LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version()};
-    for (storage::WriteBatch chunk; !text.complete(); chunk.reset()) {
-      text.put_chunk(chunk, options_.chunk_bytes);
-      storage::BatchReader reader(chunk.bytes());
-      for (storage::Op op; reader.next(op);) own_->put(op.key, op.value);
-    }
-    return {text.version, options_.chunk_bytes};
+  LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version()};
+  for (storage::WriteBatch chunk; !text.complete(); chunk.reset()) {
+    text.put_chunk(chunk, options_.chunk_bytes);
+    storage::BatchReader reader(chunk.bytes());
+    for (storage::Op op; reader.next(op);) own_->put(op.key, op.value);
   }
-  leader_wanted_ = true;
-  return {kChunksToCome, 1};
+  return {text.version, options_.chunk_bytes};
 }
 
 RowView::Moment DetachedCommand::watch(std::string_view) {
