@@ -14,7 +14,6 @@
 
 #include "base/result.h"
 #include "base/types.h"
-#include "server/cluster/wire/peer_frames.h"
 #include "server/cluster/wire/transport.h"
 
 namespace cairn::server {

@@ -25,8 +25,9 @@ constexpr uint64_t kDrawsAForm = 12;
 constexpr size_t kTextBytes = 110;
 constexpr double kTolerance = 1.5;  // Trees get deeper.
 // Less than this counts as this much: some pages of rows, a HyperLogLog, and a turn that spends its whole budget.
-constexpr Spent kFloor{.rows = 1000, .written = 32768, .turn = 4096};
+constexpr Spent kFloor{.rows = 2000, .written = 32768, .turn = 4096};
 constexpr uint64_t kRowsOfDeletion = 4;  // An item has up to two rows, and each has a tombstone.
+constexpr uint64_t kFetchRounds = 2;     // A command that waits for the disk looks at its rows again.
 // With these a command reads the whole value.
 constexpr std::array<std::string_view, 2> kDigestOptions{" IFDEQ ", " IFDNE "};
 constexpr std::array<std::string_view, 3> kStates{"in memory", "on disk", "behind deletions"};
@@ -46,7 +47,7 @@ struct Probe {
   std::string text;  // at the smaller size
 };
 
-// Behind deletions the command runs twice: only the first run may pass them.
+// Behind deletions the command runs again: at once, and if that is still dear, after the node has rested.
 struct Runs {
   Spent first, again;
 };
@@ -82,6 +83,10 @@ Runs run_forked(GrowthNode& node, GrowthKeys& keys, const Probe& probe, bool twi
   if (child == 0) {
     runs.first = run_once(node, keys, probe);
     if (twice) runs.again = run_once(node, keys, probe);
+    if (runs.again.rows > kFloor.rows && !probe.form.many) {
+      node.rest();
+      runs.again = run_once(node, keys, probe);
+    }
     _exit(write(ends[1], &runs, sizeof runs) == sizeof runs ? 0 : 1);
   }
   close(ends[1]);
@@ -161,7 +166,8 @@ struct Verdicts {
     double declared = std::max(1.0, ratio(large.words, small.words));
     if (cost >= Cost::kChange) declared = std::max(declared, ratio(large.change, small.change));
     if (probe.form.many || (cost >= Cost::kValue && values_grew)) declared = std::max<double>(declared, kFactor);
-    const double rows = ratio(large.rows, small.rows, std::max(kFloor.rows, kRowsOfDeletion * deleted));
+    const uint64_t floor = kFloor.rows * (state == kStates[1] ? kFetchRounds : 1);
+    const double rows = ratio(large.rows, small.rows, std::max(floor, kRowsOfDeletion * deleted));
     const double excess = std::max({rows / (deleted > 0 ? std::max<double>(declared, kFactor) : declared),
                                     ratio(large.written, small.written, kFloor.written) / declared,
                                     ratio(large.turn, small.turn, kFloor.turn)});

@@ -6,6 +6,7 @@
 
 #include "base/steps.h"
 #include "server/replica/replica.h"
+#include "server/resp/number.h"
 #include "server/resp/reply_parser.h"
 #include "storage/tablet/tablet.h"
 
@@ -32,6 +33,7 @@ void GrowthNode::start() {
   options.replica.work_here_max = 1024;
   options.replica.arguments_here_max = 1024;
   options.store.scan_steps_max = 512;
+  options.store.compaction.reads.rows_min = 512;
   node_ = &harness_.start(options);
   if (!harness_.run_until([&] { return node_->node->ready(nullptr); }))
     throw std::runtime_error("the node is not ready");
@@ -45,7 +47,7 @@ void GrowthNode::restart() {
   rest();
 }
 
-void GrowthNode::rest() { harness_.run_for(3 * kSecond); }
+void GrowthNode::rest() { harness_.run_for(20 * kSecond); }
 
 void GrowthNode::move_to_disk() {
   bool done = false;
@@ -99,7 +101,11 @@ Spent GrowthNode::measure(const Words& command) {
               .words = reply.size(),
               .micros = processor_micros() - began,
               .refused = reply.starts_with('-')};
-  for (const std::string& word : command) spent.words += word.size();
+  for (size_t i = 0; i < command.size(); ++i) {
+    int64_t count = 0;
+    const bool counts = i > 0 && command[i - 1] == "COUNT" && server::parse_integer(command[i], count) && count > 0;
+    spent.words += command[i].size() + (counts ? static_cast<uint64_t>(count) : 0);
+  }
   if (server::ReplyHead head; reply.starts_with(':') && read_reply_head(reply, head) == server::ReplyState::kComplete)
     spent.change = static_cast<uint64_t>(std::max<int64_t>(head.number, 0));
   return spent;

@@ -15,7 +15,7 @@ struct Spent {
   uint64_t rows = 0;     // looked at, on the loop and in the background; the upkeep of the tree does not count
   uint64_t written = 0;  // bytes of the log
   uint64_t turn = 0;     // rows of the longest turn of the loop
-  uint64_t words = 0;    // bytes of the command and its reply
+  uint64_t words = 0;    // bytes of the command and its reply, and the number behind COUNT
   uint64_t change = 0;   // items that it has added, moved or removed
   uint64_t micros = 0;   // processor time, which only people look at
   bool refused = false;

@@ -14,8 +14,6 @@
 
 namespace cairn::server {
 
-inline constexpr uint64_t kFrameBytesMax = 80u << 20;  // above any entry; larger frames close the connection
-
 enum class FrameKind : uint8_t {
   kHeartbeat = 1,
   kHeartbeatReply = 2,

@@ -21,6 +21,7 @@ enum class Channel : uint8_t {
   kLarge = 4,  // forwarded commands and replies above kLargeFrameBytes: nothing small waits behind them
 };
 inline constexpr size_t kLargeFrameBytes = 256u << 10;
+inline constexpr uint64_t kFrameBytesMax = 80u << 20;  // above any entry; larger frames close the connection
 // What is lost on these is not sent again by whoever sent it: it has to be told.
 inline bool carries_forwards(Channel channel) { return channel == Channel::kData || channel == Channel::kLarge; }
 

@@ -81,6 +81,7 @@ std::vector<StreamId> Stream::ids(StreamId low, StreamId high, uint64_t limit) {
 }
 
 void Stream::visit_all(const std::function<bool(StreamId, Argv)>& visit) {
+  if (!rows.call().expect(size())) return;
   std::vector<std::string_view> words;
   rows.scan(entries(first_, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
     Decoder in(fields);
