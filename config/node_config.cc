@@ -53,22 +53,31 @@ Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
   return {};
 }
 
+std::string port_of(const std::string& address) { return address.substr(address.rfind(':')); }
+
 Result<void> check_cluster_port(const NodeConfig& config, const Origin& origin) {
   const std::string& listen = config.client_cluster_listen;
   const auto wrong = [&](const std::string& what) {
     return invalid(origin("client.cluster_listen"), "`client.cluster_listen` is '" + visible(listen) + "'" + what);
   };
   if (listen != "auto" && listen != "off" && !is_address(listen)) return wrong("; allowed: auto, off or HOST:PORT");
-  if (listen == config.client_listen || listen == config.peer_listen || listen == config.admin_listen)
+  const std::string& advertise = config.client_cluster_advertise;
+  if (!is_address(listen)) {
+    if (advertise.empty()) return {};
+    return wrong(", but `client.cluster_advertise` is set: name the HOST:PORT that it leads to");
+  }
+  const auto shares_port = [&](const std::string& other) {
+    return !other.empty() && port_of(other) == port_of(listen);
+  };
+  if (shares_port(config.client_listen) || shares_port(config.peer_listen) || shares_port(config.admin_listen) ||
+      (advertise.empty() && shares_port(config.client_advertise)))
     return wrong(", where this node listens for others; it needs a port of its own");
-  if (config.client_cluster_advertise.empty()) return {};
-  if (!is_address(listen)) return wrong(", but `client.cluster_advertise` is set: name the HOST:PORT that it leads to");
-  if (config.client_cluster_advertise != config.client_advertise) return {};
+  if (advertise.empty() || (advertise != config.client_advertise && !is_wildcard(advertise))) return {};
   return invalid(origin("client.cluster_advertise"),
-                 "`client.cluster_advertise` is the address of plain clients; it needs a port of its own");
+                 is_wildcard(advertise)
+                     ? "`client.cluster_advertise` is " + advertise + ", which no client can connect to"
+                     : "`client.cluster_advertise` is the address of plain clients; it needs a port of its own");
 }
-
-std::string port_of(const std::string& address) { return address.substr(address.rfind(':')); }
 
 // The other nodes dial this address, so it has to be one.
 void advertise_peer(NodeConfig& config, const std::string& own_host) {

@@ -212,8 +212,10 @@ std::optional<Failure> Demo::check_environment() {
     const auto loaded = config::load({file(i).string(), {}, process_environment()});
     if (!loaded) return Failure{.text = loaded.error().message};
     for (const char* own :
-         {"data_dir", "client.listen", "peer.listen", "admin.listen", "peer.advertise", "client.cluster_advertise"}) {
+         {"data_dir", "client.listen", "peer.listen", "admin.listen", "peer.advertise", "client.cluster_listen"}) {
       const std::string& origin = loaded->origins.at(own);
+      if (std::string_view(own) == "client.cluster_listen" && !config::is_address(loaded->client_cluster_listen))
+        continue;
       if (nodes_ == 1 || !origin.starts_with("environment ")) continue;
       return Failure{.text = fmt::format("{} is set, and every node needs a `{}` of its own: unset it", origin, own)};
     }

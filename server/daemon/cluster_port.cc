@@ -19,12 +19,13 @@ std::string with_port(const std::string& address, uint16_t port) {
   return fmt::format("{}:{}", address.substr(0, address.rfind(':')), port);
 }
 
-// A member on the same host may be down, and must find its ports free when it starts.
+// A member on the same host may be down, and must find its ports free when it starts. A lost one never does.
 bool is_of_neighbour(const Directory& directory, NodeId self, const std::string& address) {
   return std::ranges::any_of(directory.nodes(), [&](const auto& member) {
     const NodeRecord& node = member.second;
-    return node.id != self && (node.addresses.client == address || node.addresses.peer == address ||
-                               node.addresses.admin == address || node.cluster_address == address);
+    return node.id != self && node.membership != Membership::kLost &&
+           (node.addresses.client == address || node.addresses.peer == address || node.addresses.admin == address ||
+            node.cluster_address == address);
   });
 }
 
@@ -34,9 +35,11 @@ ClusterPort::ClusterPort(const config::NodeConfig& config, bool own_host)
     : listen_(config.client_listen), advertise_(config.client_advertise) {
   if (config::is_address(config.client_cluster_listen)) {
     mode_ = Mode::kNamed;
+    const std::string beside_clients = with_port(listen_, port_number(config.client_cluster_listen));
     listen_ = config.client_cluster_listen;
-    advertise_ = config.client_cluster_advertise.empty() ? with_port(advertise_, port_number(listen_))
-                                                         : config.client_cluster_advertise;
+    const bool same_host = config::is_wildcard(listen_) || listen_ == beside_clients;
+    advertise_ = same_host ? with_port(advertise_, port_number(listen_)) : listen_;
+    if (!config.client_cluster_advertise.empty()) advertise_ = config.client_cluster_advertise;
   } else if (config.client_cluster_listen != "off") {
     const bool direct = config::is_wildcard(listen_) ? own_host && port_number(listen_) == port_number(advertise_)
                                                      : listen_ == advertise_;
@@ -84,10 +87,10 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
     return none(LogLevel::kWarn, "it cannot tell whether " + advertise_ + " leads to its other ports too");
 
   std::vector<uint16_t> ports = derived_ports();
-  // Clients remember the port of its last life.
-  const auto own = directory.nodes().find(self);
-  if (own != directory.nodes().end() && !own->second.cluster_address.empty())
-    ports.insert(ports.begin(), port_number(own->second.cluster_address));
+  // Clients remember the port of its last life, unless its client port has changed too.
+  if (const auto own = directory.nodes().find(self); own != directory.nodes().end())
+    std::ranges::stable_partition(ports,
+                                  [&](uint16_t port) { return port == port_number(own->second.cluster_address); });
   std::erase_if(ports, [&](uint16_t port) { return is_of_neighbour(directory, self, with_port(advertise_, port)); });
   const std::string address = first_open(ports, listen);
   return address.empty() ? none(LogLevel::kWarn, "all ports that it has tried are taken") : opened(address);

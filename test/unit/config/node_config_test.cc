@@ -288,6 +288,8 @@ TEST_CASE("every key shows its value, durations in their largest exact unit") {
 TEST_CASE("the cluster port is an address of its own, and protected like the others") {
   const std::string key = "data_dir: d\nclient.cluster_listen: ";
   CHECK(error_of(key + "off\n") == "no error");
+  CHECK(error_of(key + "localhost:6379\n").ends_with("it needs a port of its own"));
+  CHECK(error_of(key + "127.0.0.1:1\nclient.cluster_advertise: 0.0.0.0:1\n").ends_with("no client can connect to"));
   CHECK(error_of(key + "9379\n") == "cairn.yaml:2: `client.cluster_listen` is '9379'; allowed: auto, off or HOST:PORT");
   CHECK(error_of(key + "127.0.0.1:6379\n").ends_with("it needs a port of its own"));
   CHECK(error_of(key + "0.0.0.0:9379\n").contains("beyond loopback"));

@@ -45,5 +45,24 @@ TEST_CASE_METHOD(PortChoice, "a derived port is none of a member that is down") 
   CHECK(open("h:6379", "h:6379") == "h:9590");
 }
 
+TEST_CASE_METHOD(PortChoice, "a node takes the port of its lost self, and leaves that of another client port") {
+  NodeRecord record{{2}, "uuid", {"h:1", "h:6379", "h:2"}, Membership::kLost};
+  record.cluster_address = "h:9379";
+  directory.apply(node_row_key({2}), record.encode());
+  CHECK(open("h:6379", "h:6379") == "h:9379");
+  record.id = {1};
+  record.membership = Membership::kUp;
+  record.cluster_address = "h:9590";
+  directory.apply(node_row_key({1}), record.encode());
+  CHECK(open("h:6379", "h:6379") == "h:9590");
+  CHECK(open("h:7000", "h:7000") == "h:10000");
+}
+
+TEST_CASE_METHOD(PortChoice, "a named port on another host is advertised there") {
+  config.client_cluster_listen = "10.0.0.2:7000";
+  CHECK(open("10.0.0.1:6379", "db1:6379") == "10.0.0.2:7000");
+  CHECK(open("10.0.0.2:6379", "db1:6379") == "db1:7000");
+}
+
 }  // namespace
 }  // namespace cairn::server
