@@ -67,9 +67,9 @@ void OwnRows::fill(Write& write, const storage::Op& op) {
 
 OwnRows::Write& OwnRows::append(const storage::Op& op) {
   Write& write = writes_.emplace_back();
-  write.place = writes_.size() - 1;
+  write.place = next_place_++;
   fill(write, op);
-  if (is_chunk(op.key)) chunks_end_ = writes_.size();
+  if (is_chunk(op.key)) chunks_end_ = next_place_;
   sorted_bytes_ += kWriteOverhead;
   return write;
 }
@@ -78,7 +78,14 @@ OwnRows::Write& OwnRows::append(const storage::Op& op) {
 void OwnRows::retire(Write& write) {
   overwritten_bytes_ += write.key.size() + write.value.size();
   sorted_bytes_ -= write.key.size() + write.value.size();
+  if (write.is_void) void_bytes_ -= write.key.size() + write.value.size();
   overwritten_.push_back(std::move(write.bytes));
+}
+
+void OwnRows::make_void(Write& write) {
+  if (std::exchange(write.is_void, true)) return;
+  uncount(write);
+  void_bytes_ += write.key.size() + write.value.size() + kWriteOverhead;
 }
 
 void OwnRows::uncount(const Write& write) {
@@ -96,12 +103,12 @@ void OwnRows::sort() {
       continue;
     }
     Write& before = write_of(*at);
-    if (!before.is_void) uncount(before);
+    if (before.place < chunks_end_ && !is_chunk(op.key)) make_void(before);
     retire(before);
-    before.is_void = before.is_void || (before.place < chunks_end_ && !is_chunk(op.key));
     if (before.is_void) {
       at->newest = &append(op);
     } else {
+      uncount(before);
       fill(before, op);
     }
   }
@@ -110,9 +117,8 @@ void OwnRows::sort() {
 
 void OwnRows::remove_prefix(std::string_view prefix) {
   sort();
-  for (auto at = sorted_.lower_bound(prefix); at != sorted_.end() && at->newest->key.starts_with(prefix); ++at) {
-    if (Write& write = write_of(*at); !std::exchange(write.is_void, true)) uncount(write);
-  }
+  for (auto at = sorted_.lower_bound(prefix); at != sorted_.end() && at->newest->key.starts_with(prefix); ++at)
+    make_void(write_of(*at));
   for (auto at = copies_.lower_bound(prefix); at != copies_.end() && at->first.starts_with(prefix); ++at)
     at->second.is_void = true;
   // The first deletion is enough, for the rows that were written since are void.
@@ -152,6 +158,10 @@ const Overlay::SortedRows& OwnRows::sorted() {
 void OwnRows::release_overwritten() {
   overwritten_.clear();
   overwritten_bytes_ = 0;
+  if (2 * void_bytes_ <= sorted_bytes_) return;
+  std::erase_if(sorted_, [](const Overlay::SortedRow& row) { return write_of(row).is_void; });
+  writes_.remove_if([](const Write& write) { return write.is_void; });
+  sorted_bytes_ -= std::exchange(void_bytes_, 0);
 }
 
 std::string_view OwnRows::source_of(std::string_view version_prefix) const {

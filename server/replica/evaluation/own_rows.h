@@ -1,7 +1,7 @@
 // What one evaluation in the background has written: the last write of each row, and the copies that it has asked for.
 #pragma once
 
-#include <deque>
+#include <list>
 #include <map>
 #include <memory>
 #include <set>
@@ -19,7 +19,7 @@ namespace cairn::server {
 std::string_view version_prefix_of(std::string_view row_key);
 
 // Rows are sorted only when somebody reads, because most large results are written last. The rows under a deleted
-// prefix stay visible, as they do in the overlay. Thread safety: one thread at a time.
+// prefix may stay visible, as they do in the overlay. Thread safety: one thread at a time.
 class OwnRows {
  public:
   using Effects = RowView::Effects;
@@ -33,7 +33,7 @@ class OwnRows {
   // Both are prefixes of versions, and `to` is fresh. Only the own rows are copied now.
   void copy(std::string_view from, std::string_view to, bool keep_source);
 
-  // The former values of a row last until release_overwritten().
+  // The former values of a row, and the rows under a deleted prefix, last until release_overwritten().
   const Overlay::Row* find(std::string_view key);
   const Overlay::SortedRows& sorted();
   void release_overwritten();
@@ -55,7 +55,7 @@ class OwnRows {
   struct Write : Overlay::Row {
     bool is_prefix = false;
     bool is_void = false;  // a later deletion of a prefix, or a write in a later place, has taken it
-    size_t place = 0;      // in writes_
+    size_t place = 0;      // rises in writes_
     std::unique_ptr<char[]> bytes;
   };
   struct Copy {
@@ -70,17 +70,20 @@ class OwnRows {
   void fill(Write& write, const storage::Op& op);
   void uncount(const Write& write);
   void retire(Write& write);
+  void make_void(Write& write);
   static Write& write_of(const Overlay::SortedRow& row);
 
   const uint64_t first_fresh_;
-  std::deque<Write> writes_;
+  std::list<Write> writes_;
   Overlay::SortedRows sorted_;
   storage::WriteBatch unsorted_;  // comes behind writes_
   std::set<std::string_view> removed_prefixes_;
   std::map<std::string, Copy, std::less<>> copies_;         // by their destination
   std::map<std::string, Effects, std::less<>> by_version_;  // of versions that are not fresh
   std::vector<std::unique_ptr<char[]>> overwritten_;
+  size_t next_place_ = 0;
   size_t chunks_end_ = 0;  // the place behind the last chunk row
+  size_t void_bytes_ = 0;  // a part of sorted_bytes_
   size_t sorted_bytes_ = 0, overwritten_bytes_ = 0;
   Effects written_;
   Effects left_;  // It counts rows of unsorted_ as if they were all new.

@@ -67,6 +67,18 @@ TEST_CASE_METHOD(Written, "a deleted prefix takes the own rows before it, and le
   CHECK(left() == "*3");
 }
 
+TEST_CASE_METHOD(Written, "rows of dropped versions take no memory after their command") {
+  const std::string value(1000, 'v');
+  for (uint64_t version = kFresh; version < kFresh + 100; ++version) {
+    own.remove_prefix(under("a", version - 1));
+    for (const char* name : {"x", "y", "z"}) own.put(under("a", version) + name, value);
+    REQUIRE(own.find(under("a", version) + "y")->value == value);
+    own.release_overwritten();
+  }
+  CHECK(own.held_bytes() < 60 * value.size());
+  CHECK(left() == std::string(100, '*') + value + value + value);
+}
+
 TEST_CASE_METHOD(Written, "rows that move twice are copied once, with what was done to them") {
   own.put(under("a", kOld) + "x", "1");
   own.remove_prefix(under("a", kOld) + "z");

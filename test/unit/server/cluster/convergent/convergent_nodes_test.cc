@@ -314,7 +314,7 @@ TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
 }
 
 TEST_CASE("no cache hears of a purge") {
-  ConvergentNodes c(3, {.protocol = Protocol::kQuorum});
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   UnwellNode& node = c.nodes[0];
   c.ask(node, {"SET", "k", "v"});
   c.ask(node, {"DEL", "k"});
