@@ -8,7 +8,9 @@ const { ioredis, listen, nodeRedis, repeat, say, tag } = require("./common");
 const [kind, library] = process.argv.slice(2);
 
 async function server(i) {
-  const client = () => (library === "ioredis" ? ioredis(i) : nodeRedis(i));
+  // Until it is ready, a cluster client of ioredis takes its seeds for the nodes, and the adapter asks these.
+  const ready = (connection) => new Promise((resolve) => connection.once("ready", () => resolve(connection)));
+  const client = () => (library === "ioredis" ? ready(ioredis(i)) : nodeRedis(i));
   const [publisher, subscriber] = await Promise.all([client(), client()]);
   // The tag only puts the channels on the node that is killed.
   const adapter = kind === "sharded" ? createShardedAdapter(publisher, subscriber, { channelPrefix: `${tag}sharded` })
