@@ -18,6 +18,7 @@ constexpr uint64_t kKept = 5;    // at each end
 constexpr uint64_t kAbsent = 3;  // the number of a key
 constexpr uint64_t kSmallItems = 10;
 constexpr uint64_t kPieceItems = 200;
+constexpr uint64_t kDeletedAtOnce = 10;
 constexpr uint64_t kItemBytes = 16;  // of a string
 constexpr uint64_t kFirstId = 1'000'000;
 constexpr auto kTypes =
@@ -94,13 +95,15 @@ GrowthKeys::GrowthKeys(GrowthNode& node, uint64_t items) : node_(node), items_(i
   if (read_reply_head(reply, head) == server::ReplyState::kComplete) dumped_ = head.text;
 }
 
+// Among deletions, a read in key order keeps the memtable sorted. Else the first probe would flush them.
 void GrowthKeys::for_each_piece(const Words& head, uint64_t first, uint64_t end,
                                 const std::function<Words(uint64_t)>& item) {
   while (first < end) {
     Words command = head;
-    for (const uint64_t stop = std::min(end, first + kPieceItems); first < stop; ++first)
+    for (const uint64_t stop = std::min(end, first + (deleting_ ? kDeletedAtOnce : kPieceItems)); first < stop; ++first)
       std::ranges::move(item(first), std::back_inserter(command));
     node_.require(command);
+    if (deleting_) node_.require({"XRANGE", key_of("stream", 1), id_of(0), id_of(1)});
   }
 }
 
@@ -136,23 +139,29 @@ void GrowthKeys::fill(std::string_view type, const std::string& key, uint64_t fi
     node_.require({"XREADGROUP", "GROUP", "g", consumer, "COUNT", std::to_string(entries), "STREAMS", key, ">"});
 }
 
+// A command in the background may flush the memtable. So those come first, and the others stay short.
 void GrowthKeys::delete_most() {
   const auto name = [](uint64_t i) { return Words{name_of(i)}; };
   const auto id = [](uint64_t i) { return Words{id_of(i)}; };
+  const auto first_of = [this](uint64_t number) { return (number - 1) * items_ / 2 + kKept; };
+  const uint64_t going = items_ - 2 * kKept;
   for (const uint64_t number : {uint64_t{1}, uint64_t{2}}) {
-    const uint64_t first = (number - 1) * items_ / 2 + kKept, end = first + items_ - 2 * kKept;
-    for_each_piece({"HDEL", key_of("hash", number)}, first, end, name);
-    for_each_piece({"SREM", key_of("set", number)}, first, end, name);
-    for_each_piece({"ZREM", key_of("zset", number)}, first, end, name);
-    for_each_piece({"ZREM", key_of("geo", number)}, first, end, name);
-    for_each_piece({"XACK", key_of("stream", number), "g"}, first, end, id);
-    for_each_piece({"XDEL", key_of("stream", number)}, first, end, id);
-    node_.require({"TS.DEL", key_of("series", number), id_of(first), id_of(end - 1)});
+    node_.require({"TS.DEL", key_of("series", number), id_of(first_of(number)), id_of(first_of(number) + going - 1)});
     const std::string list = key_of("list", number);
     for_each_piece({"EVAL", "for _, i in ipairs(ARGV) do redis.call('LSET', KEYS[1], i, 'gone') end", "1", list}, kKept,
                    items_ - kKept, [](uint64_t i) { return Words{std::to_string(i)}; });
     node_.require({"LREM", list, "0", "gone"});
     node_.require({"SET", key_of("string", number), std::string(2 * kKept * kItemBytes, 'x')});
+  }
+  deleting_ = true;
+  for (const uint64_t number : {uint64_t{1}, uint64_t{2}}) {
+    const uint64_t first = first_of(number), end = first + going;
+    for_each_piece({"ZREM", key_of("zset", number)}, first, end, name);
+    for_each_piece({"ZREM", key_of("geo", number)}, first, end, name);
+    for_each_piece({"HDEL", key_of("hash", number)}, first, end, name);
+    for_each_piece({"SREM", key_of("set", number)}, first, end, name);
+    for_each_piece({"XACK", key_of("stream", number), "g"}, first, end, id);
+    for_each_piece({"XDEL", key_of("stream", number)}, first, end, id);
   }
   for_each_piece({"DEL"}, kKept, items_ - kKept, [](uint64_t i) { return Words{"{t}" + name_of(i)}; });
   for (const std::string_view type : kTypes)

@@ -35,6 +35,7 @@ class GrowthKeys {
   GrowthNode& node_;
   const uint64_t items_;
   std::string dumped_;
+  bool deleting_ = false;
 };
 
 }  // namespace cairn::bench
