@@ -47,7 +47,7 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
 bool LongCommands::takes(const CommandCall& call) const {
   const CommandSpec& spec = *call.spec;
   if (call.argv.size() <= replica_.options.arguments_here_max) return false;
-  if (spec.first_key <= 0 || is_internal(spec.name)) return false;
+  if (!key_positions(spec).any() || is_internal(spec.name)) return false;
   return std::ranges::none_of(call.argv,
                               [&](std::string_view a) { return a.size() > replica_.options.whole_bytes_max; });
 }

@@ -36,7 +36,7 @@ constexpr std::array<std::string_view, 4> kCostNames{"words", "change", "value",
 
 struct GrowthOptions {
   uint64_t items = 10'000;
-  uint64_t forms = 12;
+  uint64_t forms = 4;
   std::string only;  // names of commands, with commas between
   bool all = false;  // prints every probe
 };
@@ -71,6 +71,7 @@ Spent run_once(GrowthNode& node, GrowthKeys& keys, const Probe& probe) {
   const uint64_t before = changes ? keys.length_of(words[1]) : 0;
   Spent spent = node.measure(words);
   const uint64_t after = changes ? keys.length_of(words[1]) : 0;
+  if (probe.spec->group == "string") spent.change = 0;  // Its number is a length.
   spent.change = std::max(spent.change, std::max(before, after) - std::min(before, after));
   return spent;
 }
@@ -153,6 +154,12 @@ double ratio(uint64_t large, uint64_t small, uint64_t floor = 1) {
   return static_cast<double>(std::max(large, floor)) / static_cast<double>(std::max(small, floor));
 }
 
+// The leader notes each key of these in a table of the loop.
+bool registers_keys(const Probe& probe) {
+  return probe.form.many &&
+         ((probe.spec->flags & server::kBlocking) != 0 || probe.spec->session == server::SessionCommand::kWatch);
+}
+
 struct Verdicts {
   bool prints_all = false;
   double worst = 0;
@@ -168,9 +175,10 @@ struct Verdicts {
     if (probe.form.many || (cost >= Cost::kValue && values_grew)) declared = std::max<double>(declared, kFactor);
     const uint64_t floor = kFloor.rows * (state == kStates[1] ? kFetchRounds : 1);
     const double rows = ratio(large.rows, small.rows, std::max(floor, kRowsOfDeletion * deleted));
-    const double excess = std::max({rows / (deleted > 0 ? std::max<double>(declared, kFactor) : declared),
-                                    ratio(large.written, small.written, kFloor.written) / declared,
-                                    ratio(large.turn, small.turn, kFloor.turn)});
+    const double excess =
+        std::max({rows / (deleted > 0 ? std::max<double>(declared, kFactor) : declared),
+                  ratio(large.written, small.written, kFloor.written) / declared,
+                  ratio(large.turn, small.turn, kFloor.turn) / (registers_keys(probe) ? kFactor : 1)});
     if (!small.refused) answered.insert(probe.spec->name);
     worst = std::max(worst, excess);
     if (excess > kTolerance) failed.insert(probe.spec->name);

@@ -169,8 +169,13 @@ void GrowthKeys::delete_most() {
 }
 
 uint64_t GrowthKeys::length_of(const std::string& key) {
-  constexpr auto kLengths = std::to_array<std::pair<std::string_view, const char*>>(
-      {{"hash", "HLEN"}, {"list", "LLEN"}, {"set", "SCARD"}, {"zset", "ZCARD"}, {"geo", "ZCARD"}, {"stream", "XLEN"}});
+  constexpr auto kLengths = std::to_array<std::pair<std::string_view, const char*>>({{"string", "STRLEN"},
+                                                                                     {"hash", "HLEN"},
+                                                                                     {"list", "LLEN"},
+                                                                                     {"set", "SCARD"},
+                                                                                     {"zset", "ZCARD"},
+                                                                                     {"geo", "ZCARD"},
+                                                                                     {"stream", "XLEN"}});
   const auto* const found = std::ranges::find(kLengths, type_of(key), &decltype(kLengths)::value_type::first);
   return found == kLengths.end() ? 0 : node_.measure({found->second, key}).change;
 }

@@ -154,7 +154,7 @@ inline constexpr auto kStringCommands = std::to_array<CommandSpec>({
      .key_flags = "OW insert",
      .arguments = "key:key value",
      .summary = "Sets a string if the key does not exist", .since = "1.0.0"},
-    {.name = "SETRANGE", .arity = 4, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "SETRANGE", .arity = 4, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kChange,
      .categories = kAclWrite | kAclString | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_setrange,
      .key_flags = "RW update",
      .arguments = "key:key offset:int value",
