@@ -233,6 +233,14 @@ void CommandDraw::add_once(const ArgumentDoc& argument, bool with_token, Words& 
 void CommandDraw::add(const ArgumentDoc& argument, Words& words) {
   const bool needed = argument.token == "TIMESTAMP" || (waits_ && argument.token == "BLOCK");  // or the clock decides
   if (argument.optional && !needed && random_.chance(0.6)) return;
+  if (argument.multiple && setting_.repetitions != 0) {  // What follows is drawn alike, whatever their number is.
+    SeededRandom own(random_.next());
+    CommandDraw inner(own, setting_);
+    inner.spec_ = spec_;
+    inner.repetitions_ = repetitions_;
+    for (uint64_t i = 0; i < repetitions_; ++i) inner.add_once(argument, i == 0 || argument.multiple_token, words);
+    return;
+  }
   for (uint64_t i = 0; i < (argument.multiple ? repetitions_ : 1); ++i)
     add_once(argument, i == 0 || argument.multiple_token, words);
 }
