@@ -33,6 +33,10 @@ bool BlockedClients::feed(Waiter& waiter, Line& feeder, bool no_ok) {
                      : group == "list" ? Words{"RPUSH", waiter.key, "a", "b"}
                                        : Words{"ZADD", waiter.key, "1", "a", "2", "b"};
   Connection& blocked = *waiter.line.subject;
+  // A SWAPDB may have brought a key of another type, which wakes nobody and takes no food.
+  const std::string type = feeder.plain->ask({"TYPE", waiter.key}).text;
+  const bool fits = type == "none" || type == (group == "sorted-set" ? "zset" : group);
+  if (!fits && !judge_.run(feeder, {Command({"DEL", waiter.key})})) return false;
   if (!judge_.run(feeder, {Command(food)})) {
     if (!no_ok || !blocked.has_reply()) return false;
     if (const Reply got = blocked.receive(); !got.error() && !got.in_doubt() && waiter.command.writes())
