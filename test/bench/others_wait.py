@@ -37,6 +37,27 @@ def cases(count: int) -> Iterator[tuple[str, list[Command]]]:
     yield "MSET", [("MSET", *fields(count, tag="{x}m"))]
     yield "DEL", [("DEL", *fields(count, False, "{x}m"))]
     yield "LCS", [("SET", "{x}a", text), ("SET", "{x}b", text[1:]), ("LCS", "{x}a", "{x}b", "LEN")]
+    yield from collection_cases(count)
+
+
+def collection_cases(count: int) -> Iterator[tuple[str, list[Command]]]:
+    def in_pieces(head: Command, words: list[str]) -> list[Command]:
+        return [(*head, *words[at:at + 200]) for at in range(0, len(words), 200)]
+
+    members = fields(count, False)
+    yield "SADD in pieces", in_pieces(("SADD", "{x}next"), members)
+    yield "EXEC of RENAME", [("MULTI",), ("RENAME", "{x}next", "{x}set"), ("EXPIRE", "{x}set", "3600"), ("EXEC",)]
+    yield "SPOP of half", [("COPY", "{x}set", "{x}half"), ("SPOP", "{x}half", str(count // 2))]
+    yield "SREM of all but ten", in_pieces(("SREM", "{x}set"), members[10:])
+    yield "10 SMEMBERS behind them", [("SMEMBERS", "{x}set")] * 10
+    yield "EXEC of 70,000 ZADDs", [("MULTI",), *(("ZADD", "{x}z", str(i * 7919 % 70000), "u%d" % i) for i in range(70000)), ("EXEC",)]
+    yield "EXEC of 2,000 APPENDs", [("MULTI",), *[("APPEND", "{x}log", "x" * 30)] * 2000, ("EXEC",)]
+    yield "ZADD in pieces", in_pieces(("ZADD", "{x}z"), [word for i, member in enumerate(members) for word in (str(i), member)])
+    yield "ZREMRANGEBYRANK to the top", [("ZREMRANGEBYRANK", "{x}z", "0", "-11")]
+    keys = fields(5000, False, "{x}u")
+    yield "SUNION of 5,000 sets", [*(("SADD", key, *fields(10, False, key)) for key in keys), ("SUNION", *keys)]
+    yield "BITFIELD of 20 MB", [("SETRANGE", "{x}bits", "20000000", "x"), ("BITFIELD", "{x}bits", "INCRBY", "u8", "8000", "1")]
+    yield "BITOP of 20 MB", [("BITOP", "ONE", "{x}one", "{x}bits", "{x}bits")]
 
 
 def watch(ports: Ports, ended: Event, longest: MutableSequence[float]) -> None:
