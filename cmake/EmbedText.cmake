@@ -1,23 +1,23 @@
-# cmake -DOUT=FILE.cc -DHEADER=PATH -DITEMS=NAME=FILE,... -P EmbedText.cmake
-# Writes one string constant per text file. Raw string literals are cut every 8 KB, for compilers limit their length.
+# cmake -DOUT=FILE.cc -DHEADER=PATH -DBASE=FOLDER -DITEMS=FILE,... -P EmbedText.cmake
+# Writes embedded_files() with the text files, which are named from FOLDER.
+# Raw string literals are cut every 8 KB, for compilers limit their length.
 string(REPLACE "," ";" items "${ITEMS}")
 set(text "// Generated.\n#include \"${HEADER}\"\n\nnamespace cairn::server {\n")
+string(APPEND text "std::span<const EmbeddedFile> embedded_files() {\nstatic const EmbeddedFile kFiles[] = {\n")
 foreach(item ${items})
-  string(REGEX MATCH "^([^=]*)=(.*)$" unused "${item}")
-  set(name ${CMAKE_MATCH_1})
-  file(READ "${CMAKE_MATCH_2}" content)
+  file(READ "${BASE}/${item}" content)
   if(content MATCHES "\\)CAIRN\"")
-    message(FATAL_ERROR "${CMAKE_MATCH_2} holds the end of a raw string literal")
+    message(FATAL_ERROR "${item} holds the end of a raw string literal")
   endif()
   string(LENGTH "${content}" left)
-  string(APPEND text "const std::string_view ${name} =")
+  string(APPEND text "{\"${item}\", \"\"")
   set(at 0)
   while(at LESS left)
     string(SUBSTRING "${content}" ${at} 8000 piece)
     string(APPEND text "\n    R\"CAIRN(${piece})CAIRN\"")
     math(EXPR at "${at} + 8000")
   endwhile()
-  string(APPEND text ";\n")
+  string(APPEND text "},\n")
 endforeach()
-string(APPEND text "}  // namespace cairn::server\n")
+string(APPEND text "};\nreturn kFiles;\n}\n}  // namespace cairn::server\n")
 file(WRITE "${OUT}" "${text}")

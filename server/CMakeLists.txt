@@ -13,16 +13,12 @@ if(NOT CAIRN_FUZZ)
     OpenSSL::Crypto Threads::Threads)
   cairn_unity(cairn_server_shell)
 
-  set(embedded kSchemasJson=admin/schemas.json kConsoleHtml=admin/console/index.html kConsoleCss=admin/console/console.css
-    kConsoleJs=admin/console/console.js kConsoleIcon=admin/console/icon.svg
-    kProtocolsHtml=admin/console/protocols.html kProtocolsJs=admin/console/protocols.js
-    kProtocolsJson=admin/console/protocols.json)
-  list(TRANSFORM embedded REPLACE "=" "=${CMAKE_CURRENT_SOURCE_DIR}/")
-  list(TRANSFORM embedded REPLACE "^[^=]*=" "" OUTPUT_VARIABLE embedded_files)
+  file(GLOB embedded RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS admin/schemas/*.json admin/console/*.* cli/lab/page/*.*)
+  set(embedded_files ${embedded})
   list(JOIN embedded "," embedded)
   add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc
     COMMAND ${CMAKE_COMMAND} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/embedded.cc -DHEADER=server/http/embedded.h
-      "-DITEMS=${embedded}" -P ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake
+      -DBASE=${CMAKE_CURRENT_SOURCE_DIR} "-DITEMS=${embedded}" -P ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake
     DEPENDS ${embedded_files} ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake VERBATIM)
   file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
   add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)

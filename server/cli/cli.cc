@@ -12,10 +12,11 @@
 
 #include "base/version.h"
 #include "config/node_config.h"
-#include "server/cli/demo.h"
+#include "server/cli/lab/lab_commands.h"
+#include "server/cli/table_parser.h"
 #include "server/cli/reference_tables.h"
 #include "server/cli/restore.h"
-#include "server/cli/service_environment.h"
+#include "server/cli/parts/service_environment.h"
 #include "server/cli/status.h"
 #include "server/commands/table/commands_page.h"
 #include "server/daemon/daemon.h"
@@ -26,26 +27,6 @@
 
 namespace cairn::server {
 namespace {
-
-// "--a.b_c=value" or "--a.b_c value" out of what CLI11 left over.
-bool parse_settings(const std::vector<std::string>& extras, Settings& settings) {
-  for (size_t i = 0; i < extras.size(); ++i) {
-    const std::string& arg = extras[i];
-    if (!arg.starts_with("--") || arg.size() < 3) {
-      std::fprintf(stderr, "cairnd: unexpected argument '%s'\n", arg.c_str());
-      return false;
-    }
-    const size_t equals = arg.find('=');
-    if (equals != std::string::npos) {
-      settings.emplace_back(arg.substr(2, equals - 2), arg.substr(equals + 1));
-    } else if (i + 1 < extras.size()) {
-      settings.emplace_back(arg.substr(2), extras[++i]);
-    } else {
-      settings.emplace_back(arg.substr(2), "");
-    }
-  }
-  return true;
-}
 
 config::LoadRequest request(const std::string& file, const Settings& settings) {
   return {file.empty() ? file : std::filesystem::absolute(file).string(), settings, process_environment(), own_host()};
@@ -108,14 +89,9 @@ int run_cli(int argc, char** argv) {
   start->add_option("--join", joins, "HOST:PORT[,...] of members' peer addresses")->delimiter(',');
   start->allow_extras();
 
-  CLI::App* demo = app.add_subcommand("demo", "run a cluster of processes on loopback");
-  DemoOptions demo_options;
-  demo->add_option("--nodes", demo_options.nodes, "nodes (3)");
-  demo->add_option("--port", demo_options.port, "first client port (6379)");
-  demo->add_option("--sharding", demo_options.sharding, "hash or whole (hash)");
-  demo->add_option("--dir", demo_options.dir, "where the nodes live (./cairn-demo)");
-  demo->add_flag("--ephemeral", demo_options.ephemeral, "in a temporary directory, removed at the end");
-  demo->allow_extras();
+  CliTable table;
+  add_lab_commands(table);
+  add_commands(app, table);
 
   CLI::App* configuration = app.add_subcommand("config", "look at a configuration");
   configuration->require_subcommand(1);
@@ -188,10 +164,7 @@ int run_cli(int argc, char** argv) {
     }
     return run_daemon(*config, loaded_from, flags);
   }
-  if (demo->parsed()) {
-    if (!parse_settings(demo->remaining(), demo_options.settings)) return kExitConfiguration;
-    return run_demo(demo_options);
-  }
+  if (const std::optional<int> code = run_chosen(app, table)) return *code;
   if (schema->parsed()) return print(config::json_schema());
   if (keys->parsed()) return print(key_list());
   if (check->parsed() || show->parsed()) {

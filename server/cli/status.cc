@@ -7,13 +7,20 @@
 #include <filesystem>
 
 #include "config/node_config.h"
-#include "server/cli/http_status.h"
-#include "server/cli/service_environment.h"
+#include "server/cli/parts/http_client.h"
+#include "server/cli/parts/service_environment.h"
 #include "server/cli/status_page.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
 namespace {
+
+int http_status(const std::string& address, const char* method, const char* path, const std::string& token,
+                std::string* body, int timeout_s = 2) {
+  HttpAnswer answer = http_call({address, method, path, token, {}, timeout_s});
+  *body = std::move(answer.body);
+  return answer.status;
+}
 
 using nlohmann::json;
 

@@ -1,17 +1,23 @@
-// Files of this folder that are part of the binary; cmake/EmbedText.cmake writes the definitions.
+// Files that are part of the binary; cmake/EmbedText.cmake writes the definition.
 #pragma once
 
+#include <span>
 #include <string_view>
 
 namespace cairn::server {
 
-extern const std::string_view kSchemasJson;
-extern const std::string_view kConsoleHtml;
-extern const std::string_view kConsoleCss;
-extern const std::string_view kConsoleJs;
-extern const std::string_view kConsoleIcon;
-extern const std::string_view kProtocolsHtml;
-extern const std::string_view kProtocolsJs;
-extern const std::string_view kProtocolsJson;
+struct EmbeddedFile {
+  std::string_view path;  // below server/
+  std::string_view text;
+};
+
+std::span<const EmbeddedFile> embedded_files();
+
+// Empty if there is no such file.
+inline std::string_view embedded_file(std::string_view path) {
+  for (const EmbeddedFile& file : embedded_files())
+    if (file.path == path) return file.text;
+  return {};
+}
 
 }  // namespace cairn::server

@@ -77,7 +77,12 @@ std::optional<SchemaError> check_object(const json& schema, const json& value, c
 }  // namespace
 
 const json& schemas() {
-  static const json parsed = json::parse(kSchemasJson);
+  static const json parsed = [] {
+    json all = json::object();
+    for (const EmbeddedFile& file : embedded_files())
+      if (file.path.starts_with("admin/schemas/")) all.update(json::parse(file.text));
+    return all;
+  }();
   return parsed;
 }
 

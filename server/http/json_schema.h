@@ -1,5 +1,5 @@
 // The part of JSON Schema that the admin API uses: type, enum, const, properties, required, additionalProperties,
-// items, minimum, maximum, minLength, maxLength, oneOf, anyOf, and $ref to a name of schemas.json.
+// items, minimum, maximum, minLength, maxLength, oneOf, anyOf, and $ref to a name of admin/schemas.
 #pragma once
 
 #include <nlohmann/json.hpp>
@@ -16,7 +16,7 @@ struct SchemaError {
 
 // components.schemas of the OpenAPI document.
 const nlohmann::json& schemas();
-// A name of schemas.json as {"$ref": ...}, JSON text as it is.
+// A name of admin/schemas as {"$ref": ...}, JSON text as it is.
 nlohmann::json schema_of(std::string_view name_or_text);
 // nullopt: `value` fits.
 std::optional<SchemaError> check_schema(const nlohmann::json& schema, const nlohmann::json& value,

@@ -38,7 +38,7 @@ struct Parameter {
 struct Answer {
   unsigned status = 200;
   std::string_view type;    // media type; empty: no content
-  std::string_view schema;  // a name in schemas.json, or JSON text of a schema; empty: text
+  std::string_view schema;  // a name in admin/schemas, or JSON text of a schema; empty: text
   std::string_view help;
 };
 

@@ -14,7 +14,7 @@
 #include "test/fuzz/check.h"
 
 namespace cairn::server {
-const std::string_view kSchemasJson = R"({"components":{"schemas":{}}})";
+std::span<const EmbeddedFile> embedded_files() { return {}; }
 }
 
 using namespace cairn;

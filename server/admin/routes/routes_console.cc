@@ -14,7 +14,8 @@ constexpr const char* kPolicy =
     "form-action 'none'; frame-ancestors 'none'";
 
 void add_file(RouteTable& table, std::string_view path, std::string_view id, std::string_view type,
-              std::string_view content, std::string_view schema = "") {
+              std::string_view file, std::string_view schema = "") {
+  const std::string_view content = embedded_file(fmt::format("admin/console/{}", file));
   const std::string tag = fmt::format("\"{:08x}\"", crc32c(content));
   table.push_back(
       {.method = "GET",
@@ -39,13 +40,13 @@ void add_file(RouteTable& table, std::string_view path, std::string_view id, std
 }  // namespace
 
 void add_console_routes(RouteTable& table) {
-  add_file(table, "/", "getConsole", "text/html; charset=utf-8", kConsoleHtml);
-  add_file(table, "/console.css", "getConsoleStyle", "text/css; charset=utf-8", kConsoleCss);
-  add_file(table, "/console.js", "getConsoleScript", "text/javascript; charset=utf-8", kConsoleJs);
-  add_file(table, "/protocols", "getProtocolsPage", "text/html; charset=utf-8", kProtocolsHtml);
-  add_file(table, "/protocols.js", "getProtocolsScript", "text/javascript; charset=utf-8", kProtocolsJs);
-  add_file(table, "/protocols.json", "getProtocolsFigures", "application/json", kProtocolsJson, "ProtocolFigures");
-  add_file(table, "/favicon.svg", "getConsoleIcon", "image/svg+xml", kConsoleIcon);
+  add_file(table, "/", "getConsole", "text/html; charset=utf-8", "index.html");
+  add_file(table, "/console.css", "getConsoleStyle", "text/css; charset=utf-8", "console.css");
+  add_file(table, "/console.js", "getConsoleScript", "text/javascript; charset=utf-8", "console.js");
+  add_file(table, "/protocols", "getProtocolsPage", "text/html; charset=utf-8", "protocols.html");
+  add_file(table, "/protocols.js", "getProtocolsScript", "text/javascript; charset=utf-8", "protocols.js");
+  add_file(table, "/protocols.json", "getProtocolsFigures", "application/json", "protocols.json", "ProtocolFigures");
+  add_file(table, "/favicon.svg", "getConsoleIcon", "image/svg+xml", "icon.svg");
 }
 
 }  // namespace cairn::server

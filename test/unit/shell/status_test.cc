@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "server/cli/service_environment.h"
+#include "server/cli/parts/service_environment.h"
 #include "server/cli/status_page.h"
 
 using namespace cairn::server;

@@ -1,4 +1,4 @@
-#include "server/cli/demo.h"
+#include "server/cli/lab/demo.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -19,8 +19,8 @@
 
 #include "base/random.h"
 #include "config/node_config.h"
-#include "server/cli/http_status.h"
-#include "server/cli/service_environment.h"
+#include "server/cli/parts/http_client.h"
+#include "server/cli/parts/service_environment.h"
 #include "server/cluster/state/identity.h"
 #include "server/daemon/daemon.h"
 #include "storage/io/real_file_system.h"
@@ -311,7 +311,7 @@ bool Demo::all_ready() {
   for (unsigned i = 0; i < nodes_ && g_stop == 0; ++i) {
     if (!probed_[i]) {
       const std::string address = fmt::format("127.0.0.1:{}", port_ + kAdminPorts + i);
-      probed_[i] = http_status(address, "POST", "/v1/probe", token_) == 200;
+      probed_[i] = http_call({address, "POST", "/v1/probe", token_}).status == 200;
     }
     all = all && probed_[i];
   }

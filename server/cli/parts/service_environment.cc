@@ -1,4 +1,4 @@
-#include "server/cli/service_environment.h"
+#include "server/cli/parts/service_environment.h"
 
 #include <algorithm>
 #include <cerrno>

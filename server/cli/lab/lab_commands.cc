@@ -1,0 +1,49 @@
+#include "server/cli/lab/lab_commands.h"
+
+#include <fmt/format.h>
+
+#include <charconv>
+#include <cstdio>
+
+#include "server/cli/lab/demo.h"
+#include "server/daemon/daemon.h"
+
+namespace cairn::server {
+namespace {
+
+bool read_number(const CliInput& input, const char* name, std::optional<unsigned>& number) {
+  if (!input.has(name)) return true;
+  const std::string text = input.text(name);
+  const char* last = text.data() + text.size();
+  const auto [end, error] = std::from_chars(text.data(), last, number.emplace());
+  if (error == std::errc() && end == last) return true;
+  fmt::print(stderr, "cairnd: {} takes a number, not '{}'\n", name, text);
+  return false;
+}
+
+int start_demo(const CliInput& input) {
+  DemoOptions options;
+  if (!read_number(input, "--nodes", options.nodes) || !read_number(input, "--port", options.port))
+    return kExitConfiguration;
+  if (input.has("--sharding")) options.sharding = input.text("--sharding");
+  options.dir = input.text("--dir", options.dir);
+  options.ephemeral = input.has("--ephemeral");
+  options.settings = input.settings;
+  return run_demo(options);
+}
+
+}  // namespace
+
+void add_lab_commands(CliTable& table) {
+  table.push_back({.name = "demo",
+                   .summary = "run a cluster of processes on loopback",
+                   .arguments = {{"--nodes", "N", "nodes (3)"},
+                                 {"--port", "PORT", "first client port (6379)"},
+                                 {"--sharding", "KIND", "hash or whole (hash)"},
+                                 {"--dir", "DIR", "where the nodes live (./cairn-demo)"},
+                                 {"--ephemeral", "", "in a temporary directory, removed at the end"}},
+                   .takes_settings = true,
+                   .run = start_demo});
+}
+
+}  // namespace cairn::server

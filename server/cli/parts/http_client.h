@@ -1,0 +1,30 @@
+// One request to an admin API, on a connection of its own.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+namespace cairn::server {
+
+struct HttpCall {
+  std::string address;  // HOST:PORT
+  std::string method = "GET";
+  std::string path;        // with its query, encoded
+  std::string token = {};  // empty: none is sent
+  std::string body = {};   // JSON
+  int timeout_s = 2;       // of the connection, and of each wait for bytes
+};
+
+struct HttpAnswer {
+  enum class Failure : uint8_t { kNone, kUnknownHost, kNoConnection, kSilent, kNotHttp, kTooLong };
+  Failure failure = Failure::kNone;
+  int status = 0;    // 0 after a failure
+  std::string head;  // the lines of the header
+  std::string body;  // after kNotHttp: what came instead
+};
+
+inline constexpr size_t kHttpAnswerMax = size_t{256} << 20U;
+
+HttpAnswer http_call(const HttpCall& call);
+
+}  // namespace cairn::server
