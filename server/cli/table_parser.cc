@@ -18,7 +18,8 @@ CLI::App* app_of(CLI::App& root, std::string_view name) {
 
 }  // namespace
 
-bool parse_settings(const std::vector<std::string>& extras, std::vector<std::pair<std::string, std::string>>& settings) {
+bool parse_settings(const std::vector<std::string>& extras,
+                    std::vector<std::pair<std::string, std::string>>& settings) {
   for (size_t i = 0; i < extras.size(); ++i) {
     const std::string& arg = extras[i];
     if (!arg.starts_with("--") || arg.size() < 3) {

@@ -15,7 +15,7 @@
 
 namespace cairn::server {
 std::span<const EmbeddedFile> embedded_files() { return {}; }
-}
+}  // namespace cairn::server
 
 using namespace cairn;
 using fuzz::check;
