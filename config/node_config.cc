@@ -83,6 +83,12 @@ Result<void> check_cluster_port(const NodeConfig& config, const Origin& origin) 
 void advertise_peer(NodeConfig& config, const std::string& own_host) {
   if (config.peer_advertise.empty()) config.peer_advertise = config.peer_listen;
   if (own_host.empty() || !is_wildcard(config.peer_advertise)) return;
+  if (own_host == LoadRequest::kUnknownHost) {
+    return doubt(config, invalid("peer.advertise",
+                                 "this process may not list the addresses of its machine (a sandbox must allow "
+                                 "AF_NETLINK), so other nodes would call " +
+                                     config.peer_advertise + "; set `peer.advertise`"));
+  }
   config.peer_advertise = own_host + port_of(config.peer_advertise);
   config.origins["peer.advertise"] = kOwnAddress;
 }
@@ -187,12 +193,12 @@ Result<NodeConfig> load(const LoadRequest& request) {
   };
   absolute(config.data_dir);
   absolute(config.log_file);
-  if (!config.warnings.empty() && !has_node(config.data_dir)) {
-    return Error{ErrorCode::kInvalidArgument, config.warnings.front()};
-  }
   advertise(config.client_advertise, config.client_listen, config.peer_advertise);
   advertise(config.admin_advertise, config.admin_listen, config.peer_advertise);
   advertise_peer(config, request.own_host);
+  if (!config.warnings.empty() && !has_node(config.data_dir)) {
+    return Error{ErrorCode::kInvalidArgument, config.warnings.front()};
+  }
   if (const auto valid = validate(config); !valid) return valid.error();
   return config;
 }

@@ -80,11 +80,13 @@ inline bool is_text(KeyKind kind) {
 }
 
 struct LoadRequest {
+  static constexpr std::string_view kUnknownHost = "?";
+
   std::string file;                                              // empty: none
   std::vector<std::pair<std::string, std::string>> flags;        // key, value
   std::vector<std::pair<std::string, std::string>> environment;  // NAME, value; only CAIRN_* are looked at
   // The host that other nodes are told if this one listens on all addresses; empty: unknown.
-  std::string own_host = {};
+  std::string own_host = {};  // kUnknownHost: the kernel does not tell
 };
 
 // Errors (kInvalidArgument) name file and line, or flag, or variable, the key and, for an unknown one, the nearest key.

@@ -58,5 +58,35 @@ tests:
       - {series: 'cairn_consensus_indeterminate_total{instance="a"}', values: '0x40'}
       - {series: 'cairn_loop_seconds_total{instance="a",loop="range",phase="idle"}', values: '0+40x40'}
       - {series: 'cairn_admin_refused_total{instance="a",reason="token"}', values: '0 1 2 2x37'}
+      - {series: 'cairn_cluster_ranges{instance="c",state="at_risk"}', values: '16x40'}
+      - {series: 'cairn_nodes{instance="c",state="reachable"}', values: '1x40'}
+      - {series: 'cairn_nodes{instance="c",state="unreachable"}', values: '0x40'}
+      - {series: 'cairn_keyspace_unavailable_total{instance="c",keyspace="carts"}', values: '7x40'}
+      - {series: 'cairn_convergent_hints_total{instance="c",event="dropped"}', values: '0x40'}
+      - {series: 'cairn_zone_reachable_nodes{instance="c",zone="west"}', values: '1x40'}
+      - {series: 'cairn_jobs{instance="c",state="blocked"}', values: '0 1 1 0x37'}
+      - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x40'}
+      - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '0+1000x40'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 38m, exp_samples: []}
+  - interval: 1m
+    input_series:
+      - {series: 'cairn_cluster_ranges{instance="c",state="at_risk"}', values: '16x50'}
+      - {series: 'cairn_nodes{instance="c",state="reachable"}', values: '2x50'}
+      - {series: 'cairn_nodes{instance="c",state="unreachable"}', values: '1x50'}
+      - {series: 'cairn_keyspace_unavailable_total{instance="c",keyspace="carts"}', values: '0+3x50'}
+      - {series: 'cairn_convergent_hints_total{instance="c",event="dropped"}', values: '0+9x50'}
+      - {series: 'cairn_zone_reachable_nodes{instance="c",zone="west"}', values: '0x50'}
+      - {series: 'cairn_jobs{instance="c",state="blocked"}', values: '1x50'}
+      - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x50'}
+      - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '5x50'}
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{alertname="CairnNextFailureStopsWrites"}', value: 1}
+          - {labels: '{alertname="CairnQuorumNotReached"}', value: 1}
+          - {labels: '{alertname="CairnHintsDropped"}', value: 1}
+          - {labels: '{alertname="CairnSiteUnreachable"}', value: 1}
+          - {labels: '{alertname="CairnJobBlocked"}', value: 1}
+          - {labels: '{alertname="CairnJobStuck"}', value: 1}

@@ -42,6 +42,46 @@ groups:
         annotations:
           summary: "{{ $value }} ranges take no writes, says {{ $labels.instance }}: too few of their copies can be reached and have disk space"
           action: "GET /v1/cluster names the nodes to start and the disks to make room on."
+      - alert: CairnNextFailureStopsWrites
+        expr: cairn_cluster_ranges{state="at_risk"} > 0 and on (instance) sum by (instance) (cairn_nodes) >= 3
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of one more node ends the writes of {{ $value }} ranges, says {{ $labels.instance }}"
+          action: "cairnd status names the nodes that the quorums depend on."
+      - alert: CairnQuorumNotReached
+        expr: increase(cairn_keyspace_unavailable_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Commands on the keyspace {{ $labels.keyspace }} find no quorum through {{ $labels.instance }}"
+          action: "Fewer replicas answer than its read_quorum or write_quorum: cairnd status names the nodes."
+      - alert: CairnHintsDropped
+        expr: increase(cairn_convergent_hints_total{event="dropped"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no room for more hints"
+          action: "A replica has been away for long. Start or replace its node; anti-entropy then brings what it lacks."
+      - alert: CairnSiteUnreachable
+        expr: cairn_zone_reachable_nodes{zone!=""} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches no node of the zone {{ $labels.zone }}"
+          action: "The site is down or cut off. Keyspaces with the consensus sites take writes on both sides, and differ until it is back."
+      - alert: CairnJobBlocked
+        expr: cairn_jobs{state="blocked"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} jobs are blocked, says {{ $labels.instance }}"
+          action: "cairnd job list says what blocks them; cairnd job cancel takes one back."
+      - alert: CairnJobStuck
+        expr: cairn_jobs{state="running"} > 0 and on () sum(increase(cairn_consensus_snapshot_bytes_total[10m])) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} jobs have run for half an hour and no data moves, says {{ $labels.instance }}"
+          action: "cairnd job list shows them; cairnd job cancel takes one back."
       - alert: CairnClocksDiffer
         expr: abs(cairn_clock_ahead_seconds) > 1
         for: 2m

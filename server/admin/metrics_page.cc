@@ -1,4 +1,5 @@
-// What /metrics shows. Labels are bounded: nodes, command names, phases; ranges only while there are few.
+// What /metrics shows. Labels are bounded: nodes, zones, keyspaces, command names, phases; ranges only while there are
+// few.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 #include "base/ascii.h"
 #include "base/version.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/keyspace_figures.h"
 #include "server/admin/metrics_storage.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
@@ -33,6 +35,15 @@ void add_node(MetricsText& page, const AdminSources& s) {
   page.gauge("cairn_nodes", "Members of the cluster, by whether this node reaches them.", number(reachable),
              "state=\"reachable\"");
   page.gauge("cairn_nodes", "", number(peers.size() - reachable), "state=\"unreachable\"");
+}
+
+void add_zones(MetricsText& page, const NodeAdmin& node) {
+  std::map<std::string, size_t> reachable;
+  for (const PeerView& peer : node.peers()) reachable[peer.record.zone] += peer.reachable ? 1 : 0;
+  for (const auto& [zone, count] : reachable) {
+    page.gauge("cairn_zone_reachable_nodes", "Members of a zone or site that this node reaches.", number(count),
+               label("zone", zone));
+  }
 }
 
 void add_cluster(MetricsText& page, const NodeAdmin& node) {
@@ -210,7 +221,8 @@ void add_shards(MetricsText& page, const NodeAdmin& node) {
 
 // What the replicas here say, in one pass.
 struct ReplicaFacts {
-  size_t leaders = 0, leaderless = 0, damaged = 0;
+  std::map<consensus::Protocol, std::pair<size_t, size_t>> roles{{consensus::Protocol::kRaft, {}}};  // leaders, others
+  size_t leaderless = 0, damaged = 0;
   std::map<storage::TabletCondition, size_t> conditions;
   std::map<NodeId, uint64_t> lag;                             // of followers, the largest over the ranges led here
   std::map<RangeId, std::pair<uint64_t, uint64_t>> by_range;  // lag of its farthest follower (0 if not led), bytes
@@ -231,7 +243,9 @@ ReplicaFacts look_at_ranges(const NodeAdmin& node) {
     }
     const bool leads = status.role == consensus::Role::kLeader;
     const bool damaged = status.suspect || stats.corrupt;
-    facts.leaders += leads ? 1 : 0;
+    const sharding::RangeDescriptor* row = node.directory().find_range(id);
+    auto& [leaders, others] = facts.roles[consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{})];
+    ++(leads ? leaders : others);
     facts.damaged += damaged ? 1 : 0;
     facts.leaderless += !damaged && status.leader.value == 0 ? 1 : 0;
     ++facts.conditions[stats.health.condition];
@@ -243,10 +257,12 @@ ReplicaFacts look_at_ranges(const NodeAdmin& node) {
 void add_ranges(MetricsText& page, const NodeAdmin& node) {
   const ReplicaFacts facts = look_at_ranges(node);
   const size_t all = node.local_ranges().size();
-  const std::string protocol = fmt::format("protocol=\"{}\"", node.keyspace().consensus);
-  page.gauge("cairn_consensus_groups", "Replicas on this node by role.", number(facts.leaders),
-             protocol + ",role=\"leader\"");
-  page.gauge("cairn_consensus_groups", "", number(all - facts.leaders), protocol + ",role=\"follower\"");
+  for (const auto& [protocol, counts] : facts.roles) {
+    const std::string labels = label("protocol", to_string(protocol));
+    page.gauge("cairn_consensus_groups", "Replicas on this node by role. A convergent one leads a log of its own.",
+               number(counts.first), labels + ",role=\"leader\"");
+    page.gauge("cairn_consensus_groups", "", number(counts.second), labels + ",role=\"follower\"");
+  }
   const size_t under_replicated = node.health().led_short_of_copies;
   const size_t unwell = std::min(all, facts.leaderless + facts.damaged + under_replicated);
   for (const auto& [state, count] :
@@ -381,11 +397,13 @@ HostFacts host_facts(const std::string& data_dir) {
 std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFormat format) {
   MetricsText page(format);
   add_node(page, s);
+  add_zones(page, *s.node);
   add_cluster(page, *s.node);
   add_clients(page, s);
   add_commands(page, *s.stats);
   add_shards(page, *s.node);
   add_ranges(page, *s.node);
+  add_keyspace_metrics(page, *s.node);
   const Footprint used = s.node->footprint();
   add_storage_metrics(page, *s.node, used);
   add_peers(page, s);

@@ -67,4 +67,13 @@ std::string& MetricsText::family(std::string_view name, std::string_view help, s
   return families_[known->second];
 }
 
+std::string label(std::string_view name, std::string_view value) {
+  std::string text = std::string(name) + "=\"";
+  for (const char c : value) {
+    if (c == '"' || c == '\\' || c == '\n') text += '\\';
+    text += c == '\n' ? 'n' : c;
+  }
+  return text + '"';
+}
+
 }  // namespace cairn::server

@@ -18,6 +18,9 @@ inline constexpr std::string_view kOpenMetricsType = "application/openmetrics-te
 // `labels`: name="value", separated by commas, without braces.
 inline double number(uint64_t value) { return static_cast<double>(value); }
 
+// name="value", for any text as the value.
+std::string label(std::string_view name, std::string_view value);
+
 class MetricsText {
  public:
   explicit MetricsText(MetricsFormat format) : open_(format == MetricsFormat::kOpenMetrics) {}

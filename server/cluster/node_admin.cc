@@ -115,6 +115,7 @@ std::vector<ShardFacts> NodeAdmin::shards() const {
                    .hint_bytes = shard->convergent().hint_bytes(),
                    .snapshots = shard->snapshots().metrics(),
                    .closed_clients = hub.limits,
+                   .keyspace_times = hub.keyspace_times,
                    .paused_clients = hub.postponed(),
                    .slow_commands = hub.slow_log.entries().size(),
                    .log = shard->log().metrics(),

@@ -10,6 +10,8 @@
 #include <sstream>
 #include <vector>
 
+#include "config/node_config.h"
+
 namespace cairn::server {
 namespace {
 
@@ -68,7 +70,7 @@ bool is_own_host(const std::string& host) {
 
 std::string own_host() {
   ifaddrs* list = nullptr;
-  if (::getifaddrs(&list) != 0) return {};
+  if (::getifaddrs(&list) != 0) return std::string(config::LoadRequest::kUnknownHost);
   std::vector<Address> found = addresses(list, AF_INET);
   if (found.empty()) found = addresses(list, AF_INET6);
   ::freeifaddrs(list);

@@ -28,12 +28,12 @@ class Accounts final : public ReplyObserver {
   void note_time(Instant served_at = 0);  // between two commands
   bool used_up() const { return worked_ >= slice_; }
 
-  // The time from the input to the reply's leaving counts for the family of `spec`.
-  void time_reply(const CommandSpec& spec, uint64_t sequence) {
-    if (stats_ != nullptr) latency_.opened(sequence, CommandFamilies::of(spec), last_input_);
+  // The time from the input to the reply's leaving counts for the family of `spec`, and for `keyspace`.
+  void time_reply(const CommandSpec& spec, KeyspaceId keyspace, uint64_t sequence) {
+    if (stats_ != nullptr) latency_.opened(sequence, CommandFamilies::of(spec), keyspace, last_input_);
   }
   void replies_sent(uint64_t next) {
-    if (latency_.any_below(next)) latency_.sent(next, sink_.now(), stats_->times);
+    if (latency_.any_below(next)) latency_.sent(next, sink_.now(), stats_->times, hub_.keyspace_times);
   }
   // The command that runs has its reply, or will have it later. `commits`: all that is left is the commit of what it
   // has written.

@@ -76,7 +76,8 @@ class SessionHub {
   ClusterClients cluster_clients;
   Listeners listeners{*this};
   ScriptCache scripts;
-  KeyspaceChoices keyspaces;                  // as the directory has them
+  KeyspaceChoices keyspaces;  // as the directory has them
+  KeyspaceTimes keyspace_times;
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
   CommandStats* stats = nullptr;              // for the commands of scripts; null: nobody counts

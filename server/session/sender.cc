@@ -126,19 +126,19 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   replies_.finish(sequence);
 }
 
-uint64_t CommandSender::open(const CommandSpec& spec, Argv argv) {
+uint64_t CommandSender::open(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) {
   const uint64_t sequence = replies_.open(bytes_of(argv));
-  accounts_.time_reply(spec, sequence);
+  accounts_.time_reply(spec, keyspace, sequence);
   return sequence;
 }
 
 void CommandSender::send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
-  hand_over(spec, argv, place, open(*account.spec, argv), account);
+  hand_over(spec, argv, place, open(*account.spec, argv, place.keyspace), account);
 }
 
 void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
                                    Barrier::Rewrite rewrite) {
-  const uint64_t sequence = open(*account.spec, argv);
+  const uint64_t sequence = open(*account.spec, argv, place.keyspace);
   barrier_ = {.kind = Barrier::Kind::kRewritten, .sequence = sequence, .rewrite = std::move(rewrite)};
   written_.add(place);
   track_reads(spec, argv, sequence);

@@ -72,7 +72,7 @@ class CommandSender {
   std::string queued_script(const QueuedCommand& command, KeyPlace place);
 
  private:
-  uint64_t open(const CommandSpec& spec, Argv argv);
+  uint64_t open(const CommandSpec& spec, Argv argv, KeyspaceId keyspace);
   ReplySlot slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
   void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
   std::optional<std::string> send_script_on(std::vector<std::string>& script, KeyPlace place, uint64_t sequence,

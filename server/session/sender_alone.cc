@@ -79,7 +79,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
   if (!run_alone(spec, argv)) return;
   if (spec.form == CommandForm::kAllKeyspaces) place = {};
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
-  const uint64_t sequence = open(spec, argv);
+  const uint64_t sequence = open(spec, argv, place.keyspace);
   if (spec.flags & kWrite) hub_.listeners.tracking.flushes(client_.id, sequence);
   if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault) {
     std::string& target = replies_.target(sequence);
@@ -96,7 +96,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
 void CommandSender::send_swap(const CommandSpec& spec, Argv argv) {
   if (!run_alone(spec, argv)) return;
   const std::array words{kSwapDatabasesCommand.name, argv[1], argv[2]};
-  const uint64_t sequence = open(spec, argv);
+  const uint64_t sequence = open(spec, argv, {});
   hub_.listeners.tracking.flushes(client_.id, sequence);
   hand_over(kSwapDatabasesCommand, words, {}, sequence, {{&spec, nullptr, argv}});
 }

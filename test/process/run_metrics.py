@@ -9,6 +9,7 @@ import subprocess
 import time
 
 from cluster import ROOT, Cluster, Node, Runner, expect, free_base, info, metrics, wait_for
+from operations import create_keyspace
 from run_admin import ask, single
 
 OPEN_METRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -163,6 +164,38 @@ def cardinality(workspace):
     print("  %d series, %d bytes, %.1f ms with 1000 ranges" % (len(series), len(answer.body), took * 1000))
 
 
+def by_keyspace(workspace):
+    """Each keyspace has its own figures; they go with it."""
+    cluster = Cluster(workspace.path).start()
+    node = cluster.nodes[0]
+    for name, consensus in (("paxos", "multipaxos"), ("still", "zab"), ("loose", "quorum")):
+        create_keyspace(cluster, name=name, consensus=consensus, ranges=1, prefixes=[name + ":"])
+    figures = lambda: {row["keyspace"]: row for row in ask(node.admin, "GET", "/v1/node/keyspaces").json()}
+
+    def write(name, times):
+        with node.client_connection() as client:
+            expect(all(client("SET", "%s:%d" % (name, i), "v") == b"OK" for i in range(times)), "SET in %s" % name)
+    write("paxos", 40)
+    write("loose", 30)
+    wait_for(lambda: [row["commands"] for row in figures().values()] == [0, 40, 0, 30], "the commands by keyspace")
+    wait_for(lambda: all(figures()[name]["messages"] >= 10 and figures()[name]["syncs"] >= 5 for name in ("paxos", "loose")), "messages and syncs")
+    expect(0 < figures()["paxos"]["latency_us"]["p50"] <= figures()["paxos"]["latency_us"]["p99"], "the latency")
+    page = metrics(node.admin)
+    expect(page['cairn_keyspace_command_duration_seconds_count{keyspace="loose",protocol="quorum"}'] == 30, "the same in /metrics")
+    expect(sum(page['cairn_consensus_groups{protocol="zab",role="%s"}' % role] for role in ("leader", "follower")) == 1, "groups by protocol")
+    cluster.nodes[2].kill()
+    wait_for(lambda: ask(node.admin, "POST", "/v1/probe").status == 200, "leaders without node 3")
+    write("paxos", 20)
+    write("loose", 20)
+    over = lambda nodes, name, field: max(row[field] for one in nodes for row in ask(one.admin, "GET", "/v1/node/keyspaces").json() if row["keyspace"] == name)
+    expect(over(cluster.nodes[:2], "paxos", "lag_entries") >= 20, "the lag of the dead node")
+    cluster.nodes[2].start()
+    wait_for(lambda: over(cluster.nodes, "loose", "repairs") > 0 and over(cluster.nodes, "paxos", "lag_entries") == 0, "repairs, and no lag", 30)
+    expect(over(cluster.nodes, "paxos", "repairs") == 0, "repairs of another keyspace")
+    expect(ask(node.admin, "DELETE", "/v1/keyspaces/paxos").status < 300, "DELETE")
+    wait_for(lambda: "paxos" not in figures(), "the figures of a deleted keyspace go")
+
+
 def names_used(text):
     return set(re.findall(r"\bcairn_[a-z0-9_]+", text))
 
@@ -206,7 +239,7 @@ def alert_rules(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (text_format, open_metrics, numbers_move, lookups, cpu_seconds, cardinality, deployment_names, alert_rules):
+    for check in (text_format, open_metrics, numbers_move, lookups, cpu_seconds, cardinality, by_keyspace, deployment_names, alert_rules):
         runner.check("metrics_" + check.__name__, check)
     runner.finish()
 

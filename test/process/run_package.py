@@ -62,6 +62,8 @@ def set_up(machine, number, secrets):
     """What docs/operating/installing.md tells the operator to do. Returns the secrets for the next node."""
     address, start = documented("As a service: systemd")
     machine.must("sh", "-ec", address.replace("10.0.0.1", machine.address))
+    if number == 2:  # it finds its address by itself, from inside the unit's sandbox
+        machine.must("sed", "-i", "/advertise:.*:7379/d", FILE)
     if secrets is None:
         machine.must("cairn-make-secrets")
         secrets = machine.must("cat", "/etc/cairn/cairn.env")

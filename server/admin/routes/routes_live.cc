@@ -5,6 +5,7 @@
 
 #include "server/admin/admin_api.h"
 #include "server/admin/config_json.h"
+#include "server/admin/keyspace_figures.h"
 
 namespace cairn::server {
 namespace {
@@ -93,9 +94,43 @@ void slow_commands(const AdminSources& s, const CallPointer& call, const AdminDo
   done(json_reply(list));
 }
 
+json figures_json(const NodeAdmin& node) {
+  json list = json::array();
+  for (const KeyspaceFigures& one : keyspace_figures(node)) {
+    const auto quantile_us = [&](double share) { return static_cast<uint64_t>(one.latency.quantile_s(share) * 1e6); };
+    list.push_back({{"keyspace", one.name},
+                    {"consensus", one.consensus},
+                    {"replicas", one.replicas},
+                    {"commands", one.latency.total()},
+                    {"latency_us",
+                     {{"count", one.latency.total()},
+                      {"sum", one.latency.sum_ns / kMicrosecond},
+                      {"p50", quantile_us(0.5)},
+                      {"p99", quantile_us(0.99)}}},
+                    {"messages", one.messages},
+                    {"syncs", one.syncs},
+                    {"lag_entries", one.lag_entries},
+                    {"repairs", one.repairs},
+                    {"unavailable", one.unavailable}});
+  }
+  return list;
+}
+
 }  // namespace
 
 void add_live_routes(RouteTable& table, const AdminSources& s) {
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/node/keyspaces",
+       .id = "listKeyspaceFigures",
+       .summary = "What this node has done for each keyspace since its start",
+       .access = Access::kToken,
+       .runs_on = RunsOn::kRangeLoop,
+       .parameters = {},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/KeyspaceFigures"}})",
+                    "The oldest keyspace first"}},
+       .run = [&s](const CallPointer&, const AdminDone& done) { done(json_reply(figures_json(*s.node))); }});
   if (s.live.apply_config) {
     table.push_back(
         {.method = "PATCH",

@@ -4,6 +4,7 @@
 #include "base/codec.h"
 #include "base/plant.h"
 #include "server/cluster/convergent/anti_entropy.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -127,6 +128,7 @@ void AntiEntropy::on_rows(const SessionPointer& session, ConvergentRange& range,
   merge_all(range, std::move(*rows), source,
             [this, session, next = std::string(answer.key)](bool ok, const MergedRows& merged) {
               metrics_.rows_repaired.add_owned(merged.changed);
+              counters_of(session->range).repairs += merged.changed;
               session->failures = ok ? 0 : session->failures + 1;
               if (ok) session->after = next;
               session->failures < kPageTries ? ask_rows(session) : session->done(false, false);

@@ -9,6 +9,7 @@
 #include "server/call/peers.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -186,6 +187,7 @@ void Coordinator::give_up(const CallPointer& call, std::string_view refusal) {
   call->given_up = true;
   if (call->evaluated && !call->wrote) return finish(call, call->reply);
   metrics_.unavailable.add_owned();
+  ++counters_of(call->range).unavailable;
   finish(call, call->wrote ? kNoWriteQuorum : refusal);
 }
 

@@ -6,6 +6,7 @@
 #include "server/cluster/convergent/coordinator.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/convergent/values/versioned_row.h"
+#include "server/cluster/state/shard_metrics.h"
 
 namespace cairn::server {
 
@@ -51,7 +52,10 @@ std::optional<std::string> Coordinator::take_run(const CallPointer& call, std::s
   call->wrote = call->wrote || run.wrote;
   call->actor = range.copy->actor();
   const bool repairs = !call->others.empty() && (run.next || !own.empty());
-  if (repairs) metrics_.read_repairs.add_owned();
+  if (repairs) {
+    metrics_.read_repairs.add_owned();
+    ++counters_of(call->range).repairs;
+  }
   if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
   return std::move(run.next);
 }

@@ -1,6 +1,7 @@
 #include "server/cluster/convergent/exchange.h"
 
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
 
 namespace cairn::server {
 namespace {
@@ -28,6 +29,7 @@ bool Exchange::ask(NodeId to, Note request, Answered answered) {
   if (!peer.reachable || asked_.size() >= kAskedMax || sender_.queued(to) > kCongestedBytes) return false;
   const Instant deadline = loop_.now() + kAnswerWithin + request.body.size() / kBodyBytesASecond * kSecond;
   request.id = asked_.add({to, request.epoch, deadline, std::move(answered)});
+  ++counters_of(request.range).messages;
   add(to, peer.incarnation, request);
   return true;
 }
@@ -64,6 +66,7 @@ void Exchange::on_frame(const PeerIdentity& from, std::string_view frame,
   for (const Note& note : decoded->notes) {
     Source source{from.node, {from.incarnation, note.sequence}, note.epoch};
     if (!note.is_answer()) {
+      ++counters_of(note.range).messages;  // its answer
       for_this_life ? serve(note, source) : answer(source, note.id, {});
       continue;
     }

@@ -5,6 +5,7 @@
 
 #include "base/plant.h"
 #include "server/cluster/convergent/values/versioned_row.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -80,12 +81,17 @@ void Hints::send(const Debtor& debtor) {
   all->end(true);
 }
 
+void Hints::count_delivered(RangeId range) {
+  metrics_.hints_delivered.add_owned();
+  ++counters_of(range).repairs;
+}
+
 void Hints::send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all) {
   ConvergentRange* range = ranges_.find(debtor.first);
   if (range == nullptr || !range->copy) return;
   all->begin();
   const auto end = [this, debtor, key, all](bool ok) {
-    ok ? metrics_.hints_delivered.add_owned() : note(debtor.first, debtor.second, key);
+    ok ? count_delivered(debtor.first) : note(debtor.first, debtor.second, key);
     all->end(ok);
   };
   const auto state = std::make_shared<std::pair<bool, bool>>();  // it was sent; there is nothing to send
@@ -163,7 +169,7 @@ void Hints::hand_on_row(RangeId holder, RangeId range, const std::pair<std::stri
   const auto everywhere = std::make_shared<WaitGroup>([this, holder, range, hint, all](bool ok) {
     LocalCopy* copy = ranges_.copy_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
-    metrics_.hints_delivered.add_owned();
+    count_delivered(range);
     copy->change_hint(
         range, hint.first,
         [sent = hint.second](std::string_view row) {

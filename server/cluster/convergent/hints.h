@@ -37,6 +37,7 @@ class Hints : ShardPart {
     Instant again_at = 0;
   };
   void send(const Debtor& debtor);
+  void count_delivered(RangeId range);
   void send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all);
   std::vector<NodeId> receivers(const ConvergentRange& range) const;
   void hand_on(RangeId holder, RangeId range);

@@ -58,7 +58,7 @@ void Repairs::watch(const Replica& replica) {
   if (core.suspect()) {
     suspect_.insert(replica.range());
   } else if (!suspect_.empty() && suspect_.erase(replica.range()) > 0) {
-    counters_.repairs.add_owned();
+    count_mended(replica.range());
   }
   if (!core.suspect() && !core.damaged()) return;
   const auto members = core.configuration().members();
@@ -119,6 +119,11 @@ void Repairs::remove_leftovers() {
                                       files.pop_back();
                                       return !files.empty();
                                     });
+}
+
+void Repairs::count_mended(RangeId range) {
+  counters_.repairs.add_owned();
+  ++counters_of(range).repairs;
 }
 
 }  // namespace cairn::server

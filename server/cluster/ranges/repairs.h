@@ -32,6 +32,7 @@ class Repairs : ShardPart {
 
   // The log is a new one in place of a damaged one: replicas that it does not know may have been in that.
   bool log_damaged = false;
+  void count_mended(RangeId range);
 
  private:
   void watch(const Replica& replica);

@@ -6,6 +6,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/commands/events.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
@@ -40,6 +41,9 @@ void SharedRows::follow_directory() {
   std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
   // A snapshot empties the directory for a moment.
   if (!node_.directory_loaded || !node_.directory.cluster()) return;
+  const auto is_deleted = [this](KeyspaceId keyspace) { return node_.directory.deleted(keyspace); };
+  counters_.keyspaces.forget_if(is_deleted);
+  hub_.keyspace_times.forget_if(is_deleted);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
 }
 

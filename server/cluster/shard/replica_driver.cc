@@ -8,6 +8,7 @@
 #include "server/cluster/ranges/repairs.h"
 #include "server/cluster/ranges/reshapes.h"
 #include "server/cluster/ranges/snapshots.h"
+#include "server/cluster/state/shard_metrics.h"
 #include "server/cluster/wire/requests.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -77,6 +78,10 @@ void ReplicaDriver::arm_deadline_timer() {
 void ReplicaDriver::on_log_durable(LogPosition position) {
   std::vector<Replica*> waiting = std::exchange(awaiting_log_, {});
   std::ranges::sort(waiting, {}, &Replica::range);
+  for (const Replica* replica : waiting) {
+    KeyspaceMetrics& counts = counters_of(replica->range());
+    if (std::exchange(counts.last_sync, position) != position) ++counts.syncs;
+  }
   // What one of them does may write on, and inside of that more may get durable.
   for (Replica* replica : waiting) replica->log_durable(storage_.log().durable());
   storage_.on_log_durable(position);
@@ -153,6 +158,7 @@ void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_
   std::string frame;
   ConsensusFrame::encode_header(frame, range, from, to_replica);
   consensus::encode_message(frame, message);
+  ++counters_of(range).messages;
   sender_.send(to, std::move(frame));
 }
 

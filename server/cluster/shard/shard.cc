@@ -94,7 +94,7 @@ void Shard::replica_removed(Replica& replica) {
 
 void Shard::snapshot_installed(Replica& replica) {
   loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
-  if (repairs_.mended(replica.range())) counters_.repairs.add_owned();
+  if (repairs_.mended(replica.range())) repairs_.count_mended(replica.range());
   if (replica.range() == kSystemRange) host_.system_replaced();
   if (!replica.shape().is_first()) ranges_.shapes_changed();
 }
@@ -111,7 +111,7 @@ void Shard::pass_on(CommandCall call, RangeId range, ReplyDone done) {
 
 void Shard::renew(RangeId range) {
   if (ranges_.find(range)->applier().changes_tablet()) return;
-  counters_.repairs.add_owned();
+  repairs_.count_mended(range);
   ranges_.destroy(range);
 }
 

@@ -28,6 +28,7 @@ struct ShardFacts {
   uint64_t hint_bytes;
   const SnapshotMetrics& snapshots;
   const ClientLimitMetrics& closed_clients;
+  const KeyspaceTimes& keyspace_times;
   size_t paused_clients;
   size_t slow_commands;
   const storage::SharedLogMetrics& log;

@@ -2,11 +2,22 @@
 #pragma once
 
 #include "base/metrics.h"
+#include "server/call/by_keyspace.h"
 #include "server/replica/commit/replica_host.h"
 
 namespace cairn::server {
 
+struct KeyspaceMetrics {
+  uint64_t messages = 0;     // of replication, sent to other nodes
+  uint64_t syncs = 0;        // durable writes of the log that one of its replicas waited for
+  uint64_t repairs = 0;      // read repairs, delivered hints, rows changed by anti-entropy, mended replicas
+  uint64_t unavailable = 0;  // commands that found no quorum
+  LogPosition last_sync = {};
+};
+
 struct ShardMetrics {
+  ByKeyspace<KeyspaceMetrics> keyspaces;  // these two are read on the loop only
+  KeyspaceMetrics of_no_keyspace;         // of the system range, and of ranges that have left the directory
   ReplicaMetrics replica;
   Counter commands;        // of the shard's connections that reached a range
   Counter commands_local;  // those of them that a replica here answered

@@ -6,6 +6,7 @@
 
 namespace cairn::server {
 
+struct KeyspaceMetrics;
 struct NodeState;
 struct ShardMetrics;
 
@@ -16,6 +17,8 @@ class ShardPart {
       : loop_(loop), node_(node), sender_(sender), counters_(counters) {}
 
  protected:
+  KeyspaceMetrics& counters_of(RangeId range) const;  // of its keyspace
+
   const Loop& loop_;
   const NodeState& node_;
   FrameSender& sender_;

@@ -39,10 +39,12 @@ size_t CommandFamilies::count() { return table().families.size(); }
 std::string_view CommandFamilies::group(size_t family) { return table().families[family].first; }
 bool CommandFamilies::writes(size_t family) { return table().families[family].second; }
 
-void LatencyTracker::sent(uint64_t next, Instant now, CommandTimes& times) {
+void LatencyTracker::sent(uint64_t next, Instant now, CommandTimes& times, KeyspaceTimes& keyspaces) {
   while (any_below(next)) {
     const Entry& entry = entries_[first_++];
-    times[entry.family].record_owned(now > entry.arrived ? now - entry.arrived : 0, entry.commands);
+    const Duration took = now > entry.arrived ? now - entry.arrived : 0;
+    times[entry.family].record_owned(took, entry.commands);
+    keyspaces.of(entry.keyspace).record_owned(took, entry.commands);
   }
   if (first_ == entries_.size()) {
     entries_.clear();

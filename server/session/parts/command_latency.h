@@ -1,4 +1,5 @@
-// How long commands take, by family: from the arrival of a command's last bytes to its reply being with the kernel.
+// How long commands take, by family and by keyspace: from the arrival of a command's last bytes to its reply being with
+// the kernel.
 #pragma once
 
 #include <array>
@@ -7,6 +8,7 @@
 #include <vector>
 
 #include "base/metrics.h"
+#include "server/call/by_keyspace.h"
 #include "server/commands/command.h"
 
 namespace cairn::server {
@@ -22,26 +24,27 @@ struct CommandFamilies {
 
 // Single writer: the range loop.
 using CommandTimes = std::array<DurationHistogram, CommandFamilies::kMax>;
+using KeyspaceTimes = ByKeyspace<DurationHistogram>;
 
 // The commands of one connection whose replies have not left. Commands of one kind that came together share an entry,
 // and the clock is read once for all that leave together. Thread safety: none.
 class LatencyTracker {
  public:
   // In the order of `sequence`.
-  void opened(uint64_t sequence, size_t family, Instant arrived) {
+  void opened(uint64_t sequence, size_t family, KeyspaceId keyspace, Instant arrived) {
     if (first_ < entries_.size()) {
       Entry& last = entries_.back();
-      if (last.family == family && last.arrived == arrived) {
+      if (last.family == family && last.keyspace == keyspace && last.arrived == arrived) {
         last.sequence = sequence;
         ++last.commands;
         return;
       }
     }
-    entries_.push_back({sequence, arrived, 1, static_cast<uint32_t>(family)});
+    entries_.push_back({sequence, arrived, 1, static_cast<uint32_t>(family), keyspace});
   }
   // The replies of all sequences below `next` have left. True: call sent() with the time.
   bool any_below(uint64_t next) const { return first_ < entries_.size() && entries_[first_].sequence < next; }
-  void sent(uint64_t next, Instant now, CommandTimes& times);
+  void sent(uint64_t next, Instant now, CommandTimes& times, KeyspaceTimes& keyspaces);
 
  private:
   struct Entry {
@@ -49,6 +52,7 @@ class LatencyTracker {
     Instant arrived = 0;
     uint32_t commands = 0;
     uint32_t family = 0;
+    KeyspaceId keyspace;
   };
   std::vector<Entry> entries_;
   size_t first_ = 0;  // those before have been counted

@@ -1,6 +1,7 @@
 // Calls, times and errors by command, for INFO, LATENCY HISTOGRAM and the metrics page.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <map>
 #include <memory>
@@ -19,7 +20,7 @@ namespace cairn::server {
 struct CommandStats {
   static constexpr size_t kCommandsMax = 512;
   static constexpr size_t kSubcommandsMax = 512;
-  static constexpr size_t kErrorKindsMax = 128;
+  static constexpr size_t kErrorKindsMax = 128, kErrorKindBytesMax = 128;
   struct Entry {
     Counter calls;                            // that passed the checks of name, arity and authentication
     Counter rejected;                         // that did not
@@ -57,12 +58,11 @@ struct CommandStats {
   }
   void count_errors(std::string_view kind, uint64_t number) {
     error_replies.add(number);
-    const auto known = errors.find(kind);
-    if (known != errors.end()) {
-      known->second += number;
-    } else if (errors.size() < kErrorKindsMax) {
-      errors.emplace(kind, number);
-    }
+    // A script chooses its own kinds, and they become names of INFO's fields.
+    std::string name(kind.substr(0, kErrorKindBytesMax));
+    std::ranges::replace_if(
+        name, [](char c) { return c == ':' || c == '#' || c == '\r' || c == '\n'; }, '_');
+    if (errors.size() < kErrorKindsMax || errors.contains(name)) errors[name] += number;
   }
   // Their time is that of their script.
   void count_script_calls(std::string_view encoded) {

@@ -213,6 +213,13 @@ TEST_CASE("a node that listens everywhere tells others an address that they can 
   CHECK(config("", "172.17.0.2").origins["peer.advertise"] == kOwnAddress);
   CHECK(config("peer.advertise: 0.0.0.0:17379\n", "172.17.0.2").peer_advertise == "172.17.0.2:17379");
   CHECK(config("", "").peer_advertise == "0.0.0.0:7379");  // there is no other machine
+  const auto sandboxed = [&](const std::string& more) {
+    const std::string text = "data_dir: d\ninsecure: true\npeer.listen: 0.0.0.0:7379\n" + more;
+    return load({folder.file("cairn.yaml", text), {}, {}, std::string(LoadRequest::kUnknownHost)});
+  };
+  REQUIRE_FALSE(sandboxed(""));
+  CHECK(sandboxed("").error().message.contains("AF_NETLINK"));
+  CHECK(sandboxed("peer.advertise: 10.0.0.7:7379\n"));
   // A container's clients may come by another address than the nodes, so theirs is only derived from what is said.
   CHECK(config("", "172.17.0.2").client_advertise == "[::]:6379");
   const NodeConfig said = config("peer.advertise: 10.0.0.7:17379\n", "172.17.0.2");

@@ -320,6 +320,8 @@ TEST_CASE("times, errors and late failures are in INFO and LATENCY") {
   CHECK(h({"LATENCY", "RESET"}) == ":1\r\n");
   CHECK(h({"CONFIG", "RESETSTAT"}) == kOk);
   CHECK(h({"INFO", "errorstats"}) == bulk("# Errorstats\r\n"));
+  h.stats.count_error("-Error: no stock\r\n");
+  CHECK(h({"INFO", "errorstats"}) == bulk("# Errorstats\r\nerrorstat_Error_:count=1\r\n"));
 }
 
 TEST_CASE("the histogram's buckets hold what they say") {

@@ -80,14 +80,17 @@ TEST_CASE("a transaction is timed as one command") {
 TEST_CASE("the tracker forgets what it has counted") {
   LatencyTracker tracker;
   CommandTimes times;
+  KeyspaceTimes keyspaces;
   for (uint64_t i = 0; i < 10'000; ++i) {
-    tracker.opened(i, i % 3, i * kMicrosecond);  // never two of a kind
+    tracker.opened(i, i % 3, KeyspaceId{static_cast<uint32_t>(i % 2)}, i * kMicrosecond);  // never two of a kind
     if (i < 5) continue;
     REQUIRE(tracker.any_below(i - 4));
-    tracker.sent(i - 4, (i + 100) * kMicrosecond, times);
+    tracker.sent(i - 4, (i + 100) * kMicrosecond, times, keyspaces);
     REQUIRE_FALSE(tracker.any_below(i - 4));
   }
   uint64_t all = 0;
   for (const auto& histogram : times) all += histogram.view().total();
   CHECK(all == 9995);
+  CHECK(keyspaces.of({}).view().total() == 4998);
+  CHECK(keyspaces.of(KeyspaceId{1}).view().total() == 4997);
 }

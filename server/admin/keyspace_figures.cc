@@ -1,0 +1,83 @@
+#include "server/admin/keyspace_figures.h"
+
+#include <algorithm>
+#include <map>
+#include <ranges>
+
+#include "server/admin/metrics_text.h"
+#include "server/call/internal_commands.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/shard/shard_facts.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kKeyspacesInMetrics = 64;  // each has 36 series
+
+void add_times(HistogramView& sum, const HistogramView& more) {
+  std::ranges::transform(sum.counts, more.counts, sum.counts.begin(), std::plus());
+  sum.sum_ns += more.sum_ns;
+}
+
+void add_counts(KeyspaceFigures& figures, KeyspaceId keyspace, const ShardFacts& shard) {
+  if (const DurationHistogram* times = shard.keyspace_times.find(keyspace)) add_times(figures.latency, times->view());
+  const KeyspaceMetrics* counts = shard.own.keyspaces.find(keyspace);
+  if (counts == nullptr) return;
+  figures.messages += counts->messages;
+  figures.syncs += counts->syncs;
+  figures.repairs += counts->repairs;
+  figures.unavailable += counts->unavailable;
+}
+
+void add_replica(KeyspaceFigures& figures, const consensus::Status& status) {
+  ++figures.replicas;
+  for (const auto& peer : status.peers) {
+    if (status.last_index > peer.match)
+      figures.lag_entries = std::max(figures.lag_entries, status.last_index.value - peer.match.value);
+  }
+}
+
+}  // namespace
+
+std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
+  const std::vector<ShardFacts> shards = node.shards();
+  std::map<uint32_t, KeyspaceFigures> by_age;
+  for (const auto& [id, record] : node.directory().keyspaces()) {
+    KeyspaceFigures& figures = by_age[serial_of(id)];
+    figures.name = is_default(id) ? "default" : record.name;
+    figures.consensus = to_string(consensus::protocol_of(id));
+    for (const ShardFacts& shard : shards) add_counts(figures, id, shard);
+  }
+  for (const RangeId range : node.local_ranges()) {
+    const sharding::RangeDescriptor* row = range == kSystemRange ? nullptr : node.directory().find_range(range);
+    if (row == nullptr || !node.directory().keyspaces().contains(row->keyspace_id)) continue;
+    if (const auto replica = node.replica(range))
+      add_replica(by_age.at(serial_of(row->keyspace_id)), replica->consensus);
+  }
+  const auto all = by_age | std::views::values;
+  return {all.begin(), all.end()};
+}
+
+void add_keyspace_metrics(MetricsText& page, const NodeAdmin& node) {
+  const std::vector<KeyspaceFigures> all = keyspace_figures(node);
+  for (const KeyspaceFigures& one : all | std::views::take(kKeyspacesInMetrics)) {
+    const std::string labels = label("keyspace", one.name) + "," + label("protocol", one.consensus);
+    page.histogram(
+        "cairn_keyspace_command_duration_seconds",
+        "Time from the arrival of a command until the kernel has its reply; the count is that of the commands.",
+        one.latency, labels);
+    page.counter("cairn_keyspace_messages_total", "Messages of replication sent to other nodes.", number(one.messages),
+                 labels);
+    page.counter("cairn_keyspace_syncs_total", "Durable writes of the log that a replica of the keyspace waited for.",
+                 number(one.syncs), labels);
+    page.counter("cairn_keyspace_repairs_total",
+                 "Read repairs, delivered hints, rows changed by anti-entropy, and damaged replicas mended.",
+                 number(one.repairs), labels);
+    page.counter("cairn_keyspace_unavailable_total", "Commands of a convergent keyspace that found no quorum.",
+                 number(one.unavailable), labels);
+    page.gauge("cairn_keyspace_lag_entries", "Log entries that the farthest follower of a range led here lacks.",
+               number(one.lag_entries), labels);
+  }
+}
+
+}  // namespace cairn::server
