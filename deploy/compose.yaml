@@ -1,24 +1,30 @@
 # Three nodes on one machine. In this folder:
-#   ./make-secrets             once: writes cairn.env with a password, a peer secret and an admin token
 #   docker compose up -d
-#   redis-cli -p 6379 -a "$(sed -n s/^CAIRN_REQUIREPASS=//p cairn.env)" set hello world
+#   redis-cli -p 6379 -a "$(docker compose exec -T node1 cat /etc/cairn/password)" set hello world
+#   docker compose exec node1 cairnd status
+#   docker compose --profile monitoring up -d     adds Prometheus on port 9090 and Grafana on port 3000
 # `docker compose down` and `up` keep the data; `down --volumes` removes it.
 name: cairn
 
-x-node: &node
+x-cairn: &cairn
   image: cairn
-  pull_policy: never   # it is built here, by node1
-  env_file: cairn.env
-  restart: unless-stopped
-  stop_grace_period: 10s
+  pull_policy: never   # it is built here, by the service `secrets`
+  env_file: [{path: cairn.env, required: false}]   # your own settings and secrets
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+
+x-config: &config {type: volume, source: secrets, target: /etc/cairn, read_only: true, volume: {nocopy: true}}
+
+x-node: &node
+  <<: *cairn
+  depends_on:
+    secrets: {condition: service_completed_successfully}
+  restart: unless-stopped
+  stop_grace_period: 10s
+  # No container starts if it asks for more than its host allows, so the limit of open files is the engine's own.
   ulimits:
-    nofile: 65536
-    # -5, counted as 20 less the value: the thread cairn-link answers the other nodes before anything else runs. Rootless
-    # Docker may not allow it, and starts nothing then: take the line away there.
-    nice: 25
+    nice: ${NICE_LIMIT:-0}   # 25 lets the thread cairn-link answer the other nodes before anything else runs
   healthcheck:
     test: ["CMD", "cairnd", "health", "--config", "/etc/cairn/cairn.yaml"]
     interval: 5s
@@ -27,12 +33,20 @@ x-node: &node
     retries: 3
 
 services:
-  node1:
-    <<: *node
+  secrets:
+    <<: *cairn
     # Built once: builds of several services under one tag disturb each other.
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+      args: {PACKAGE: "${PACKAGE:-}"}
+    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets"]
+    healthcheck: {disable: true}
+    network_mode: none
+    tmpfs: [/data]
+    volumes: ["secrets:/secrets"]
+  node1:
+    <<: *node
     # It creates a cluster only if the other two have none. So after the loss of its volume it joins them again.
     command: ["--bootstrap", "--initial-nodes", "3", "--join", "172.30.67.12:7379,172.30.67.13:7379"]
     environment:
@@ -42,7 +56,7 @@ services:
       CAIRN_PEER__ADVERTISE: 172.30.67.11:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8379
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8379:8379", "127.0.0.1:9379:9379"]
-    volumes: ["node1:/data"]
+    volumes: ["node1:/data", *config]
     networks:
       cairn:
         ipv4_address: 172.30.67.11
@@ -56,7 +70,7 @@ services:
       CAIRN_PEER__ADVERTISE: 172.30.67.12:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8380
     ports: ["127.0.0.1:6380:6379", "127.0.0.1:8380:8379", "127.0.0.1:9380:9379"]
-    volumes: ["node2:/data"]
+    volumes: ["node2:/data", *config]
     networks:
       cairn:
         ipv4_address: 172.30.67.12
@@ -70,12 +84,52 @@ services:
       CAIRN_PEER__ADVERTISE: 172.30.67.13:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8381
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:8381:8379", "127.0.0.1:9381:9379"]
-    volumes: ["node3:/data"]
+    volumes: ["node3:/data", *config]
     networks:
       cairn:
         ipv4_address: 172.30.67.13
+  prometheus:
+    profiles: [monitoring]
+    image: prom/prometheus:v2.53.4
+    depends_on:
+      secrets: {condition: service_completed_successfully}
+    restart: unless-stopped
+    command: ["--config.file=/etc/prometheus/prometheus.yaml", "--storage.tsdb.path=/prometheus"]
+    group_add: ["637"]   # to read the admin token
+    cap_drop: [ALL]
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./compose/prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
+      - ./prometheus-alerts.yaml:/etc/prometheus/alerts.yaml:ro
+      - secrets:/secrets:ro
+      - prometheus:/prometheus
+    networks:
+      cairn:
+        ipv4_address: 172.30.67.21
+  grafana:
+    profiles: [monitoring]
+    image: grafana/grafana:11.6.0
+    restart: unless-stopped
+    cap_drop: [ALL]
+    environment:   # everybody on this machine may look, and nobody can log in
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_AUTH_BASIC_ENABLED: "false"
+      GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/cairn/dashboards/cairn.json
+    ports: ["127.0.0.1:3000:3000"]
+    volumes:
+      - ./compose/grafana-source.yaml:/etc/grafana/provisioning/datasources/cairn.yaml:ro
+      - ./compose/grafana-dashboards.yaml:/etc/grafana/provisioning/dashboards/cairn.yaml:ro
+      - ./grafana-dashboard.json:/etc/cairn/dashboards/cairn.json:ro
+    networks:
+      cairn:
+        ipv4_address: 172.30.67.22
 
 volumes:
+  secrets:
+  prometheus:
   node1:
   node2:
   node3:

@@ -1,4 +1,4 @@
-# What Prometheus needs for the nodes of compose.yaml; elsewhere only the targets differ.
+# What Prometheus needs for three nodes on this machine; elsewhere only the targets differ.
 global:
   scrape_interval: 15s
 rule_files:

@@ -17,8 +17,8 @@ _libc = ctypes.CDLL(None, use_errno=True)
 class Namespace:
     """Lives as long as this object's process, which only waits."""
 
-    def __init__(self):
-        self.keeper = subprocess.Popen(["unshare", "-n", "sh", "-c", "ip link set lo up && echo up && exec cat"],
+    def __init__(self, *more):
+        self.keeper = subprocess.Popen(["unshare", "-n", *more, "sh", "-c", "ip link set lo up && echo up && exec cat"],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         atexit.register(self.end)
         expect(self.keeper.stdout.readline().strip() == "up", "no network namespace: this test needs root")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""What deploy/ holds: the unit, the image's commands, the compose file. Where no Docker runs, the commands of the image and
-of the compose file are run as they stand, as processes, with the addresses of the containers mapped to loopback.
+"""What deploy/ holds: the unit, the image's commands, the compose file. The commands of the image and of the compose file are
+run as they stand, as processes, with the addresses of the containers mapped to loopback. run_containers.py has real ones.
 """
 import os
 import re
@@ -227,7 +227,7 @@ def instructions():
 
 def image(workspace):
     all_of = instructions()
-    known = {"FROM", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "ENTRYPOINT", "CMD"}
+    known = {"FROM", "ARG", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "ENTRYPOINT", "CMD"}
     expect({w for w, _ in all_of} <= known, "instructions: %s" % {w for w, _ in all_of})
     bases = [r for w, r in all_of if w == "FROM"]
     expect(bases == ["debian:12-slim AS build", "debian:12-slim"], "bases: %s" % bases)
@@ -256,12 +256,11 @@ def image(workspace):
 class Service:
     """A service of compose.yaml as a process: its command, variables and health check, addresses mapped to loopback."""
 
-    def __init__(self, workspace, name, spec, secrets, mapped):
+    def __init__(self, workspace, name, spec, config, mapped):
         self.name, self.spec, self.mapped = name, spec, mapped
         self.directory = workspace.sub(name)
-        self.file = node_file(self.directory, read("container.yaml").replace("/data", os.path.join(self.directory, "data")))
-        environment = {**secrets, **spec["environment"]}
-        self.environment = {k: self.map(v) for k, v in environment.items()}
+        self.file = node_file(self.directory, config.replace("/data", os.path.join(self.directory, "data")))
+        self.environment = {k: self.map(v) for k, v in spec["environment"].items()}
         for key, port in (("CLIENT", mapped["client"]), ("PEER", mapped["peer"]), ("ADMIN", mapped["admin"])):
             self.environment["CAIRN_%s__LISTEN" % key] = "0.0.0.0:%d" % port
             if key != "PEER":
@@ -296,31 +295,62 @@ class Service:
         expect(code == 0, "%s ends with %d on SIGTERM" % (self.name, code))
 
 
+def make_config(workspace, variables):
+    """What the service `secrets` writes, by the name of the file."""
+    folder = os.path.join(workspace.path, "secrets")
+    os.makedirs(folder, exist_ok=True)
+    done = run([os.path.join(DEPLOY, "compose", "make-config"), os.path.join(DEPLOY, "container.yaml"), folder], env=variables)
+    expect(done.returncode == 0, "make-config: %s" % done.stderr)
+    return {name: read(folder, name).rstrip("\n") for name in ("cairn.yaml", "password", "token")}
+
+
+def monitoring(services):
+    """The files of the profile are there, and name each other and the services rightly."""
+    def mounted(name):
+        parts = [volume.split(":") for volume in services[name]["volumes"] if volume.startswith("./")]
+        return {target: read(source) for source, target, _ in parts}
+    address = {name: spec["networks"]["cairn"]["ipv4_address"] for name, spec in services.items() if "networks" in spec}
+    expect([name for name, spec in services.items() if "profiles" in spec] == ["prometheus", "grafana"], "the profile")
+    files = mounted("prometheus")
+    scrape = yaml.safe_load(files[services["prometheus"]["command"][0].split("=")[1]])
+    expect(scrape["scrape_configs"][0]["static_configs"][0]["targets"] == [address["node%d" % i] + ":8379" for i in (1, 2, 3)], "the targets")
+    expect("/etc/prometheus/" + scrape["rule_files"][0] in files, "the alerts")
+    files = mounted("grafana")
+    source, boards = (yaml.safe_load(files["/etc/grafana/provisioning/%s/cairn.yaml" % kind]) for kind in ("datasources", "dashboards"))
+    expect(source["datasources"][0]["url"] == "http://%s:9090" % address["prometheus"], "Grafana's source")
+    home = services["grafana"]["environment"]["GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH"]
+    expect(home in files and os.path.dirname(home) == boards["providers"][0]["options"]["path"], "the dashboard")
+
+
 def compose(workspace):
     document = yaml.safe_load(read("compose.yaml"))
-    services = document["services"]
-    expect(len(services) == 3 and set(document["volumes"]) == set(services), "services and volumes")
+    services = {name: spec for name, spec in document["services"].items() if name.startswith("node")}
+    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "prometheus"}, "services and volumes")
     # One service builds the image, and the others do not look for it elsewhere.
-    expect(sum("build" in spec for spec in services.values()) == 1, "services that build")
+    expect([name for name, spec in document["services"].items() if "build" in spec] == ["secrets"], "services that build")
+    monitoring(document["services"])
     expect(all(spec["image"] == "cairn" and spec["pull_policy"] == "never" for spec in services.values()), "the image")
     seen = set()
     for name, spec in services.items():
         for port in spec["ports"]:
             expect(re.fullmatch(r"127\.0\.0\.1:\d+:(6379|8379|9379)", port) and port.rsplit(":", 1)[0] not in seen, "%s publishes %s" % (name, port))
             seen.add(port.rsplit(":", 1)[0])
-        expect(spec["volumes"] == ["%s:/data" % name] and spec["read_only"] and spec["cap_drop"] == ["ALL"] and spec["env_file"] == "cairn.env", name)
+        expect(spec["volumes"][0] == "%s:/data" % name and spec["read_only"] and spec["cap_drop"] == ["ALL"], name)
         expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "unless-stopped", name)
-        expect(spec["ulimits"]["nice"] == 25, "%s: the nice value of cairn-link" % name)
+        expect(spec["ulimits"] == {"nice": "${NICE_LIMIT:-0}"}, "%s asks for limits that a host may refuse" % name)
         published = dict((p.split(":")[2], ":".join(p.split(":")[:2])) for p in spec["ports"])
         expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["6379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
         expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:9379"
                and spec["environment"]["CAIRN_CLIENT__CLUSTER_ADVERTISE"] == published["9379"], "%s: the cluster port" % name)
-    secrets = make_secrets(workspace)
+    given = make_config(workspace, {"CAIRN_REQUIREPASS": "of cairn.env"})
+    made = make_config(workspace, {})
+    expect(given["password"] == "of cairn.env" and len(made["password"]) == 48, "the password")
+    expect(given["cairn.yaml"] == made["cairn.yaml"] and given["token"] == made["token"] != made["password"], "the secrets stay")
     base = free_base(3)
     addresses = {spec["environment"]["CAIRN_PEER__ADVERTISE"]: base + 1000 + i for i, spec in enumerate(services.values())}
-    processes = [Service(workspace, name, spec, secrets, {"client": base + i, "peer": base + 1000 + i, "admin": base + 2000 + i, "addresses": addresses})
+    processes = [Service(workspace, name, spec, made["cairn.yaml"], {"client": base + i, "peer": base + 1000 + i, "admin": base + 2000 + i, "addresses": addresses})
                  for i, (name, spec) in enumerate(services.items())]
-    password = secrets["CAIRN_REQUIREPASS"]
+    password = made["password"]
     try:
         def up():
             for service in processes:
@@ -339,7 +369,7 @@ def compose(workspace):
         expect(ask(base + 2000, "GET", "/v1/cluster").status == 401, "the admin API without the token")
 
         def whole():  # a node is ready with a majority of copies; leaders report the last copy up to a second later
-            answer = ask(base + 2002, "GET", "/v1/cluster", headers={"Authorization": "Bearer " + secrets["CAIRN_ADMIN__TOKEN"]}).json()
+            answer = ask(base + 2002, "GET", "/v1/cluster", headers={"Authorization": "Bearer " + made["token"]}).json()
             return answer["nodes"] == {"total": 3, "reachable": 3} and answer["status"] == "ok"
         wait_for(whole, "three reachable nodes and the status ok", 10, 0.1)
         for service in processes:
