@@ -22,9 +22,9 @@ x-node: &node
     secrets: {condition: service_completed_successfully}
   restart: unless-stopped
   stop_grace_period: 10s
-  # No container starts if it asks for more than its host allows, so the limit of open files is the engine's own.
-  ulimits:
-    nice: ${NICE_LIMIT:-0}   # 25 lets the thread cairn-link answer the other nodes before anything else runs
+  # No container starts if it asks for more than its host allows. Where yours allows it, this line lets a node take many
+  # clients, and answer the other nodes before anything else runs:
+  # ulimits: {nofile: 65536, nice: 25}
   healthcheck:
     test: ["CMD", "cairnd", "health", "--config", "/etc/cairn/cairn.yaml"]
     interval: 5s

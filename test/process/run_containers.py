@@ -28,7 +28,7 @@ KEYS = 500
 ENGINE = """
 [containers]
 log_driver = "k8s-file"
-default_ulimits = ["nproc=4096:4096"]
+default_ulimits = ["nproc=4096:4096", "nofile=4096:4096"]
 [network]
 network_backend = "netavark"
 network_config_dir = "{folder}/networks"
@@ -90,8 +90,9 @@ class Engine:
     def serving(self) -> Iterator[None]:
         """Meanwhile this thread's sockets are in the engine's network, which leads nowhere else."""
         network = Namespace("-m")
-        self.prefix = [*network.prefix, "-m", "--wd=" + os.path.join(self.context, "deploy")]
-        service = subprocess.Popen([*self.prefix, "podman", "system", "service", "--time=0", "unix://" + self.socket], env=self.environment)
+        self.prefix = [*network.prefix, "-m", "env", "--chdir=" + os.path.join(self.context, "deploy")]
+        service = subprocess.Popen([*self.prefix, "podman", "system", "service", "--time=0", "unix://" + self.socket],
+                                   env=self.environment, stderr=subprocess.DEVNULL)
         try:
             wait_for(lambda: os.path.exists(self.socket), "the engine listens")
             with network.inside():
@@ -217,8 +218,9 @@ def main() -> None:
         deployment = Deployment(engine)
         for check in (one_command, kill, down_and_up, lost_volume, own_password, monitoring):
             runner.check("containers_" + check.__name__, lambda _, check=check: check(deployment))
-        if runner.failed:
-            print(engine.compose("logs", "--tail", "15"))
+            if runner.failed:  # each builds on the one before
+                print(engine.compose("logs", "--tail", "15"))
+                break
     runner.finish()
 
 

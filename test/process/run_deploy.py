@@ -337,7 +337,7 @@ def compose(workspace):
             seen.add(port.rsplit(":", 1)[0])
         expect(spec["volumes"][0] == "%s:/data" % name and spec["read_only"] and spec["cap_drop"] == ["ALL"], name)
         expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "unless-stopped", name)
-        expect(spec["ulimits"] == {"nice": "${NICE_LIMIT:-0}"}, "%s asks for limits that a host may refuse" % name)
+        expect("ulimits" not in spec, "%s asks for limits that a host may refuse" % name)
         published = dict((p.split(":")[2], ":".join(p.split(":")[:2])) for p in spec["ports"])
         expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["6379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
         expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:9379"
