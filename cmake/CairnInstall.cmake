@@ -5,8 +5,18 @@ endif()
 
 install(TARGETS cairnd RUNTIME DESTINATION bin)
 install(PROGRAMS deploy/make-secrets DESTINATION sbin RENAME cairn-make-secrets)
-install(FILES deploy/man/cairnd.8 deploy/man/cairn-make-secrets.8 DESTINATION share/man/man8)
-install(FILES deploy/completion/cairnd.bash DESTINATION share/bash-completion/completions RENAME cairnd)
+# The program prints its manual page and its completions.
+set(pages ${CMAKE_BINARY_DIR}/pages)
+file(MAKE_DIRECTORY ${pages})
+foreach(page "cairnd.8;manual" "cairnd;completion;bash" "_cairnd;completion;zsh")
+  list(POP_FRONT page file)
+  list(JOIN page " " words)
+  install(CODE "execute_process(COMMAND \"$<TARGET_FILE:cairnd>\" dump ${words} OUTPUT_FILE \"${pages}/${file}\"
+    COMMAND_ERROR_IS_FATAL ANY)")
+endforeach()
+install(FILES ${pages}/cairnd.8 deploy/man/cairn-make-secrets.8 DESTINATION share/man/man8)
+install(FILES ${pages}/cairnd DESTINATION share/bash-completion/completions)
+install(FILES ${pages}/_cairnd DESTINATION share/zsh/vendor-completions)
 install(FILES deploy/prometheus.yaml deploy/prometheus-alerts.yaml deploy/grafana-dashboard.json deploy/sysctl.conf
   DESTINATION share/cairn)
 install(DIRECTORY docs/ DESTINATION share/doc/cairn)

@@ -14,6 +14,8 @@ if(NOT CAIRN_FUZZ)
   cairn_unity(cairn_server_shell)
 
   file(GLOB embedded RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS admin/schemas/*.json admin/console/*.* cli/lab/page/*.*)
+  file(GLOB pages RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS cli/pages/*.*)
+  list(APPEND embedded ${pages})
   set(embedded_files ${embedded})
   list(JOIN embedded "," embedded)
   add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc

@@ -88,6 +88,9 @@ void add_console_routes(RouteTable& table);
 nlohmann::json keyspaces_json(const NodeAdmin& node);  // without the system's
 // Of an error that the leader of group 0 has answered (grants.h). `lists`: the routes that show what there is.
 AdminReply refusal_of(std::string_view reply, std::string_view lists);
+AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists);  // of any answer of that leader
+Parameter dry_run_parameter();
+bool is_dry_run(const RouteCall& call);
 
 // What the kernel says. It may take its time: not on the range loop.
 struct HostFacts {

@@ -13,6 +13,7 @@
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/planner/jobs.h"
 #include "server/cluster/shard/shard_facts.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
@@ -62,6 +63,14 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
     if (!ahead) continue;
     page.gauge("cairn_clock_ahead_seconds", "How far the clock of another node is ahead of the one here.",
                static_cast<double>(*ahead) / 1000, fmt::format("node=\"{}\"", peer.record.id.value));
+  }
+}
+
+void add_jobs(MetricsText& page, const NodeAdmin& node) {
+  const std::vector<Job> jobs = node.jobs();
+  for (const Job::State state : {Job::State::kRunning, Job::State::kBlocked, Job::State::kQueued}) {
+    page.gauge("cairn_jobs", "Jobs of the cluster and snapshots of this node, by state.",
+               static_cast<double>(std::ranges::count(jobs, state, &Job::state)), label("state", to_string(state)));
   }
 }
 
@@ -399,6 +408,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_node(page, s);
   add_zones(page, *s.node);
   add_cluster(page, *s.node);
+  add_jobs(page, *s.node);
   add_clients(page, s);
   add_commands(page, *s.stats);
   add_shards(page, *s.node);

@@ -2,18 +2,22 @@
 
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
+#include <charconv>
 #include <cstdio>
 #include <filesystem>
 #include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
+#include <ranges>
 
 #include "base/version.h"
 #include "config/node_config.h"
+#include "server/cli/command_pages.h"
 #include "server/cli/lab/lab_commands.h"
+#include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/service_environment.h"
+#include "server/cli/parts/terminal_text.h"
 #include "server/cli/reference_tables.h"
 #include "server/cli/restore.h"
 #include "server/cli/status.h"
@@ -28,8 +32,16 @@
 namespace cairn::server {
 namespace {
 
-config::LoadRequest request(const std::string& file, const Settings& settings) {
-  return {file.empty() ? file : std::filesystem::absolute(file).string(), settings, process_environment(), own_host()};
+constexpr uint32_t kInitialNodesMax = 100;
+
+config::LoadRequest request(const std::string& file, const CliInput& input) {
+  return {file.empty() ? file : std::filesystem::absolute(file).string(), input.settings, process_environment(),
+          own_host()};
+}
+
+int wrong_argument(const std::string& why) {
+  fmt::print(stderr, "cairnd: {}\n", terminal_text(why));
+  return kExitConfiguration;
 }
 
 int print(const Result<std::string>& text) {
@@ -52,8 +64,10 @@ std::string key_list() {
 }
 
 // For a person who looks at the file of a service.
-int run_config(const std::string& file, const Settings& settings, bool show) {
-  config::LoadRequest asked = request(file, settings);
+int run_config(const CliInput& input, bool show) {
+  if (input.has("file") == input.has("--config")) return wrong_argument("name one configuration file");
+  const std::string file = input.text("file", input.text("--config"));
+  config::LoadRequest asked = request(file, input);
   const ServiceEnvironment environment = service_environment(std::move(asked.environment), file);
   asked.environment = environment.variables;
   const auto config = config::load(asked);
@@ -70,140 +84,133 @@ int run_config(const std::string& file, const Settings& settings, bool show) {
   return kExitClean;
 }
 
+int run_start(const CliInput& input) {
+  StartFlags flags;
+  flags.bootstrap = input.has("--bootstrap");
+  const std::string count = input.text("--initial-nodes", "1");
+  const auto [end, error] = std::from_chars(count.data(), count.data() + count.size(), flags.initial_nodes);
+  if (error != std::errc() || end != count.data() + count.size() || flags.initial_nodes < 1 ||
+      flags.initial_nodes > kInitialNodesMax)
+    return wrong_argument(
+        fmt::format("--initial-nodes takes a number from 1 to {}, not '{}'", kInitialNodesMax, count));
+  for (const std::string& list : input.has("--join") ? input.given.at("--join") : std::vector<std::string>()) {
+    for (const auto address : std::views::split(list, ',')) {
+      if (!address.empty()) flags.join.emplace_back(std::string_view(address));
+    }
+  }
+  for (const std::string& address : flags.join) {
+    if (!config::is_address(address)) return wrong_argument(fmt::format("--join '{}' is not HOST:PORT", address));
+  }
+  const config::LoadRequest loaded_from = request(input.text("--config"), input);
+  const auto config = config::load(loaded_from);
+  if (!config) {
+    std::fprintf(stderr, "cairnd: %s\n", config.error().message.c_str());
+    return kExitConfiguration;
+  }
+  return run_daemon(*config, loaded_from, flags);
+}
+
+int run_version(const CliInput& input) {
+  if (!input.has("--json")) return print(fmt::format("cairnd {} (Redis API {})\n", kVersion, kRedisVersion));
+  const nlohmann::json versions{{"cairn_version", kVersion},
+                                {"redis_version", kRedisVersion},
+                                {"log_format", 1},
+                                {"sstable_format", 1},
+                                {"peer_protocol", 1}};
+  return print(versions.dump() + "\n");
+}
+
+CliCommand printing(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
+                    std::function<Result<std::string>(const CliInput&)> text) {
+  return {name, summary, std::move(arguments), false,
+          [text = std::move(text)](const CliInput& input) { return print(text(input)); }};
+}
+
+void add_config_commands(CliTable& table) {
+  const std::vector<CliArgument> file{{"file", "FILE", "YAML file"}, {"--config", "FILE", "the same"}};
+  table.insert(table.end(), {{.name = "config", .summary = "look at a configuration, and change that of running nodes"},
+                             {"config check", "validate a file; exit code 2 if it is wrong", file, true,
+                              [](const CliInput& input) { return run_config(input, false); }},
+                             {"config show", "print every value and where it comes from", file, true,
+                              [](const CliInput& input) { return run_config(input, true); }},
+                             printing("config schema", "print the JSON Schema of the file, for editors", {},
+                                      [](const CliInput&) { return config::json_schema(); }),
+                             printing("config keys", "print every key with what it may be and what it is for", {},
+                                      [](const CliInput&) { return key_list(); })});
+  add_live_config_commands(table);
+}
+
+void add_dump_commands(CliTable& table) {
+  const CliArgument file{"file", "FILE", "of a data directory", true};
+  const auto disk = storage::make_real_file_system;
+  table.insert(
+      table.end(),
+      {{.name = "dump", .summary = "show a file of a data directory as text, or a part of the documents"},
+       printing("dump log", "show a segment of the log", {file},
+                [=](const CliInput& input) { return storage::dump_log_segment(*disk(), input.text("file")); }),
+       printing("dump sst", "show an SSTable", {file, {"--rows", "", "every row, not only the properties"}},
+                [=](const CliInput& input) {
+                  return storage::dump_sstable(*disk(), input.text("file"), input.has("--rows"));
+                }),
+       printing("dump manifest", "show a manifest", {file},
+                [=](const CliInput& input) { return storage::dump_manifest(*disk(), input.text("file")); }),
+       printing("dump commands", "print the page of the clients' commands, as Markdown", {},
+                [](const CliInput&) { return commands_page(); }),
+       printing("dump keys", "print the configuration keys, as Markdown", {},
+                [](const CliInput&) { return key_table(); }),
+       printing("dump routes", "print the operations of the admin API, as Markdown", {},
+                [](const CliInput&) { return route_table(); }),
+       printing(
+           "dump metrics", "print the metrics of a /metrics page on standard input, as Markdown", {},
+           [](const CliInput&) { return metric_table(std::string(std::istreambuf_iterator<char>(std::cin), {})); }),
+       printing("dump command-line", "print the commands of cairnd, as Markdown", {},
+                [](const CliInput&) { return command_line_table(all_commands()); }),
+       printing("dump manual", "print the manual page", {},
+                [](const CliInput&) { return manual_page(all_commands()); }),
+       printing("dump completion", "print the completion for a shell",
+                {{"shell", "SHELL", "default: bash", false, false, {"bash", "zsh"}}}, [](const CliInput& input) {
+                  return (input.text("shell") == "zsh" ? zsh_completion : bash_completion)(all_commands());
+                })});
+}
+
 }  // namespace
 
-int run_cli(int argc, char** argv) {
-  CLI::App app{"Cairn: the Redis API with a replicated, durable, larger-than-memory store"};
-  app.require_subcommand(1);
-  app.set_version_flag("--version", std::string(kVersion));
-  std::string file;
-
-  CLI::App* start = app.add_subcommand("start", "run one node in the foreground");
-  StartFlags flags;
-  std::vector<std::string> joins;
-  start->add_option("--config", file, "YAML file")->required();
-  start->add_flag("--bootstrap", flags.bootstrap,
-                  "create a cluster, unless a node of --join has one; no effect on existing data");
-  start->add_option("--initial-nodes", flags.initial_nodes, "with --bootstrap: nodes to wait for")
-      ->check(CLI::Range(1, 100));
-  start->add_option("--join", joins, "HOST:PORT[,...] of members' peer addresses")->delimiter(',');
-  start->allow_extras();
-
-  CliTable table;
+CliTable all_commands() {
+  CliTable table{
+      {.name = "start",
+       .summary = "run one node in the foreground",
+       .arguments = {{"--config", "FILE", "YAML file", true},
+                     {"--bootstrap", "",
+                      "create a cluster, unless a node of --join has one; no effect on existing data"},
+                     {"--initial-nodes", "N", "with --bootstrap: nodes to wait for before the cluster serves"},
+                     {"--join", "HOST:PORT,...", "peer addresses of members", false, true}},
+       .takes_settings = true,
+       .run = run_start}};
+  add_status_commands(table);
+  add_node_commands(table);
+  add_range_commands(table);
+  add_keyspace_commands(table);
+  add_job_commands(table);
+  add_storage_commands(table);
+  add_config_commands(table);
+  add_recover_command(table);
+  table.push_back(
+      {.name = "restore",
+       .summary = "make a copied data directory part of a cluster of its own",
+       .arguments = {{"--data-dir", "DIR", "the copy of a node's data_dir; no node may run on it", true},
+                     {"--name", "NAME", "of the copy, the same for the directories of all its nodes", true}},
+       .run = [](const CliInput& input) { return run_restore(input.text("--data-dir"), input.text("--name")); }});
+  add_api_commands(table);
   add_lab_commands(table);
-  add_commands(app, table);
-
-  CLI::App* configuration = app.add_subcommand("config", "look at a configuration");
-  configuration->require_subcommand(1);
-  CLI::App* check = configuration->add_subcommand("check", "validate a file; exit code 2 if it is wrong");
-  CLI::App* show = configuration->add_subcommand("show", "print every value and where it comes from");
-  for (CLI::App* sub : {check, show}) {
-    sub->add_option("--config,config", file, "YAML file")->required();
-    sub->allow_extras();
-  }
-  CLI::App* schema = configuration->add_subcommand("schema", "print the JSON Schema of the file, for editors");
-  CLI::App* keys = configuration->add_subcommand("keys", "print every key with what it may be and what it is for");
-
-  CLI::App* health = app.add_subcommand("health", "ask the running node of a configuration whether it is ready");
-  bool alive = false;
-  health->add_option("--config", file, "YAML file")->required();
-  health->add_flag("--live", alive, "only whether its process answers");
-  health->allow_extras();
-
-  CLI::App* status = app.add_subcommand("status", "show the cluster as a node sees it; exit code 0 if all is well");
-  std::string status_address;
-  status->add_option("address", status_address, "HOST:PORT of a node's admin API; default: the configured node's");
-  status->add_option("--config", file, "YAML file (/etc/cairn/cairn.yaml)");
-  status->allow_extras();
-
-  CLI::App* restore = app.add_subcommand("restore", "make a copied data directory part of a cluster of its own");
-  std::string copied, copy_name;
-  restore->add_option("--data-dir", copied, "the copy of a node's data_dir; no node may run on it")->required();
-  restore->add_option("--name", copy_name, "of the copy, the same for the directories of all its nodes")->required();
-
-  CLI::App* dump = app.add_subcommand("dump", "show a file of a data directory as text, or a table of docs/");
-  dump->require_subcommand(1);
-  std::string path;
-  bool rows = false;
-  CLI::App* dump_log = dump->add_subcommand("log", "a segment of the log");
-  CLI::App* dump_sst = dump->add_subcommand("sst", "an SSTable");
-  CLI::App* dump_manifest = dump->add_subcommand("manifest", "a manifest");
-  CLI::App* dump_commands = dump->add_subcommand("commands", "the page of commands, as Markdown");
-  CLI::App* dump_keys = dump->add_subcommand("keys", "the configuration keys, as Markdown");
-  CLI::App* dump_routes = dump->add_subcommand("routes", "the operations of the admin API, as Markdown");
-  CLI::App* dump_metrics =
-      dump->add_subcommand("metrics", "the metrics of a /metrics page on standard input, as Markdown");
-  for (CLI::App* sub : {dump_log, dump_sst, dump_manifest}) sub->add_option("file", path)->required();
-  dump_sst->add_flag("--rows", rows, "every row, not only the properties");
-
-  CLI::App* version = app.add_subcommand("version", "print the version");
-  bool as_json = false;
-  version->add_flag("--json", as_json);
-
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& error) {
-    return app.exit(error) == 0 ? kExitClean : kExitConfiguration;
-  }
-
-  Settings settings;
-  if (start->parsed()) {
-    if (!parse_settings(start->remaining(), settings)) return kExitConfiguration;
-    flags.join = joins;
-    for (const std::string& address : joins) {
-      if (!config::is_address(address)) {
-        std::fprintf(stderr, "cairnd: --join '%s' is not HOST:PORT\n", address.c_str());
-        return kExitConfiguration;
-      }
-    }
-    const config::LoadRequest loaded_from = request(file, settings);
-    const auto config = config::load(loaded_from);
-    if (!config) {
-      std::fprintf(stderr, "cairnd: %s\n", config.error().message.c_str());
-      return kExitConfiguration;
-    }
-    return run_daemon(*config, loaded_from, flags);
-  }
-  if (const std::optional<int> code = run_chosen(app, table)) return *code;
-  if (schema->parsed()) return print(config::json_schema());
-  if (keys->parsed()) return print(key_list());
-  if (check->parsed() || show->parsed()) {
-    if (!parse_settings((check->parsed() ? check : show)->remaining(), settings)) return kExitConfiguration;
-    return run_config(file, settings, show->parsed());
-  }
-  if (health->parsed()) {
-    if (!parse_settings(health->remaining(), settings)) return kExitConfiguration;
-    return run_health(file, settings, alive);
-  }
-  if (status->parsed()) {
-    if (!parse_settings(status->remaining(), settings)) return kExitConfiguration;
-    return run_status(status_address, file, settings);
-  }
-  if (restore->parsed()) return run_restore(copied, copy_name);
-  if (dump->parsed()) {
-    if (dump_commands->parsed()) return print(commands_page());
-    if (dump_keys->parsed()) return print(key_table());
-    if (dump_routes->parsed()) return print(route_table());
-    if (dump_metrics->parsed()) {
-      return print(metric_table(std::string(std::istreambuf_iterator<char>(std::cin), {})));
-    }
-    const auto fs = storage::make_real_file_system();
-    if (dump_log->parsed()) return print(storage::dump_log_segment(*fs, path));
-    if (dump_sst->parsed()) return print(storage::dump_sstable(*fs, path, rows));
-    return print(storage::dump_manifest(*fs, path));
-  }
-  if (as_json) {
-    std::printf("%s\n", nlohmann::json{{"cairn_version", kVersion},
-                                       {"redis_version", kRedisVersion},
-                                       {"log_format", 1},
-                                       {"sstable_format", 1},
-                                       {"peer_protocol", 1}}
-                            .dump()
-                            .c_str());
-  } else {
-    std::printf("cairnd %s (Redis API %s)\n", kVersion, kRedisVersion);
-  }
-  return kExitClean;
+  add_dump_commands(table);
+  table.push_back({"version",
+                   "print the version",
+                   {{"--json", "", "for programs, with those of the formats"}},
+                   false,
+                   run_version});
+  return table;
 }
+
+int run_cli(int argc, char** argv) { return run_command_line(all_commands(), {argv + std::min(argc, 1), argv + argc}); }
 
 }  // namespace cairn::server

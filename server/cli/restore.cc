@@ -21,6 +21,8 @@ int run_restore(const std::string& data_dir, const std::string& name) {
   std::printf("%s %s node %llu of the copy '%s', cluster %s\n", data_dir.c_str(),
               copy->changed ? "is now" : "was already", static_cast<unsigned long long>(copy->identity.node.value),
               name.c_str(), to_hex(copy->identity.cluster).c_str());
+  if (!copy->corrected.empty())
+    std::printf("it has never served as '%s', so that name is corrected\n", copy->corrected.c_str());
   if (copy->changed)
     std::printf("start it with addresses of its own and --join HOST:PORT of any other node of the copy\n");
   return kExitClean;

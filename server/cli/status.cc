@@ -2,121 +2,111 @@
 
 #include <fmt/format.h>
 
-#include <cstdio>
-#include <cstring>
-#include <filesystem>
-
-#include "config/node_config.h"
-#include "server/cli/parts/http_client.h"
-#include "server/cli/parts/service_environment.h"
+#include "server/cli/operator/waiting.h"
+#include "server/cli/parts/terminal_text.h"
 #include "server/cli/status_page.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
 namespace {
 
-int http_status(const std::string& address, const char* method, const char* path, const std::string& token,
-                std::string* body, int timeout_s = 2) {
-  HttpAnswer answer = http_call({address, method, path, token, {}, timeout_s});
-  *body = std::move(answer.body);
-  return answer.status;
-}
-
 using nlohmann::json;
 
-constexpr const char* kServiceFile = "/etc/cairn/cairn.yaml";
+constexpr int kStatusTimeout = 2;  // s
 constexpr int kRangesTimeout = 5;  // s: a range without a leader takes three to say so
-constexpr size_t kRangesPage = 1000;
 
-struct Target {
-  std::string address, token;
-  std::string unreadable;  // see ServiceEnvironment
-};
-
-// Where the admin API of a configured node is. Who only asks needs none of the node's other secrets, and may not be
-// allowed to read them: their absence is no error here.
-Result<Target> target_of(const std::string& file, Settings settings, bool with_token) {
-  ServiceEnvironment environment = service_environment(process_environment(), file);
-  std::erase_if(environment.variables, [&](const auto& variable) {
-    return variable.first.ends_with("_FILE") && !(with_token && variable.first == "CAIRN_ADMIN__TOKEN_FILE");
-  });
-  settings.emplace_back("insecure", "true");
-  if (file.empty()) settings.emplace_back("data_dir", "/");  // required, and not looked at
-  const std::string path = file.empty() ? file : std::filesystem::absolute(file).string();
-  CAIRN_TRY(const config::NodeConfig config, config::load({path, settings, environment.variables}));
-  std::string address = config.admin_listen;
-  for (const char* any : {"0.0.0.0:", "[::]:"}) {  // bound everywhere: also here
-    if (address.starts_with(any)) address = (*any == '[' ? "[::1]:" : "127.0.0.1:") + address.substr(std::strlen(any));
-  }
-  return Target{address, config.admin_token, environment.unreadable};
+int run_health(const CliInput& input) {
+  const auto client = AdminClient::of({}, input, false);
+  if (!client) return exit_code_of(client.error());
+  const HttpAnswer answer = http_call({client->address, "GET", input.has("--live") ? "/livez" : "/readyz"});
+  if (answer.status == 200) return kExitClean;
+  const std::string body = answer.body.substr(0, answer.body.find_last_not_of('\n') + 1);
+  fmt::print("{}: {}\n", client->address, answer.status == 0 ? "no answer" : terminal_text(body));
+  return kExitRunTime;
 }
 
-int refuse(const std::string& text) {
-  std::fprintf(stderr, "cairnd: %s\n", text.c_str());
-  return kExitConfiguration;
-}
-
-// All pages; null if one of them does not come.
-json all_ranges(const Target& target) {
-  json all = json::array();
-  std::string path = fmt::format("/v1/ranges?limit={}", kRangesPage);
-  while (true) {
-    std::string body;
-    if (http_status(target.address, "GET", path.c_str(), target.token, &body, kRangesTimeout) != 200) return nullptr;
-    const json page = json::parse(body);
-    for (const json& range : page) all.push_back(range);
-    if (page.size() < kRangesPage) return all;
-    path = fmt::format("/v1/ranges?limit={}&cursor={}", kRangesPage, page.back().at("id").get<uint64_t>());
+// A survivor that was not told does not know that another one has begun a recovery.
+void add_recovery_of_others(const AdminClient& client, ClusterAnswers& answers) {
+  json& messages = answers.cluster.at("messages");
+  const auto is_of_recovery = [](const json& message) { return message.value("name", "") == "recovery_unfinished"; };
+  if (answers.cluster.at("status") != "failing" || std::ranges::any_of(messages, is_of_recovery)) return;
+  for (const ClusterMember& member : members_of(client).value_or(std::vector<ClusterMember>())) {
+    const Result<json> there = member.client ? member.client->get("/v1/cluster") : member.client.error();
+    if (!there) continue;
+    for (json message : there->at("messages")) {
+      if (!is_of_recovery(message)) continue;
+      message["text"] = fmt::format("node {} says: {}", member.id, message.at("text").get<std::string>());
+      return messages.push_back(std::move(message));
+    }
   }
 }
 
-int explain(const Target& target, int status, const std::string& body) {
-  if (status == 0) {
-    std::printf("%s: no answer. Another node may know more: cairnd status HOST:PORT\n", target.address.c_str());
-    return kExitRunTime;
+Result<ClusterAnswers> ask_for_status(AdminClient client) {
+  ClusterAnswers answers;
+  CAIRN_TRY(answers.cluster, client.get("/v1/cluster"));
+  CAIRN_TRY(answers.nodes, client.get("/v1/nodes"));
+  answers.jobs = client.get("/v1/jobs").value_or(json());
+  add_recovery_of_others(client, answers);
+  client.timeout_s = kRangesTimeout;
+  answers.ranges = client.get_pages("/v1/ranges").value_or(json());
+  return answers;
+}
+
+// What is shown afterwards tells how it has ended.
+void wait_until_well(const OperatorCall& call) {
+  const auto look = [&]() -> Result<std::optional<WorkLeft>> {
+    const Result<json> cluster = call.client.get("/v1/cluster");
+    if (!cluster && cluster.error().code != ErrorCode::kUnavailable) return cluster.error();
+    if (!cluster) return std::optional(WorkLeft{0, 1, "nodes"});
+    const json& copies = cluster->at("copies");
+    const auto ranges = copies.at("ranges").get<uint64_t>(), lacking = copies.at("short_of_copies").get<uint64_t>();
+    if (cluster->at("status") == "ok" && lacking == 0) return std::optional<WorkLeft>();
+    return std::optional(WorkLeft{ranges - lacking, ranges, "ranges are whole"});
+  };
+  if (call.number("--wait") != 0) (void)wait_for_work(call, "waiting", look, call.number("--wait"));
+}
+
+Result<bool> show_status(const CliInput& input) {
+  CAIRN_TRY(AdminClient client, AdminClient::of(input.text("node", input.text("--address")), input));
+  client.timeout_s = kStatusTimeout;
+  const OperatorCall call{input, client};
+  try {
+    wait_until_well(call);
+    CAIRN_TRY(const ClusterAnswers answers, ask_for_status(client));
+    call.show({{"cluster", answers.cluster}, {"nodes", answers.nodes}, {"jobs", answers.jobs}},
+              [&](const json&) { return status_page(answers); });
+    return is_well(answers);
+  } catch (const json::exception&) {
+    return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node does"};
   }
-  const std::string why = problem_text(body);
-  if (status == 401) {
-    return refuse(target.address + ": " + (why.empty() ? "it wants a token" : why) +
-                  (target.unreadable.empty() ? "" : ". " + target.unreadable + " has it, for root to read"));
-  }
-  std::printf("%s: %s\n", target.address.c_str(), why.empty() ? "it does not answer as a node does" : why.c_str());
+}
+
+int run_status(const std::vector<CliArgument>& arguments, const CliInput& input) {
+  if (const auto checked = check_numbers(arguments, input); !checked) return exit_code_of(checked.error());
+  const Result<bool> well = show_status(input);
+  if (well) return *well ? kExitClean : kExitRunTime;
+  if (well.error().code == ErrorCode::kInvalidArgument || input.has("--json")) return exit_code_of(well.error());
+  fmt::print("{}\n", terminal_text(well.error().message));
   return kExitRunTime;
 }
 
 }  // namespace
 
-int run_health(const std::string& file, const Settings& settings, bool alive) {
-  const auto target = target_of(file, settings, false);
-  if (!target) return refuse(target.error().message);
-  std::string body;
-  const int status = http_status(target->address, "GET", alive ? "/livez" : "/readyz", "", &body);
-  if (status == 200) return kExitClean;
-  std::printf("%s: %s\n", target->address.c_str(), status == 0 ? "no answer" : body.c_str());
-  return kExitRunTime;
-}
-
-int run_status(const std::string& address, const std::string& file, const Settings& settings) {
-  if (!address.empty() && !config::is_address(address)) return refuse("'" + address + "' is not HOST:PORT");
-  std::error_code none;
-  const bool service = file.empty() && address.empty() && std::filesystem::exists(kServiceFile, none);
-  auto target = target_of(service ? kServiceFile : file, settings, true);
-  if (!target) return refuse(target.error().message);
-  if (!address.empty()) target->address = address;
-
-  ClusterAnswers answers;
-  std::string cluster, nodes;
-  int status = http_status(target->address, "GET", "/v1/cluster", target->token, &cluster);
-  if (status != 200) return explain(*target, status, cluster);
-  status = http_status(target->address, "GET", "/v1/nodes", target->token, &nodes);
-  if (status != 200) return explain(*target, status, nodes);
-  try {
-    answers = {json::parse(cluster), json::parse(nodes), all_ranges(*target)};
-    std::fputs(status_page(answers).c_str(), stdout);
-    return is_well(answers) ? kExitClean : kExitRunTime;
-  } catch (const json::exception&) {
-    return explain(*target, 200, "");
-  }
+void add_status_commands(CliTable& table) {
+  std::vector<CliArgument> arguments{{"node", "ADDRESS", "the same as --address"},
+                                     {"--wait", "SECONDS", "wait so long at most until all is well"}};
+  std::ranges::copy(connection_options(), std::back_inserter(arguments));
+  table.push_back({.name = "status",
+                   .summary = "show the cluster, what is wrong and what to do; exit code 0 if all is well",
+                   .arguments = arguments,
+                   .takes_settings = true,
+                   .run = [arguments](const CliInput& input) { return run_status(arguments, input); }});
+  table.push_back(
+      {.name = "health",
+       .summary = "ask the running node of a configuration whether it is ready; needs no token",
+       .arguments = {{"--config", "FILE", "YAML file", true}, {"--live", "", "only whether its process answers"}},
+       .takes_settings = true,
+       .run = run_health});
 }
 
 }  // namespace cairn::server

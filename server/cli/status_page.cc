@@ -6,22 +6,17 @@
 #include <map>
 #include <vector>
 
+#include "server/cli/operator/views.h"
+#include "server/cli/parts/terminal_text.h"
+
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
 
-// Text of another process, without what would steer the terminal.
-std::string plain(std::string text) {
-  std::ranges::replace_if(
-      text, [](char c) { return static_cast<unsigned char>(c) < ' ' || c == '\x7f'; }, '?');
-  return text;
-}
-std::string plain(const json& text) { return plain(text.get<std::string>()); }
+constexpr size_t kJobsShown = 10;
 
-std::string counted(uint64_t count, std::string_view what) {
-  return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
-}
+std::string plain(const json& text) { return terminal_text(text.get<std::string>()); }
 
 struct NodeWork {
   uint64_t leads = 0, copies = 0, lag = 0;
@@ -48,13 +43,14 @@ std::string next_failure(const json& cluster) {
   const auto leaderless = copies.at("leaderless").get<uint64_t>();
   const auto refusing = copies.at("refusing_writes").get<uint64_t>();
   if (leaderless + refusing > 0) {
-    return fmt::format("{} without a leader, {} without writes", counted(leaderless, "range"), refusing);
+    return fmt::format("{} without a leader, {} without writes", count_text(leaderless, "range"), refusing);
   }
+  if (copies.at("ranges") == 0) return "no range is known here yet";
   if (cluster.at("can_lose_one_more_node").get<bool>()) return "any one node may fail";
   std::string text;
   for (const json& node : copies.at("decisive_nodes")) {
     text += fmt::format("{}node {} ({})", text.empty() ? "" : ", ", node.at("node").get<uint64_t>(),
-                        counted(node.at("ranges").get<uint64_t>(), "range"));
+                        count_text(node.at("ranges").get<uint64_t>(), "range"));
   }
   return text.empty() ? "no node may fail yet" : "must not fail: " + text;
 }
@@ -63,7 +59,7 @@ std::string node_lines(const ClusterAnswers& answers) {
   const bool known = answers.ranges.is_array();
   std::map<uint64_t, NodeWork> work;
   if (known) work = work_of_nodes(answers.ranges);
-  std::vector<std::vector<std::string>> rows = {{"NODE", "STATE", "LEADS", "COPIES", "BEHIND", "CLIENTS", "ADMIN"}};
+  TextRows rows = {{"NODE", "STATE", "LEADS", "COPIES", "BEHIND", "CLIENTS", "ADMIN"}};
   for (const json& node : answers.nodes) {
     const auto id = node.at("id").get<uint64_t>();
     const NodeWork& own = work[id];
@@ -75,19 +71,30 @@ std::string node_lines(const ClusterAnswers& answers) {
                     !known         ? "-"
                     : own.snapshot ? "snapshot"
                                    : std::to_string(own.lag),
-                    plain(node.at("client_addr")), plain(node.at("admin_addr"))});
+                    value_cell(node.at("client_addr")), value_cell(node.at("admin_addr"))});
   }
-  std::vector<size_t> widths(rows.front().size());
-  for (const auto& row : rows) {
-    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  // Only where some node has one.
+  for (const auto& [head, pointer] : {std::pair("ZONE", "/zone"), std::pair("VERSION", "/facts/version")}) {
+    std::vector<std::string> cells{head};
+    for (const json& node : answers.nodes) cells.push_back(value_cell(node.value(json::json_pointer(pointer), json())));
+    if (std::all_of(cells.begin() + 1, cells.end(), [](const std::string& cell) { return cell == "-"; })) continue;
+    for (size_t i = 0; i < rows.size(); ++i) rows[i].push_back(cells[i]);
   }
-  std::string text;
-  for (const auto& row : rows) {
-    std::string line;
-    for (size_t i = 0; i < row.size(); ++i) line += fmt::format("{:<{}}  ", row[i], widths[i]);
-    text += line.substr(0, line.find_last_not_of(' ') + 1) + "\n";
-  }
-  return text;
+  return aligned_text(std::move(rows));
+}
+
+// Those that are blocked come first.
+std::string job_lines(const json& all) {
+  if (all.empty()) return {};
+  auto jobs = all.get<std::vector<json>>();
+  std::ranges::stable_partition(jobs, [](const json& job) { return job.at("state") == "blocked"; });
+  jobs.resize(std::min(jobs.size(), kJobsShown));
+  const size_t more = all.size() - jobs.size();
+  return "
+         " + jobs_view(jobs) + (more == 0 ? "
+         " : fmt::format(" and {}
+more:
+  cairnd job list ", more));
 }
 
 }  // namespace
@@ -97,25 +104,19 @@ bool is_well(const ClusterAnswers& answers) { return answers.cluster.at("status"
 std::string status_page(const ClusterAnswers& answers) {
   const json& cluster = answers.cluster;
   std::string text = fmt::format("{}: {}\n", plain(cluster.at("status")), next_failure(cluster));
-  text += fmt::format("{} of {} reachable, {}, cluster {}\n\n", cluster.at("nodes").at("reachable").get<uint64_t>(),
-                      counted(cluster.at("nodes").at("total").get<uint64_t>(), "node"),
-                      counted(cluster.at("copies").at("ranges").get<uint64_t>(), "range"), plain(cluster.at("id")));
-  text += node_lines(answers);
-  for (const json& message : cluster.at("messages")) {
-    text += fmt::format("\n{}: {}\n  {}\n", plain(message.at("severity")), plain(message.at("text")),
-                        plain(message.at("hint")));
-  }
-  return text;
-}
-
-std::string problem_text(const std::string& body) {
-  const json problem = json::parse(body, nullptr, false);
-  if (!problem.is_object()) return {};
-  std::string text;
-  for (const char* part : {"detail", "hint"}) {
-    const auto found = problem.find(part);
-    if (found == problem.end() || !found->is_string()) continue;
-    text += (text.empty() ? "" : ". ") + plain(*found);
+  text +=
+      fmt::format("{} of {} reachable, {}, cluster {}{}\n\n", cluster.at("nodes").at("reachable").get<uint64_t>(),
+                  count_text(cluster.at("nodes").at("total").get<uint64_t>(), "node"),
+                  count_text(cluster.at("copies").at("ranges").get<uint64_t>(), "range"), plain(cluster.at("id")),
+                  cluster.contains("level") ? fmt::format(" at level {}", cluster.at("level").get<uint64_t>()) : "");
+  text += node_lines(answers) + job_lines(answers.jobs);
+  for (const json& list : {cluster.at("messages"), cluster.value("notes", json::array())}) {
+    for (const json& message : list) {
+      text += fmt::format("
+                          {}
+                          : {} {} ", plain(message.at(" severity ")), plain(message.at(" text ")),
+                          plain(message.at("hint")));
+    }
   }
   return text;
 }

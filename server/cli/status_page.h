@@ -7,16 +7,15 @@
 namespace cairn::server {
 
 struct ClusterAnswers {
-  nlohmann::json cluster;  // GET /v1/cluster
-  nlohmann::json nodes;    // GET /v1/nodes
-  nlohmann::json ranges;   // GET /v1/ranges, all pages; null: no answer in time
+  nlohmann::json cluster;    // GET /v1/cluster
+  nlohmann::json nodes;      // GET /v1/nodes
+  nlohmann::json ranges;     // GET /v1/ranges, all pages; null: no answer in time
+  nlohmann::json jobs = {};  // GET /v1/jobs; likewise
 };
 
 // True: the cluster has nothing to complain of.
 bool is_well(const ClusterAnswers& answers);
 // Lines of text for a terminal. Throws nlohmann::json::exception if the answers are not those of a node.
 std::string status_page(const ClusterAnswers& answers);
-// The reason and the advice in an answer that is an error, in one line; empty if it has none.
-std::string problem_text(const std::string& body);
 
 }  // namespace cairn::server

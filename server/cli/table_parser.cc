@@ -1,74 +1,81 @@
 #include "server/cli/table_parser.h"
 
+#include <fmt/format.h>
+
 #include <CLI/CLI.hpp>
 
+#include "base/version.h"
+#include "config/node_config.h"
+#include "server/cli/command_words.h"
+#include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
 namespace {
 
-CLI::App* app_of(CLI::App& root, std::string_view name) {
-  const size_t space = name.rfind(' ');
-  CLI::App* above = space == std::string_view::npos ? &root : app_of(root, name.substr(0, space));
-  const std::string last(name.substr(space + 1));
-  for (CLI::App* known : above->get_subcommands({}))
-    if (known->get_name() == last) return known;
-  return above->add_subcommand(last);
+int refuse_command_line(std::string_view why) {
+  fmt::print(stderr, "cairnd: {}\n", terminal_text(why));
+  return kExitConfiguration;
+}
+
+void add_argument(CLI::App& app, const CliCommand& command, const CliArgument& argument) {
+  const std::string name(argument.name), help(argument.help);
+  CLI::Option* option = argument.value.empty() ? app.add_flag(name, help) : app.add_option(name, help);
+  option->required(argument.required);
+  if (!argument.value.empty()) option->type_name(std::string(argument.value));
+  if (argument.many) option->take_all();
+  // An option with many values takes all further words too, where no other argument could be meant.
+  const bool alone = std::ranges::all_of(command.arguments, is_option);
+  if (argument.many && (alone || !is_option(argument))) option->expected(1, -1)->allow_extra_args();
+  if (!argument.choices.empty())
+    option->check(CLI::IsMember(std::vector<std::string>(argument.choices.begin(), argument.choices.end())));
+}
+
+using CommandApps = std::vector<std::pair<const CliCommand*, const CLI::App*>>;
+
+void add_commands(CLI::App& above, const CliTable& table, std::string_view group, CommandApps& apps) {
+  above.require_subcommand(1);
+  for (const CliCommand* command : commands_in(table, group)) {
+    CLI::App* app = above.add_subcommand(std::string(last_word(command->name)), std::string(command->summary));
+    for (const CliArgument& argument : command->arguments) add_argument(*app, *command, argument);
+    if (command->takes_settings) app->footer("Every key of the configuration is an option too: --KEY=VALUE.");
+    if (command->run) apps.emplace_back(command, app);
+    if (!command->run) add_commands(*app, table, command->name, apps);
+  }
 }
 
 }  // namespace
 
-bool parse_settings(const std::vector<std::string>& extras,
-                    std::vector<std::pair<std::string, std::string>>& settings) {
-  for (size_t i = 0; i < extras.size(); ++i) {
-    const std::string& arg = extras[i];
-    if (!arg.starts_with("--") || arg.size() < 3) {
-      std::fprintf(stderr, "cairnd: unexpected argument '%s'\n", arg.c_str());
-      return false;
-    }
-    const size_t equals = arg.find('=');
-    if (equals != std::string::npos) {
-      settings.emplace_back(arg.substr(2, equals - 2), arg.substr(equals + 1));
-    } else if (i + 1 < extras.size()) {
-      settings.emplace_back(arg.substr(2), extras[++i]);
-    } else {
-      settings.emplace_back(arg.substr(2), "");
-    }
-  }
-  return true;
-}
+int run_command_line(const CliTable& table, const std::vector<std::string>& words) {
+  std::vector<std::string_view> keys;
+  for (const config::KeySpec& key : config::key_specs()) keys.push_back(key.name);
+  const Result<CommandWords> sorted = sort_words(table, words, keys);
+  if (!sorted) return refuse_command_line(sorted.error().message);
 
-void add_commands(CLI::App& app, const CliTable& table) {
-  for (const CliCommand& command : table) {
-    CLI::App* sub = app_of(app, command.name)->description(std::string(command.summary));
-    sub->allow_extras(command.takes_settings);
-    if (!command.run) sub->require_subcommand(1);
-    for (const CliArgument& argument : command.arguments) {
-      const std::string name(argument.name), help(argument.help);
-      CLI::Option* option = argument.value.empty() ? sub->add_flag(name, help) : sub->add_option(name, help);
-      option->required(argument.required);
-      if (!argument.value.empty()) option->type_name(std::string(argument.value));
-      if (argument.many) option->expected(1, -1)->take_all()->allow_extra_args(!name.starts_with("-"));
-      if (!argument.choices.empty())
-        option->check(CLI::IsMember(std::vector<std::string>(argument.choices.begin(), argument.choices.end())));
+  CLI::App root{"Cairn: the Redis API with a replicated, durable, larger-than-memory store", "cairnd"};
+  root.set_version_flag("--version", std::string(kVersion));
+  CommandApps apps;
+  add_commands(root, table, {}, apps);
+  try {
+    root.parse(std::vector<std::string>(sorted->words.rbegin(), sorted->words.rend()));
+  } catch (const CLI::ParseError& error) {
+    if (error.get_exit_code() == 0) return root.exit(error);
+    return refuse_command_line(fmt::format("{}. --help tells more", error.what()));
+  }
+  const auto& [command, app] = *std::ranges::find_if(apps, [](const auto& one) { return one.second->parsed(); });
+  CliInput input{{}, sorted->settings};
+  for (const CliArgument& argument : command->arguments) {
+    const CLI::Option* option = app->get_option(std::string(argument.name));
+    if (option->count() == 0) continue;
+    if (!argument.value.empty()) {
+      input.given.emplace(argument.name, option->results());
+    } else if (bool set = false; !CLI::detail::lexical_cast(option->results().back(), set)) {
+      return refuse_command_line(fmt::format("{} takes no value but true or false", argument.name));
+    } else if (set) {
+      input.given[std::string(argument.name)] = {"true"};
     }
   }
-}
-
-std::optional<int> run_chosen(CLI::App& app, const CliTable& table) {
-  for (const CliCommand& command : table) {
-    const CLI::App* sub = app_of(app, command.name);
-    if (!command.run || !sub->parsed()) continue;
-    CliInput input;
-    for (const CliArgument& argument : command.arguments) {
-      const CLI::Option* option = sub->get_option(std::string(argument.name));
-      if (option->count() != 0) input.given.emplace(argument.name, option->results());
-    }
-    const std::vector<std::string> extras = sub->remaining();
-    if (!parse_settings(extras, input.settings)) return kExitConfiguration;
-    return command.run(input);
-  }
-  return std::nullopt;
+  return command->run(input);
 }
 
 }  // namespace cairn::server

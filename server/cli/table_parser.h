@@ -1,20 +1,14 @@
-// Lets CLI11 parse the commands of a table.
+// Lets CLI11 parse the commands of a table, and print their help.
 #pragma once
 
-#include <optional>
+#include <string>
+#include <vector>
 
 #include "server/cli/parts/command.h"
 
-namespace CLI {  // NOLINT(readability-identifier-naming)
-class App;
-}  // namespace CLI
-
 namespace cairn::server {
 
-// "--a.b_c=value" or "--a.b_c value" out of what CLI11 left over.
-bool parse_settings(const std::vector<std::string>& extras, std::vector<std::pair<std::string, std::string>>& settings);
-void add_commands(CLI::App& app, const CliTable& table);
-// After parsing: the exit code of the table's command that was chosen, if any.
-std::optional<int> run_chosen(CLI::App& app, const CliTable& table);
+// Runs the command that `words` name, which are without the program. Returns the exit code.
+int run_command_line(const CliTable& table, const std::vector<std::string>& words);
 
 }  // namespace cairn::server

@@ -69,6 +69,7 @@ class Node final : private ShardHost {
   const NodeOptions& options() const { return state_.options; }
   const Directory& directory() const { return state_.directory; }
   const Health& health() const { return health_; }
+  const Joining& joining() const { return joining_; }
   std::vector<PeerView> peers() const;
   bool draining() const { return state_.draining; }
   bool has_room() const { return shards_.has_room(); }  // false: a shard refuses writes because the disk is full

@@ -42,10 +42,6 @@ const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
   return found == reports_.facts().end() ? nullptr : &found->second;
 }
 
-std::vector<std::string> NodeAdmin::hindrances(NodeId leaving) const {
-  return server::hindrances(leaving, planner_.facts());
-}
-
 KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
   return {.consensus = to_string(consensus::protocol_of(id)),
           .sharding = is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding,

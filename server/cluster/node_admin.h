@@ -29,8 +29,10 @@ class RangeReports;
 class Scrubs;
 class SeriesClients;
 class Survival;
+struct Advice;
 struct DirectoryChange;
 struct HealthSummary;
+struct Job;
 struct RangeFacts;
 struct Losses;
 struct RangeStatus;
@@ -90,7 +92,8 @@ class NodeAdmin : NodePart {
   std::vector<PeerView> peers() const;  // this node too
   PeerReportFacts report_of(NodeId node) const;
   const RangeFacts* range_facts(RangeId range) const;  // null: no leader has told them
-  std::vector<std::string> hindrances(NodeId leaving) const;
+  std::vector<Job> jobs() const;                       // of the cluster, and the snapshots of this node
+  Advice advice() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
   KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;  // by the prefix rules
@@ -121,6 +124,8 @@ class NodeAdmin : NodePart {
   // Asks the leader of group 0; `done` gets its RESP reply (grants.h), after a grant once this node's directory shows
   // it. A dry run is answered from what this node knows.
   void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
+  // Takes one of jobs() back. `done` gets a reply as from request().
+  void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
   // What a request for a keyspace would change, or why it would be refused.
   Result<DirectoryChange> preview(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);

@@ -56,6 +56,17 @@ std::optional<SchemaError> check_scalar(const json& schema, const json& value, c
   return std::nullopt;
 }
 
+// "x-fixed" names the members that a thing has and that no change may have.
+std::string why_not_here(const json& schema, const std::string& name) {
+  std::string all;
+  bool is_fixed = false;
+  for (const json& fixed : schema.value("x-fixed", json::array())) {
+    all += (all.empty() ? "" : ", ") + fixed.get<std::string>();
+    is_fixed = is_fixed || fixed == name;
+  }
+  return is_fixed ? "stays as it was created; the fixed ones are " + all : "is not known here";
+}
+
 std::optional<SchemaError> check_object(const json& schema, const json& value, const std::string& path) {
   for (const json& name : schema.value("required", json::array())) {
     if (!value.contains(name)) return SchemaError{below(path, name), "is missing"};
@@ -66,7 +77,7 @@ std::optional<SchemaError> check_object(const json& schema, const json& value, c
     if (const auto known = properties.find(name); known != properties.end()) {
       if (auto error = check_schema(*known, member, below(path, name))) return error;
     } else if (rest != schema.end() && rest->is_boolean() && !rest->get<bool>()) {
-      return SchemaError{below(path, name), "is not known here"};
+      return SchemaError{below(path, name), why_not_here(schema, name)};
     } else if (rest != schema.end() && rest->is_object()) {
       if (auto error = check_schema(*rest, member, below(path, name))) return error;
     }

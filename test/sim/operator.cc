@@ -75,7 +75,10 @@ void Operator::act(server::Node& node) {
   const NodeId member = one_of(random, range.members).first;
   const server::NodeRecord& any = one_of(random, directory.nodes()).second;
   const uint64_t choice = random.below(100);
-  if (choice < (directory.range_map().spans(range.keyspace_id).size() > kRangesSought ? 10 : 30)) {
+  if (choice % 4 == 0 && !directory.with_orders().empty()) {
+    const sharding::RangeDescriptor& busy = *directory.find_range(one_of(random, directory.with_orders()));
+    ask(node, "cancel", {.kind = RequestKind::kMove, .range = busy.id, .serial = busy.serial});
+  } else if (choice < (directory.range_map().spans(range.keyspace_id).size() > kRangesSought ? 10 : 30)) {
     server::Request split{.kind = RequestKind::kSplit, .range = range.id};
     if (is_ordered(range.keyspace_id)) {
       split.text = KeyspaceWorkload::ordered_key(random.below(KeyspaceWorkload::kOrderedKeys));

@@ -1,5 +1,5 @@
-// Plays the operator of a simulated cluster: splits, merges and moves ranges, and adds, drains, removes and replaces
-// nodes.
+// Plays the operator of a simulated cluster: splits, merges and moves ranges, cancels that, and adds, drains, removes
+// and replaces nodes.
 #pragma once
 
 #include <functional>

@@ -9,6 +9,7 @@
 #include "server/admin/node_watch.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
+#include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/range_facts.h"
 
@@ -36,11 +37,19 @@ LocalCounts count_replicas(const NodeAdmin& node) {
   return counts;
 }
 
-json messages_of(const NodeAdmin& node, const std::string& not_ready) {
+json notes_of(const Advice& advice) {
+  json list = json::array();
+  for (const HealthMessage& m : advice.notes)
+    list.push_back({{"name", m.name}, {"severity", "note"}, {"text", m.text}, {"hint", m.hint}});
+  return list;
+}
+
+json messages_of(const NodeAdmin& node, const Advice& advice, const std::string& not_ready) {
   json list = json::array();
   for (const HealthMessage& m : node.health().messages) {
     list.push_back(message(m.name, m.error, m.text, m.hint));
   }
+  for (const HealthMessage& m : advice.warnings) list.push_back(message(m.name, m.error, m.text, m.hint));
   if (!not_ready.empty()) {
     list.push_back(message("not_ready", false, not_ready, "It passes by itself once enough nodes are up."));
   }
@@ -66,7 +75,8 @@ void cluster(const AdminSources& s, const AdminDone& done) {
       std::count_if(peers.begin(), peers.end(), [](const PeerView& peer) { return peer.reachable; }));
   const LocalCounts counts = count_replicas(node);
   const HealthSummary& health = node.health();
-  const json messages = messages_of(node, ready ? "" : why);
+  const Advice advice = node.advice();
+  const json messages = messages_of(node, advice, ready ? "" : why);
   done(json_reply({{"id", to_hex(node.identity().cluster)},
                    {"version", kVersion},
                    {"node", node.identity().node.value},
@@ -75,6 +85,8 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                               : health.failing() ? "failing"
                                                  : "degraded"},
                    {"messages", messages},
+                   {"notes", notes_of(advice)},
+                   {"level", node.directory().level()},
                    {"epoch", node.directory().slot_map().version},
                    {"nodes", {{"total", peers.size()}, {"reachable", reachable}}},
                    {"ranges",

@@ -144,10 +144,11 @@ void take_choices(const json& body, KeyspaceRecord& record) {
 // One request to group 0, from the search for the keys of its new rules to the answer.
 class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
  public:
-  KeyspaceCall(const AdminSources& sources, Request::Kind kind, KeyspaceRecord record, AdminDone done)
+  KeyspaceCall(const AdminSources& sources, Request::Kind kind, KeyspaceRecord record, bool dry_run, AdminDone done)
       : s_(sources),
         record_(std::move(record)),
         request_{.kind = kind, .text = record_.encode()},
+        dry_run_(dry_run),
         done_(std::move(done)) {}
 
   void start() {
@@ -188,8 +189,8 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
 
   void send() {
     if (std::exchange(over_, true)) return;
-    s_.node->request(request_, false, [self = shared_from_this()](const std::string& reply) {
-      if (!reply.starts_with('+')) return self->done_(refusal_of(reply, "/v1/keyspaces"));
+    s_.node->request(request_, dry_run_, [self = shared_from_this()](const std::string& reply) {
+      if (self->dry_run_ || !reply.starts_with('+')) return self->done_(grant_of(reply, true, "/v1/keyspaces"));
       self->s_.node->await_rules([self] { self->answer(); });
     });
   }
@@ -211,12 +212,13 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   const AdminSources& s_;
   const KeyspaceRecord record_;
   const Request request_;
+  const bool dry_run_;
   const AdminDone done_;
   size_t searches_ = 0;
   bool over_ = false;  // the searches count no longer
 };
 
-void create_keyspace(const AdminSources& s, const json& body, const AdminDone& done) {
+void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
   record.name = body.at("name").get<std::string>();
@@ -227,11 +229,11 @@ void create_keyspace(const AdminSources& s, const json& body, const AdminDone& d
     if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
   }
   take_choices(body, record);
-  std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), done)->start();
+  std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
 // Builds of the first level change its row too, so it is written without a request.
-void change_default(const AdminSources& s, const json& body, const AdminDone& done) {
+void change_default(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
     if (!body.contains(field) || directory.level() >= kOrdersLevel) continue;
@@ -247,6 +249,7 @@ void change_default(const AdminSources& s, const json& body, const AdminDone& do
     return done(conflict(why, "durability"));
   if (const std::string why = retention_objection(record, false, directory.level()); !why.empty())
     return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
+  if (dry_run) return done(grant_of("+keyspace default is changed\r\n", true, "/v1/keyspaces"));
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
     done(Problem{.status = 503,
@@ -256,7 +259,8 @@ void change_default(const AdminSources& s, const json& body, const AdminDone& do
   });
 }
 
-void change_keyspace(const AdminSources& s, const std::string& name, const json& body, const AdminDone& done) {
+void change_keyspace(const AdminSources& s, const std::string& name, const json& body, bool dry_run,
+                     const AdminDone& done) {
   if (name == "system") {
     return done(conflict("the system's keyspace has no choices", "name",
                          "Its range follows storage.compaction_strategy and storage.compression of each node."));
@@ -272,7 +276,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
                     .reply());
   }
   if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
-  if (is_default(*id)) return change_default(s, body, done);
+  if (is_default(*id)) return change_default(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
   take_choices(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
@@ -280,13 +284,13 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return done(conflict(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
                          "A rule stays as long as its keyspace. Name the present prefixes and the new ones."));
   }
-  std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), done)->start();
+  std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), dry_run, done)->start();
 }
 
-void delete_keyspace(const AdminSources& s, const std::string& name, const AdminDone& done) {
+void delete_keyspace(const AdminSources& s, const std::string& name, bool dry_run, const AdminDone& done) {
   if (name == "system" || name == "default") return done(conflict("the keyspace " + name + " stays", "name"));
   const KeyspaceRecord record{.strategy = {}, .name = name};
-  std::make_shared<KeyspaceCall>(s, Request::Kind::kDeleteKeyspace, record, done)->start();
+  std::make_shared<KeyspaceCall>(s, Request::Kind::kDeleteKeyspace, record, dry_run, done)->start();
 }
 
 }  // namespace
@@ -319,15 +323,18 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
                      list.push_back(facts_json("system", s.node->system_keyspace()));
                      done(json_reply(list));
                    }});
-  table.push_back(
-      {.method = "POST",
-       .path = "/v1/keyspaces",
-       .id = "createKeyspace",
-       .summary = "Creates a keyspace",
-       .parameters = {},
-       .body = "NewKeyspace",
-       .answers = {{201, kJson, "Keyspace", "The keyspace, with its number; every node serves it"}, refused},
-       .run = [&s](const CallPointer& call, const AdminDone& done) { create_keyspace(s, call->body, done); }});
+  table.push_back({.method = "POST",
+                   .path = "/v1/keyspaces",
+                   .id = "createKeyspace",
+                   .summary = "Creates a keyspace",
+                   .parameters = {dry_run_parameter()},
+                   .body = "NewKeyspace",
+                   .answers = {{200, kJson, "Grant", "What would happen"},
+                               {201, kJson, "Keyspace", "The keyspace, with its number; every node serves it"},
+                               refused},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     create_keyspace(s, call->body, is_dry_run(*call), done);
+                   }});
   table.push_back({.method = "GET",
                    .path = "/v1/keyspaces/{name}",
                    .id = "getKeyspace",
@@ -343,23 +350,31 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
        .path = "/v1/keyspaces/{name}",
        .id = "patchKeyspace",
        .summary = "Chooses how a keyspace is compacted, compressed and placed, on all nodes at once and for good",
-       .parameters = {name},
+       .parameters = {name, dry_run_parameter()},
        .body = "KeyspaceChange",
-       .answers = {{200, kJson, "Keyspace", "The keyspace as it is now; this node follows it already"},
+       .answers = {{200, kJson,
+                    R"({"oneOf": [{"$ref": "#/components/schemas/Keyspace"}, {"$ref": "#/components/schemas/Grant"}]})",
+                    "The keyspace as it is now, which this node follows already; or what would happen"},
                    unknown,
                    refused},
        .run = [&s](const CallPointer& call, const AdminDone& done) {
-         change_keyspace(s, *call->text("name"), call->body, done);
+         change_keyspace(s, *call->text("name"), call->body, is_dry_run(*call), done);
        }});
   table.push_back(
       {.method = "DELETE",
        .path = "/v1/keyspaces/{name}",
        .id = "deleteKeyspace",
        .summary = "Deletes a keyspace with all its keys",
-       .parameters = {name},
+       .parameters = {name, dry_run_parameter()},
        .body = {},
-       .answers = {{200, kJson, "Deleted", "It is gone; the nodes remove its files"}, unknown, refused},
-       .run = [&s](const CallPointer& call, const AdminDone& done) { delete_keyspace(s, *call->text("name"), done); }});
+       .answers = {{200, kJson,
+                    R"({"oneOf": [{"$ref": "#/components/schemas/Deleted"}, {"$ref": "#/components/schemas/Grant"}]})",
+                    "It is gone, and the nodes remove its files; or what would happen"},
+                   unknown,
+                   refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) {
+         delete_keyspace(s, *call->text("name"), is_dry_run(*call), done);
+       }});
 }
 
 }  // namespace cairn::server

@@ -11,14 +11,6 @@ namespace {
 
 using nlohmann::json;
 
-// `reply`: see grants.h.
-AdminReply answer_of(std::string_view reply, bool dry_run) {
-  reply = reply.substr(0, reply.find('\r'));
-  if (reply.starts_with('+'))
-    return json_reply({{"dry_run", dry_run}, {"effect", reply.substr(1)}}, dry_run ? 200 : 202);
-  return refusal_of(reply, "/v1/ranges, /v1/nodes or /v1/jobs");
-}
-
 struct Operation {
   Request::Kind kind;
   std::string_view path, id, summary;
@@ -29,11 +21,7 @@ Route route_of(const AdminSources& s, Operation operation) {
   const bool of_range = operation.path.starts_with("/v1/ranges");
   operation.parameters.push_back(
       {.name = "id", .kind = ParameterKind::kNumber, .help = of_range ? "range id" : "node id", .example = "1"});
-  operation.parameters.push_back({.name = "dry_run",
-                                  .kind = ParameterKind::kChoice,
-                                  .help = "true: says what would happen, and changes nothing",
-                                  .example = "true",
-                                  .choices = "true|false"});
+  operation.parameters.push_back(dry_run_parameter());
   const auto run = [&s, kind = operation.kind, of_range](const CallPointer& call, const AdminDone& done) {
     const uint64_t id = call->number("id").value_or(0);
     const Request request{.kind = kind,
@@ -42,8 +30,10 @@ Route route_of(const AdminSources& s, Operation operation) {
                           .from = {call->number("from").value_or(0)},
                           .slot = call->number("slot").value_or(0),
                           .text = call->text("key") != nullptr ? *call->text("key") : ""};
-    const bool dry_run = call->text("dry_run") != nullptr && *call->text("dry_run") == "true";
-    s.node->request(request, dry_run, [done, dry_run](const std::string& reply) { done(answer_of(reply, dry_run)); });
+    const bool dry_run = is_dry_run(*call);
+    s.node->request(request, dry_run, [done, dry_run](const std::string& reply) {
+      done(grant_of(reply, dry_run, "/v1/ranges, /v1/nodes or /v1/jobs"));
+    });
   };
   return {.method = "POST",
           .path = operation.path,
@@ -83,6 +73,21 @@ AdminReply refusal_of(std::string_view reply, std::string_view lists) {
   return Problem{.status = 409, .detail = std::string(reply.substr(kCannotBe.size())), .hint = "Nothing was changed."}
       .reply();
 }
+
+AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists) {
+  if (!reply.starts_with('+')) return refusal_of(reply, lists);
+  return json_reply({{"dry_run", dry_run}, {"effect", reply.substr(1, reply.find('\r') - 1)}}, dry_run ? 200 : 202);
+}
+
+Parameter dry_run_parameter() {
+  return {.name = "dry_run",
+          .kind = ParameterKind::kChoice,
+          .help = "true: says what would happen, and changes nothing",
+          .example = "true",
+          .choices = "true|false"};
+}
+
+bool is_dry_run(const RouteCall& call) { return call.text("dry_run") != nullptr && *call.text("dry_run") == "true"; }
 
 void add_placement_routes(RouteTable& table, const AdminSources& sources) {
   using Kind = Request::Kind;

@@ -50,7 +50,7 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
     return Problem{
         .status = 409,
         .detail = "every range keeps a majority without these nodes, and enough copies to elect and to write",
-        .hint = "Decommission them: that loses nothing."}
+        .hint = "Decommission them with `cairnd node decommission`: that loses nothing."}
         .reply();
   }
   const bool applies = call.text("apply") != nullptr && *call.text("apply") == "true";

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <cerrno>
 #include <charconv>
 #include <expected>
 
@@ -69,7 +70,9 @@ HttpAnswer http_call(const HttpCall& call) {
   }
   const std::string request = request_text(call);
   (void)!::send(*fd, request.data(), request.size(), MSG_NOSIGNAL);
+  errno = 0;
   std::string reply = receive_answer(*fd);
+  answer.timed_out = errno == EAGAIN;
   ::close(*fd);
   const size_t end = reply.find("\r\n\r\n");
   if (reply.empty()) {

@@ -18,9 +18,10 @@ struct HttpCall {
 struct HttpAnswer {
   enum class Failure : uint8_t { kNone, kUnknownHost, kNoConnection, kSilent, kNotHttp, kTooLong };
   Failure failure = Failure::kNone;
-  int status = 0;    // 0 after a failure
-  std::string head;  // the lines of the header
-  std::string body;  // after kNotHttp: what came instead
+  int status = 0;          // 0 after a failure
+  std::string head;        // the lines of the header
+  std::string body;        // after kNotHttp: what came instead
+  bool timed_out = false;  // after kSilent: the connection was still open
 };
 
 inline constexpr size_t kHttpAnswerMax = size_t{256} << 20U;

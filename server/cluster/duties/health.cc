@@ -313,6 +313,9 @@ HealthView Health::view() const {
     HealthView::Node& node = view.nodes.emplace_back();
     node.id = id;
     node.address = record.addresses.client;
+    node.peer_address = record.addresses.peer;
+    node.leaves = record.leaves();
+    node.given_up = state_.given_up(id) || record.membership == Membership::kLost;
     const auto heard = heard_.find(id);
     node.reachable = state_.reaches(id);
     const auto link = state_.liveness.find(id);

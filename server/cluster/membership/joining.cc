@@ -8,6 +8,7 @@
 #include "server/cluster/duties/link_driver.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/membership/restore.h"
+#include "server/cluster/planner/advice.h"
 #include "server/cluster/shard/shards.h"
 #include "server/replica/replica.h"
 
@@ -16,6 +17,9 @@ namespace {
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
 constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
+constexpr Duration kUnansweredTold = 3 * kSecond;  // a node that waits to join asks more often
+constexpr size_t kUnansweredMax = 8;
+constexpr std::string_view kNobodyAnswers = "and nobody answers at its new address";  // nodes compare this text
 constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
 constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
 constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
@@ -132,6 +136,40 @@ void Joining::announce() {
   claim_copy();
   announce_addresses();
   record_level();
+  settle_copy();
+}
+
+// From here on another name makes a copy of this copy.
+void Joining::settle_copy() {
+  if (copy_settled_ || state_.identity.copy.empty() || !state_.directory_loaded || !state_.directory.cluster() ||
+      state_.directory.foreign()) {
+    return;
+  }
+  copy_settled_ = true;
+  if (const auto done = forget_original(*env_.fs, state_.options.data_dir); !done)
+    loop_.note(LogLevel::kWarn, to_string(done.error()));
+}
+
+void Joining::note_unanswered(const std::string& address) {
+  std::erase_if(unanswered_, [&](const auto& entry) { return loop_.now() > entry.second + kUnansweredTold; });
+  if (unanswered_.size() < kUnansweredMax || unanswered_.contains(address)) unanswered_[address] = loop_.now();
+}
+
+void Joining::add_address_facts(AdviceFacts& facts) const {
+  const auto& nodes = state_.directory.nodes();
+  for (const auto& [address, called_at] : unanswered_) {
+    const auto has_joined = [&, &at = address](const auto& node) {
+      return node.second.addresses.peer == at && state_.reaches(node.first);
+    };
+    if (loop_.now() <= called_at + kUnansweredTold && std::ranges::none_of(nodes, has_joined))
+      facts.unanswered.push_back(address);
+  }
+  const std::string& own = state_.options.addresses.peer;
+  const auto self = nodes.find(state_.identity.node);
+  const bool moved = self != nodes.end() && self->second.addresses.peer != own;
+  if (moved || state_.identity.node.value == 0) facts.own_address_doubt = wrong_address_;
+  const auto is_heard = [&](const auto& node) { return state_.peer(node.first).reachable; };
+  if (moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard)) facts.untold_address = own;
 }
 
 void Joining::record_level() {
@@ -186,9 +224,12 @@ void Joining::announce_addresses() {
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
       if (answer->cluster == state_.identity.cluster) {
-        env_.fatal(Error{ErrorCode::kInUse, to + " has refused this node: " + answer->detail});
+        env_.fatal(Error{answer->detail.contains(kNobodyAnswers) ? ErrorCode::kInvalidArgument : ErrorCode::kInUse,
+                         to + " has refused this node: " + answer->detail});
       } else if (strangers_.insert(to).second) {
-        loop_.note(LogLevel::kWarn, fmt::format("{} belongs to another cluster: {}", to, answer->detail));
+        loop_.note(LogLevel::kWarn,
+                   fmt::format("{} belongs to another cluster: {}{}", to, answer->detail,
+                               state_.directory.foreign() ? mistyped_name_advice(state_.identity) : ""));
       }
       return;
     }
@@ -330,6 +371,12 @@ void Joining::serve_move(const JoinFrame& frame, const NodeRecord& known, Transp
       const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
       // The same process may have two addresses, say a number and a name.
       if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
+      if (!now) {  // Most likely it is the member itself, which names a wrong address.
+        const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
+                                            frame.addresses.peer, kAdvertiseAdvice);
+        loop_.note(LogLevel::kWarn, why);
+        return (*answer)(refusal(state_.identity.cluster, why));
+      }
       loop_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
                                                id.value, old, frame.addresses.peer));
       (*answer)(refusal(state_.identity.cluster, fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
@@ -344,6 +391,7 @@ void Joining::call_back(const JoinFrame& frame, Transport::CallDone done) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
     // The first version does not understand the question. It joins only at the first level, where it replaces nobody.
     if (there || state_.directory.level() == kFirstLevel) return answer_join(frame, std::move(*answer), true);
+    note_unanswered(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
                                                          frame.addresses.peer, kAdvertiseAdvice)});
   });

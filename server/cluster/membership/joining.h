@@ -21,6 +21,7 @@ namespace cairn::server {
 class Founding;
 class LinkDriver;
 class PlannerDriver;
+struct AdviceFacts;
 struct NodeRecord;
 
 std::string removed_text(NodeId node);  // what a node says that is a member no more
@@ -47,6 +48,7 @@ class Joining : NodePart {
   void serve(std::string_view request, Transport::CallDone done);
   // Who answers at an address? nullopt: nobody in time, or nobody who understands the question.
   void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done);
+  void add_address_facts(AdviceFacts& facts) const;
 
  private:
   struct Inquiry;
@@ -65,6 +67,8 @@ class Joining : NodePart {
   void admit(NodeRecord record, Transport::CallDone done);
   std::string acceptance(NodeId node) const;
   void record_level();
+  void settle_copy();
+  void note_unanswered(const std::string& address);
   void learn(const JoinReplyFrame& answer);
   bool recorded(NodeId node) const;  // there is an address of it in the system range
   void found_peers();
@@ -107,6 +111,8 @@ class Joining : NodePart {
   bool names_level_ = false, names_cluster_port_ = false;  // in requests to join
   Instant record_level_at_ = 0;
   bool taking_part_ = false;
+  bool copy_settled_ = false;
+  std::map<std::string, Instant> unanswered_;  // addresses of new nodes, and when each was last called in vain
 };
 
 }  // namespace cairn::server

@@ -26,7 +26,39 @@ class NoRandom final : public Random {
   uint64_t next() override { return 0; }
 };
 
+std::string original_path(const std::string& data_dir) { return storage::join_path(data_dir, "ORIGINAL"); }
+
+// The id of the cluster that the directory has last served in. The file keeps it while IDENTITY has that of a copy.
+Result<std::string> keep_original(storage::FileSystem& fs, const std::string& data_dir, const Identity& identity) {
+  const std::string path = original_path(data_dir);
+  CAIRN_TRY(const bool exists, fs.exists(path));
+  if (!exists) {
+    CAIRN_TRY_VOID(storage::write_file_atomic(fs, path, to_hex(identity.cluster)));
+    return identity.cluster;
+  }
+  CAIRN_TRY(const std::string text, storage::read_file(fs, path));
+  const auto cluster = from_hex(text);
+  if (!cluster || cluster->size() != identity.cluster.size())
+    return Error{ErrorCode::kCorruption, path + " is damaged"};
+  return *cluster;
+}
+
 }  // namespace
+
+Result<void> forget_original(storage::FileSystem& fs, const std::string& data_dir) {
+  CAIRN_TRY(const bool exists, fs.exists(original_path(data_dir)));
+  if (!exists) return {};
+  CAIRN_TRY_VOID(fs.remove(original_path(data_dir)));
+  return fs.sync_dir(data_dir);
+}
+
+std::string mistyped_name_advice(const Identity& identity) {
+  return fmt::format(
+      ". This directory is of the copy '{}'. If that name is mistyped, stop this node and run `cairnd restore` with "
+      "the "
+      "right one",
+      identity.copy);
+}
 
 Error outlived_error(const std::string& data_dir, const Identity& identity) {
   return {ErrorCode::kInvalidArgument,
@@ -74,7 +106,9 @@ Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& da
   if (copy.identity.copy == name) return copy;
   // The addresses go first: with the new id and the old addresses the copy would call the original.
   CAIRN_TRY_VOID(save_peers(fs, data_dir, {}));
-  copy.identity.cluster = copy_cluster_id(copy.identity.cluster, name);
+  CAIRN_TRY(const std::string original, keep_original(fs, data_dir, copy.identity));
+  if (original != copy.identity.cluster) copy.corrected = copy.identity.copy;
+  copy.identity.cluster = copy_cluster_id(original, name);
   copy.identity.copy = name;
   copy.identity.address.clear();
   copy.identity.outlived = {};

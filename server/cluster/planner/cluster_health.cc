@@ -144,6 +144,9 @@ class Summary {
     }
     never_made_ += copies.size() < wanted && view_.now >= view_.settled_at ? 1 : 0;
     if (copies.size() < wanted) most_wanted_ = std::max(most_wanted_, wanted);
+    const size_t to_change = needed.to_elect == 0 ? consensus::majority(copies.size()) : needed.to_elect;
+    stranded_ += heard < to_change || (needed.to_elect != 0 && heard < needed.to_answer) ? 1 : 0;
+    if (range.id.value != 0) most_copies_ = std::max(most_copies_, std::min(copies.size(), wanted));
     if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
     } else if (whole.size() + weak < needed.to_write) {
@@ -184,11 +187,39 @@ class Summary {
     return fmt::format("{} of {} ranges {}", count, out_.ranges, count == 1 ? "has" : "have");
   }
 
+  // The way out of an outage. A decommission is none: it needs the majority that is missing.
+  std::string recovery_hint() const {
+    std::vector<uint64_t> lost;
+    for (const ViewedNode& node : view_.nodes) {
+      if (!reachable(node.id)) lost.push_back(node.id.value);
+    }
+    return fmt::format(
+        "That loses nothing. Only if they are lost for good, and not just cut off from this node: `cairnd recover "
+        "--lost {}` shows what a recovery would lose, and asks.",
+        fmt::join(lost, ","));
+  }
+
+  std::string silence_hint(const std::vector<const ViewedNode*>& silent) const {
+    std::vector<std::string_view> addresses;
+    for (size_t i = 0; i < silent.size() && i < kNamesMax; ++i) addresses.emplace_back(silent[i]->peer_address);
+    std::string hint = fmt::format("Start {} again, or look at the network and at peer.advertise: this node calls {}.",
+                                   silent.size() == 1 ? "it" : "them", fmt::join(addresses, ", "));
+    const auto staying = std::ranges::find(silent, false, &ViewedNode::leaves);
+    if (stranded_ > 0 || staying == silent.end()) return hint;
+    const size_t left = nodes_that([&](const ViewedNode& node) { return !node.leaves && reachable(node.id); }).size();
+    return hint + fmt::format(" If node {} is lost for good, {}run `cairnd node decommission {}`.",
+                              (*staying)->id.value, left < most_copies_ ? "add a node, and then " : "",
+                              (*staying)->id.value);
+  }
+
   void tell_ranges() {
-    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id); });
+    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.given_up; });
+    const bool recovers = std::ranges::any_of(view_.nodes, &ViewedNode::given_up);
     const auto full = nodes_that([&](const ViewedNode& node) { return reports(node) && !node.report->has_room; });
     std::string hint;
     if (!silent.empty()) hint = "Start " + names_of(silent) + " again, or look at the network.";
+    if (!silent.empty() && stranded_ > 0) hint += " " + recovery_hint();
+    if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
     if (out_.leaderless > 0) {
       tell("no_leader", fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
            hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
@@ -198,15 +229,19 @@ class Summary {
       tell(
           "writes_refused",
           fmt::format("{} too few copies that can take a write: their keys can only be read", of_ranges(out_.refusing)),
-          hint.empty() ? "/v1/ranges shows their copies." : hint, true);
+          hint.empty() ? "`cairnd range list` shows their copies." : hint, true);
     }
   }
 
   void tell_nodes() {
-    const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.stands_still; });
+    auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.stands_still; });
     if (!silent.empty()) {
-      tell("node_unreachable", fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do"),
-           "Start it again, or look at the network between it and this node. If it is lost for good, decommission it.");
+      std::string text = fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do");
+      std::erase_if(silent, [](const ViewedNode* node) { return node->given_up; });
+      tell("node_unreachable", std::move(text),
+           silent.empty()
+               ? "A node that was given up or replaced stays off. It leaves when other nodes have its copies."
+               : silence_hint(silent));
     }
     for (const ViewedNode& node : view_.nodes) {
       if (!reports(node) || !reachable(node.id)) continue;
@@ -219,9 +254,12 @@ class Summary {
         tell(damaged ? "replica_damaged" : "replica_read_only",
              fmt::format("the copies of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
                          damaged ? "are damaged" : "cannot be written to its disk"),
-             damaged ? "/v1/ranges?state=damaged on that node names them and the damage. Their leaders make them whole "
-                       "by themselves, if other nodes have copies; the log of that node says where there is none."
-                     : "GET /v1/storage/levels on that node says why. It is tried again by itself.");
+             damaged ? fmt::format("`cairnd storage levels --node {}` names them and the damage. Their leaders make "
+                                   "them whole by themselves, if other nodes have copies; the log of that node says "
+                                   "where there is none.",
+                                   node.id.value)
+                     : fmt::format("`cairnd storage levels --node {}` says why. It is tried again by itself.",
+                                   node.id.value));
       }
     }
     tell_slow_nodes();
@@ -268,7 +306,8 @@ class Summary {
       tell("replica_lags",
            fmt::format("copies on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
                        lag.entries),
-           "Its disk or network is too slow, or it receives snapshots: /v1/jobs on that node.");
+           fmt::format("Its disk or network is too slow, or it receives snapshots: `cairnd job list --node {}`.",
+                       id.value));
     }
   }
 
@@ -306,6 +345,8 @@ class Summary {
   std::vector<Claim> claims_;  // of view_.ranges, in their order
   size_t most_wanted_ = 0;     // of one of the following
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
+  size_t stranded_ = 0;        // ranges of which too few copies answer for a change of their nodes
+  size_t most_copies_ = 0;     // that a range of the users has and keeps
   HealthSummary out_;
 };
 

@@ -26,6 +26,9 @@ struct HealthView {
     Instant reported_at = 0;
     std::optional<int64_t> clock_ms;  // ahead of the clock here
     bool stands_still = false;        // that is why it is not reachable
+    std::string peer_address;         // where this node calls it
+    bool leaves = false;
+    bool given_up = false;  // by a recovery, or another node has its place: it must not come back
   };
   struct Range {
     RangeId id;

@@ -49,7 +49,7 @@ class Grant {
     switch (request_.kind) {
       case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
       case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;
-      case Request::Kind::kMove: CAIRN_TRY_VOID(move()); break;
+      case Request::Kind::kMove: CAIRN_TRY_VOID(request_.serial != 0 ? take_back() : move()); break;
       case Request::Kind::kTransfer: CAIRN_TRY_VOID(transfer()); break;
       case Request::Kind::kDrain: CAIRN_TRY_VOID(drain()); break;
       case Request::Kind::kResume: CAIRN_TRY_VOID(resume()); break;
@@ -148,7 +148,65 @@ class Grant {
       return refusal("node {} has a copy of range {} already", request_.node.value, row.id.value);
     nodes.push_back(request_.node);
     edits_.move(row, nodes, {});
+    warn_of_zone(nodes);
     return {};
+  }
+
+  void warn_of_zone(const std::vector<NodeId>& nodes) {
+    const std::string& zone = directory_.nodes().at(request_.node).zone;
+    const auto in_zone = [&](const auto& node) { return node.second.zone == zone; };
+    const auto copies = static_cast<size_t>(std::ranges::count_if(
+        directory_.nodes(), [&](const auto& node) { return in_zone(node) && std::ranges::count(nodes, node.first); }));
+    if (zone.empty() || copies < 2 || 2 * copies < nodes.size() || std::ranges::all_of(directory_.nodes(), in_zone))
+      return;
+    edits_.change.events.front() +=
+        fmt::format("; zone {} then has {} of its {} copies, and the range has no majority without that zone", zone,
+                    copies, nodes.size());
+  }
+
+  // By a move to the present members, as the Director takes orders back. That is safe however far the range has come:
+  // the row names the old replicas until group 0 has recorded the end, and its log alone decides a merge.
+  Result<void> take_back() {
+    const sharding::RangeDescriptor* row = directory_.find_range(request_.range);
+    if (row == nullptr || row->serial != request_.serial || !directory_.with_orders().contains(row->id))
+      return Error{ErrorCode::kNotFound, "it is too late: that job has ended"};
+    std::vector<const sharding::RangeDescriptor*> rows{row};
+    if (row->order.kind == sharding::RangeOrder::Kind::kSplit) {
+      return refusal(
+          "it is too late: a split is one entry in the log of range {}, which may have it already. When it has "
+          "ended, `cairnd range merge {}` joins the halves",
+          row->id.value, row->id.value);
+    }
+    if (row->order.kind == sharding::RangeOrder::Kind::kMove) {
+      CAIRN_TRY_VOID(may_stay(*row));
+    } else if (const sharding::RangeDescriptor* other = directory_.find_range(row->order.other)) {
+      rows.push_back(other);
+    }
+    for (const sharding::RangeDescriptor* one : rows)
+      edits_.move(*one, sharding::nodes_of(one->members), "an operator has cancelled its job");
+    return {};
+  }
+
+  // Not where the planner would order the same again, or the way back may wait for a silent node.
+  Result<void> may_stay(const sharding::RangeDescriptor& row) const {
+    if (row.order.members == row.members)
+      return refusal("range {} keeps its nodes already: {}", row.id.value, row.decision.text);
+    for (const auto& member : row.members) {
+      if (std::ranges::count(row.order.members, member) > 0) continue;
+      const auto node = directory_.nodes().find(member.first);
+      if (node != directory_.nodes().end() && node->second.membership == Membership::kLeaving) {
+        return refusal("range {} moves because node {} leaves; cancel the job decommission-{} first", row.id.value,
+                       member.first.value, member.first.value);
+      }
+      if (node == directory_.nodes().end() || node->second.leaves() || !facts_.reaches(member.first))
+        return refusal("node {} does not answer, so it cannot keep its copy", member.first.value);
+    }
+    const size_t wanted = directory_.replication_factor(row.keyspace_id);
+    if (row.order.members.size() == row.members.size() || row.members.size() == wanted) return {};
+    return refusal(
+        "range {} has {} copies, and its keyspace wants {}; change that first: `cairnd keyspace set {} "
+        "--replication-factor {}`",
+        row.id.value, row.members.size(), wanted, row.keyspace, row.members.size());
   }
 
   Result<void> transfer() {
@@ -209,15 +267,23 @@ class Grant {
             return record != directory_.nodes().end() && record->second.membership == Membership::kLeaving;
           });
       const size_t copies = std::min<size_t>(row.members.size(), directory_.replication_factor(row.keyspace_id));
-      if (moves && !node.leaves() && staying < copies)
-        return refusal("range {} has {} copies, and only {} nodes would be left; add a node first", id.value, copies,
-                       staying);
+      if (moves && !node.leaves() && staying < copies) {
+        if (staying == 0) break;
+        return refusal(
+            "range {} has {} copies, and only {} nodes would be left; add a node first, or keep fewer copies: `cairnd "
+            "keyspace set {} --replication-factor {}`",
+            id.value, copies, staying, row.keyspace, staying);
+      }
       if (!holds) continue;
       ++held;
       if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
       if (node.leaves()) continue;
-      if (!has_quorums(row, facts_))
-        return refusal("most copies of range {} do not answer, so it cannot move", id.value);
+      if (!has_quorums(row, facts_)) {
+        return refusal(
+            "most copies of range {} do not answer, so it cannot move. Start their nodes; if they are lost for good, "
+            "`cairnd recover` goes on without them",
+            id.value);
+      }
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
         return refusal(
             "node {} is the last one of zone {}, and only {} zones would be left for {} copies; add a node first",
@@ -272,6 +338,20 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
     if (!placed)
       found.push_back(
           fmt::format("range {} has nowhere to go: {}", id.value, reasons.empty() ? "all nodes have a copy" : reasons));
+  }
+  return found;
+}
+
+std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+  std::vector<std::string> found;
+  if (!has_quorums(row, facts)) found.push_back(fmt::format("most copies of range {} do not answer", row.id.value));
+  for (const auto& member : row.joining) {
+    if (std::ranges::count(row.order.members, member) == 0) continue;
+    if (!facts.reaches(member.first)) {
+      found.push_back(fmt::format("node {} does not answer", member.first.value));
+    } else if (!facts.node(member.first).has_room) {
+      found.push_back(fmt::format("the disk of node {} is full", member.first.value));
+    }
   }
   return found;
 }

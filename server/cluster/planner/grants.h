@@ -18,5 +18,7 @@ std::string reply_of(const Result<DirectoryChange>& granted);  // RESP: a simple
 
 // Why a node that leaves does not get empty just now, in sentences.
 std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts);
+// The same for the order of a range.
+std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
 
 }  // namespace cairn::server

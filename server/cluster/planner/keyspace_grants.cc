@@ -136,8 +136,13 @@ class KeyspaceGrant {
     }
     edits_.change.cluster.emplace(*directory_.cluster()).last_range = edits_.new_id();
     edits_.change.keyspaces[id] = std::nullopt;
-    for (const auto& span : directory_.range_map().spans(id)) edits_.change.ranges[span.range] = std::nullopt;
-    return done(fmt::format("keyspace {} is deleted with all its keys", wanted_.name));
+    uint64_t bytes = 0;
+    for (const auto& span : directory_.range_map().spans(id)) {
+      edits_.change.ranges[span.range] = std::nullopt;
+      if (const RangeFacts* led = facts_.led(*directory_.find_range(span.range))) bytes += led->bytes;
+    }
+    return done(fmt::format("keyspace {} is deleted with all its keys: {} ranges with about {} bytes", wanted_.name,
+                            edits_.change.ranges.size(), bytes));
   }
 
  private:

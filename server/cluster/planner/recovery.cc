@@ -206,7 +206,10 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   for (const auto& [id, record] : directory.nodes()) {
     if (lost.contains(id) || id == facts.self || is_newcomer(id, facts)) continue;
     if (!facts.reaches(id))
-      return refusal(fmt::format("node {} does not answer either: start it, or name it too", id.value));
+      return refusal(fmt::format(
+          "node {} does not answer either: start it, or name it too. If its peer address is no longer {}, start it "
+          "with --join and that of this node",
+          id.value, record.addresses.peer));
     found.others.push_back(record.addresses.admin);
   }
   std::vector<NodeId> voters;

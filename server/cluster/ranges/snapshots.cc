@@ -327,7 +327,8 @@ void Snapshots::tick(Instant now) {
   for (auto& [id, out] : outgoing_) {
     const Replica* replica = ranges_.find(out.range);
     const bool wanted = may_send(replica) && replica->core().configuration().find(out.peer) != nullptr;
-    if (out.sending() && (wanted || !out.broken)) {
+    const bool taken_back = may_send(replica) && !wanted;  // its receiver has left the range
+    if (out.sending() && !taken_back && (wanted || !out.broken)) {
       if (now > out.progress + patience(out)) late.push_back(id);
       // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.
       const bool slow = out.reading && now > out.progress + kSecond && resumes();
@@ -366,9 +367,24 @@ std::vector<SnapshotTransfer> Snapshots::transfers() const {
     list.push_back({id, true, out.started, out.range, out.peer, out.confirmed, total});
   }
   for (const auto& [id, in] : incoming_) {
-    list.push_back({in.snapshot_id, false, true, in.begin.range, in.from, in.received, in.expected});
+    list.push_back({in.snapshot_id, false, true, in.begin.range, in.from, in.received, in.expected,
+                    in.installing || in.received >= in.expected});
   }
   return list;
+}
+
+bool Snapshots::cancel(uint64_t id) {
+  if (const auto in = incoming_.find(id); in != incoming_.end() && !in->second.installing) {
+    end_incoming(id, "an operator has cancelled it");
+    return true;
+  }
+  const auto out = outgoing_.find(id);
+  if (out == outgoing_.end()) return false;
+  failures_[{out->second.range, out->second.peer}].again_at = loop_.now() + kPauseMax;
+  loop_.note(LogLevel::kInfo, out->second.range,
+             fmt::format("an operator has cancelled the snapshot for node {}", out->second.peer.value));
+  drop_outgoing(id);
+  return true;
 }
 
 }  // namespace cairn::server

@@ -37,6 +37,7 @@ struct SnapshotTransfer {
   RangeId range;
   NodeId peer;
   uint64_t done_bytes = 0, total_bytes = 0;
+  bool ends = false;  // it has come whole, and cannot be cancelled
 };
 
 // What recovery needs to redo an installation: DATA/snap/in-ID/META.
@@ -66,6 +67,9 @@ class Snapshots : ShardPart {
   void tick(Instant now);  // gives up what makes no progress
   const SnapshotMetrics& metrics() const { return metrics_; }
   std::vector<SnapshotTransfer> transfers() const;
+  // One of transfers(), as if it had failed: a replica that still needs a snapshot gets a new one. False: it is not
+  // here.
+  bool cancel(uint64_t id);
 
  private:
   struct Outgoing {

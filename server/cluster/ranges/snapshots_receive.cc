@@ -298,7 +298,7 @@ void Snapshots::end_incoming(uint64_t key, const std::string& failure) {
 }
 
 void Snapshots::tell_progress(Instant now) {
-  std::vector<uint64_t> late;
+  std::vector<uint64_t> late, homeless;
   for (auto& [key, incoming] : incoming_) {
     if (const uint64_t steps = *incoming.steps; steps != std::exchange(incoming.steps_seen, steps)) {
       incoming.progress = now;
@@ -307,7 +307,9 @@ void Snapshots::tell_progress(Instant now) {
     const Duration limit = works ? kDiskStandstill + (incoming.installing ? incoming.expected * kNanosecondsAByte : 0)
                            : incoming.broken ? kResumeWithin
                                              : kStandstill;
-    if (now > incoming.progress + limit) {
+    if (!works && ranges_.find(incoming.begin.range) == nullptr) {
+      homeless.push_back(key);
+    } else if (now > incoming.progress + limit) {
       if (!works) late.push_back(key);
     } else if (works && now >= incoming.told_at + kTellEvery) {
       incoming.told_at = now;
@@ -315,6 +317,7 @@ void Snapshots::tell_progress(Instant now) {
     }
   }
   for (uint64_t key : late) end_incoming(key, "nothing has come for too long");
+  for (uint64_t key : homeless) end_incoming(key, "its replica has left this node");
 }
 
 }  // namespace cairn::server

@@ -17,7 +17,7 @@ struct Request {
     kCarriedOut,    // the replica of `range` on `node` has carried out the order `serial`, and stands at `position`
     kSplit,         // `range`, before `slot`, or before the key `text`; neither: in the middle
     kMerge,         // `range`, with its right neighbour
-    kMove,          // the replica of `range` on `from`, to `node`
+    kMove,          // the replica of `range` on `from`, to `node`; with `serial` instead: takes that order back
     kTransfer,      // the leadership of `range`, to `node`
     kDrain,         // `node`
     kResume,        // `node`, after a drain or in a decommission

@@ -1,0 +1,134 @@
+#include "server/cli/command_pages.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cli/command_words.h"
+#include "server/cli/operator/operator_call.h"
+#include "server/http/embedded.h"
+
+namespace cairn::server {
+namespace {
+
+// A file of server/cli/pages, with texts in place of its marks.
+std::string filled_page(std::string_view name, std::initializer_list<std::pair<std::string_view, std::string>> parts) {
+  std::string page(embedded_file(fmt::format("cli/pages/{}", name)));
+  for (const auto& [mark, text] : parts) page.replace(page.find(mark), mark.size(), text);
+  return page;
+}
+
+// The pages tell these options once.
+bool is_shared(const CliCommand& command, const CliArgument& argument) {
+  const auto is_same = [&](const CliArgument& other) {
+    return other.name == argument.name && other.help == argument.help;
+  };
+  return std::ranges::count(command.arguments, "--address", &CliArgument::name) > 0 &&
+         std::ranges::any_of(connection_options(), is_same);
+}
+
+std::string usage_of(const CliArgument& argument) {
+  const std::string value =
+      argument.choices.empty() ? std::string(argument.value) : fmt::format("{}", fmt::join(argument.choices, "|"));
+  if (!is_option(argument)) return value + (argument.many ? "..." : "");
+  return std::string(argument.name) + (value.empty() ? "" : " " + value);
+}
+
+// With the words in their places and the options that must be there.
+std::string usage_of(const CliCommand& command) {
+  std::string text = fmt::format("cairnd {}", command.name);
+  for (const CliArgument& argument : command.arguments) {
+    if (argument.required) text += " " + usage_of(argument);
+    if (!argument.required && !is_option(argument)) text += " [" + usage_of(argument) + "]";
+  }
+  return text;
+}
+
+// On a line of its own, and nothing in it is a macro.
+std::string roff_text(std::string_view text) {
+  std::string out = "\\&";
+  for (const char c : text) out += c == '\\' ? "\\e" : c == '"' ? "\\(dq" : std::string(1, c);
+  return out;
+}
+
+std::string roff_list(const std::vector<CliArgument>& arguments) {
+  if (arguments.empty()) return {};
+  std::string text = ".Bl -tag -width Ds -compact\n";
+  for (const CliArgument& argument : arguments)
+    text += fmt::format(".It Cm \"{}\"\n{}\n", roff_text(usage_of(argument)), roff_text(argument.help));
+  return text + ".El\n";
+}
+
+std::vector<CliArgument> own_arguments(const CliCommand& command) {
+  std::vector<CliArgument> own = command.arguments;
+  std::erase_if(own, [&](const CliArgument& argument) { return is_shared(command, argument); });
+  return own;
+}
+
+bool names_file(const CliArgument& argument) { return argument.value == "FILE" || argument.value == "DIR"; }
+
+// Arms of a `case` on "COMMAND:WORD BEFORE" that set choices, files and keys.
+std::string completion_cases(const CliTable& table, const CliCommand& command) {
+  const std::string name = command.name.empty() ? "" : fmt::format(" {}", command.name);
+  std::string text;
+  std::vector<std::string_view> words;
+  bool files = false;
+  for (const CliCommand* below : commands_in(table, command.name)) words.push_back(last_word(below->name));
+  for (const CliArgument& argument : command.arguments) {
+    if (!is_option(argument)) {
+      std::ranges::copy(argument.choices, std::back_inserter(words));
+      files = files || names_file(argument);
+      continue;
+    }
+    words.push_back(argument.name);
+    if (argument.value.empty()) continue;
+    text +=
+        fmt::format("    '{}:{}') {} ;;\n", name, argument.name,
+                    names_file(argument) ? "files=yes" : fmt::format("choices='{}'", fmt::join(argument.choices, " ")));
+  }
+  if (name.empty()) words.emplace_back("--version");
+  words.emplace_back("--help");
+  return text + fmt::format("    '{}:'*) choices='{}'{}{} ;;", name, fmt::join(words, " "), files ? " files=yes" : "",
+                            command.takes_settings ? " keys=yes" : "");
+}
+
+std::string completion_page(const CliTable& table, std::string_view file) {
+  std::vector<std::string> names, cases{completion_cases(table, {})};
+  for (const CliCommand& command : table) {
+    names.push_back(fmt::format("' {}'", command.name));
+    cases.push_back(completion_cases(table, command));
+  }
+  return filled_page(file, {{"@NAMES@", fmt::format("{}", fmt::join(names, " | "))},
+                            {"@CASES@", fmt::format("{}", fmt::join(cases, "\n"))}});
+}
+
+}  // namespace
+
+std::string manual_page(const CliTable& table) {
+  std::string commands;
+  for (const CliCommand& command : table) {
+    if (!command.run) continue;
+    commands += fmt::format(".It Cm \"{}\"\n{}\n{}", roff_text(usage_of(command)), roff_text(command.summary),
+                            roff_list(own_arguments(command)));
+  }
+  return filled_page("cairnd.8", {{"@COMMANDS@\n", commands}, {"@SHARED@\n", roff_list(connection_options())}});
+}
+
+std::string command_line_table(const CliTable& table) {
+  std::string text = "| command | options | does |\n| --- | --- | --- |\n";
+  for (const CliCommand& command : table) {
+    if (!command.run) continue;
+    std::string usage, options;
+    for (const char c : usage_of(command)) usage += c == '|' ? "\\|" : std::string(1, c);
+    for (const CliArgument& argument : own_arguments(command)) {
+      if (is_option(argument) && !argument.required) options += fmt::format("`{}` ", argument.name);
+    }
+    text += fmt::format("| `{}` | {}| {} |\n", usage, options, command.summary);
+  }
+  return text;
+}
+
+std::string bash_completion(const CliTable& table) { return completion_page(table, "cairnd.bash"); }
+std::string zsh_completion(const CliTable& table) { return completion_page(table, "cairnd.zsh"); }
+
+}  // namespace cairn::server

@@ -1,0 +1,137 @@
+#include "server/cli/command_words.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kLettersCompared = 64;
+
+// Letters to add, drop or change; two that have changed places count as one.
+size_t slips_between(std::string_view a, std::string_view b) {
+  std::vector<std::vector<size_t>> slips(a.size() + 1, std::vector<size_t>(b.size() + 1));
+  for (size_t i = 0; i <= a.size(); ++i) {
+    for (size_t j = 0; j <= b.size(); ++j) {
+      size_t& here = slips[i][j];
+      here = i + j;
+      if (i == 0 || j == 0) continue;
+      here = std::min({slips[i - 1][j] + 1, slips[i][j - 1] + 1, slips[i - 1][j - 1] + (a[i - 1] == b[j - 1] ? 0 : 1)});
+      if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
+        here = std::min(here, slips[i - 2][j - 2] + 1);
+    }
+  }
+  return slips[a.size()][b.size()];
+}
+
+// A word that is only cut short is near. Requires: there are names.
+std::string nearest_word(std::string_view word, const std::vector<std::string>& names) {
+  return std::ranges::min(names, {}, [&](const std::string& name) {
+    return word.size() > 2 && name.starts_with(word) ? 0 : slips_between(word.substr(0, kLettersCompared), name);
+  });
+}
+
+std::string full_name(std::string_view command) {
+  return command.empty() ? "cairnd" : fmt::format("cairnd {}", command);
+}
+
+Error unknown_command(const CliTable& table, std::string_view group, const std::string& word) {
+  std::vector<std::string> names;
+  for (const CliCommand* command : commands_in(table, group)) names.emplace_back(last_word(command->name));
+  std::string nearest = fmt::format("{} {}", full_name(group), nearest_word(word, names));
+  const auto is_word = [&](const CliCommand& command) { return last_word(command.name) == word; };
+  if (std::ranges::count_if(table, is_word) == 1) nearest = full_name(std::ranges::find_if(table, is_word)->name);
+  return {ErrorCode::kInvalidArgument,
+          fmt::format("there is no command `{} {}`; the nearest one is `{}`. `{} --help` lists them", full_name(group),
+                      word, nearest, full_name(group))};
+}
+
+const CliArgument* option_named(const CliCommand& command, std::string_view name) {
+  const auto found = std::ranges::find(command.arguments, name, &CliArgument::name);
+  return found == command.arguments.end() ? nullptr : &*found;
+}
+
+Error unknown_option(const CliTable& table, const CliCommand& command, const std::string& name,
+                     const std::string& nearest) {
+  std::string text = fmt::format("`{}` has no option {}; ", full_name(command.name), name);
+  if (const size_t space = command.name.rfind(' '); space != std::string_view::npos) {
+    for (const CliCommand* other : commands_in(table, command.name.substr(0, space))) {
+      if (option_named(*other, name) != nullptr)
+        return {ErrorCode::kInvalidArgument, text + fmt::format("`{}` has it", full_name(other->name))};
+    }
+  }
+  return {ErrorCode::kInvalidArgument, text + "the nearest one is " + nearest};
+}
+
+// From `at` on, the words are the arguments of `command`.
+Result<CommandWords> sort_arguments(const CliTable& table, const CliCommand& command,
+                                    const std::vector<std::string>& words, size_t at,
+                                    const std::vector<std::string_view>& keys) {
+  std::vector<std::string> names{"--help"};
+  for (const CliArgument& argument : command.arguments) {
+    if (is_option(argument)) names.emplace_back(argument.name);
+  }
+  const size_t options = names.size();
+  for (size_t i = 0; command.takes_settings && i < keys.size(); ++i) names.push_back(fmt::format("--{}", keys[i]));
+  CommandWords sorted{{words.begin(), words.begin() + static_cast<ptrdiff_t>(at)}, {}};
+  for (bool plain = false; at < words.size(); ++at) {
+    const std::string& word = words[at];
+    const std::string name = word.substr(0, word.find('='));
+    const bool next_is_value = name == word && at + 1 < words.size();
+    plain = plain || word == "--";
+    const CliArgument* known = option_named(command, name);
+    if (plain || !word.starts_with("--") || word == "--help" || known != nullptr) {
+      sorted.words.push_back(word);
+      if (!plain && known != nullptr && is_option(*known) && !known->value.empty() && next_is_value)
+        sorted.words.push_back(words[++at]);
+      continue;
+    }
+    // The configuration names the slips in its own keys.
+    const std::string nearest = nearest_word(name, names);
+    const bool of_key = static_cast<size_t>(std::ranges::find(names, nearest) - names.begin()) >= options;
+    if (!command.takes_settings || !(of_key || name.contains('.')))
+      return unknown_option(table, command, name, nearest);
+    sorted.settings.emplace_back(name.substr(2), name != word    ? word.substr(name.size() + 1)
+                                                 : next_is_value ? words[++at]
+                                                                 : "");
+  }
+  return sorted;
+}
+
+}  // namespace
+
+std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_view group) {
+  std::vector<const CliCommand*> found;
+  for (const CliCommand& command : table) {
+    const size_t space = command.name.rfind(' ');
+    if (command.name.substr(0, space == std::string_view::npos ? 0 : space) == group) found.push_back(&command);
+  }
+  return found;
+}
+
+Result<CommandWords> sort_words(const CliTable& table, const std::vector<std::string>& words,
+                                const std::vector<std::string_view>& keys) {
+  std::string_view group;
+  for (size_t at = 0; at < words.size(); ++at) {
+    const std::string& word = words[at];
+    if (word == "--help" || word == "-h" || (word == "--version" && at == 0)) return CommandWords{words, {}};
+    if (word.starts_with('-')) {
+      return Error{ErrorCode::kInvalidArgument,
+                   fmt::format("`{}` has no option {}; options come after the command. `{} --help` lists them",
+                               full_name(group), word.substr(0, word.find('=')), full_name(group))};
+    }
+    const std::vector<const CliCommand*> choices = commands_in(table, group);
+    const auto chosen =
+        std::ranges::find(choices, word, [](const CliCommand* command) { return last_word(command->name); });
+    if (chosen == choices.end()) return unknown_command(table, group, word);
+    if ((*chosen)->run) return sort_arguments(table, **chosen, words, at + 1, keys);
+    group = (*chosen)->name;
+  }
+  std::vector<std::string_view> names;
+  for (const CliCommand* command : commands_in(table, group)) names.push_back(last_word(command->name));
+  return Error{ErrorCode::kInvalidArgument, fmt::format("`{}` needs one of the commands {}. `{} --help` explains them",
+                                                        full_name(group), fmt::join(names, ", "), full_name(group))};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,29 @@
+// A first look at the words of a command line: it names a slip with the nearest right word, and sets the keys of the
+// configuration aside. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "base/result.h"
+#include "server/cli/parts/command.h"
+
+namespace cairn::server {
+
+struct CommandWords {
+  std::vector<std::string> words;                             // all but the settings
+  std::vector<std::pair<std::string, std::string>> settings;  // "--a.b_c=value" or "--a.b_c value"
+};
+
+// `words`: without the program. `keys`: of the configuration.
+Result<CommandWords> sort_words(const CliTable& table, const std::vector<std::string>& words,
+                                const std::vector<std::string_view>& keys);
+
+// The commands and groups directly in `group`; "": at the top.
+std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_view group);
+inline std::string_view last_word(std::string_view name) { return name.substr(name.rfind(' ') + 1); }
+inline bool is_option(const CliArgument& argument) { return argument.name.starts_with('-'); }
+
+}  // namespace cairn::server

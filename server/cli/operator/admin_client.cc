@@ -1,0 +1,230 @@
+#include "server/cli/operator/admin_client.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+
+#include "config/node_config.h"
+#include "server/cli/parts/service_environment.h"
+#include "server/http/admin_message.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr const char* kServiceFile = "/etc/cairn/cairn.yaml";
+constexpr const char* kTokenFileVariable = "CAIRN_ADMIN__TOKEN_FILE";
+constexpr int kGreetingTimeout = 3;  // s
+constexpr size_t kPagesMax = 10'000;
+
+// Who only asks needs none of the node's other secrets, and may not be allowed to read them.
+Variables variables_to_ask(Variables variables, const CliInput& input, bool with_token) {
+  const bool own_file = input.has("--token-file");
+  std::erase_if(variables, [&](const auto& variable) {
+    if (own_file && variable.first.starts_with("CAIRN_ADMIN__TOKEN")) return true;
+    return variable.first.ends_with("_FILE") && !(with_token && variable.first == kTokenFileVariable);
+  });
+  if (own_file) variables.emplace_back(kTokenFileVariable, std::filesystem::absolute(input.text("--token-file")));
+  return variables;
+}
+
+// What listens on all addresses listens here too.
+std::string on_this_machine(const std::string& address) {
+  if (address.starts_with("0.0.0.0:")) return "127.0.0.1" + address.substr(address.rfind(':'));
+  return address.starts_with("[::]:") ? "[::1]" + address.substr(address.rfind(':')) : address;
+}
+
+// A second, harmless request tells a port of another kind from a node that has ended meanwhile.
+Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
+  using Failure = HttpAnswer::Failure;
+  const auto error = [&](ErrorCode code, std::string_view what) {
+    return Error{code, fmt::format("{}: {}", call.address, what)};
+  };
+  if (answer.failure == Failure::kUnknownHost)
+    return error(ErrorCode::kUnavailable, "no answer: the host is not known");
+  if (answer.failure == Failure::kTooLong) return error(ErrorCode::kUnsupported, "the answer is too long");
+  if (answer.failure == Failure::kNoConnection)
+    return error(ErrorCode::kUnavailable, "no answer. Another node may know more: name its admin address");
+  const HttpAnswer again = answer.timed_out ? answer : http_call({call.address, "GET", "/livez"});
+  if (again.failure == Failure::kNotHttp || (again.failure == Failure::kSilent && !again.timed_out)) {
+    return error(ErrorCode::kUnsupported,
+                 fmt::format("{}. The admin API is at admin.listen, by default on port 8379",
+                             again.body.starts_with('-') ? "this is a port for clients"
+                                                         : "this port does not speak HTTP, and may be that for peers"));
+  }
+  const char* what = answer.timed_out ? "no answer in time, though it takes connections" : "no answer: it has hung up";
+  if (call.method == "GET") return error(ErrorCode::kUnavailable, what);
+  return error(ErrorCode::kOutcomeUnknown, fmt::format("{}. The request may have been carried out", what));
+}
+
+Error refusal_by(const AdminClient& client, const HttpAnswer& answer) {
+  std::string why = problem_text(answer.body);
+  if (why.empty()) {
+    return {ErrorCode::kUnsupported,
+            fmt::format("{}: it does not answer as a node does (HTTP {})", client.address, answer.status)};
+  }
+  switch (answer.status) {
+    case 401:
+      why += client.unreadable.empty() ? " Name it with CAIRN_ADMIN__TOKEN, --token-file or --config."
+                                       : " " + client.unreadable + " has it, for root to read.";
+      return {ErrorCode::kInvalidArgument, client.address + ": " + why};
+    case 400:
+    case 403: return {ErrorCode::kInvalidArgument, why};
+    case 404: return {ErrorCode::kNotFound, why};
+    case 503: return {ErrorCode::kUnavailable, client.address + ": " + why};
+    default: return {ErrorCode::kUnsupported, why};
+  }
+}
+
+Result<json> json_of(const AdminClient& client, const HttpAnswer& answer) {
+  json parsed = json::parse(answer.body, nullptr, false);
+  if (!parsed.is_discarded()) return parsed;
+  return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node does"};
+}
+
+std::string next_page(const std::string& head) {
+  constexpr std::string_view kLink = "\r\nLink: <";
+  const size_t at = head.find(kLink);
+  if (at == std::string::npos) return {};
+  return head.substr(at + kLink.size(), head.find('>', at) - at - kLink.size());
+}
+
+// An admin address on loopback leads to another node from every machine.
+Result<AdminClient> greeted(const AdminClient& client, uint64_t id, const json& cluster_id) {
+  AdminClient brief = client;
+  brief.timeout_s = kGreetingTimeout;
+  const Result<json> there = brief.get("/v1/cluster");
+  if (!there) return Error{there.error().code, fmt::format("node {} at {}", id, there.error().message)};
+  if (there->at("id") == cluster_id && there->at("node") == id) return client;
+  return Error{ErrorCode::kUnsupported,
+               fmt::format("another node than node {} answers at {}: its admin.advertise does not lead there from here",
+                           id, client.address)};
+}
+
+}  // namespace
+
+Result<std::string> admin_address(std::string_view text) {
+  if (text.starts_with("https://"))
+    return Error{ErrorCode::kInvalidArgument, fmt::format("'{}': the admin API has no TLS; write http://", text)};
+  if (text.starts_with("redis://")) {
+    return Error{ErrorCode::kInvalidArgument,
+                 "a redis:// address is for clients. The admin API is at admin.listen, by default on port 8379"};
+  }
+  std::string address(text);
+  if (address.starts_with("http://")) {
+    address.erase(0, address.find("//") + 2);
+    address = address.substr(0, address.find_first_of("/?#"));
+    if (!address.contains(':') || address.ends_with(']')) address += ":80";
+  }
+  if (config::is_address(address)) return address;
+  return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is not HOST:PORT or http://HOST:PORT", text)};
+}
+
+std::string url_text(std::string_view text) { return percent_encode(text); }
+
+std::string problem_text(const std::string& body) {
+  const json problem = json::parse(body, nullptr, false);
+  if (!problem.is_object()) return {};
+  std::string text;
+  for (const char* part : {"detail", "hint"}) {
+    const auto found = problem.find(part);
+    if (found == problem.end() || !found->is_string()) continue;
+    text += (text.empty() ? "" : ". ") + found->get<std::string>();
+  }
+  static constexpr std::pair<std::string_view, std::string_view> kCommands[] = {
+      {"GET /v1/storage/scrub shows how far it is; DELETE",
+       "`cairnd scrub show` shows how far it is; `cairnd scrub cancel`"},
+      {"GET /v1/storage/scrub", "`cairnd scrub show`"},
+      {"GET /v1/keyspaces/default", "`cairnd keyspace show default`"},
+      {"/v1/keyspaces", "`cairnd keyspace list`"},
+      {"/v1/ranges", "`cairnd range list`"},
+      {"/v1/nodes", "`cairnd node list`"},
+      {"/v1/jobs", "`cairnd job list`"},
+      {"/v1/config", "`cairnd config get`"}};
+  for (const auto& [route, command] : kCommands) {
+    const size_t at = text.rfind(route);
+    if (at != std::string::npos && text[at + route.size()] != '/') text.replace(at, route.size(), command);
+  }
+  return text;
+}
+
+Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& input, bool with_token) {
+  std::string file = input.text("--config"), named = address;
+  const char* variable = std::getenv("CAIRN_ADDRESS");
+  if (named.empty() && file.empty() && variable != nullptr) named = variable;
+  std::error_code none;
+  if (named.empty() && file.empty() && std::filesystem::exists(kServiceFile, none)) file = kServiceFile;
+  if (!named.empty()) {
+    CAIRN_TRY(named, admin_address(named));
+  }
+  ServiceEnvironment environment = service_environment(process_environment(), file);
+  auto settings = input.settings;
+  settings.emplace_back("insecure", "true");
+  if (file.empty()) settings.emplace_back("data_dir", "/");  // required, and not looked at
+  const auto config = config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
+                                    variables_to_ask(std::move(environment.variables), input, with_token)});
+  if (!config) return Error{ErrorCode::kInvalidArgument, config.error().message};
+  return AdminClient{named.empty() ? on_this_machine(config->admin_listen) : named,
+                     with_token ? config->admin_token : "", environment.unreadable};
+}
+
+Result<HttpAnswer> AdminClient::send(const std::string& method, const std::string& path,
+                                     const std::string& body) const {
+  const auto breaks_line = [](char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7f'; };
+  if (!path.starts_with('/') || std::ranges::any_of(path, breaks_line))
+    return Error{ErrorCode::kInvalidArgument, "a path begins with /, and has no blanks and no control characters"};
+  const HttpCall call{address, method, path, token, body, timeout_s};
+  HttpAnswer answer = http_call(call);
+  if (answer.failure != HttpAnswer::Failure::kNone) return failure_of(call, answer);
+  if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, answer);
+  return answer;
+}
+
+Result<json> AdminClient::call(const std::string& method, const std::string& path, const json& body) const {
+  std::string text;
+  try {
+    if (!body.is_null()) text = body.dump();
+  } catch (const json::type_error&) {
+    return Error{ErrorCode::kInvalidArgument, "an argument is not UTF-8"};
+  }
+  CAIRN_TRY(const HttpAnswer answer, send(method, path, text));
+  return json_of(*this, answer);
+}
+
+Result<json> AdminClient::get_pages(std::string path) const {
+  json all = json::array();
+  for (size_t pages = 0; !path.empty(); ++pages) {
+    if (pages == kPagesMax) return Error{ErrorCode::kUnsupported, address + ": the list has no end"};
+    CAIRN_TRY(const HttpAnswer answer, send("GET", path));
+    CAIRN_TRY(json page, json_of(*this, answer));
+    if (!page.is_array()) page = json::array({std::move(page)});
+    for (json& item : page) all.push_back(std::move(item));
+    path = next_page(answer.head);
+  }
+  return all;
+}
+
+Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only) {
+  CAIRN_TRY(const json cluster, asked.get("/v1/cluster"));
+  CAIRN_TRY(const json nodes, asked.get("/v1/nodes"));
+  std::vector<ClusterMember> members;
+  for (const json& node : nodes) {
+    const auto id = node.at("id").get<uint64_t>();
+    if (only != 0 ? id != only : node.value("membership", "up") == "lost") continue;
+    if (node.at("self").get<bool>()) {
+      members.push_back({id, asked});
+    } else if (only == 0 && node.at("state") != "reachable") {
+      members.push_back({id, Error{ErrorCode::kUnavailable, fmt::format("node {} does not answer", id)}});
+    } else {
+      members.push_back({id, greeted(asked.at(node.at("admin_addr").get<std::string>()), id, cluster.at("id"))});
+    }
+  }
+  if (!members.empty()) return members;
+  return Error{ErrorCode::kNotFound, only == 0 ? asked.address + ": it has not joined a cluster yet"
+                                               : fmt::format("no node {}. `cairnd node list` lists them.", only)};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,99 @@
+// cairnd config get and cairnd config set: the configuration of running nodes.
+#include <fmt/format.h>
+
+#include "config/node_config.h"
+#include "server/cli/operator/operator_call.h"
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+std::string setting_cell(const json& key) {
+  if (key.at("kind") == "secret") return key.at("set").get<bool>() ? "(set)" : "-";
+  const json& value = key.at("value");
+  if (value.is_boolean()) return value.dump();
+  return key.at("kind") == "bytes" ? size_cell(value) : value_cell(value);
+}
+
+Result<void> get_live_keys(const OperatorCall& call) {
+  if (!call.input.has("key")) {
+    return call.ask_nodes("GET", "/v1/config",
+                          table_view({{"KEY", "/key"}, {"VALUE", "", setting_cell}, {"FROM", "/origin"}}));
+  }
+  return call.ask_nodes("GET", "/v1/config/" + url_text(call.input.text("key")), [](const json& key) {
+    return terminal_text(fmt::format("{} ({})", setting_cell(key), value_cell(key.at("origin")))) + "\n";
+  });
+}
+
+// What this build would refuse is refused before the first node changes.
+Result<json> live_changes(const CliInput& input) {
+  json changes = json::object();
+  config::LoadRequest trial{.file = {}, .flags = {{"data_dir", "/"}, {"insecure", "true"}}, .environment = {}};
+  bool secret = false;
+  for (const std::string& word : input.given.at("setting")) {
+    const size_t equals = word.find('=');
+    if (equals == std::string::npos) return Error{ErrorCode::kInvalidArgument, "write each setting as KEY=VALUE"};
+    const std::string name = word.substr(0, equals);
+    const config::KeySpec* key = config::find_key(name);
+    if (key != nullptr && !key->reload) {
+      return Error{ErrorCode::kInvalidArgument,
+                   fmt::format("{} cannot change in a running node. Change the file, and restart the node", name)};
+    }
+    secret = secret || (key != nullptr && key->kind == config::KeyKind::kSecret);
+    trial.flags.emplace_back(name, word.substr(equals + 1));
+    changes[name] = word.substr(equals + 1);
+  }
+  // Secrets are right or wrong only beside the node's others.
+  if (const auto loaded = config::load(trial); !loaded && !secret)
+    return Error{ErrorCode::kInvalidArgument, loaded.error().message};
+  return changes;
+}
+
+std::string changes_view(const json& changes) {
+  std::vector<std::string> parts;
+  for (const json& change : changes) {
+    parts.push_back(fmt::format("{}: {} -> {}", value_cell(change.at("key")), value_cell(change.at("before")),
+                                value_cell(change.at("after"))));
+  }
+  return terminal_text(parts.empty() ? "as before" : value_cell(parts)) + "\n";
+}
+
+Result<json> preview_changes(const AdminClient& node, const json& changes) {
+  json list = json::array();
+  for (const auto& change : changes.items()) {
+    CAIRN_TRY(const json key, node.get("/v1/config/" + url_text(change.key())));
+    list.push_back({{"key", change.key()},
+                    {"before", setting_cell(key)},
+                    {"after", key.at("kind") == "secret" ? json("(new)") : change.value()}});
+  }
+  return list;
+}
+
+Result<void> set_live_keys(const OperatorCall& call) {
+  CAIRN_TRY(const json changes, live_changes(call.input));
+  const bool dry_run = call.input.has("--dry-run");
+  const auto change = [&](const AdminClient& node) {
+    return dry_run ? preview_changes(node, changes) : node.call("PATCH", "/v1/config", changes);
+  };
+  CAIRN_TRY_VOID(call.on_nodes(change, changes_view, "all"));
+  call.tell(dry_run ? "dry run: nothing was changed"
+                    : "this holds until a node starts or reloads; its file is as before");
+  return {};
+}
+
+}  // namespace
+
+void add_live_config_commands(CliTable& table) {
+  table.push_back(operator_command("config get", "show the values of a running node",
+                                   {{"key", "KEY", "default: all"}, kNodesOption}, get_live_keys));
+  table.push_back(operator_command("config set", "change keys on all running nodes",
+                                   {{"setting", "KEY=VALUE", "such as log.level=debug", true, true},
+                                    {"--node", "NODE|all", "only on that node; default: all"},
+                                    kDryRunOption},
+                                   set_live_keys));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,71 @@
+// cairnd job ...
+#include <fmt/format.h>
+
+#include <charconv>
+
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/operator/waiting.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+std::string job_path(const OperatorCall& call) { return "/v1/jobs/" + url_text(call.input.text("job")); }
+
+// A snapshot is a job of its two nodes only.
+Result<AdminClient> node_of_job(const OperatorCall& call) {
+  if (call.number("--node") == 0) return call.client;
+  CAIRN_TRY(const std::vector<ClusterMember> members, members_of(call.client, call.number("--node")));
+  return members.front().client;
+}
+
+Result<void> show_job(const OperatorCall& call) {
+  CAIRN_TRY(const AdminClient node, node_of_job(call));
+  return OperatorCall{call.input, node}.list(job_path(call), fields_view);
+}
+
+Result<void> await_job(const OperatorCall& call) {
+  constexpr std::string_view kLeaving = "decommission-";
+  const std::string id = call.input.text("job");
+  uint64_t leaving = 0;
+  if (id.starts_with(kLeaving)) std::from_chars(id.data() + kLeaving.size(), id.data() + id.size(), leaving);
+  CAIRN_TRY(const AdminClient node, node_of_job(call));
+  if (id == fmt::format("{}{}", kLeaving, leaving)) {
+    CAIRN_TRY(const AdminClient watcher, other_than(node, leaving));
+    CAIRN_TRY_VOID(wait_for_decommission(call, watcher, leaving));
+  } else if (!call.input.has("job") || id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
+    CAIRN_TRY_VOID(wait_for_jobs(call, node, id.empty() ? "a job" : id,
+                                 [&](const json& job) { return id.empty() || job.at("id") == id; }));
+  } else {
+    return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no id of a job. `cairnd job list` lists them", id)};
+  }
+  call.show({{"done", true}}, [](const json&) { return "done\n"; });
+  return {};
+}
+
+Result<void> take_job_back(const OperatorCall& call) {
+  CAIRN_TRY(const AdminClient node, node_of_job(call));
+  const OperatorCall there{call.input, node};
+  CAIRN_TRY_VOID(there.order("DELETE", job_path(call)));
+  return {};
+}
+
+}  // namespace
+
+void add_job_commands(CliTable& table) {
+  const CliArgument job{"job", "JOB", "its id", true};
+  const CliArgument node{"--node", "NODE", "of a snapshot: the node that lists it"};
+  table.insert(
+      table.end(),
+      {{.name = "job", .summary = "look at what is under way, wait for it, and take it back"},
+       operator_command("job list", "list the jobs of the cluster, and the snapshots of a node", {kNodesOption},
+                        [](const OperatorCall& call) { return call.ask_nodes("GET", "/v1/jobs", jobs_view); }),
+       operator_command("job show", "show all about one job", {job, node}, show_job),
+       operator_command("job wait", "wait until a job has ended, or all have",
+                        {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
+       operator_command("job cancel", "take a job back, or learn why it is too late", {job, node, kDryRunOption},
+                        take_job_back)});
+}
+
+}  // namespace cairn::server

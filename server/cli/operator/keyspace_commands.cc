@@ -1,0 +1,241 @@
+// cairnd keyspace ...
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "server/cli/operator/operator_call.h"
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+// An option, and where its value stands in the body of a request. The word `default` takes a choice back.
+struct KeyspaceOption {
+  CliArgument argument;
+  const char* pointer;
+};
+
+std::vector<KeyspaceOption> keyspace_options(bool of_new) {
+  const auto choice = [](std::string_view name, std::string_view help, std::vector<std::string_view> choices) {
+    return CliArgument{name, "KIND", help, false, false, std::move(choices)};
+  };
+  std::vector<KeyspaceOption> options{
+      {{"--replication-factor", "N", "copies of each range"}, "/replication_factor"},
+      {choice("--rebalancing", "how its ranges split and move", {"fixed", "dynamic", "proportional"}), "/rebalancing"},
+      {choice("--durability", "what a write waits for", {"always", "quorum", "all", "semi-sync", "own-disk", "memory"}),
+       "/durability"},
+      {{"--durability-followers", "N", "that semi-sync waits for"}, "/durability_followers"},
+      {{"--durability-limit-ms", "N|default", "longest wait for the durability"}, "/durability_limit_ms"},
+      {{"--read-quorum", "N|default", "R of quorum and sites"}, "/read_quorum"},
+      {{"--write-quorum", "N|default", "W of quorum and sites; the acceptors of multipaxos"}, "/write_quorum"},
+      {choice("--compaction", "its strategy", {"stcs", "lcs", "twcs", "ics", "default"}), "/compaction/strategy"},
+      {{"--window", "TIME|default", "of twcs, such as 1h"}, "/compaction/window"},
+      {choice("--compression", "of its SSTables", {"none", "lz4", "zstd", "default"}), "/compression"},
+      {{"--retention", "TIME", "how long its data stays, such as 30d"}, "/retention"},
+      {{"--prefix", "PREFIX", "keys that begin so belong to it; may be repeated", false, true}, "/prefixes"}};
+  if (!of_new) return options;
+  options.insert(
+      options.begin(),
+      {{choice("--consensus", "how it replicates", {"raft", "multipaxos", "zab", "quorum", "sites"}), "/consensus"},
+       {choice("--sharding", "how its keys spread", {"hash", "whole", "range"}), "/sharding"},
+       {{"--ranges", "N", "that it begins with"}, "/ranges"},
+       {{"--number", "N", "for SELECT"}, "/number"},
+       {{"--sloppy-quorum", "", "other nodes stand in for silent ones"}, "/sloppy_quorum"},
+       {{"--siblings", "", "keep concurrent values side by side"}, "/siblings"}});
+  return options;
+}
+
+// What is no number stays text, and the node names it.
+json option_value(const CliArgument& argument, const CliInput& input) {
+  if (argument.many) return input.given.find(argument.name)->second;
+  if (argument.value.empty()) return true;
+  const std::string text = input.text(argument.name);
+  if (text == "default") return nullptr;
+  uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  const bool counts = argument.value.starts_with('N') && error == std::errc() && end == text.data() + text.size();
+  return counts ? json(number) : json(text);
+}
+
+json keyspace_body(const CliInput& input) {
+  json body = json::object();
+  for (const auto& [argument, pointer] : keyspace_options(true)) {
+    if (input.has(argument.name)) body[json::json_pointer(pointer)] = option_value(argument, input);
+  }
+  if (input.has("--window") && !input.has("--compaction")) body["compaction"]["strategy"] = "twcs";
+  return body;
+}
+
+std::string keyspace_path(const OperatorCall& call, std::string_view rest = {}) {
+  return "/v1/keyspaces/" + url_text(call.input.text("name")) + std::string(rest);
+}
+
+std::string keyspaces_view(const json& keyspaces) {
+  return table_view({{"KEYSPACE", "/name"},
+                     {"NUMBER", "/number"},
+                     {"CONSENSUS", "/consensus"},
+                     {"SHARDING", "/sharding"},
+                     {"RANGES", "/ranges"},
+                     {"COPIES", "/replication_factor"},
+                     {"REBALANCING", "/rebalancing"},
+                     {"DURABILITY", "/durability"},
+                     {"COMPACTION", "/compaction/strategy"},
+                     {"COMPRESSION", "/compression/algorithm"},
+                     {"RETENTION", "/retention"},
+                     {"PREFIXES", "/prefixes"}})(keyspaces);
+}
+
+Result<void> send_keyspace(const OperatorCall& call, const std::string& method, const std::string& path,
+                           const json& body) {
+  CAIRN_TRY(const json answer, call.client.call(method, call.with_query(path, {"--dry-run"}), body));
+  call.show(answer, [&](const json&) {
+    if (!answer.contains("effect")) return keyspaces_view(json::array({answer}));
+    return terminal_text("dry run: " + answer.at("effect").get<std::string>()) + "\n" + fields_view(body);
+  });
+  return {};
+}
+
+Result<void> create_a_keyspace(const OperatorCall& call) {
+  json body = keyspace_body(call.input);
+  body["name"] = call.input.text("name");
+  return send_keyspace(call, "POST", "/v1/keyspaces", body);
+}
+
+// Empty: the change destroys nothing.
+std::string loss_by(const json& change, const json& keyspace) {
+  std::vector<std::string> losses;
+  const json& copies = keyspace.at("replication_factor");
+  if (change.value("replication_factor", copies) < copies)
+    losses.push_back(
+        fmt::format("keeps only {} of its {} copies", change.at("replication_factor").dump(), copies.dump()));
+  if (change.contains("retention") && !keyspace.at("retention").is_null() &&
+      change.at("retention") != keyspace.at("retention"))
+    losses.push_back(fmt::format("drops all that is older than {}", value_cell(change.at("retention"))));
+  return losses.empty() ? ""
+                        : fmt::format("keyspace {} {}", value_cell(keyspace.at("name")), fmt::join(losses, ", and "));
+}
+
+Result<void> change_a_keyspace(const OperatorCall& call) {
+  json body = keyspace_body(call.input);
+  if (body.empty())
+    return Error{ErrorCode::kInvalidArgument, "nothing is chosen. `cairnd keyspace set --help` lists the choices"};
+  CAIRN_TRY(const json present, call.client.get(keyspace_path(call)));
+  if (body.contains("prefixes")) {  // the API wants the present ones too
+    for (const char* kind : {"prefixes", "pending_prefixes"}) {
+      for (const json& prefix : present.at(kind)) {
+        if (std::ranges::count(body.at("prefixes"), prefix) == 0) body.at("prefixes").push_back(prefix);
+      }
+    }
+  }
+  if (const std::string loss = loss_by(body, present); !loss.empty() && !call.input.has("--dry-run"))
+    CAIRN_TRY_VOID(call.confirm(loss));
+  return send_keyspace(call, "PATCH", keyspace_path(call), body);
+}
+
+// What is not UTF-8 comes percent-encoded, under another name.
+JsonView bytes_cell(std::string name) {
+  return [name = std::move(name)](const json& item) {
+    return value_cell(item.value(name + "_escaped", item.value(name, json())));
+  };
+}
+
+Result<void> list_ordered_keys(const OperatorCall& call) {
+  std::vector<ViewColumn> columns{{"KEY", "", bytes_cell("key")}};
+  if (call.input.has("--values")) columns.push_back({"VALUE", "", bytes_cell("value")});
+  return call.list(
+      call.with_query(keyspace_path(call, "/keys"), {"--start", "--end", "--limit", "--reverse", "--values"}),
+      table_view(std::move(columns)));
+}
+
+Result<void> list_time_series(const OperatorCall& call) {
+  const auto labels = [](const json& list) {
+    std::vector<std::string> pairs;
+    for (const json& label : list) pairs.push_back(bytes_cell("name")(label) + "=" + bytes_cell("value")(label));
+    return value_cell(pairs);
+  };
+  const JsonView series = table_view({{"KEY", "", bytes_cell("key")}, {"LABELS", "/labels", labels}});
+  return call.list(call.with_query(keyspace_path(call, "/series"), {"filter", "--limit"}), [&](const json& found) {
+    return series(found.at("series")) + fmt::format("{} in all\n", found.at("total").get<uint64_t>());
+  });
+}
+
+Result<void> sum_up_time_series(const OperatorCall& call) {
+  const JsonView columns = table_view({{"FROM", "/first_ms", time_cell},
+                                       {"SAMPLES", "/finite"},
+                                       {"MIN", "/min"},
+                                       {"AVERAGE", "/avg"},
+                                       {"MAX", "/max"}});
+  const std::string path = keyspace_path(call, fmt::format("/series/plot?width={}", call.number("--lines", 20)));
+  return call.list(call.with_query(path, {"key", "--from", "--to"}),
+                   [&](const json& plot) { return columns(plot.at("columns")); });
+}
+
+Result<void> list_figures(const OperatorCall& call) {
+  return call.ask_nodes("GET", "/v1/node/keyspaces",
+                        table_view({{"KEYSPACE", "/keyspace"},
+                                    {"CONSENSUS", "/consensus"},
+                                    {"COMMANDS", "/commands"},
+                                    {"P50 US", "/latency_us/p50"},
+                                    {"P99 US", "/latency_us/p99"},
+                                    {"MESSAGES", "/messages"},
+                                    {"SYNCS", "/syncs"},
+                                    {"LAG", "/lag_entries"},
+                                    {"REPAIRS", "/repairs"},
+                                    {"UNAVAILABLE", "/unavailable"}}));
+}
+
+}  // namespace
+
+void add_keyspace_commands(CliTable& table) {
+  const CliArgument name{"name", "NAME", "of the keyspace", true};
+  const auto choices = [&](bool of_new) {
+    std::vector<CliArgument> arguments{name};
+    for (const KeyspaceOption& option : keyspace_options(of_new)) arguments.push_back(option.argument);
+    arguments.push_back(kDryRunOption);
+    if (!of_new) arguments.push_back(kYesOption);
+    return arguments;
+  };
+  table.insert(
+      table.end(),
+      {{.name = "keyspace", .summary = "look at keyspaces, and create, change and delete them"},
+       operator_command("keyspace list", "list the keyspaces and how they are kept", {},
+                        [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
+       operator_command("keyspace show", "show all about one keyspace", {name},
+                        [](const OperatorCall& call) { return call.list(keyspace_path(call), fields_view); }),
+       operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
+       operator_command("keyspace set", "change what is not fixed of a keyspace, on all nodes and for good",
+                        choices(false), change_a_keyspace),
+       operator_command("keyspace delete", "delete a keyspace with all its keys", {name, kDryRunOption, kYesOption},
+                        [](const OperatorCall& call) -> Result<void> {
+                          CAIRN_TRY_VOID(call.order("DELETE", keyspace_path(call), true));
+                          return {};
+                        }),
+       operator_command("keyspace keys", "list keys of an ordered keyspace",
+                        {name,
+                         {"--start", "KEY", "the lowest one"},
+                         {"--end", "KEY", "only those below it"},
+                         {"--limit", "N", "so many at most (100)"},
+                         {"--reverse", "", "the highest one first"},
+                         {"--values", "", "with the values of strings"}},
+                        list_ordered_keys),
+       operator_command("keyspace series", "list time series by their labels",
+                        {name,
+                         {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
+                         {"--limit", "N", "so many at most (100)"}},
+                        list_time_series),
+       operator_command("keyspace samples", "sum one time series up in a few lines",
+                        {name,
+                         {"key", "KEY", "of the series", true},
+                         {"--from", "N", "the earliest time, in ms since 1970"},
+                         {"--to", "N", "the latest time"},
+                         {"--lines", "N", "so many at most (20)"}},
+                        sum_up_time_series),
+       operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
+                        list_figures)});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,146 @@
+// cairnd range ...
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/operator/waiting.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr uint64_t kTransferLimit = 60;  // s
+
+std::string range_path(const OperatorCall& call, std::string_view action = {}) {
+  return fmt::format("/v1/ranges/{}{}", call.number("range"), action);
+}
+
+std::string bounds_cell(const json& range) {
+  const bool by_slot = !range.at("slots").is_null();
+  const json bounds = by_slot ? range.at("slots") : range.value("keys", json());
+  if (bounds.is_null()) return "-";
+  const auto end = [&](size_t i) { return bounds.at(i).is_null() ? "" : value_cell(bounds.at(i)); };
+  return by_slot ? end(0) + "-" + end(1) : fmt::format("[{}, {})", end(0), end(1));
+}
+
+std::string holders_cell(const json& replicas) {
+  std::vector<std::string> nodes;
+  for (const json& replica : replicas) {
+    nodes.push_back(value_cell(replica.at("node")) + (replica.at("role") == "learner"        ? " (comes)"
+                                                      : !replica.at("reachable").get<bool>() ? " (silent)"
+                                                                                             : ""));
+  }
+  return value_cell(nodes);
+}
+
+Result<void> list_ranges(const OperatorCall& call) {
+  CAIRN_TRY(const json ranges, call.client.get_pages(call.with_query(
+                                   "/v1/ranges", {"--key", "--keyspace", "--node", "--leader", "--state"})));
+  call.show(ranges, table_view({{"RANGE", "/id"},
+                                {"KEYSPACE", "/keyspace"},
+                                {"BOUNDS", "", bounds_cell},
+                                {"STATE", "/state"},
+                                {"LEADER", "/leader/node"},
+                                {"NODES", "/replicas", holders_cell},
+                                {"SIZE", "/size_bytes", size_cell},
+                                {"COMMANDS/S", "/commands_per_s"}}));
+  return {};
+}
+
+// An order that is taken back ends too, so the outcome is looked at. `is_done` gets the range; null: it is gone.
+Result<void> order_of_range(const OperatorCall& call, const std::string& path,
+                            const std::function<bool(const json&)>& is_done) {
+  CAIRN_TRY(const json granted, call.order("POST", path));
+  if (granted.is_null() || call.input.has("--no-wait")) return {};
+  const auto effect = granted.at("effect").get<std::string>();
+  const std::string what = fmt::format("range {}", call.number("range"));
+  CAIRN_TRY_VOID(wait_for_jobs(call, call.client, what,
+                               [&](const json& job) { return effect.starts_with(job.at("text").get<std::string>()); }));
+  const Result<json> range = call.client.get(range_path(call));
+  if (!range && range.error().code != ErrorCode::kNotFound) return range.error();
+  if (!is_done(range.value_or(json())))
+    return Error{ErrorCode::kUnavailable, "the order was taken back. `cairnd range decisions` says why"};
+  call.tell("done");
+  return {};
+}
+
+Result<void> split_range(const OperatorCall& call) {
+  return order_of_range(call, call.with_query(range_path(call, "/split"), {"--slot", "--key"}),
+                        [](const json&) { return true; });  // nobody can take it back
+}
+
+Result<void> merge_range(const OperatorCall& call) {
+  return order_of_range(call, range_path(call, "/merge"), [](const json& range) { return range.is_null(); });
+}
+
+Result<void> move_range(const OperatorCall& call) {
+  const auto has_arrived = [&](const json& replica) {
+    return replica.at("node") == call.number("--to") && replica.at("role") != "learner";
+  };
+  return order_of_range(call, call.with_query(range_path(call, "/move"), {"--from", "--to"}), [&](const json& range) {
+    return !range.is_null() && std::ranges::any_of(range.at("replicas"), has_arrived);
+  });
+}
+
+Result<void> transfer_range(const OperatorCall& call) {
+  CAIRN_TRY(const json granted, call.order("POST", call.with_query(range_path(call, "/transfer"), {"--to"})));
+  if (granted.is_null()) return {};
+  const auto leads = [&](const json& replica) {  // in a convergent range all are peers
+    return replica.at("node") == call.number("--to") &&
+           (replica.at("role") == "leader" || replica.at("role") == "peer");
+  };
+  const auto look = [&]() -> Result<std::optional<WorkLeft>> {
+    CAIRN_TRY(const json range, call.client.get(range_path(call)));
+    return std::ranges::any_of(range.at("replicas"), leads) ? std::nullopt
+                                                            : std::optional(WorkLeft{0, 1, "leaderships"});
+  };
+  return wait_for_work(call, "the transfer", look, kTransferLimit);
+}
+
+Result<void> list_decisions(const OperatorCall& call) {
+  return call.list(
+      "/v1/balancer/decisions",
+      table_view({{"TIME", "/at_ms", time_cell}, {"RANGE", "/range"}, {"BY", "/by"}, {"DECISION", "/text"}}));
+}
+
+}  // namespace
+
+void add_range_commands(CliTable& table) {
+  const CliArgument range{"range", "RANGE", "its id", true};
+  const auto order = [&](std::vector<CliArgument> own) {
+    own.insert(own.begin(), range);
+    own.insert(own.end(), {kDryRunOption, kNoWaitOption, kTimeoutOption});
+    return own;
+  };
+  table.insert(
+      table.end(),
+      {{.name = "range", .summary = "look at ranges, and split, merge and move them"},
+       operator_command(
+           "range list", "list the ranges with their leaders and copies",
+           {{"--key", "KEY", "only the one that holds this key"},
+            {"--keyspace", "NAME", "only those of this keyspace"},
+            {"--node", "NODE", "only those with a copy there"},
+            {"--leader", "NODE", "only those that it leads"},
+            {"--state", "STATE", "only such ones", false, false, {"healthy", "degraded", "leaderless", "damaged"}}},
+           list_ranges),
+       operator_command("range show", "show all about one range", {range},
+                        [](const OperatorCall& call) { return call.list(range_path(call), fields_view); }),
+       operator_command(
+           "range events", "show where the replicas of a range stand, and what their protocol did lately", {range},
+           [](const OperatorCall& call) { return call.list(range_path(call, "/events?replicas=all"), events_view); }),
+       operator_command("range split", "make two ranges of one, by default in its middle",
+                        order({{"--slot", "N", "first slot of the new range"},
+                               {"--key", "KEY", "first key of the new range, in an ordered keyspace"}}),
+                        split_range),
+       operator_command("range merge", "make one range of this one and its right neighbour", order({}), merge_range),
+       operator_command("range move", "move one copy of a range to another node",
+                        order({{"--from", "NODE", "loses its copy", true}, {"--to", "NODE", "gets it", true}}),
+                        move_range),
+       operator_command("range transfer", "let another node lead a range",
+                        order({{"--to", "NODE", "the new leader", true}}), transfer_range),
+       operator_command("range decisions", "list what was decided about ranges lately, and why", {}, list_decisions)});
+}
+
+}  // namespace cairn::server

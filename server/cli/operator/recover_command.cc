@@ -1,0 +1,98 @@
+// cairnd recover: every survivor is asked before the first one is told.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/operator/waiting.h"
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+std::string recovery_view(const json& plan) {
+  const auto survivors = [](const json& nodes) { return nodes.empty() ? "none: it begins empty" : value_cell(nodes); };
+  const JsonView ranges = table_view(
+      {{"RANGE", "/range"},
+       {"KEYSPACE", "/keyspace"},
+       {"BOUNDS", "/bounds"},
+       {"SURVIVORS", "/survivors", survivors},
+       {"NEWEST WRITE HERE", "/applied_here_until_ms", [](const json& ms) { return ms == 0 ? "-" : time_cell(ms); }}});
+  return ranges(plan.at("ranges")) + "\n" + terminal_text(plan.at("effect").get<std::string>()) + "\n";
+}
+
+// Each has agreed to a dry run. One that was told in an earlier run is told again, which does no harm.
+Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const json& plan, const std::string& path) {
+  if (call.input.has("--only-here")) {
+    CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
+    return std::vector<ClusterMember>{{cluster.at("node").get<uint64_t>(), call.client}};
+  }
+  CAIRN_TRY(const json nodes, call.client.get("/v1/nodes"));
+  std::vector<ClusterMember> survivors;
+  for (const json& node : nodes) {
+    const bool named =
+        node.at("state") == "reachable" && std::ranges::count(plan.at("repeat_at"), node.at("admin_addr")) > 0;
+    if (!named && !node.at("self").get<bool>()) continue;
+    CAIRN_TRY(const std::vector<ClusterMember> found, members_of(call.client, node.at("id").get<uint64_t>()));
+    const ClusterMember& member = found.front();
+    if (!member.client) {
+      return Error{
+          member.client.error().code,
+          member.client.error().message +
+              ". Nothing was changed. Where no machine reaches all survivors, run this on each with --only-here"};
+    }
+    if (const Result<json> agreed = member.client->call("POST", path); !agreed)
+      return Error{agreed.error().code, fmt::format("node {}: {}", member.id, agreed.error().message)};
+    survivors.push_back(member);
+  }
+  if (survivors.size() > plan.at("repeat_at").size()) return survivors;
+  return Error{ErrorCode::kUnavailable,
+               fmt::format("this node does not list all other survivors ({}). Nothing was changed. Ask one of them, or "
+                           "run this on each with --only-here",
+                           value_cell(plan.at("repeat_at")))};
+}
+
+Result<void> recover_cluster(const OperatorCall& call) {
+  const std::string path = call.with_query("/v1/recovery", {"--lost"});
+  CAIRN_TRY(json plan, call.client.call("POST", path));
+  CAIRN_TRY(const std::vector<ClusterMember> survivors, survivors_of(call, plan, path));
+  const bool dry_run = call.input.has("--dry-run");
+  if (dry_run || !call.input.has("--json")) call.show(plan, recovery_view);
+  if (dry_run) return {};
+  CAIRN_TRY_VOID(call.confirm(fmt::format("the nodes {} are given up for good, and acknowledged writes may be lost",
+                                          call.input.text("--lost"))));
+  for (const ClusterMember& survivor : survivors) {
+    if (const Result<json> told = survivor.client->call("POST", path + "&apply=true"); !told) {
+      return Error{told.error().code, fmt::format("the recovery is half done: run this command again. Node {}: {}",
+                                                  survivor.id, told.error().message)};
+    }
+    call.tell(fmt::format("node {} has given them up", survivor.id));
+  }
+  plan["dry_run"] = false;
+  if (call.input.has("--json")) call.show(plan, {});
+  if (call.input.has("--only-here") || call.input.has("--no-wait")) return {};
+  for (const ClusterMember& survivor : survivors) {
+    CAIRN_TRY_VOID(wait_for_jobs(call, *survivor.client, "the recovery",
+                                 [](const json& job) { return job.at("kind") == "recovery"; }));
+  }
+  call.tell("the cluster goes on. Add nodes with empty directories, so that the ranges get their copies back");
+  return {};
+}
+
+}  // namespace
+
+void add_recover_command(CliTable& table) {
+  table.push_back(
+      operator_command("recover", "go on without a majority that is lost for good; may lose writes",
+                       {{"--lost", "NODES", "ids of the nodes that never come back, as in 2,3", true},
+                        {"--only-here", "", "tell only the asked node; every survivor then needs the command"},
+                        kDryRunOption,
+                        kYesOption,
+                        kNoWaitOption,
+                        kTimeoutOption},
+                       recover_cluster));
+}
+
+}  // namespace cairn::server

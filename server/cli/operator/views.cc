@@ -1,0 +1,117 @@
+#include "server/cli/operator/views.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ctime>
+
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kBarWidth = 24;
+
+void add_fields(TextRows& rows, const std::string& name, const json& value) {
+  const bool nested = value.is_object() || (value.is_array() && !value.empty() && value.front().is_structured());
+  if (!nested) return rows.push_back({name, value_cell(value)});
+  for (const auto& member : value.items())
+    add_fields(rows, (name.empty() ? "" : name + ".") + member.key(), member.value());
+}
+
+}  // namespace
+
+std::string value_cell(const json& value) {
+  if (value.is_boolean()) return value.get<bool>() ? "yes" : "no";
+  if (value.is_number_float()) return fmt::format("{:.6g}", value.get<double>());
+  if (value.empty() || value == "") return "-";
+  if (value.is_string()) return value.get<std::string>();
+  if (!value.is_array()) return value.dump();
+  std::string text;
+  for (const json& item : value) text += (text.empty() ? "" : ", ") + value_cell(item);
+  return text;
+}
+
+std::string size_cell(const json& bytes) { return size_text(bytes.get<uint64_t>()); }
+
+std::string seconds_cell(const json& seconds) {
+  const auto time = seconds.get<std::time_t>();
+  std::tm parts{};
+  if (::gmtime_r(&time, &parts) == nullptr) return seconds.dump();
+  return fmt::format("{:%Y-%m-%dT%H:%M:%S}Z", parts);
+}
+
+std::string time_cell(const json& milliseconds) {
+  const auto ms = milliseconds.get<uint64_t>();
+  std::string text = seconds_cell(ms / 1000);
+  return text.insert(text.size() - 1, fmt::format(".{:03}", ms % 1000));
+}
+
+JsonView table_view(std::vector<ViewColumn> columns, std::string if_empty) {
+  return [columns = std::move(columns), if_empty = std::move(if_empty)](const json& list) {
+    if (list.empty()) return if_empty + "\n";
+    TextRows rows(1);
+    for (const ViewColumn& column : columns) rows.front().emplace_back(column.head);
+    for (const json& item : list) {
+      auto& row = rows.emplace_back();
+      for (const ViewColumn& column : columns) {
+        const json::json_pointer place(column.pointer);
+        row.push_back(item.contains(place) && !item.at(place).is_null() ? column.cell(item.at(place)) : "-");
+      }
+    }
+    return aligned_text(std::move(rows));
+  };
+}
+
+std::string fields_view(const json& object) {
+  TextRows rows;
+  add_fields(rows, "", object);
+  return aligned_text(std::move(rows));
+}
+
+std::string jobs_view(const json& jobs) {
+  const auto progress = [](const json& is) {
+    return progress_text(is.at("done"), is.at("total"), is.at("unit"), false);
+  };
+  const auto what = [](const json& job) {
+    const json& blocked_by = job.at("blocked_by");
+    return value_cell(job.at("text")) + (blocked_by.empty() ? "" : "; " + value_cell(blocked_by.front()));
+  };
+  return table_view({{"JOB", "/id"}, {"STATE", "/state"}, {"PROGRESS", "/progress", progress}, {"WHAT", "", what}},
+                    "no job is under way")(jobs);
+}
+
+std::string events_view(const json& answer) {
+  std::vector<json> events;
+  for (const json& replica : answer.at("replicas")) {
+    for (const json& event : replica.at("events")) events.emplace_back(event)["node"] = replica.at("node");
+  }
+  std::ranges::stable_sort(events, {}, [](const json& event) { return event.at("time_ms").get<uint64_t>(); });
+  std::string head = fmt::format("range {}, {}", value_cell(answer.at("range")), value_cell(answer.at("consensus")));
+  if (const json silent = answer.value("unreachable", json::array()); !silent.empty())
+    head += "; no answer from node " + value_cell(silent);
+  const JsonView positions = table_view({{"NODE", "/node"},
+                                         {"ROLE", "/role"},
+                                         {"TERM", "/term"},
+                                         {"LAST", "/last"},
+                                         {"COMMIT", "/commit"},
+                                         {"APPLIED", "/applied"}});
+  const JsonView timeline = table_view(
+      {{"TIME", "/time_ms", time_cell}, {"NODE", "/node"}, {"KIND", "/kind"}, {"EVENT", "/text"}}, "no events");
+  return terminal_text(head) + "\n\n" + positions(answer.at("replicas")) + "\n" + timeline(events);
+}
+
+std::string json_text(const json& value) { return value.dump(2, ' ', true, json::error_handler_t::replace) + "\n"; }
+
+std::string progress_text(uint64_t done, uint64_t total, const std::string& unit, bool with_bar) {
+  std::string text =
+      unit == "bytes" ? size_text(done) + " of " + size_text(total) : fmt::format("{} of {} {}", done, total, unit);
+  if (!with_bar) return text;
+  const double share = total == 0 ? 0 : static_cast<double>(std::min(done, total)) / static_cast<double>(total);
+  return fmt::format("[{:-<{}}] {}", std::string(static_cast<size_t>(share * kBarWidth), '#'), kBarWidth, text);
+}
+
+}  // namespace cairn::server

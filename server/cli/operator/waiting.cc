@@ -1,0 +1,147 @@
+#include "server/cli/operator/waiting.h"
+
+#include <fmt/format.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+using std::chrono::steady_clock;
+
+constexpr auto kLinePause = std::chrono::seconds(2);
+constexpr auto kAbsenceBorne = std::chrono::seconds(15);
+constexpr int kFirstLookMs = 20, kLookMsMax = 500;
+constexpr std::string_view kEraseLine = "\r\x1b[K";
+
+bool draws_bar() { return ::isatty(STDERR_FILENO) != 0; }
+
+WorkLeft work_of(const json& job) {
+  const json& progress = job.at("progress");
+  const json& blocked_by = job.at("blocked_by");
+  return {progress.at("done").get<uint64_t>(), progress.at("total").get<uint64_t>(),
+          progress.at("unit").get<std::string>(), blocked_by.empty() ? "" : blocked_by.front().get<std::string>()};
+}
+
+// Only the two ends of a snapshot know how far it is.
+class SnapshotWatch {
+ public:
+  explicit SnapshotWatch(const AdminClient& asked) : asked_(asked) {}
+
+  std::optional<WorkLeft> look(const json& move) {
+    const auto node = move.at("node").get<uint64_t>();
+    if (node == 0 || move.at("state") != "running" || move.at("kind") == "decommission") return std::nullopt;
+    if (std::exchange(node_, node) != node) {
+      const auto members = members_of(asked_, node);
+      receiver_ = members && members->front().client ? std::optional(*members->front().client) : std::nullopt;
+    }
+    if (!receiver_) return std::nullopt;
+    for (const json& job : receiver_->get("/v1/jobs").value_or(json::array())) {
+      if (job.at("kind") == "snapshot_receive" && job.at("range") == move.at("range")) return work_of(job);
+    }
+    return std::nullopt;
+  }
+
+ private:
+  const AdminClient& asked_;
+  uint64_t node_ = 0;
+  std::optional<AdminClient> receiver_;
+};
+
+}  // namespace
+
+ProgressLine::~ProgressLine() {
+  if (draws_bar() && !line_.empty()) std::fwrite(kEraseLine.data(), 1, kEraseLine.size(), stderr);
+}
+
+void ProgressLine::show(const WorkLeft& work) {
+  const std::string_view erase = draws_bar() ? kEraseLine : "";
+  if (std::exchange(blocked_by_, work.blocked_by) != work.blocked_by && !blocked_by_.empty()) {
+    fmt::print(stderr, "{}{}\n", erase, terminal_text(what_ + " is blocked: " + blocked_by_));
+    line_.clear();
+  }
+  std::string line = terminal_text(what_ + ": " + progress_text(work.done, work.total, work.unit, draws_bar()));
+  if (line == line_ || (!draws_bar() && steady_clock::now() < line_at_ + kLinePause)) return;
+  fmt::print(stderr, "{}{}{}", erase, line, draws_bar() ? "" : "\n");
+  line_ = std::move(line);
+  line_at_ = steady_clock::now();
+}
+
+Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& look, uint64_t limit_s) {
+  if (call.input.has("--no-wait")) return {};
+  const bool limited = limit_s != 0 || call.input.has("--timeout");
+  const uint64_t limit = call.number("--timeout", limit_s);
+  const auto began = steady_clock::now();
+  std::optional<steady_clock::time_point> answered_at;
+  ProgressLine line(what);
+  for (int pause_ms = kFirstLookMs;; pause_ms = std::min(pause_ms + pause_ms / 2, kLookMsMax)) {
+    const auto left = look();
+    if (left && !*left) return {};
+    if (left) {
+      answered_at = steady_clock::now();
+      line.show(**left);
+    } else if (left.error().code != ErrorCode::kUnavailable || !answered_at ||
+               steady_clock::now() > *answered_at + kAbsenceBorne) {
+      return left.error();
+    }
+    const auto waited = std::chrono::duration_cast<std::chrono::seconds>(steady_clock::now() - began);
+    if (limited && static_cast<uint64_t>(waited.count()) >= limit)
+      return Error{ErrorCode::kUnavailable, fmt::format("{}: not done after {} s; it goes on", what, limit)};
+    ::poll(nullptr, 0, pause_ms);
+  }
+}
+
+Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, const std::string& what,
+                           const std::function<bool(const json&)>& wanted) {
+  SnapshotWatch snapshot(node);
+  uint64_t most = 0;
+  return wait_for_work(call, what, [&]() -> Result<std::optional<WorkLeft>> {
+    CAIRN_TRY(const json all, node.get("/v1/jobs"));
+    std::vector<json> jobs;
+    std::ranges::copy_if(all, std::back_inserter(jobs), wanted);
+    if (jobs.empty()) return std::optional<WorkLeft>();
+    if (jobs.size() == 1) return std::optional(snapshot.look(jobs.front()).value_or(work_of(jobs.front())));
+    most = std::max<uint64_t>(most, jobs.size());
+    WorkLeft left{most - jobs.size(), most, "jobs"};
+    for (const json& job : jobs) {
+      if (left.blocked_by.empty()) left.blocked_by = work_of(job).blocked_by;
+    }
+    return std::optional(left);
+  });
+}
+
+Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& watcher, uint64_t node) {
+  const std::string id = fmt::format("decommission-{}", node);
+  const auto began = steady_clock::now();
+  bool seen = false;
+  return wait_for_work(call, id, [&]() -> Result<std::optional<WorkLeft>> {
+    const Result<json> job = watcher.get("/v1/jobs/" + id);
+    if (!job && job.error().code == ErrorCode::kNotFound) {
+      // Another node learns of the job a moment after the asked one.
+      if (!seen && watcher.address != call.client.address && steady_clock::now() < began + kLinePause)
+        return std::optional(WorkLeft{0, 0, "ranges"});
+      return Error{ErrorCode::kNotFound,
+                   fmt::format("node {} does not leave: nobody has asked for it, or it was cancelled", node)};
+    }
+    if (!job) return job.error();
+    seen = true;
+    return job->at("state") == "done" ? std::nullopt : std::optional(work_of(*job));
+  });
+}
+
+Result<AdminClient> other_than(const AdminClient& asked, uint64_t node) {
+  CAIRN_TRY(const json cluster, asked.get("/v1/cluster"));
+  if (cluster.at("node") != node) return asked;
+  CAIRN_TRY(const std::vector<ClusterMember> members, members_of(asked));
+  for (const ClusterMember& member : members) {
+    if (member.id != node && member.client) return member.client;
+  }
+  return asked;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,47 @@
+// Waits for long work, and shows how far it is on standard error: a bar on a terminal, else a line now and then.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "server/cli/operator/operator_call.h"
+
+namespace cairn::server {
+
+struct WorkLeft {
+  uint64_t done = 0, total = 0;
+  std::string unit;
+  std::string blocked_by = {};
+};
+
+class ProgressLine {
+ public:
+  explicit ProgressLine(std::string what) : what_(std::move(what)) {}
+  ~ProgressLine();  // takes the bar away
+  ProgressLine(const ProgressLine&) = delete;
+  ProgressLine& operator=(const ProgressLine&) = delete;
+
+  void show(const WorkLeft& work);
+
+ private:
+  const std::string what_;
+  std::string line_, blocked_by_;  // as last shown
+  std::chrono::steady_clock::time_point line_at_ = std::chrono::steady_clock::now();
+};
+
+// Calls `look` until it gives nothing, and bears with a node that is away for a moment. Returns at once with --no-wait.
+// It gives up after --timeout, or else after `limit_s` unless that is 0.
+using WorkLook = std::function<Result<std::optional<WorkLeft>>()>;
+Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& look,
+                           uint64_t limit_s = 0);
+
+// Until `node` lists no job that `wanted` takes. A move is as far as its snapshot.
+Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, const std::string& what,
+                           const std::function<bool(const nlohmann::json&)>& wanted);
+// Until the node has left. It watches from a node that stays.
+Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& watcher, uint64_t node);
+Result<AdminClient> other_than(const AdminClient& asked, uint64_t node);  // `asked`, unless it is that node
+
+}  // namespace cairn::server

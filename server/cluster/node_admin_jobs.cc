@@ -1,0 +1,88 @@
+// The part of NodeAdmin that tells what is under way and what to do next.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/version.h"
+#include "server/cluster/node.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/advice.h"
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/jobs.h"
+#include "server/replica/replica.h"
+#include "sharding/range_orders.h"
+
+namespace cairn::server {
+namespace {
+
+Job job_of_snapshot(const SnapshotTransfer& transfer) {
+  return {.id = fmt::format("snapshot-{}-{}", transfer.outgoing ? "out" : "in", transfer.id),
+          .kind = transfer.outgoing ? Job::Kind::kSnapshotSend : Job::Kind::kSnapshotReceive,
+          .state = transfer.started ? Job::State::kRunning : Job::State::kQueued,
+          .text = fmt::format("a snapshot of range {} {} node {}", transfer.range.value,
+                              transfer.outgoing ? "goes to" : "comes from", transfer.peer.value),
+          .range = transfer.range,
+          .node = transfer.peer,
+          .serial = transfer.id,
+          .done = transfer.done_bytes,
+          .total = transfer.total_bytes};
+}
+
+std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Directory& directory, bool dry_run) {
+  const auto goes_on = [&](const SnapshotTransfer& one) { return one.id == job.serial && !one.ends; };
+  if (std::ranges::none_of(snapshots.transfers(), goes_on) || !(dry_run || snapshots.cancel(job.serial)))
+    return reply_of(Error{ErrorCode::kInvalidArgument, "it is too late: the snapshot has come whole"});
+  const sharding::RangeDescriptor* row = directory.find_range(job.range);
+  const bool moves = row != nullptr && !row->joining.empty();
+  return fmt::format("+the snapshot of range {} ends, and another one follows while the copy needs one{}\r\n",
+                     job.range.value,
+                     moves ? fmt::format("; the job range-{}-{} is its move", row->id.value, row->serial) : "");
+}
+
+}  // namespace
+
+std::vector<Job> NodeAdmin::jobs() const {
+  std::vector<Job> all = cluster_jobs(planner_.facts());
+  for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
+  return all;
+}
+
+void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
+  if (job.is_snapshot()) return done(cancel_snapshot(shards_.of(job.range).snapshots(), job, directory(), dry_run));
+  const Result<Request> asked = cancellation(job);
+  if (!asked) return done(reply_of(asked.error()));
+  // A leader of an older build takes the request for a move of a busy range.
+  request(*asked, dry_run, [range = job.range, done = std::move(done)](std::string reply) {
+    if (reply.starts_with(fmt::format("{}range {} is busy", kCannotBe, range.value)))
+      reply =
+          reply_of(Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"});
+    done(std::move(reply));
+  });
+}
+
+Advice NodeAdmin::advice() const {
+  AdviceFacts facts;
+  bool zones = false;
+  for (const auto& [id, record] : directory().nodes()) {
+    facts.nodes.push_back({id, record.zone, !record.leaves()});
+    zones = zones || !record.zone.empty();
+    if (const NodeFacts* told = health_.facts(id); told != nullptr || id == identity().node) {
+      facts.nodes.back().version = told != nullptr ? told->version : kVersion;
+      facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
+    }
+  }
+  if (const Replica* system = shards_.system_replica(); zones && system != nullptr) {
+    facts.ranges.push_back({kSystemRange, {}});
+    for (const auto& voter : system->core().configuration().voters) facts.ranges.back().voters.push_back(voter.node);
+    for (const auto& [id, row] : directory().ranges()) {
+      if (consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kSites)
+        facts.ranges.push_back({id, sharding::nodes_of(row.members)});
+    }
+  }
+  facts.jobs = cluster_jobs(planner_.facts());
+  facts.given_up = identity().given_up;
+  node_.joining().add_address_facts(facts);
+  return advise(facts);
+}
+
+}  // namespace cairn::server

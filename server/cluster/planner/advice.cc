@@ -1,0 +1,143 @@
+#include "server/cluster/planner/advice.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kBlockedJobsTold = 3;
+
+// So many copies may be lost, and the rest is a majority.
+size_t spare_copies(size_t copies) { return (copies - 1) / 2; }
+
+class Adviser {
+ public:
+  explicit Adviser(const AdviceFacts& facts) : facts_(facts) {
+    for (const AdviceFacts::Node& node : facts.nodes) {
+      if (!node.zone.empty()) zone_of_[node.id] = node.zone;
+      if (node.stays) ++nodes_in_[node.zone];
+    }
+  }
+
+  Advice take() {
+    tell_jobs();
+    tell_addresses();
+    tell_zones();
+    tell_versions();
+    return std::move(out_);
+  }
+
+ private:
+  void warn(const char* name, std::string text, std::string hint) {
+    out_.warnings.push_back({name, false, std::move(text), std::move(hint)});
+  }
+  void note(const char* name, std::string text, std::string hint) {
+    out_.notes.push_back({name, false, std::move(text), std::move(hint)});
+  }
+
+  void tell_jobs() {
+    size_t blocked = 0;
+    for (const Job& job : facts_.jobs) {
+      if (job.kind == Job::Kind::kRecovery) {
+        tell_recovery();
+      } else if (job.state == Job::State::kBlocked && blocked++ < kBlockedJobsTold) {
+        warn("job_blocked", fmt::format("job {} is blocked: {}", job.id, job.blocked_by.front()),
+             fmt::format("{} `cairnd job show {}` has all reasons, and `cairnd job cancel` takes a job back.",
+                         job.kind == Job::Kind::kDecommission
+                             ? "Start or add a node, or keep fewer copies (`cairnd keyspace set`)."
+                             : "It goes on by itself when that is mended.",
+                         job.id));
+      }
+    }
+  }
+
+  void tell_recovery() {
+    std::vector<uint64_t> lost;
+    for (const NodeId id : facts_.given_up) lost.push_back(id.value);
+    warn("recovery_unfinished",
+         fmt::format("a recovery is half done: node{} {} {} given up here, and the cluster does not go on yet",
+                     lost.size() == 1 ? "" : "s", fmt::join(lost, ", "), lost.size() == 1 ? "is" : "are"),
+         fmt::format("Keep the lost nodes off, and start all others. `cairnd recover --lost {}` tells every survivor.",
+                     fmt::join(lost, ",")));
+  }
+
+  void tell_addresses() {
+    for (const std::string& address : facts_.unanswered) {
+      warn("address_unanswered", fmt::format("a new node wants to join, and nobody answers at its address {}", address),
+           "Correct peer.advertise on that node and start it again, or open that port.");
+    }
+    if (!facts_.own_address_doubt.empty())
+      warn("address_unanswered", facts_.own_address_doubt, "Correct it on this node and start it again.");
+    if (!facts_.untold_address.empty()) {
+      warn("address_untold",
+           fmt::format("this node has the new peer address {}, and reaches no member to tell", facts_.untold_address),
+           "If the others have new addresses too, start them with --join and this address. That loses nothing.");
+    }
+  }
+
+  // A node without a zone is a zone of its own.
+  bool can_spread(size_t copies) const {
+    size_t places = 0;
+    for (const auto& [zone, nodes] : nodes_in_) places += zone.empty() ? nodes : std::min(nodes, spare_copies(copies));
+    return places >= copies;
+  }
+
+  void tell_zones() {
+    if (zone_of_.empty() || nodes_in_.size() < 2) return;
+    std::map<std::string_view, std::vector<RangeId>> needless, forced;
+    for (const AdviceFacts::Range& range : facts_.ranges) {
+      std::map<std::string_view, size_t> copies;
+      for (const NodeId node : range.voters) {
+        if (const auto zone = zone_of_.find(node); zone != zone_of_.end()) ++copies[zone->second];
+      }
+      for (const auto& [zone, count] : copies) {
+        if (count < 2 || count <= spare_copies(range.voters.size())) continue;
+        // Nobody can move a voter of group 0.
+        (range.id.value != 0 && can_spread(range.voters.size()) ? needless : forced)[zone].push_back(range.id);
+      }
+    }
+    for (const auto& [zone, ranges] : needless) {
+      warn("zone_majority", loss_text(zone, ranges),
+           "`cairnd range move` takes a copy to another zone. The planner does so by itself, but leaves a range for "
+           "cluster.settle_time where an operator has put it.");
+    }
+    for (const auto& [zone, ranges] : forced) {
+      note("zone_majority", loss_text(zone, ranges),
+           "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
+    }
+  }
+
+  static std::string loss_text(std::string_view zone, const std::vector<RangeId>& ranges) {
+    return fmt::format("if zone {} is lost, range {} {} no majority", zone, ranges.front().value,
+                       ranges.size() == 1 ? "has" : fmt::format("and {} more have", ranges.size() - 1));
+  }
+
+  void tell_versions() {
+    std::map<std::pair<uint32_t, std::string_view>, std::vector<uint64_t>> builds;
+    for (const AdviceFacts::Node& node : facts_.nodes) {
+      if (node.stays && !node.version.empty()) builds[{node.level, node.version}].push_back(node.id.value);
+    }
+    if (builds.size() < 2) return;
+    std::vector<std::string> parts;
+    for (const auto& [build, nodes] : builds) {
+      parts.push_back(fmt::format("{} (level {}) on node{} {}", build.second, build.first, nodes.size() == 1 ? "" : "s",
+                                  fmt::join(nodes, ", ")));
+    }
+    note("versions_differ", fmt::format("the nodes run different builds: {}", fmt::join(parts, "; ")),
+         "Upgrade the older ones, one at a time. The level of the cluster rises when all have the newer build.");
+  }
+
+  const AdviceFacts& facts_;
+  std::map<NodeId, std::string_view> zone_of_;   // without the nodes that have none
+  std::map<std::string_view, size_t> nodes_in_;  // that stay, by zone
+  Advice out_;
+};
+
+}  // namespace
+
+Advice advise(const AdviceFacts& facts) { return Adviser(facts).take(); }
+
+}  // namespace cairn::server

@@ -1,0 +1,42 @@
+// What an operator should know beyond the health of the copies, and the next step: jobs that are blocked, a recovery
+// that is half done, zones, versions, and addresses at which nobody answers. Pure.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/planner/jobs.h"
+
+namespace cairn::server {
+
+struct AdviceFacts {
+  struct Node {
+    NodeId id;
+    std::string zone = {};
+    bool stays = true;
+    std::string version = {};  // empty: not known
+    uint32_t level = 0;        // that its build can read
+  };
+  struct Range {
+    RangeId id;
+    std::vector<NodeId> voters;
+  };
+  std::vector<Node> nodes;
+  std::vector<Range> ranges;  // that need a majority; group 0 among them
+  std::vector<Job> jobs;
+  std::set<NodeId> given_up;            // by this node
+  std::vector<std::string> unanswered;  // peer addresses that new nodes have named lately, where nobody answers
+  std::string own_address_doubt;        // what a member has said of this node's peer address; empty: nothing
+  std::string untold_address;           // this node's new peer address, while it reaches nobody to tell; else empty
+};
+
+struct Advice {
+  std::vector<HealthMessage> warnings;
+  std::vector<HealthMessage> notes;  // worth knowing, and nothing to mend in this cluster as it is
+};
+
+Advice advise(const AdviceFacts& facts);
+
+}  // namespace cairn::server
