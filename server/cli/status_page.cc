@@ -90,11 +90,7 @@ std::string job_lines(const json& all) {
   std::ranges::stable_partition(jobs, [](const json& job) { return job.at("state") == "blocked"; });
   jobs.resize(std::min(jobs.size(), kJobsShown));
   const size_t more = all.size() - jobs.size();
-  return "
-         " + jobs_view(jobs) + (more == 0 ? "
-         " : fmt::format(" and {}
-more:
-  cairnd job list ", more));
+  return "\n" + jobs_view(jobs) + (more == 0 ? "" : fmt::format("and {} more: cairnd job list\n", more));
 }
 
 }  // namespace
@@ -112,9 +108,7 @@ std::string status_page(const ClusterAnswers& answers) {
   text += node_lines(answers) + job_lines(answers.jobs);
   for (const json& list : {cluster.at("messages"), cluster.value("notes", json::array())}) {
     for (const json& message : list) {
-      text += fmt::format("
-                          {}
-                          : {} {} ", plain(message.at(" severity ")), plain(message.at(" text ")),
+      text += fmt::format("\n{}: {}\n  {}\n", plain(message.at("severity")), plain(message.at("text")),
                           plain(message.at("hint")));
     }
   }

@@ -147,7 +147,7 @@ def every_operation(workspace):
                     target = target.replace("{%s}" % parameter["name"], str(parameter["example"]))
             if operation["operationId"] in ONCE + PROTOBUF:
                 continue
-            if "dry_run" in (parameter["name"] for parameter in operation["parameters"]):
+            if method == "post" and "dry_run" in (parameter["name"] for parameter in operation["parameters"]):
                 check_order(port, document, operation, target)
                 continue
             if "/series" in path:

@@ -192,18 +192,20 @@ def subcommands(*path):
     """Every command of the program as (words, options), from what --help says."""
     text = run([BINARY, *path, "--help"]).stdout
     yield path, re.findall(r"^  (?:-\w,)?(--[a-z-]+)", text, re.M)
-    for name in re.findall(r"^  ([a-z]+) ", text.partition("Subcommands:")[2], re.M):
+    for name in re.findall(r"^  ([a-z][a-z-]*) ", text.partition("Subcommands:")[2], re.M):
         yield from subcommands(*path, name)
 
 
 def manual(workspace):
-    page = os.path.join(DEPLOY, "man", "cairnd.8")
+    page, completion = os.path.join(workspace.path, "cairnd.8"), os.path.join(workspace.path, "cairnd.bash")
+    for file, what in ((page, "manual"), (completion, "completion")):
+        with open(file, "w") as out:
+            out.write(run([BINARY, "dump", what]).stdout)
     lint = run(["mandoc", "-T", "lint", "-W", "warning", page])
     expect(lint.returncode == 0, "mandoc: %s" % lint.stdout)
     shown = run(["mandoc", "-T", "ascii", "-O", "width=1000", page]).stdout.replace("_\b", "")
     shown = re.sub(".\b", "", shown)
-    script = 'source "%s"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _cairnd; printf "%%s\\n" "${COMPREPLY[@]}"' % os.path.join(
-        DEPLOY, "completion", "cairnd.bash")
+    script = 'source "%s"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _cairnd; printf "%%s\\n" "${COMPREPLY[@]}"' % completion
     complete = lambda *words: run(["bash", "-c", script, "bash", BINARY, *words]).stdout.split()
     commands = list(subcommands())
     expect(len(commands) > 15, "commands: %s" % commands)
@@ -214,6 +216,7 @@ def manual(workspace):
         for option in options:
             expect(option in offered, "completion of %s %s: %s" % (" ".join(path), option, offered[:9]))
             expect(option in shown or option in ("--help", "--version"), "the manual on %s %s" % (" ".join(path), option))
+    expect(complete("keyspace", "set", "a", "--compaction", "l") == ["lcs"], "completion of a choice")
     expect(complete("start", "--client.ma") == ["--client.max="], "completion of keys: %s" % complete("start", "--client.ma"))
 
 

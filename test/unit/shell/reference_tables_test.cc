@@ -6,6 +6,8 @@
 #include <sstream>
 
 #include "server/admin/admin_api.h"
+#include "server/cli/cli.h"
+#include "server/cli/command_pages.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "test/support/node_harness.h"
@@ -43,6 +45,11 @@ TEST_CASE("docs/operating/configuration.md has the keys, docs/operating/admin-ap
   }
   INFO(mends("admin-api.md", "routes"));
   CHECK(documented("admin-api.md", "routes") == route_table());
+}
+
+TEST_CASE("docs/operating/command-line.md has the commands") {
+  INFO(mends("command-line.md", "command-line"));
+  CHECK(documented("command-line.md", "command-line") == command_line_table(all_commands()));
 }
 
 TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") {

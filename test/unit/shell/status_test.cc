@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "server/cli/operator/admin_client.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cli/status_page.h"
 
@@ -61,7 +62,7 @@ TEST_CASE("the status page says what is wrong, what to do, and who must not fail
   const std::string page = status_page(answers);
   CHECK(page.starts_with("degraded: must not fail: node 1 (2 ranges)\n"));
   CHECK(page.find("2     no answer  -      -       -       10.0.0.2:6379") != std::string::npos);
-  CHECK(page.ends_with("\nwarning: node 2 does not answer?[2J\n  Start it again.\n"));
+  CHECK(page.ends_with("\nwarning: node 2 does not answer\\x1b[2J\n  Start it again.\n"));
 
   answers.cluster["copies"]["leaderless"] = 1;
   CHECK(status_page(answers).starts_with("degraded: 1 range without a leader, 0 without writes\n"));
@@ -69,7 +70,23 @@ TEST_CASE("the status page says what is wrong, what to do, and who must not fail
   CHECK_THROWS_AS(status_page(answers), json::exception);
 }
 
+TEST_CASE("the status page shows zones, versions, jobs and notes") {
+  ClusterAnswers answers = healthy();
+  answers.nodes[0].update({{"zone", "east\n"}, {"facts", {{"version", "0.2.0"}}}});
+  answers.nodes[1].update({{"zone", ""}, {"facts", nullptr}});
+  answers.cluster["notes"] = {{{"severity", "note"}, {"text", "builds differ"}, {"hint", "Upgrade."}}};
+  answers.jobs = json::parse(R"([{"id": "decommission-2", "state": "blocked", "text": "node 2 leaves",
+      "blocked_by": ["no room"], "progress": {"done": 1, "total": 2, "unit": "ranges"}}])");
+  const std::string page = status_page(answers);
+  CHECK_THAT(page,
+             Catch::Contains("10.0.0.1:8379  east\\x0a  0.2.0\n") && Catch::Contains("10.0.0.2:8379  -         -\n"));
+  CHECK_THAT(page, Catch::Contains("decommission-2  blocked  1 of 2 ranges  node 2 leaves; no room\n"));
+  CHECK(page.ends_with("\nnote: builds differ\n  Upgrade.\n"));
+}
+
 TEST_CASE("an error of the admin API in one line") {
+  CHECK(problem_text(R"({"detail": "no node 9", "hint": "/v1/nodes lists them."})") ==
+        "no node 9. `cairnd node list` lists them.");
   CHECK(problem_text(R"({"detail": "the token is wrong", "hint": "Ask", "status": 401})") == "the token is wrong. Ask");
   CHECK(problem_text("<html>").empty());
   CHECK(problem_text(R"({"detail": 5})").empty());

@@ -132,6 +132,27 @@ TEST_CASE("a restored copy runs with a majority of its nodes, and takes the last
   CHECK(d.h.run_until([&] { return d.knows("x2", "x1"); }));
 }
 
+TEST_CASE("a mistyped name is corrected until the directory has served in its copy") {
+  Drill d;
+  d.back_up("copy-");
+  for (const std::string& name : kNames) {
+    REQUIRE(restore_copy(d.h.fs, "copy-" + name, name == "three" ? "dirll" : "drill"));
+    d.stop(name);
+  }
+  d.start("copy-one", "x1");
+  d.start("copy-two", "x2", {"x1:7379"});
+  d.start("copy-three", "x3", {"x1:7379"});
+  REQUIRE(d.ready({"x1", "x2"}));
+  d.stop("x3");
+  CHECK(restore_copy(d.h.fs, "copy-three", "drill").value().corrected == "dirll");
+  d.start("copy-three", "x3", {"x1:7379"});
+  REQUIRE(d.ready({"x3"}));
+  d.h.run_for(kSecond);
+  const std::string drill = d.by_name["x3"]->node->identity().cluster;
+  d.stop("x3");
+  CHECK(restore_copy(d.h.fs, "copy-three", "next").value().identity.cluster == copy_cluster_id(drill, "next"));
+}
+
 TEST_CASE("a copy that was not restored stops while its original runs, and changes nothing there") {
   Drill d;
   d.back_up("copy-");

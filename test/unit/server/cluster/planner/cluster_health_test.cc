@@ -24,6 +24,7 @@ struct ReportedCluster {
       HealthView::Node& node = view.nodes.emplace_back();
       node.id = {id};
       node.address = "n" + std::to_string(id) + ":6379";
+      node.peer_address = "n" + std::to_string(id) + ":7379";
       node.reachable = true;
       node.reported_at = view.now;
       reports[node.id];
@@ -152,6 +153,24 @@ TEST_CASE("with two of three nodes down the cluster is failing at once") {
   CHECK_FALSE(summary.survives_a_loss());
   REQUIRE(find(summary, "node_unreachable"));
   CHECK(find(summary, "node_unreachable")->text == "node 2 (n2:6379) and node 3 (n3:6379) do not answer");
+}
+
+TEST_CASE("the advice for a silent node is one that can work") {
+  ReportedCluster c;
+  const auto hint = [&](const std::string& name) {
+    const HealthSummary summary = c.look();
+    REQUIRE(find(summary, name));
+    return find(summary, name)->hint;
+  };
+  c.lose(2, 10 * kSecond);
+  CHECK_THAT(hint("node_unreachable"), Catch::Contains("this node calls n2:7379") &&
+                                           Catch::Contains("add a node, and then run `cairnd node decommission 2`"));
+  CHECK_THAT(hint("no_leader"), !Catch::Contains("recover"));
+  c.lose(3, 10 * kSecond);
+  CHECK_THAT(hint("no_leader"), Catch::Contains("`cairnd recover --lost 2,3`"));
+  CHECK_THAT(hint("node_unreachable"), !Catch::Contains("decommission"));
+  c.view.nodes[1].given_up = c.view.nodes[2].given_up = true;
+  CHECK_THAT(hint("no_leader") + hint("node_unreachable"), !Catch::Contains("Start"));
 }
 
 TEST_CASE("damaged, lagging and full copies do not count") {

@@ -1,6 +1,7 @@
 // Ranges that split, merge and move under their clients, and nodes that come and go.
 #include <catch2/catch.hpp>
 
+#include "server/cluster/planner/advice.h"
 #include "server/cluster/wire/requests.h"
 #include "storage/tablet/tablet_store.h"
 #include "test/support/unwell_nodes.h"
@@ -42,6 +43,15 @@ struct Living : test::UnwellNodes {
   std::string request(const Request& request, bool dry_run = false) {
     std::string reply;
     nodes[0]->admin().request(request, dry_run, [&](std::string text) { reply = std::move(text); });
+    wait([&] { return !reply.empty(); }, "the answer");
+    return reply;
+  }
+  // The first job that this node lists.
+  std::string cancel(size_t node = 0) {
+    const std::vector<Job> jobs = nodes[node]->admin().jobs();
+    REQUIRE_FALSE(jobs.empty());
+    std::string reply;
+    nodes[node]->admin().cancel(jobs.front(), false, [&](std::string text) { reply = std::move(text); });
     wait([&] { return !reply.empty(); }, "the answer");
     return reply;
   }
@@ -191,6 +201,77 @@ TEST_CASE("a copy moves away and back, and its snapshot goes on after a lost con
   c.order({.kind = Ask::kMove, .range = {1}, .node = {2}, .from = {1}});
   CHECK((c.replica_on(2) == ReplicaId{5} && c.replica_on(1) == ReplicaId{}));
   CHECK(c.ask(c.nodes[0], {"DBSIZE"}) == ":100\r\n");
+}
+
+TEST_CASE("a move is cancelled at any step, or the answer says that it has ended") {
+  Living c(4);
+  c.fill(10);
+  const NodeId from{GENERATE(1U, 2U)};  // the leader, and a follower
+  const Duration delay = GENERATE(0, 1, 3, 10, 30, 60, 100, 150, 200, 300, 600) * kMillisecond;
+  REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = from}).starts_with('+'));
+  c.h.run_for(delay);
+  const std::string reply = c.request({.kind = Ask::kMove, .range = {1}, .serial = 1});
+  const bool taken_back = reply.starts_with('+');
+  CHECK((taken_back || (delay > 0 && reply.contains("has ended"))));
+  c.rest();
+  CHECK(c.nodes[from.value - 1]->replicas().contains({1}) == taken_back);
+  CHECK(c.nodes[3]->replicas().contains({1}) != taken_back);
+  CHECK(c.nodes[2]->replicas().at({1})->core().configuration().members().size() == 3);
+  CHECK(c.ask(c.nodes[3], {"DBSIZE"}) == ":10\r\n");
+}
+
+TEST_CASE("a cancelled move ends its snapshot, also when the leader of the range fails") {
+  Living c(4);
+  c.order({.kind = Ask::kTransfer, .range = {1}, .node = {3}});
+  c.fill(100, 20'000);
+  REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
+  c.wait([&] { return c.nodes[3]->shard(0).snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
+  CHECK_THAT(c.cancel(), Catch::StartsWith("+range 1 stays on nodes 1, 2, 3"));
+  if (GENERATE(false, true)) c.stop(c.nodes[2]);
+  c.rest();
+  CHECK(c.nodes[3]->admin().jobs().empty());
+  CHECK(c.snapshots() == 0);
+  CHECK((c.replica_on(2) == ReplicaId{2} && c.replica_on(4) == ReplicaId{}));
+  CHECK(c.ask(c.nodes[3], {"DBSIZE"}) == ":100\r\n");
+}
+
+TEST_CASE("a cancelled snapshot is followed by another one") {
+  Living c(4);
+  c.fill(100, 4000);
+  REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
+  c.wait([&] { return c.nodes[3]->shard(0).snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
+  std::string reply;
+  NodeAdmin& receiver = c.nodes[3]->admin();
+  receiver.cancel(receiver.jobs().back(), false, [&](std::string text) { reply = std::move(text); });
+  CHECK_THAT(reply, Catch::Contains("range-1-1 is its move"));
+  CHECK(receiver.transfers().empty());
+  c.rest();
+  CHECK(c.replica_on(4) != ReplicaId{});
+}
+
+TEST_CASE("a cancelled merge thaws both ranges") {
+  Living c;
+  c.order({.kind = Ask::kSplit, .range = {1}});
+  c.h.cut = {{"n1:7379", "n3:7379"}, {"n2:7379", "n3:7379"}};
+  REQUIRE(c.request({.kind = Ask::kMerge, .range = {1}}).starts_with('+'));
+  CHECK_THAT(c.cancel(), Catch::StartsWith("+range 1 stays"));
+  c.h.cut.clear();
+  c.rest();
+  CHECK(c.directory().ranges().size() == 2);
+  for (const std::string key : {"foo", "bar"}) CHECK(c.ask(c.nodes[2], {"SET", key, "x"}) == "+OK\r\n");
+}
+
+TEST_CASE("the move of a node that leaves is cancelled only with its decommission") {
+  Living c(4);
+  c.fill(100, 20'000);
+  REQUIRE(c.request({.kind = Ask::kDecommission, .node = {2}}).starts_with('+'));
+  c.wait([&] { return !c.directory().with_orders().empty(); }, "the move");
+  const Request back{.kind = Ask::kMove, .range = {1}, .serial = 1};
+  CHECK_THAT(c.request(back), Catch::Contains("cancel the job decommission-2 first"));
+  CHECK(c.cancel().starts_with('+'));
+  c.order(back);
+  CHECK(c.replica_on(2) == ReplicaId{2});
+  CHECK_THAT(c.request(back), Catch::Contains("has ended"));
 }
 
 TEST_CASE("a node that is silent for long is replaced, and gives up its copy when it is back") {

@@ -1,0 +1,62 @@
+#include "server/cluster/planner/advice.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+// Nodes from 1 on in these zones, and range 1 on the first three.
+AdviceFacts advised_zones(const std::vector<std::string>& zones) {
+  AdviceFacts facts;
+  for (const std::string& zone : zones) facts.nodes.push_back({{facts.nodes.size() + 1}, zone});
+  facts.ranges = {{{1}, {{1}, {2}, {3}}}};
+  return facts;
+}
+
+}  // namespace
+
+TEST_CASE("a zone with the majority of a range is a warning where that can be mended, and else a note") {
+  AdviceFacts facts = advised_zones({"a", "a", "b", "c"});
+  REQUIRE(advise(facts).warnings.size() == 1);
+  CHECK(advise(facts).warnings.front().text == "if zone a is lost, range 1 has no majority");
+  SECTION("the only other zone leaves") { facts.nodes[3].stays = false; }
+  SECTION("there is no third zone") { facts.nodes[3].zone = "b"; }
+  SECTION("it is group 0") { facts.ranges.front().id = {0}; }
+  CHECK(advise(facts).warnings.empty());
+  CHECK(advise(facts).notes.size() == 1);
+}
+
+TEST_CASE("no zones, one zone and spread copies need no advice") {
+  const std::vector<std::vector<std::string>> clusters{
+      {"", "", ""}, {"a", "a", "a"}, {"a", "b", "c", "a"}, {"", "", "a"}};
+  for (const auto& zones : clusters) {
+    const Advice advice = advise(advised_zones(zones));
+    CHECK((advice.warnings.empty() && advice.notes.empty()));
+  }
+}
+
+TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
+  AdviceFacts facts;
+  facts.jobs = {{.id = "range-1-1"}};
+  CHECK(advise(facts).warnings.empty());
+  facts.jobs.assign(100, {.id = "range-2-1", .state = Job::State::kBlocked, .blocked_by = {"node 4 does not answer"}});
+  REQUIRE(advise(facts).warnings.size() == 3);
+  CHECK(advise(facts).warnings.front().text == "job range-2-1 is blocked: node 4 does not answer");
+  facts.jobs = {{.id = "recovery", .kind = Job::Kind::kRecovery}};
+  facts.given_up = {{2}, {3}};
+  REQUIRE(advise(facts).warnings.size() == 1);
+  CHECK_THAT(advise(facts).warnings.front().hint, Catch::Contains("`cairnd recover --lost 2,3`"));
+  CHECK_FALSE(cancellation(facts.jobs.front()));
+}
+
+TEST_CASE("builds that differ are a note, and an address without an answer is a warning") {
+  AdviceFacts facts;
+  facts.nodes = {{{1}, "", true, "0.1.0", 8}, {{2}, "", true, "0.1.0", 7}, {{3}}};
+  facts.unanswered = {"typo:7379"};
+  const Advice advice = advise(facts);
+  REQUIRE((advice.notes.size() == 1 && advice.warnings.size() == 1));
+  CHECK(advice.notes.front().text.ends_with("0.1.0 (level 7) on node 2; 0.1.0 (level 8) on node 1"));
+  CHECK(advice.warnings.front().text.ends_with("typo:7379"));
+}
