@@ -42,7 +42,7 @@ std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Director
 }  // namespace
 
 std::vector<Job> NodeAdmin::jobs() const {
-  std::vector<Job> all = cluster_jobs(planner_.facts());
+  std::vector<Job> all = cluster_jobs(planner_.facts(), survival_.recovers());
   for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
   return all;
 }
@@ -79,7 +79,7 @@ Advice NodeAdmin::advice() const {
         facts.ranges.push_back({id, sharding::nodes_of(row.members)});
     }
   }
-  facts.jobs = cluster_jobs(planner_.facts());
+  facts.jobs = cluster_jobs(planner_.facts(), survival_.recovers());
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
   return advise(facts);

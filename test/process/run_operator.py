@@ -230,6 +230,10 @@ def recovery(workspace):
     site.must("recover --lost 2,3 --only-here --yes --config " + site.nodes[4].file)
     site.says("node 4 says: a recovery is half done")
     site.refused("job cancel recovery --node 4", 1, "too late")
+    site.stop(1)
+    site.start(1)  # without a majority it cannot tell which of its rows hold
+    site.says("cairnd recover --lost 2,3")
+    wait_for(lambda: site.run("recover --lost 2,3 --dry-run").returncode == 0, "that the survivors hear each other", pause=0.1)
     site.recipe("repairing: A majority is lost")
     wait_for(lambda: site.run("probe").returncode == 0, "writes")
     site.expect_keys(50)

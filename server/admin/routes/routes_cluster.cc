@@ -86,7 +86,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                                                  : "degraded"},
                    {"messages", messages},
                    {"notes", notes_of(advice)},
-                   {"level", node.directory().level()},
+                   {"level", std::max(node.identity().level, node.directory().level())},
                    {"epoch", node.directory().slot_map().version},
                    {"nodes", {{"total", peers.size()}, {"reachable", reachable}}},
                    {"ranges",

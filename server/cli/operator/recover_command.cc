@@ -25,33 +25,27 @@ std::string recovery_view(const json& plan) {
 
 // Each has agreed to a dry run. One that was told in an earlier run is told again, which does no harm.
 Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const json& plan, const std::string& path) {
-  if (call.input.has("--only-here")) {
-    CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
-    return std::vector<ClusterMember>{{cluster.at("node").get<uint64_t>(), call.client}};
+  CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
+  std::vector<ClusterMember> survivors{ClusterMember{cluster.at("node").get<uint64_t>(), call.client}};
+  if (call.input.has("--only-here")) return survivors;
+  const auto unreached = [](const std::string& why) {
+    return Error{
+        ErrorCode::kUnavailable,
+        why + ". Nothing was changed. Where no machine reaches all survivors, run this on each with --only-here"};
+  };
+  for (const json& address : plan.at("repeat_at")) {
+    const AdminClient other = call.client.at(address.get<std::string>());
+    const Result<json> there = other.get("/v1/cluster");
+    if (!there) return unreached(there.error().message);
+    const auto id = there->at("node").get<uint64_t>();
+    if (there->at("id") != cluster.at("id") || std::ranges::count(survivors, id, &ClusterMember::id) > 0)
+      return unreached(
+          fmt::format("the admin address {} of a survivor leads to another node from here", other.address));
+    if (const Result<json> agreed = other.call("POST", path); !agreed)
+      return Error{agreed.error().code, fmt::format("node {}: {}", id, agreed.error().message)};
+    survivors.push_back({id, other});
   }
-  CAIRN_TRY(const json nodes, call.client.get("/v1/nodes"));
-  std::vector<ClusterMember> survivors;
-  for (const json& node : nodes) {
-    const bool named =
-        node.at("state") == "reachable" && std::ranges::count(plan.at("repeat_at"), node.at("admin_addr")) > 0;
-    if (!named && !node.at("self").get<bool>()) continue;
-    CAIRN_TRY(const std::vector<ClusterMember> found, members_of(call.client, node.at("id").get<uint64_t>()));
-    const ClusterMember& member = found.front();
-    if (!member.client) {
-      return Error{
-          member.client.error().code,
-          member.client.error().message +
-              ". Nothing was changed. Where no machine reaches all survivors, run this on each with --only-here"};
-    }
-    if (const Result<json> agreed = member.client->call("POST", path); !agreed)
-      return Error{agreed.error().code, fmt::format("node {}: {}", member.id, agreed.error().message)};
-    survivors.push_back(member);
-  }
-  if (survivors.size() > plan.at("repeat_at").size()) return survivors;
-  return Error{ErrorCode::kUnavailable,
-               fmt::format("this node does not list all other survivors ({}). Nothing was changed. Ask one of them, or "
-                           "run this on each with --only-here",
-                           value_cell(plan.at("repeat_at")))};
+  return survivors;
 }
 
 Result<void> recover_cluster(const OperatorCall& call) {

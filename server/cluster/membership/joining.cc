@@ -169,7 +169,12 @@ void Joining::add_address_facts(AdviceFacts& facts) const {
   const bool moved = self != nodes.end() && self->second.addresses.peer != own;
   if (moved || state_.identity.node.value == 0) facts.own_address_doubt = wrong_address_;
   const auto is_heard = [&](const auto& node) { return state_.peer(node.first).reachable; };
-  if (moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard)) facts.untold_address = own;
+  facts.own_address = own;
+  facts.own_address_untold = moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard);
+  if (self != nodes.end() || shards_.hears_system_leader()) return;
+  for (const PeerHint& peer : peers_) {
+    if (!peer.address.empty() && !state_.reaches(peer.node)) facts.silent_peers[peer.node] = peer.address;
+  }
 }
 
 void Joining::record_level() {

@@ -70,6 +70,13 @@ Result<void> Survival::give_up(const std::set<NodeId>& lost) {
   return {};
 }
 
+bool Survival::recovers() const {
+  const std::set<NodeId>& given_up = state_.identity.given_up;
+  if (given_up.empty() || !state_.directory_loaded) return false;
+  if (state_.directory.cluster()) return recovery_is_due(given_up, state_.directory);
+  return recovery_is_due(given_up, with_whole_log(state_.directory, *shards_.system_replica()));
+}
+
 void Survival::tick(Instant now) {
   if (state_.identity.given_up.empty() || now < tell_at_ || !state_.directory_loaded ||
       !recovery_is_due(state_.identity.given_up, state_.directory)) {

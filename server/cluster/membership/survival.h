@@ -18,6 +18,7 @@ class Survival : NodePart {
 
   Result<Losses> losses(const std::set<NodeId>& lost) const;
   Result<void> give_up(const std::set<NodeId>& lost);  // for good; requires that losses() has no objection
+  bool recovers() const;                               // nodes were given up here, and the cluster does not go on yet
   void tick(Instant now);
 
  private:

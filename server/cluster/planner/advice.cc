@@ -23,6 +23,7 @@ class Adviser {
   }
 
   Advice take() {
+    tell_silent_peers();
     tell_jobs();
     tell_addresses();
     tell_zones();
@@ -36,6 +37,24 @@ class Adviser {
   }
   void note(const char* name, std::string text, std::string hint) {
     out_.notes.push_back({name, false, std::move(text), std::move(hint)});
+  }
+
+  void tell_silent_peers() {
+    if (facts_.silent_peers.empty()) return;
+    std::vector<std::string> names;
+    std::vector<uint64_t> lost;
+    for (const auto& [id, address] : facts_.silent_peers) {
+      names.push_back(fmt::format("node {} ({})", id.value, address));
+      lost.push_back(id.value);
+    }
+    for (const NodeId id : facts_.given_up) lost.push_back(id.value);
+    warn(
+        "node_unreachable",
+        fmt::format("since its start this node has found no majority; no answer comes from {}", fmt::join(names, ", ")),
+        fmt::format(
+            "Start them again; if they have new addresses, start them with --join {}. That loses nothing. Only if "
+            "they are lost for good: `cairnd recover --lost {}` shows what a recovery would lose, and asks.",
+            facts_.own_address, fmt::join(lost, ",")));
   }
 
   void tell_jobs() {
@@ -71,9 +90,9 @@ class Adviser {
     }
     if (!facts_.own_address_doubt.empty())
       warn("address_unanswered", facts_.own_address_doubt, "Correct it on this node and start it again.");
-    if (!facts_.untold_address.empty()) {
+    if (facts_.own_address_untold) {
       warn("address_untold",
-           fmt::format("this node has the new peer address {}, and reaches no member to tell", facts_.untold_address),
+           fmt::format("this node has the new peer address {}, and reaches no member to tell", facts_.own_address),
            "If the others have new addresses too, start them with --join and this address. That loses nothing.");
     }
   }

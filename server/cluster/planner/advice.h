@@ -2,6 +2,7 @@
 // that is half done, zones, versions, and addresses at which nobody answers. Pure.
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -29,7 +30,10 @@ struct AdviceFacts {
   std::set<NodeId> given_up;            // by this node
   std::vector<std::string> unanswered;  // peer addresses that new nodes have named lately, where nobody answers
   std::string own_address_doubt;        // what a member has said of this node's peer address; empty: nothing
-  std::string untold_address;           // this node's new peer address, while it reaches nobody to tell; else empty
+  std::string own_address;
+  bool own_address_untold = false;  // it is new, and this node reaches nobody to tell
+  // Of a node that was restarted and finds no majority, so that it cannot read its rows: members that it remembers.
+  std::map<NodeId, std::string> silent_peers;
 };
 
 struct Advice {

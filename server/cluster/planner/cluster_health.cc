@@ -219,6 +219,7 @@ class Summary {
     std::string hint;
     if (!silent.empty()) hint = "Start " + names_of(silent) + " again, or look at the network.";
     if (!silent.empty() && stranded_ > 0) hint += " " + recovery_hint();
+    if (view_.nodes.empty()) hint = "Start a majority of the nodes.";  // it has not read its rows
     if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
     if (out_.leaderless > 0) {
       tell("no_leader", fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),

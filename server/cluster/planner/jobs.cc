@@ -6,7 +6,7 @@
 #include <array>
 
 #include "server/cluster/planner/grants.h"
-#include "server/cluster/planner/recovery.h"
+#include "server/cluster/planner/planner_facts.h"
 
 namespace cairn::server {
 namespace {
@@ -70,10 +70,10 @@ std::string_view to_string(Job::State state) {
   return kNames.at(static_cast<size_t>(state));
 }
 
-std::vector<Job> cluster_jobs(const PlannerFacts& facts) {
+std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
   const Directory& directory = *facts.directory;
   std::vector<Job> jobs;
-  if (facts.given_up != nullptr && recovery_is_due(*facts.given_up, directory)) jobs.push_back(job_of_recovery(facts));
+  if (recovers) jobs.push_back(job_of_recovery(facts));
   for (const auto& [id, record] : directory.all_nodes()) {
     if (record.leaves()) jobs.push_back(job_of_leaving(record, facts));
   }

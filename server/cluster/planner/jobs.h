@@ -32,7 +32,7 @@ std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
 // A recovery, the nodes that leave or have left, and the orders of ranges.
-std::vector<Job> cluster_jobs(const PlannerFacts& facts);
+std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 
 // What to ask of the leader of group 0 to take one of these back. An error says why it is too late.
 Result<Request> cancellation(const Job& job);

@@ -51,6 +51,14 @@ TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
   CHECK_FALSE(cancellation(facts.jobs.front()));
 }
 
+TEST_CASE("a restarted node without a majority names both ways out") {
+  AdviceFacts facts;
+  facts.own_address = "new1:7379";
+  facts.silent_peers = {{{2}, "n2:7379"}, {{3}, "n3:7379"}};
+  REQUIRE(advise(facts).warnings.size() == 1);
+  CHECK_THAT(advise(facts).warnings.front().hint, Catch::Contains("--join new1:7379") && Catch::Contains("--lost 2,3"));
+}
+
 TEST_CASE("builds that differ are a note, and an address without an answer is a warning") {
   AdviceFacts facts;
   facts.nodes = {{{1}, "", true, "0.1.0", 8}, {{2}, "", true, "0.1.0", 7}, {{3}}};
