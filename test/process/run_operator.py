@@ -241,10 +241,10 @@ def recovery(workspace):
 
 
 def slips(workspace):
-    site = Site(workspace.path, {"admin.token": "sesame"}, 1)
+    site = Site(workspace.path, {"admin.token": "open-sesame-open-sesame"}, 1)
     node, token = site.nodes[1], os.path.join(workspace.path, "token")
     site.refused("node list", 1, "no answer")
-    site.env["CAIRN_ADMIN__TOKEN"] = "sesame"
+    site.env["CAIRN_ADMIN__TOKEN"] = "open-sesame-open-sesame"
     site.found(1)
     site.refused("node list --address 127.0.0.1:%d" % node.client, 1, "a port for clients")
     site.refused("node drain 1 --address 127.0.0.1:%d" % node.client, 1, "a port for clients")
@@ -277,7 +277,7 @@ def slips(workspace):
     del site.env["CAIRN_ADMIN__TOKEN"]
     site.refused("node list", 2, "--token-file")
     with open(token, "w") as file:
-        file.write("sesame\n")
+        file.write("open-sesame-open-sesame\n")
     site.must("node list --token-file " + token)
     site.must("node list --config " + node.file)
 

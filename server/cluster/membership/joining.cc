@@ -241,6 +241,7 @@ void Joining::announce_addresses() {
     if (answer->status == JoinReplyFrame::Status::kAskOther) announce_to_ = answer->detail;
     if (answer->status == JoinReplyFrame::Status::kAccepted) addresses_accepted_ = true;
     learn(*answer);
+    meet(to, *answer);
   };
   env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
 }
@@ -263,6 +264,24 @@ void Joining::learn(const JoinReplyFrame& answer) {
     news = true;
   }
   if (news) found_peers();
+}
+
+// After all addresses have changed, the member of --join may have read no rows, and then cannot tell who has called.
+// It names itself last. This node calls it there from now on, and tell_life() gives it the way back.
+void Joining::meet(const std::string& address, const JoinReplyFrame& answer) {
+  if (answer.cluster != state_.identity.cluster || answer.status != JoinReplyFrame::Status::kAskOther ||
+      answer.peers.empty() || shards_.hears_system_leader()) {
+    return;
+  }
+  const auto& [id, own] = answer.peers.back();
+  if (own != address || state_.reaches(id) || state_.given_up(id) || hint(id).address == address) return;
+  if (recorded(id)) {
+    const NodeAddresses& old = state_.directory.nodes().at(id).addresses;
+    announced_[id] = {old.peer, old};
+    announced_[id].addresses.peer = address;
+  }
+  hint(id).address = address;
+  found_peers();
 }
 
 bool Joining::recorded(NodeId node) const {

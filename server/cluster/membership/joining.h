@@ -70,6 +70,7 @@ class Joining : NodePart {
   void settle_copy();
   void note_unanswered(const std::string& address);
   void learn(const JoinReplyFrame& answer);
+  void meet(const std::string& address, const JoinReplyFrame& answer);
   bool recorded(NodeId node) const;  // there is an address of it in the system range
   void found_peers();
   void claim_copy();  // as the leader of group 0 of a restored copy: its rows get the new cluster and addresses
