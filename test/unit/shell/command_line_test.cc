@@ -78,7 +78,8 @@ TEST_CASE("progress as a bar and as a line") {
 TEST_CASE("the events of all replicas are merged by their time") {
   const auto answer = nlohmann::json::parse(R"({"range": 5, "consensus": "raft", "unreachable": [3], "replicas": [
       {"node": 1, "role": "leader", "term": 3, "last": 10, "commit": 10, "applied": 9, "events": [
-        {"seq": 1, "time_ms": 1, "kind": "vote", "text": "asks"}, {"seq": 2, "time_ms": 1003, "kind": "role", "text": "leads"}]},
+        {"seq": 1, "time_ms": 1, "kind": "vote", "text": "asks"},
+        {"seq": 2, "time_ms": 1003, "kind": "role", "text": "leads"}]},
       {"node": 2, "role": "follower", "term": 3, "last": 9, "commit": 9, "applied": 9, "events": [
         {"seq": 7, "time_ms": 2, "kind": "vote", "text": "grants"}]}]})");
   CHECK(events_view(answer) ==
