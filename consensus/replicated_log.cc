@@ -21,6 +21,7 @@ void Output::clear() {
   need_snapshot.clear();
   proposed.reset();
   events.clear();
+  protocol_events.clear();
   status_changed = false;
 }
 

@@ -16,6 +16,7 @@
 #include "consensus/configuration.h"
 #include "consensus/message.h"
 #include "consensus/protocol.h"
+#include "consensus/protocol_event.h"
 
 namespace cairn::consensus {
 
@@ -206,7 +207,8 @@ struct Output {
   std::vector<NeedSnapshot> need_snapshot;
   std::optional<ProposalResult> proposed;  // set by Propose
   std::vector<Event> events;
-  bool status_changed = false;  // role, term, leader or configuration changed: look at status()
+  bool status_changed = false;                 // role, term, leader or configuration changed: look at status()
+  std::vector<ProtocolEvent> protocol_events;  // for an EventRing; a driver may ignore them
   void clear();
 };
 

@@ -29,12 +29,14 @@ class HashRing {
   // The first `count` different nodes from `hash` on, fewer if the ring has fewer.
   std::vector<NodeId> owners(uint64_t hash, size_t count) const;
 
- private:
   struct Point {
     uint64_t hash;
     NodeId node;
     friend auto operator<=>(const Point&, const Point&) = default;
   };
+  std::span<const Point> points() const { return points_; }
+
+ private:
   std::vector<Point> points_;  // sorted
   size_t nodes_ = 0;           // with at least one point
 };

@@ -35,7 +35,7 @@ bool LeaderLog::follows_live_leader(NodeId asking) const {
          may_campaign();
 }
 
-void LeaderLog::become_follower(Term term, NodeId leader, std::string reason) {
+void LeaderLog::become_follower(Term term, NodeId leader, const char* reason) {
   CAIRN_ASSERT_MSG(term >= hard_.term, "term went back");
   const Term before_term = hard_.term;
   const NodeId before_leader = this->leader();
@@ -48,23 +48,30 @@ void LeaderLog::become_follower(Term term, NodeId leader, std::string reason) {
   }
   if (Leader* lead = as_leader()) {
     lead->reads.fail_all([&](const ReadQueue::Waiting& read) { out_->reads.push_back({read.id, {}, false}); });
-    event(Event::Kind::kSteppedDown, leader, {}, std::move(reason));
+    event(Event::Kind::kSteppedDown, leader, {}, reason);
+    show({.kind = Step::kSteppedDown, .why = reason});
   }
   role_ = Follower{leader, leader.value == 0 ? Incarnation{} : liveness_.peer(leader).incarnation, false};
   if (before_role != Role::kFollower) role_left();
   if (term > before_term || leader.value != 0) handover_ = {};
   election_deadline_ = may_campaign() ? std::max(silent_until_, now_ + election_wait()) : kNever;
   if (before_role != Role::kFollower || leader != before_leader) event(Event::Kind::kBecameFollower, leader);
+  if (leader.value != 0) {
+    show({Step::kFollower, leader});
+  } else if (before_role == Role::kCandidate || before_role == Role::kPreCandidate) {
+    show({.kind = Step::kNoLeader, .why = reason});
+  }
   if (before_role != Role::kFollower || term != before_term || leader != before_leader) out_->status_changed = true;
 }
 
-void LeaderLog::step_down(std::string reason) { become_follower(hard_.term, {}, std::move(reason)); }
+void LeaderLog::step_down(const char* reason) { become_follower(hard_.term, {}, reason); }
 
 // The links have withdrawn support from the leader's node: one after the other in the order of the voters, so
 // that votes do not split. Each group begins with another one, so that the leaders of a dead node are spread.
 void LeaderLog::leader_lost() {
   auto& follower = std::get<Follower>(role_);
   follower.lost = true;
+  show({Step::kLeaderLost, follower.leader});
   if (!may_campaign()) return;
   uint64_t candidates = 0, own = 0;
   for (const Member& member : configuration().members()) {
@@ -128,6 +135,7 @@ void LeaderLog::start_ballot(bool pre, bool transfer) {
     role_ = Candidate{true, {}, {}};
     request.term = hard_.term.next();
     event(Event::Kind::kBecamePreCandidate);
+    show({.kind = Step::kPreVote, .index = request.last_index});
   } else {
     hard_.term = next_term();
     hard_.voted_for = self_;
@@ -180,7 +188,7 @@ void LeaderLog::check_ballots() {
   if (candidate == nullptr) return;
   const VoteResult result = ballots_say();
   if (result == VoteResult::kLost) {
-    become_follower(hard_.term, {});
+    become_follower(hard_.term, {}, "too many voters refuse");
   } else if (result == VoteResult::kWon) {
     if (candidate->pre) {
       start_ballot(false, false);
@@ -192,6 +200,7 @@ void LeaderLog::check_ballots() {
 
 void LeaderLog::take_lead() {
   event(Event::Kind::kBecameLeader);
+  show({Step::kLeader});
   out_->status_changed = true;
   election_deadline_ = kNever;
   promise_ = {};
@@ -228,8 +237,9 @@ void LeaderLog::on_inherit() {
   broadcast();
 }
 
-void LeaderLog::refuse_vote(NodeId to, const VoteRequest& claim, std::string why) {
-  event(Event::Kind::kVoteRefused, to, claim.last_index, std::move(why));
+void LeaderLog::refuse_vote(NodeId to, const VoteRequest& claim, const char* why) {
+  event(Event::Kind::kVoteRefused, to, claim.last_index, why);
+  show({.kind = claim.pre ? Step::kPreVoteRefused : Step::kVoteRefused, .node = to, .why = why});
   send(to, VoteReply{hard_.term, claim.pre, false});
 }
 
@@ -258,7 +268,10 @@ bool LeaderLog::hears_candidate(NodeId from, const VoteRequest& claim) {
 void LeaderLog::on_pre_vote(NodeId from, const VoteRequest& claim) {
   if (!hears_candidate(from, claim)) return;
   if (claim.term <= hard_.term) return refuse_vote(from, claim, "old term");
-  if (may_win(claim)) return send(from, VoteReply{claim.term, true, true});
+  if (may_win(claim)) {
+    show({Step::kPreVoteGranted, from});
+    return send(from, VoteReply{claim.term, true, true});
+  }
   refuse_vote(from, claim, "stale log");
   lags(from);
 }
@@ -297,7 +310,9 @@ void LeaderLog::on_vote_reply(NodeId from, const VoteReply& reply) {
   if (candidate == nullptr || reply.pre != candidate->pre) return;
   if (reply.granted && reply.term != (reply.pre ? hard_.term.next() : hard_.term)) return;
   if (!reply.granted && reply.term != hard_.term && !reply.pre) return;
-  if (configuration().is_voter(from)) count_ballot(from, reply.granted ? Ballot::kYes : Ballot::kNo);
+  if (!configuration().is_voter(from)) return;
+  if (reply.granted && !reply.pre) show({Step::kVoteCounted, from});
+  count_ballot(from, reply.granted ? Ballot::kYes : Ballot::kNo);
 }
 
 void LeaderLog::count_ballot(NodeId from, Ballot ballot) {
@@ -322,6 +337,7 @@ void LeaderLog::on_timeout_now(NodeId from, const TimeoutNow& message) {
   if (message.term > hard_.term) become_follower(message.term, from);
   if (leader().value != 0 && leader() != from) return;
   if (in_boot_silence() || !may_campaign()) return;
+  show({Step::kToldToCampaign, from});
   campaign(true);
 }
 

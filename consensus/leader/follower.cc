@@ -6,7 +6,7 @@
 
 namespace cairn::consensus {
 
-bool LeaderLog::well_formed(const AppendRequest& request) const {
+bool well_formed(const AppendRequest& request) {
   LogIndex index = request.prev_index;
   Term term = request.prev_term;
   if (term > request.term) return false;

@@ -136,6 +136,7 @@ void LeaderLog::save_hard_state(bool urgent) {
 void LeaderLog::truncate_log(LogIndex from) {
   CAIRN_ASSERT_MSG(from > commit_, "a committed entry would be dropped");
   event(Event::Kind::kLogTruncated, {}, from);
+  show({.kind = Step::kTruncated, .index = from});
   log_.truncate_from(from);
   while (!not_durable_.empty() && not_durable_.back().second >= from) not_durable_.pop_back();
   durable_index_ = std::min(durable_index_, from.prev());
@@ -183,7 +184,10 @@ void LeaderLog::on_snapshot_installed(const SnapshotInstalled& input) {
     configurations_.front() = {input.index, std::move(*decoded)};
   } else {
     if (as_leader()) step_down("a snapshot shows entries that this leader never had");
-    if (log_.last_index() > log_.start_index()) event(Event::Kind::kLogTruncated, {}, log_.first_index(), "snapshot");
+    if (log_.last_index() > log_.start_index()) {
+      event(Event::Kind::kLogTruncated, {}, log_.first_index(), "snapshot");
+      show({.kind = Step::kTruncated, .index = log_.first_index(), .why = "a snapshot replaces it"});
+    }
     log_.reset(input.index, input.term);
     configurations_.clear();
     configurations_.emplace_back(input.index, std::move(*decoded));
@@ -197,6 +201,7 @@ void LeaderLog::on_snapshot_installed(const SnapshotInstalled& input) {
   write(CompactOp{input.index, input.term, configurations_.front().second.encode()});
   if (hard_.term < input.term) become_follower(input.term, {});  // the term of a committed entry exists
   save_hard_state(false);
+  show({.kind = Step::kSnapshotInstalled, .index = input.index});
   mended();
   configuration_changed();
   if (const NodeId to = leader(); to.value != 0 && to != self_) acknowledge(to, input.index, 0);
@@ -205,6 +210,7 @@ void LeaderLog::on_snapshot_installed(const SnapshotInstalled& input) {
 void LeaderLog::mended() {
   if (!std::exchange(damaged_, false)) return;
   event(Event::Kind::kMended);
+  show({Step::kMended});
   out_->status_changed = true;
   advance_commit(std::min(std::exchange(told_commit_, {}), log_.last_index()));
   may_campaign_again();
@@ -226,6 +232,7 @@ void LeaderLog::on_time() {
     }
     if (now_ >= lead->transfer_deadline) {
       event(Event::Kind::kTransferFailed, lead->transfer_to, {}, "timed out");
+      show({.kind = Step::kTransferFailed, .node = lead->transfer_to, .why = "timed out"});
       lead->transfer_to = {};
       lead->transfer_deadline = kNever;
       lead->timeout_now_sent = false;
@@ -297,6 +304,7 @@ void LeaderLog::on_suspect(std::string reason) {
   suspect_ = suspect_written_ = true;
   write(SuspectOp{});
   event(Event::Kind::kSuspect, {}, {}, std::move(reason));
+  show({Step::kSuspect});
   lead_no_more("own storage is damaged");
 }
 
@@ -306,6 +314,7 @@ void LeaderLog::on_damaged() {
   if (damaged_) return;
   damaged_ = true;
   event(Event::Kind::kDamaged);
+  show({Step::kDamaged});
   out_->status_changed = true;
   if (!suspect_) lead_no_more("own state machine is damaged");
 }
@@ -381,6 +390,11 @@ void LeaderLog::send_gated(NodeId to, Message message) {
 
 void LeaderLog::event(Event::Kind kind, NodeId node, LogIndex index, std::string detail) {
   out_->events.push_back({kind, hard_.term, node, index, std::move(detail)});
+}
+
+void LeaderLog::show(ProtocolEvent step) {
+  step.term = hard_.term;
+  out_->protocol_events.push_back(step);
 }
 
 // ---- status ----

@@ -31,6 +31,8 @@ struct Seat {
   Instant now = 0;
 };
 
+bool well_formed(const AppendRequest& request);
+
 class LeaderLog : public ReplicatedLog {
  public:
   LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept_quorum = 0);
@@ -59,6 +61,8 @@ class LeaderLog : public ReplicatedLog {
   Configuration configuration_at(LogIndex index) const override;
 
  protected:
+  using Step = ProtocolEvent::Kind;
+
   // ---- what a protocol decides ----
   virtual Term next_term() const { return hard_.term.next(); }  // that this replica campaigns for
   // Of a candidate that has taken its term: asks the other voters. Those that agree are given to count_ballot().
@@ -100,6 +104,7 @@ class LeaderLog : public ReplicatedLog {
   void send(NodeId to, Message message);
   void send_gated(NodeId to, Message message);
   void event(Event::Kind kind, NodeId node = {}, LogIndex index = {}, std::string detail = {});
+  void show(ProtocolEvent step);  // in the present term
   bool in_boot_silence() const { return now_ < silent_until_; }
 
   // election.cc
@@ -107,8 +112,8 @@ class LeaderLog : public ReplicatedLog {
   bool may_campaign() const;
   bool follows_live_leader(NodeId asking) const;
   bool promise_holds() const;
-  void become_follower(Term term, NodeId leader, std::string reason = {});
-  void step_down(std::string reason);
+  void become_follower(Term term, NodeId leader, const char* reason = "");
+  void step_down(const char* reason);
   void campaign(bool transfer);
   void start_ballot(bool pre, bool transfer);
   void ask_promised();
@@ -123,7 +128,7 @@ class LeaderLog : public ReplicatedLog {
   void count_ballot(NodeId from, Ballot ballot);
   bool campaigns_in(Term term) const { return role() == Role::kCandidate && term == hard_.term; }
   void send_to_voters(const Message& message);
-  void refuse_vote(NodeId to, const VoteRequest& claim, std::string why);
+  void refuse_vote(NodeId to, const VoteRequest& claim, const char* why);
   bool hears_candidate(NodeId from, const VoteRequest& claim);
   void on_pre_vote(NodeId from, const VoteRequest& claim);
   bool give_term(NodeId from, const VoteRequest& claim, bool fit);
@@ -175,7 +180,6 @@ class LeaderLog : public ReplicatedLog {
   void follow_commit(LogIndex told);
   void answer_append(NodeId to, const AppendRequest& request, LogIndex match);
   void refuse_append(NodeId to, const AppendRequest& request, LogIndex hint_index, Term hint_term);
-  bool well_formed(const AppendRequest& request) const;
   void acknowledge(NodeId to, LogIndex match, uint64_t read_seq);
   Message answer(const AppendReply& reply) const;
 

@@ -85,6 +85,10 @@ void LeaderLog::configuration_changed() {
   out_->status_changed = true;
   const Configuration& now = configuration();
   event(Event::Kind::kConfigurationChanged, {}, configuration_index());
+  show({.kind = now.joint() ? Step::kJointMembers : Step::kMembers,
+        .index = configuration_index(),
+        .first = node_bits(now.voters),
+        .second = node_bits(now.joint() ? now.outgoing : now.learners)});
   if (Leader* lead = as_leader()) {
     std::erase_if(lead->peers, [&](const Progress& peer) { return now.find(peer.member.node) == nullptr; });
     for (const Member& member : now.members()) {

@@ -35,8 +35,9 @@ bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
 
 void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
   if (!peer.suspect) {
-    event(Event::Kind::kFollowerSuspect, peer.member.node, peer.match,
-          own_word ? "its log is damaged" : "entries are gone that it had acknowledged");
+    const char* why = own_word ? "its log is damaged" : "entries are gone that it had acknowledged";
+    event(Event::Kind::kFollowerSuspect, peer.member.node, peer.match, why);
+    show({.kind = Step::kFollowerSuspect, .node = peer.member.node, .why = why});
     out_->status_changed = true;
   }
   if (!own_word) peer.wanted = std::max({peer.wanted, peer.match, commit_});
@@ -49,6 +50,7 @@ void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
 void LeaderLog::trust(Progress& peer) {
   peer.trust(++as_leader()->round);
   event(Event::Kind::kFollowerReadmitted, peer.member.node, peer.match);
+  show({Step::kFollowerReadmitted, peer.member.node});
   out_->status_changed = true;
   maybe_commit();
 }
@@ -143,6 +145,7 @@ void LeaderLog::on_readmission(NodeId from, const Readmission& message) {
     hard_.voted_incarnation = liveness_.peer(from).incarnation;
     save_hard_state(true);
     event(Event::Kind::kMended);
+    show({Step::kMended});
     out_->status_changed = true;
     may_campaign_again();
   }

@@ -141,6 +141,7 @@ void LeaderLog::ask_snapshot(Progress& peer) {
   peer.snapshot_asked = true;
   out_->need_snapshot.push_back({peer.member.node, peer.member.replica});
   event(Event::Kind::kSnapshotNeeded, peer.member.node, log_.held_from());
+  show({.kind = Step::kSnapshotNeeded, .node = peer.member.node, .index = log_.held_from()});
 }
 
 void LeaderLog::arm_retry(Progress& peer) {
@@ -232,6 +233,7 @@ void LeaderLog::refused(Progress& peer, const AppendReply& reply) {
 void LeaderLog::on_snapshot_sent(const SnapshotSent& input) {
   Progress* peer = progress_of(input.peer);
   if (peer == nullptr || peer->state != Progress::State::kSnapshot) return;
+  show({.kind = input.ok ? Step::kSnapshotSent : Step::kSnapshotFailed, .node = input.peer, .index = input.index});
   // After a failure the peer is asked again for the oldest entry here. It may have refused the snapshot because it is
   // that far, or have installed it without the answer getting through.
   const LogIndex reached = input.ok ? std::min(input.index, log_.last_index()) : log_.held_from().prev();
@@ -262,6 +264,7 @@ void LeaderLog::maybe_commit() {
   // 5.4.2: counting replicas commits only entries of the own term; older ones come along.
   if (index < lead.noop && !CAIRN_PLANTED("commit-old-term")) return;
   advance_commit(index);
+  if (before < lead.noop) show({.kind = Step::kFirstCommit, .index = index});
   leader_committed(before);
   maybe_send_timeout_now();
 }
@@ -324,19 +327,21 @@ void LeaderLog::on_transfer(NodeId to) {
   const bool voter = peer != nullptr && std::any_of(configuration().voters.begin(), configuration().voters.end(),
                                                     [&](const Member& m) { return m.node == to; });
   if (!voter || lead->transfer_to.value != 0) {
-    event(Event::Kind::kTransferFailed, to, {}, voter ? "another transfer is under way" : "not a voter");
-    return;
+    const char* why = voter ? "another transfer is under way" : "not a voter";
+    event(Event::Kind::kTransferFailed, to, {}, why);
+    return show({.kind = Step::kTransferFailed, .node = to, .why = why});
   }
   if (peer->suspect || peer->state != Progress::State::kReplicate ||
       log_.last_index().value - peer->match.value > options_.transfer_lag_max) {
     event(Event::Kind::kTransferFailed, to, peer->match, "too far behind");
-    return;
+    return show({.kind = Step::kTransferFailed, .node = to, .why = "too far behind"});
   }
   lead->transfer_to = to;
   lead->transfer_deadline = now_ + options_.transfer_timeout;
   lead->timeout_now_sent = false;
   out_->status_changed = true;
   event(Event::Kind::kTransferStarted, to, peer->match);
+  show({Step::kTransfer, to});
   maybe_send_timeout_now();
 }
 

@@ -62,6 +62,7 @@ void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
     add(as_slot(log_.at(i), hard_.term));
   for (auto at = accepted_.lower_bound(prepare.from); at != accepted_.end() && promise.more.value == 0; ++at)
     add(at->second);
+  show({.kind = Step::kPromise, .node = from, .first = promise.slots.size()});
   if (CAIRN_PLANTED("paxos-promise-before-sync")) return send(from, std::move(promise));
   send_gated(from, std::move(promise));
 }

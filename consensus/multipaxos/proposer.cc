@@ -16,6 +16,7 @@ Term MultiPaxos::next_term() const { return ballot_after(hard_.term, self_); }
 void MultiPaxos::ask_for_term(const VoteRequest& claim) {
   claim_ = claim;
   event(Event::Kind::kPhase, {}, chosen_.next(), "phase 1: prepare");
+  show({.kind = Step::kPrepare, .index = chosen_.next()});
   prepare_voters();
 }
 
@@ -51,7 +52,10 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
   learn(learnt);
   page->second = promise.more;
   prepare_voters();
-  if (promise.more.value == 0) return count_ballot(from, Ballot::kYes);
+  if (promise.more.value == 0) {
+    show({Step::kPromiseCounted, from});
+    return count_ballot(from, Ballot::kYes);
+  }
   election_deadline_ = now_ + election_wait();
   send(from, Prepare{claim_, promise.more});
 }
@@ -84,6 +88,9 @@ void MultiPaxos::propose_again(const std::vector<Entry>& values) {
   event(
       Event::Kind::kPhase, {}, chosen_.next(),
       "phase 2: " + std::to_string(values.size() - gaps) + " values adopted, " + std::to_string(gaps) + " gaps filled");
+  if (const auto gap = std::ranges::find(values, Term{}, &Entry::term); gap != values.end())
+    show({.kind = Step::kGapsFilled, .index = gap->index, .first = gaps});
+  show({.kind = Step::kAccept, .index = chosen_.next(), .first = values.size() - gaps});
   for (const Entry& value : values) {
     accept(as_slot(value, hard_.term));
     not_durable_.emplace_back(issued_, value.index);

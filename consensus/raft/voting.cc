@@ -7,7 +7,10 @@
 namespace cairn::consensus {
 
 // 5.2: A candidate has voted for itself in a new term, and sends RequestVote to all other voters.
-void Raft::ask_for_term(const VoteRequest& claim) { send_to_voters(claim); }
+void Raft::ask_for_term(const VoteRequest& claim) {
+  show({.kind = Step::kCandidate, .index = claim.last_index});
+  send_to_voters(claim);
+}
 
 void Raft::on_own_message(NodeId from, const Message& message) {
   if (const auto* claim = std::get_if<VoteRequest>(&message)) return on_vote_request(from, *claim);
@@ -18,6 +21,7 @@ void Raft::on_own_message(NodeId from, const Message& message) {
 // it in a crash could elect a second leader.
 void Raft::on_vote_request(NodeId from, const VoteRequest& claim) {
   if (!give_term(from, claim, may_win(claim))) return;
+  show({Step::kVoteGranted, from});
   if (CAIRN_PLANTED("vote-before-sync")) return send(from, VoteReply{hard_.term, false, true});
   send_gated(from, VoteReply{hard_.term, false, true});
 }

@@ -16,6 +16,13 @@ void Zab::on_own_message(NodeId from, const Message& message) {
   if (const auto* m = std::get_if<Commit>(&message)) return on_commit(from, *m);
 }
 
+void Zab::show_with_zxid(Step kind, NodeId node, LogIndex index) {
+  const Term epoch = log_.term_at(index).value_or(Term{});
+  uint64_t counter = index.value == 0 ? 0 : kUnknownCounter;
+  if (epoch > log_.start_term()) counter = index.value - log_.last_at_most(index, epoch.prev()).next().value;
+  show({.kind = kind, .node = node, .index = index, .first = epoch.value, .second = counter});
+}
+
 // ---- discovery ----
 
 // Discovery would mend any history. That only the best ones stand saves time, and hides mistakes of discovery.
@@ -27,6 +34,7 @@ void Zab::ask_for_term(const VoteRequest& claim) {
   left_out_ = discovery_.holder;
   discovery_ = {self_, {claim.term, claim.last_index, claim.last_term, configuration().encode()}, std::nullopt};
   event(Event::Kind::kPhase, {}, claim.last_index, "discovery");
+  show_with_zxid(Step::kDiscovery, {}, claim.last_index);
   send_to_voters(NewEpoch{claim});
 }
 
@@ -36,6 +44,7 @@ void Zab::on_new_epoch(NodeId from, const NewEpoch& message) {
   if (CAIRN_PLANTED("zab-epoch-not-accepted") && ack.term > hard_.term) return send(from, ack);
   if (CAIRN_PLANTED("zab-epoch-given-twice") && ack.term == hard_.term) return send_gated(from, ack);
   if (!give_term(from, message.claim, true)) return;
+  show_with_zxid(Step::kEpochAccepted, from, ack.last_index);
   CAIRN_PLANTED("zab-epoch-before-sync") ? send(from, ack) : send_gated(from, ack);
 }
 
@@ -45,6 +54,7 @@ void Zab::on_ack_epoch(NodeId from, const AckEpoch& ack) {
   if (std::pair(ack.last_term, ack.last_index) > std::pair(best.last_term, best.last_index)) {
     discovery_ = {from, ack, std::nullopt};
   }
+  show({Step::kEpochCounted, from});
   count_ballot(from, Ballot::kYes);
 }
 
@@ -52,7 +62,7 @@ void Zab::elected() {
   if (discovery_.fetched) return;
   if (discovery_.holder == self_ || CAIRN_PLANTED("zab-keeps-own-history")) return synchronize();
   // The quorum that was asked says nothing of a history with other voters. Whoever has that history wins the next time.
-  if (discovery_.best.configuration != configuration().encode()) return step_down({});
+  if (discovery_.best.configuration != configuration().encode()) return step_down("a better history has other voters");
   discovery_.fetched = commit_;
   event(Event::Kind::kPhase, discovery_.holder, discovery_.best.last_index, "discovery: takes over a better history");
   send(discovery_.holder, HistoryRequest{hard_.term, commit_});
@@ -80,7 +90,10 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
   for (const Entry& entry : part.entries) merge(entry);
   const LogIndex fetched = part.entries.back().index;
   discovery_.fetched = fetched;
-  if (fetched >= discovery_.best.last_index) return synchronize();
+  if (fetched >= discovery_.best.last_index) {
+    show_with_zxid(Step::kBetterHistory, from, fetched);
+    return synchronize();
+  }
   election_deadline_ = now_ + election_wait();
   send(from, HistoryRequest{hard_.term, fetched});
 }
@@ -90,6 +103,7 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
 // The no-op is NEWLEADER. The probes that go with it bring each follower a DIFF, TRUNC or SNAP.
 void Zab::synchronize() {
   event(Event::Kind::kPhase, {}, log_.last_index(), "synchronization");
+  show_with_zxid(Step::kSynchronization, {}, log_.last_index());
   discovery_ = {};
   become_leader();
 }
@@ -100,6 +114,7 @@ void Zab::leader_committed(LogIndex before) {
     event(Event::Kind::kPhase, {}, commit_,
           "broadcast, from zxid " + std::to_string(hard_.term.value) + ":" +
               std::to_string(commit_.value - lead.noop.value));
+    show_with_zxid(Step::kBroadcast, {}, commit_);
   }
   // In a busy group the next proposal carries it.
   const Instant previous = std::exchange(committed_at_, now_);

@@ -31,6 +31,7 @@ class Zab final : public Raft {
   void on_history(NodeId from, const AppendRequest& part);
   void on_commit(NodeId from, const Commit& commit);
   void synchronize();
+  void show_with_zxid(Step kind, NodeId node, LogIndex index);  // of that entry of the log
 
   // Of a candidate.
   struct Discovery {

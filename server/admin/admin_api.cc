@@ -62,9 +62,12 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_cluster_routes(table, sources_);
   add_keyspace_routes(table, sources_);
   add_key_routes(table, sources_);
+  add_command_routes(table, sources_);
   add_series_routes(table, sources_);
   add_prometheus_routes(table, sources_);
   add_range_routes(table, sources_);
+  add_event_routes(table, sources_);
+  add_ring_routes(table, sources_);
   add_placement_routes(table, sources_);
   add_recovery_routes(table, sources_);
   add_job_routes(table, sources_);

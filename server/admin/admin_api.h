@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
+#include "base/executor.h"
 #include "server/admin/live_sources.h"
 #include "server/admin/metrics_text.h"
 #include "server/http/http_guard.h"
 #include "server/http/http_server.h"
 #include "server/http/router.h"
 #include "server/observe/process_facts.h"
-#include "server/runtime/event_loop.h"
 #include "server/runtime/spare_memory.h"
 
 namespace cairn::config {
@@ -23,6 +23,7 @@ struct NodeConfig;
 namespace cairn::server {
 
 class ClientServer;
+class EventLoop;
 class NodeAdmin;
 class PeerTransport;
 struct CommandStats;
@@ -73,9 +74,12 @@ void add_health_routes(RouteTable& table, const AdminSources& sources);
 void add_cluster_routes(RouteTable& table, const AdminSources& sources);
 void add_keyspace_routes(RouteTable& table, const AdminSources& sources);
 void add_key_routes(RouteTable& table, const AdminSources& sources);
+void add_command_routes(RouteTable& table, const AdminSources& sources);
 void add_series_routes(RouteTable& table, const AdminSources& sources);
 void add_prometheus_routes(RouteTable& table, const AdminSources& sources);
 void add_range_routes(RouteTable& table, const AdminSources& sources);
+void add_event_routes(RouteTable& table, const AdminSources& sources);
+void add_ring_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
 void add_recovery_routes(RouteTable& table, const AdminSources& sources);
 void add_job_routes(RouteTable& table, const AdminSources& sources);

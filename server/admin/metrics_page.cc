@@ -16,6 +16,7 @@
 #include "server/cluster/shard/shard_facts.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
+#include "server/runtime/event_loop.h"
 
 namespace cairn::server {
 namespace {

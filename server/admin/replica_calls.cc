@@ -47,7 +47,7 @@ Problem no_keyspace(std::string_view field) {
 }
 
 Handler about_replicas(const AdminSources& sources, ReplicaAnswer answer) {
-  return [&sources, answer](const CallPointer& call, const AdminDone& done) {
+  return [&sources, answer = std::move(answer)](const CallPointer& call, const AdminDone& done) {
     const std::string* keyspace = call->text("keyspace");
     if (keyspace != nullptr && *keyspace != "system" && !sources.node->directory().keyspace_named(*keyspace)) {
       return done(no_keyspace("keyspace").reply());

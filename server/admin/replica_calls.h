@@ -13,7 +13,7 @@ Problem no_keyspace(std::string_view field);  // 404; `field`: the parameter tha
 
 // Calls `answer` with the replicas that the parameters choose; what is not here or does not exist is refused. `sources`
 // outlives the handler.
-using ReplicaAnswer = void (*)(const AdminSources&, const std::vector<RangeId>&, const AdminDone&);
+using ReplicaAnswer = std::function<void(const AdminSources&, const std::vector<RangeId>&, const AdminDone&)>;
 Handler about_replicas(const AdminSources& sources, ReplicaAnswer answer);
 
 }  // namespace cairn::server

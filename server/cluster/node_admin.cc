@@ -101,6 +101,14 @@ std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) cons
 
 std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return shards_.of(range).convergent().digest(range); }
 
+std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const {
+  return shards_.of(range).reports().own(range);
+}
+
+void NodeAdmin::gather_reports(RangeId range, std::function<void(RangeReport)> done) {
+  shards_.of(range).reports().gather(range, std::move(done));
+}
+
 std::vector<ShardFacts> NodeAdmin::shards() const {
   std::vector<ShardFacts> all;
   for (const auto& shard : shards_) {
@@ -223,6 +231,7 @@ void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
 }
 
 SeriesClients& NodeAdmin::series() { return shards_.system().router().series(); }
+LentSessions& NodeAdmin::lent_sessions() { return shards_.system().lent_sessions(); }
 
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 

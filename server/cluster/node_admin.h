@@ -23,6 +23,7 @@
 namespace cairn::server {
 
 class Health;
+class LentSessions;
 class Node;
 class PlannerDriver;
 class RangeReports;
@@ -32,6 +33,8 @@ class Survival;
 struct DirectoryChange;
 struct HealthSummary;
 struct RangeFacts;
+struct RangeReport;
+struct ReplicaReport;
 struct Losses;
 struct RangeStatus;
 struct Request;
@@ -102,6 +105,8 @@ class NodeAdmin : NodePart {
   std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;  // as they look from here
   std::optional<uint64_t> digest(RangeId range) const;                     // of the rows of a convergent replica here
   std::vector<ShardFacts> shards() const;
+  std::optional<ReplicaReport> own_report(RangeId range) const;  // these two: see ReplicaReports
+  void gather_reports(RangeId range, std::function<void(RangeReport)> done);
   std::vector<SnapshotTransfer> transfers() const;
   storage::ScrubStatus scrub_status() const;
   Footprint footprint() const;
@@ -130,6 +135,7 @@ class NodeAdmin : NodePart {
   using Elements = std::vector<std::optional<std::string_view>>;
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
   SeriesClients& series();
+  LentSessions& lent_sessions();
   bool has_password() const;  // for clients
   // See Survival.
   Result<Losses> losses(const std::set<NodeId>& lost) const;

@@ -277,7 +277,7 @@ class Daemon {
 
   static bool answers_while_loading(std::string_view target) {
     const std::string_view path = target.substr(0, target.find('?'));
-    return path == "/livez" || path == "/" || path == "/console.css" || path == "/console.js" || path == "/favicon.svg";
+    return path == "/livez" || path == "/" || path.starts_with("/console") || path == "/favicon.svg";
   }
 
   AdminReply loading_reply() const {

@@ -9,6 +9,7 @@
 
 #include "server/http/http_request.h"
 #include "server/http/http_server.h"
+#include "server/runtime/event_loop.h"
 
 namespace cairn::server {
 

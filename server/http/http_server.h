@@ -8,9 +8,10 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "server/http/admin_message.h"
-#include "server/runtime/event_loop.h"
 
 namespace cairn::server {
+
+class EventLoop;
 
 struct HttpMetrics {
   Counter accepted, evicted, requests, bad_requests, timeouts;

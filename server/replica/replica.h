@@ -36,6 +36,8 @@ class Replica final : private LogDriverOwner {
   bool blank() const { return applier_.blank(); }
   KeyspaceId keyspace() const { return shape().keyspace_id; }
   const consensus::ReplicatedLog& core() const { return log_.core(); }
+  const consensus::EventRing& events() const { return log_.events(); }
+  void record(const consensus::ProtocolEvent& event, uint64_t count) { log_.record(event, count); }
   Instant next_deadline() const { return log_.next_deadline(); }
   storage::Tablet& tablet() { return state_.tablet; }
   Applier& applier() { return applier_; }

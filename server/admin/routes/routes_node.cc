@@ -6,6 +6,7 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/config_json.h"
 #include "server/observe/logging.h"
+#include "server/runtime/event_loop.h"
 
 namespace cairn::server {
 namespace {

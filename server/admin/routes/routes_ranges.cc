@@ -154,10 +154,10 @@ class Gather : public std::enable_shared_from_this<Gather> {
   using Done = std::function<void(std::map<uint64_t, json>)>;
   Gather(const AdminSources& sources, Done done) : s_(sources), done_(std::move(done)) {}
 
-  void start(const std::vector<RangeId>& ids) {
+  void start(const std::vector<RangeId>& ids, Duration limit = kConfirmLimit) {
     left_ = ids.size();
     if (ids.empty()) return finish();
-    timer_ = s_.range_executor->run_after(kConfirmLimit, [self = shared_from_this(), ids] {
+    timer_ = s_.range_executor->run_after(limit, [self = shared_from_this(), ids] {
       self->timer_ = 0;
       for (const RangeId id : ids) self->arrived(id, std::nullopt);
     });
@@ -237,7 +237,7 @@ void range_list(const AdminSources& s, const CallPointer& call, const AdminDone&
     AdminReply reply = json_reply(list);
     if (!link.empty()) reply.headers.emplace_back("Link", link);
     done(std::move(reply));
-  })->start(ids);
+  })->start(ids, call->number("wait_ms").value_or(kConfirmLimit / kMillisecond) * kMillisecond);
 }
 
 void ranges(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -284,6 +284,12 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
              .example = "100",
              .low = 1,
              .high = kPageMax},
+            {.name = "wait_ms",
+             .kind = ParameterKind::kNumber,
+             .help = "how long a list waits for the leaders, 3000 without it; the others count as leaderless",
+             .example = "500",
+             .low = 1,
+             .high = kConfirmLimit / kMillisecond},
             {.name = "cursor",
              .kind = ParameterKind::kNumber,
              .help = "from Link: only ranges with a greater id",

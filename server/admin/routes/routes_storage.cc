@@ -143,7 +143,16 @@ json amplification_json(const storage::Amplification& a) {
           {"obsolete_bytes", a.total_bytes > a.live_bytes ? a.total_bytes - a.live_bytes : 0}};
 }
 
-void amplification(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
+// Of the range or the keyspace that is asked for, or else of `default`. Requires: they exist.
+storage::StrategyKind asked_strategy(const NodeAdmin& node, const RouteCall& call) {
+  if (const auto range = call.number("range")) return node.replica(RangeId{*range})->tablet.strategy;
+  const std::string* name = call.text("keyspace");
+  if (name == nullptr) return node.keyspace().strategy;
+  return (*name == "system" ? node.system_keyspace() : node.keyspace(*node.directory().keyspace_named(*name))).strategy;
+}
+
+void amplification(const AdminSources& s, const RouteCall& call, const std::vector<RangeId>& replicas,
+                   const AdminDone& done) {
   storage::Amplification all;
   json ranges = json::array();
   for (const RangeId range : replicas) {
@@ -160,7 +169,7 @@ void amplification(const AdminSources& s, const std::vector<RangeId>& replicas, 
     gauges.temp_bytes += shard.gauges.temp_bytes;
     gauges.compaction_bytes_per_second += shard.gauges.compaction_bytes_per_second;
   }
-  done(json_reply({{"strategy", storage::to_string(s.node->keyspace().strategy)},
+  done(json_reply({{"strategy", storage::to_string(asked_strategy(*s.node, call))},
                    {"recent_write", gauges.recent_write_amplification},
                    {"temp_bytes", gauges.temp_bytes},
                    {"compaction_bytes_per_second", gauges.compaction_bytes_per_second},
@@ -294,7 +303,11 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
                    .body = {},
                    .answers = {{200, kJson, "StorageAmplification", "Range by range, and together"},
                                {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
-                   .run = about_replicas(s, &amplification)});
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     about_replicas(s, [&call](const AdminSources& sources, const auto& replicas, const auto& answer) {
+                       amplification(sources, *call, replicas, answer);
+                     })(call, done);
+                   }});
   table.push_back({.method = "POST",
                    .path = "/v1/storage/flush",
                    .id = "flushStorage",

@@ -127,7 +127,10 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
 
 void AntiEntropy::conclude(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
-  if (!range.copy->filled()) loop_.note(LogLevel::kInfo, range.id, "the replica is filled");
+  if (!range.copy->filled()) {
+    loop_.note(LogLevel::kInfo, range.id, "the replica is filled");
+    ranges_.record(range.id, {EventKind::kFilled});
+  }
   range.copy->set_filled([this, id = range.id, epoch = known.epoch](std::string_view error) {
     const auto still = known_.find(id);
     if (still == known_.end()) return;

@@ -1,5 +1,6 @@
 // One comparison with another replica: roots, branches, leaves, and then the rows.
 #include <algorithm>
+#include <bit>
 
 #include "base/codec.h"
 #include "base/plant.h"
@@ -97,6 +98,10 @@ void AntiEntropy::on_leaves(const SessionPointer& session, ConvergentRange& rang
     leaves[leaf] = theirs != 0 && theirs != range.copy->tree().leaf(leaf);
   });
   if (!in.ok()) return session->done(false, false);
+  ranges_.record(range.id, {.kind = session->branches == 0 ? EventKind::kTreesEqual : EventKind::kTreesDiffer,
+                            .node = session->peer,
+                            .first = static_cast<uint64_t>(std::popcount(session->branches)),
+                            .second = leaves.count()});
   if (!session->thorough) {
     std::unique_ptr<Leaves>& suspects = known_[range.id].peers[session->peer].suspects;
     const std::unique_ptr<Leaves> before =
@@ -129,6 +134,9 @@ void AntiEntropy::on_rows(const SessionPointer& session, ConvergentRange& range,
             [this, session, next = std::string(answer.key)](bool ok, const MergedRows& merged) {
               metrics_.rows_repaired.add_owned(merged.changed);
               counters_of(session->range).repairs += merged.changed;
+              const bool far = ranges_.in_other_site(session->range, session->peer);
+              const EventKind kind = far ? EventKind::kFetchedFromSite : EventKind::kRowsFetched;
+              if (merged.changed > 0) ranges_.record(session->range, {kind, session->peer}, merged.changed);
               session->failures = ok ? 0 : session->failures + 1;
               if (ok) session->after = next;
               session->failures < kPageTries ? ask_rows(session) : session->done(false, false);

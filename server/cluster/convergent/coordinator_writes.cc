@@ -55,6 +55,7 @@ std::optional<std::string> Coordinator::take_run(const CallPointer& call, std::s
   if (repairs) {
     metrics_.read_repairs.add_owned();
     ++counters_of(call->range).repairs;
+    for (const auto& [source, row] : call->others) ranges_.record(range.id, {EventKind::kReadRepair, source.node});
   }
   if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
   return std::move(run.next);

@@ -27,6 +27,7 @@ void Hints::note(RangeId range, NodeId node, std::string_view key) {
   if (!owed_[{range, node}].keys.emplace(key).second) return;
   bytes_ += key.size() + kNoteOverhead;
   metrics_.hints_noted.add_owned();
+  ranges_.record(range, {EventKind::kHintNoted, node});
 }
 
 void Hints::tick() {
@@ -91,7 +92,10 @@ void Hints::send_key(const Debtor& debtor, const std::string& key, const std::sh
   if (range == nullptr || !range->copy) return;
   all->begin();
   const auto end = [this, debtor, key, all](bool ok) {
-    ok ? count_delivered(debtor.first) : note(debtor.first, debtor.second, key);
+    const auto& [id, node] = debtor;
+    ok ? count_delivered(id) : note(id, node, key);
+    const EventKind kind = ranges_.in_other_site(id, node) ? EventKind::kSentToSite : EventKind::kHintDelivered;
+    if (ok) ranges_.record(id, {kind, node});
     all->end(ok);
   };
   const auto state = std::make_shared<std::pair<bool, bool>>();  // it was sent; there is nothing to send
@@ -126,8 +130,12 @@ void Hints::store(ConvergentRange& range, const Note& request, const Source& sou
     const ConvergentRange* now = ranges_.find(id);
     return now != nullptr && now->admits(source);
   };
-  const auto done = [this, source, id = request.id](const LocalCopy::Merged& merged) {
-    if (merged.taken) metrics_.hints_stored.add_owned();
+  const consensus::ProtocolEvent event{.kind = EventKind::kHintStored, .node = source.node, .first = range.id.value};
+  const auto done = [this, source, id = request.id, holder = *holder, event](const LocalCopy::Merged& merged) {
+    if (merged.taken) {
+      metrics_.hints_stored.add_owned();
+      ranges_.record(holder, event);
+    }
     exchange_.answer(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
   };
   ranges_.copy_of(*holder)->merge({std::string(request.key), std::string(request.body), admits, done, 0, range.id});
@@ -170,6 +178,7 @@ void Hints::hand_on_row(RangeId holder, RangeId range, const std::pair<std::stri
     LocalCopy* copy = ranges_.copy_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
     count_delivered(range);
+    ranges_.record(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});
     copy->change_hint(
         range, hint.first,
         [sent = hint.second](std::string_view row) {

@@ -124,6 +124,15 @@ void RangeTable::tick() {
 
 // ---- quorums ----
 
+void RangeTable::record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
+  if (const LocalCopy* copy = copy_of(id)) copy->replica().record(event, count);
+}
+
+bool RangeTable::in_other_site(RangeId id, NodeId node) const {
+  const auto found = ranges_.find(id);
+  return found != ranges_.end() && found->second.has_sites() && !same_site(exchange_.self(), node);
+}
+
 bool RangeTable::same_site(NodeId a, NodeId b) const {
   const auto& nodes = node_.directory.nodes();
   const auto first = nodes.find(a), second = nodes.find(b);

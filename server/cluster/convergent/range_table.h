@@ -8,11 +8,14 @@
 #include <vector>
 
 #include "consensus/convergent/replica_set.h"
+#include "consensus/protocol_event.h"
 #include "server/cluster/convergent/exchange.h"
 #include "server/cluster/convergent/local_copy.h"
 #include "server/cluster/state/keyspace_record.h"
 
 namespace cairn::server {
+
+using EventKind = consensus::ProtocolEvent::Kind;
 
 struct ConvergentRange {
   RangeId id;
@@ -53,6 +56,7 @@ class RangeTable : ShardPart {
   void remove(RangeId id);
   void tick();
   void nodes_changed() { ++version_; }
+  void record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);  // if a replica is here
 
   // The node that runs the commands of this node's clients: this one where it can, or the leader of the site. 0: none.
   NodeId origin(ConvergentRange& range);
@@ -63,6 +67,7 @@ class RangeTable : ShardPart {
   consensus::Quorum::Nodes reached(const ConvergentRange& range) const;
   Duration silent_for(NodeId node) const;  // 0: it is reached
   bool same_site(NodeId a, NodeId b) const;
+  bool in_other_site(RangeId id, NodeId node) const;  // false in a keyspace without sites
   // Nodes with other replicas of the keyspace, that can keep hints.
   std::vector<NodeId> stand_ins(const ConvergentRange& range) const;
   // No write of that node is waited for any more.

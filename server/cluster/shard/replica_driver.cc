@@ -20,6 +20,17 @@ constexpr Duration kTellAgainAfter = 100 * kMillisecond;  // the leader of group
 constexpr size_t kKeysAtOnce = 200;                       // expire in one range: about half a millisecond
 constexpr size_t kKeysPerTurn = 1000;                     // in all
 constexpr Duration kNextTurn = 5 * kMillisecond;          // if there are more
+
+std::string configuration_line(const consensus::Configuration& configuration) {
+  const auto list = [](std::string_view title, const std::vector<consensus::Member>& members) {
+    std::string text;
+    for (const auto& member : members) text += fmt::format("{}{}", text.empty() ? title : ", ", member.node.value);
+    return text;
+  };
+  return "configuration" +
+         (configuration.voters.empty() ? " without voters" : list(": voters ", configuration.voters)) +
+         list("; former voters ", configuration.outgoing) + list("; learners ", configuration.learners);
+}
 }  // namespace
 
 // ---- turns ----
@@ -180,10 +191,10 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
   ++status_changes_;
   const auto note = [&](LogLevel level, std::string_view text) { loop_.note(level, replica.range(), text); };
   const uint64_t term = event.term.value, node = event.node.value;
+  const std::string because = event.detail.empty() ? "" : ": " + event.detail;
   switch (event.kind) {
     case Kind::kBecameLeader: return note(LogLevel::kInfo, fmt::format("leader of term {}", term));
-    case Kind::kSteppedDown:
-      return note(LogLevel::kInfo, fmt::format("stepped down in term {} {}", term, event.detail));
+    case Kind::kSteppedDown: return note(LogLevel::kInfo, fmt::format("stepped down in term {}{}", term, because));
     case Kind::kSuspect:
       return note(LogLevel::kError, fmt::format("the log of this replica is damaged{}{}. It neither votes nor serves "
                                                 "until its leader has filled it again",
@@ -199,9 +210,10 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
     case Kind::kMended: return note(LogLevel::kInfo, "replica is whole again");
     case Kind::kPhase:
       return note(LogLevel::kDebug, fmt::format("term {}, index {}: {}", term, event.index.value, event.detail));
-    case Kind::kConfigurationChanged: return note(LogLevel::kInfo, fmt::format("configuration {}", event.detail));
-    case Kind::kTransferStarted:
-    case Kind::kTransferFailed: return note(LogLevel::kInfo, fmt::format("transfer {}", event.detail));
+    case Kind::kConfigurationChanged: return note(LogLevel::kInfo, configuration_line(replica.core().configuration()));
+    case Kind::kTransferStarted: return note(LogLevel::kInfo, fmt::format("transfer of the lead to node {}", node));
+    case Kind::kTransferFailed:
+      return note(LogLevel::kInfo, fmt::format("transfer of the lead to node {} has failed{}", node, because));
     default: return;
   }
 }

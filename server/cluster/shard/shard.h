@@ -4,6 +4,7 @@
 #include <map>
 
 #include "server/cluster/clients/command_router.h"
+#include "server/cluster/clients/lent_sessions.h"
 #include "server/cluster/convergent/convergent.h"
 #include "server/cluster/ranges/log_purge.h"
 #include "server/cluster/ranges/repairs.h"
@@ -12,6 +13,7 @@
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/shard/disk_watch.h"
 #include "server/cluster/shard/replica_driver.h"
+#include "server/cluster/shard/replica_reports.h"
 
 namespace cairn::server {
 
@@ -42,6 +44,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   Repairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
   SharedRows& shared_rows() { return shared_rows_; }
+  ReplicaReports& reports() { return reports_; }
+  LentSessions& lent_sessions() { return lent_sessions_; }
   FrameSender& sender() { return sender_; }
   ShardStorage& storage() { return storage_; }
   storage::SharedLog& log() const { return storage_.log(); }
@@ -109,6 +113,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   SessionHub hub_{node_.options.parameters};
   RangeRouter range_router_;
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, hub_};
+  ReplicaReports reports_{part_, ranges_, relay_};
+  LentSessions lent_sessions_{loop_, router_};
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // as directory_changed() has seen them last
   bool ending_turn_ = false;
 };

@@ -13,6 +13,8 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
   switch (const auto kind = static_cast<FrameKind>(frame_kind(frame.view()))) {
     case FrameKind::kConsensus: return on_consensus(from, frame);
     case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
+    case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
+    case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
     case FrameKind::kRelay:
       if (const auto arrived = relay_.on_relay(from, frame)) on_command_frame(arrived->origin, arrived->inner);
       return;

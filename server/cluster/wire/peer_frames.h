@@ -38,6 +38,8 @@ enum class FrameKind : uint8_t {
   kSnapshotReply = 34,
   kSnapshotRequest = 35,
   kSnapshotResume = 36,
+  kReportRequest = 37,  // replica_report.h
+  kReport = 38,
   kJoin = 48,
   kJoinReply = 49,
   kLife = 50,
@@ -116,10 +118,11 @@ struct ForwardPieceFrame {
 // What the sender can read beyond the first frames of version 2. It goes to each node that is reached, and ahead of the
 // commands that are forwarded.
 struct UnderstandsFrame {
-  static constexpr uint64_t kPieces = 1;   // ForwardPieceFrame
-  static constexpr uint64_t kRelays = 2;   // RelayFrame
-  static constexpr uint64_t kLeaving = 4;  // LeavingFrame
-  static constexpr uint64_t kAll = kPieces | kRelays | kLeaving;
+  static constexpr uint64_t kPieces = 1;    // ForwardPieceFrame
+  static constexpr uint64_t kRelays = 2;    // RelayFrame
+  static constexpr uint64_t kLeaving = 4;   // LeavingFrame
+  static constexpr uint64_t kReports = 32;  // ReportRequestFrame
+  static constexpr uint64_t kAll = kPieces | kRelays | kLeaving | kReports;
   uint64_t features = 0;  // bits
   std::string encode() const;
   static std::optional<UnderstandsFrame> decode(std::string_view frame);

@@ -86,10 +86,22 @@ void LogDriver::send_paused() {
   send(envelope->to, envelope->message);
 }
 
+void LogDriver::record(const consensus::ProtocolEvent& event, uint64_t count) {
+  events_.add(event, replica_.loop.wall_ms(), count);
+}
+
+// A convergent replica is the only voter of its log: its elections tell nothing.
+void LogDriver::record_events() {
+  for (const consensus::ProtocolEvent& event : out_->protocol_events) {
+    if (!replica_.convergent()) record(event);
+  }
+  out_->protocol_events.clear();
+}
+
 void LogDriver::carry_out() {
   if (std::exchange(carrying_out_, true)) return;
   if (paused_reply_ && replica_.loop.now() >= pause_until_) send_paused();
-  while (!content(*out_)) {
+  for (record_events(); !content(*out_); record_events()) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
     if (out.status_changed) owner_.core_changed();

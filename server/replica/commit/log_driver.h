@@ -10,6 +10,7 @@
 
 #include "base/lazy_queue.h"
 #include "base/types.h"
+#include "consensus/event_ring.h"
 #include "consensus/replicated_log.h"
 
 namespace cairn::server {
@@ -31,6 +32,8 @@ class LogDriver {
   LogDriver(const ReplicaState& replica, LogDriverOwner& owner, std::unique_ptr<consensus::ReplicatedLog> core);
 
   const consensus::ReplicatedLog& core() const { return *core_; }
+  const consensus::EventRing& events() const { return events_; }
+  void record(const consensus::ProtocolEvent& event, uint64_t count = 1);
 
   // An input for the core. Its output is carried out.
   void step(const consensus::Input& input);
@@ -57,6 +60,7 @@ class LogDriver {
   void send(NodeId to, const consensus::Message& message) const;
   void send_durable(consensus::Envelope envelope);
   void send_paused();
+  void record_events();
 
   const ReplicaState& replica_;
   LogDriverOwner& owner_;
@@ -69,6 +73,7 @@ class LogDriver {
   std::unique_ptr<consensus::Envelope> paused_reply_;
   Instant pause_until_ = 0;
   LogIndex applied_reported_;
+  consensus::EventRing events_;
 
   struct HandedOut {
     LogPosition position;

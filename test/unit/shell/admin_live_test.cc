@@ -6,6 +6,7 @@
 #include "server/admin/admin_api.h"
 #include "server/daemon/live_config.h"
 #include "server/http/json_schema.h"
+#include "server/runtime/event_loop.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;

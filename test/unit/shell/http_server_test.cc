@@ -1,5 +1,6 @@
 // The admin port under connections that say nothing.
 #include "server/http/http_server.h"
+#include "server/runtime/event_loop.h"
 
 #include <arpa/inet.h>
 #include <sys/socket.h>

@@ -11,6 +11,7 @@
 #include "server/admin/admin_api.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
+#include "server/runtime/event_loop.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;

@@ -1,0 +1,141 @@
+#include "consensus/protocol_event.h"
+
+#include <algorithm>
+
+namespace cairn::consensus {
+namespace {
+
+constexpr uint64_t kNodeBits = 64;
+constexpr uint64_t kBurstMs = 5'000;
+constexpr uint64_t kComparisonsMs = 30'000;  // quiet replicas compare their trees every 10 s
+
+std::string nodes_text(uint64_t bits) {
+  std::string text;
+  for (uint64_t node = 1; node < kNodeBits; ++node) {
+    if ((bits >> node & 1) != 0) text += (text.empty() ? "" : ", ") + std::to_string(node);
+  }
+  if ((bits & 1) != 0) text += text.empty() ? "nodes above 63" : " and nodes above 63";
+  return text.empty() ? "none" : text;
+}
+
+std::string zxid_text(const ProtocolEvent& event) {
+  const std::string epoch = std::to_string(event.first);
+  if (event.second == kUnknownCounter) return "entry " + std::to_string(event.index.value) + " of epoch " + epoch;
+  return "zxid " + epoch + ":" + std::to_string(event.second);
+}
+
+std::string_view term_word(Protocol protocol) {
+  return protocol == Protocol::kMultiPaxos ? "ballot " : protocol == Protocol::kZab ? "epoch " : "term ";
+}
+
+// Of a name in braces. "first key" is the number with that noun.
+std::string value_text(std::string_view name, const ProtocolEvent& event, Protocol protocol, uint64_t count) {
+  if (name == "node") return "node " + std::to_string(event.node.value);
+  if (name == "term") return std::string(term_word(protocol)) + std::to_string(event.term.value);
+  if (name == "index")
+    return (protocol == Protocol::kMultiPaxos ? "slot " : "entry ") + std::to_string(event.index.value);
+  if (name == "why") return *event.why == '\0' ? "" : std::string(": ") + event.why;
+  if (name == "times") return count == 1 ? "" : " (" + std::to_string(count) + " times)";
+  if (name == "zxid") return zxid_text(event);
+  if (name == "epoch") return std::to_string(event.term.value);
+  if (name == "voters") return nodes_text(event.first);
+  if (name == "others") return nodes_text(event.second);
+  const size_t blank = std::min(name.find(' '), name.size());
+  const uint64_t number = name.starts_with("first") ? event.first : name.starts_with("second") ? event.second : count;
+  return std::to_string(number) + std::string(name.substr(blank)) + (blank == name.size() || number == 1 ? "" : "s");
+}
+
+}  // namespace
+
+uint64_t node_bits(std::span<const Member> members) {
+  uint64_t bits = 0;
+  for (const Member& member : members) bits |= uint64_t{1} << (member.node.value < kNodeBits ? member.node.value : 0);
+  return bits;
+}
+
+EventKindFacts facts_of(ProtocolEvent::Kind kind) {
+  using enum ProtocolEvent::Kind;
+  using enum Direction;
+  switch (kind) {
+    case kLeaderLost: return {"leader-lost", kNone, 0, "has lost its leader, {node}"};
+    case kPreVote:
+      return {"pre-vote", kNone, kBurstMs, "asks whether it could win an election; its log ends at {index}{times}"};
+    case kPreVoteGranted: return {"pre-vote-granted", kTo, kBurstMs, "would vote for {node}{times}"};
+    case kPreVoteRefused: return {"pre-vote-refused", kTo, kBurstMs, "would not vote for {node}{why}{times}"};
+    case kVoteRefused: return {"vote-refused", kTo, 0, "refuses {node} in {term}{why}"};
+    case kLeader: return {"leader", kNone, 0, "leads {term}"};
+    case kFollower: return {"follower", kFrom, 0, "follows {node} in {term}"};
+    case kNoLeader: return {"no-leader", kNone, kBurstMs, "knows no leader in {term}{why}{times}"};
+    case kSteppedDown: return {"stepped-down", kNone, 0, "steps down, and is in {term}{why}"};
+    case kFirstCommit: return {"first-commit", kNone, 0, "has a quorum for {term}: all up to {index} is committed"};
+    case kTruncated: return {"truncated", kNone, 0, "drops its log from {index} on{why}"};
+    case kSnapshotNeeded:
+      return {"snapshot-needed", kTo, kBurstMs, "sends {node} a snapshot, for its log begins at {index}{times}"};
+    case kSnapshotSent: return {"snapshot-sent", kTo, 0, "has brought {node} up to {index} with a snapshot"};
+    case kSnapshotFailed: return {"snapshot-failed", kTo, kBurstMs, "could not send {node} a snapshot{times}"};
+    case kSnapshotInstalled: return {"snapshot-installed", kNone, 0, "has installed a snapshot up to {index}"};
+    case kMembers: return {"members", kNone, 0, "has the voters {voters} from {index} on; learners: {others}"};
+    case kJointMembers: return {"joint-members", kNone, 0, "needs quorums of {voters} and of {others} from {index} on"};
+    case kTransfer: return {"transfer", kTo, 0, "hands its leadership to {node}"};
+    case kTransferFailed: return {"transfer-failed", kNone, kBurstMs, "cannot hand over to {node}{why}{times}"};
+    case kToldToCampaign: return {"told-to-campaign", kFrom, 0, "is told by {node} to campaign at once"};
+    case kSuspect: return {"suspect", kNone, 0, "has lost entries of its log, and counts for nothing"};
+    case kDamaged: return {"damaged", kNone, 0, "has damaged tables, and waits for a snapshot"};
+    case kMended: return {"mended", kNone, 0, "is whole again"};
+    case kFollowerSuspect: return {"follower-suspect", kFrom, 0, "does not count {node} any more{why}"};
+    case kFollowerReadmitted: return {"follower-readmitted", kTo, 0, "counts {node} again"};
+    case kCandidate: return {"candidate", kNone, 0, "asks for votes in {term}; its log ends at {index}"};
+    case kVoteGranted: return {"vote-granted", kTo, 0, "votes for {node} in {term}"};
+    case kVoteCounted: return {"vote-counted", kFrom, 0, "has the vote of {node}"};
+    case kPrepare: return {"prepare", kNone, 0, "phase 1a: prepares {term}, from {index} on"};
+    case kPromise: return {"promise", kTo, 0, "phase 1b: promises {node} {term}, and reports {first slot}"};
+    case kPromiseCounted: return {"promise-counted", kFrom, 0, "has the promise of {node}"};
+    case kGapsFilled: return {"gaps-filled", kNone, 0, "fills {first gap} with no-ops, the first at {index}"};
+    case kAccept:
+      return {"accept", kNone, 0, "phase 2a: proposes in {term} from {index} on, with {first adopted value}"};
+    case kDiscovery: return {"discovery", kNone, 0, "discovery: proposes {term}; its history ends at {zxid}"};
+    case kEpochAccepted:
+      return {"epoch-accepted", kTo, 0, "discovery: accepts {term} of {node}; its history ends at {zxid}"};
+    case kEpochCounted: return {"epoch-counted", kFrom, 0, "discovery: hears that {node} has accepted {term}"};
+    case kBetterHistory:
+      return {"better-history", kFrom, 0, "discovery: takes over the better history of {node}, up to {zxid}"};
+    case kSynchronization:
+      return {"synchronization", kNone, 0,
+              "synchronization: sends its history up to {zxid}, and NEWLEADER as zxid {epoch}:0"};
+    case kBroadcast: return {"broadcast", kNone, 0, "broadcast: a quorum has its history, up to {zxid}"};
+    case kReadRepair:
+      return {"read-repair", kTo, kBurstMs, "read repair: differed from {node} in {count key}; both get the merge"};
+    case kHintNoted: return {"hint-noted", kNone, kBurstMs, "notes hints for {count key} that {node} has not taken"};
+    case kHintDelivered: return {"hint-delivered", kTo, kBurstMs, "has delivered {count hint} to {node}"};
+    case kHintStored:
+      return {"hint-stored", kFrom, kBurstMs, "stands in for range {first}: keeps {count hint} of {node}"};
+    case kHintHandedOn:
+      return {"hint-handed-on", kNone, kBurstMs, "has handed {count hint} on to the replicas of range {first}"};
+    case kTreesEqual: return {"merkle-equal", kFrom, kComparisonsMs, "has the same Merkle tree as {node}{times}"};
+    case kTreesDiffer:
+      return {"merkle-differs", kFrom, kBurstMs,
+              "differs from the Merkle tree of {node} in {first} of 64 branches; leaves to check: {second}{times}"};
+    case kRowsFetched: return {"rows-fetched", kFrom, kBurstMs, "anti-entropy: has merged {count row} from {node}"};
+    case kSentToSite: return {"site-sent", kTo, kBurstMs, "has sent {count missed key} to {node} in another site"};
+    case kFetchedFromSite:
+      return {"site-fetched", kFrom, kBurstMs, "has merged {count row} from {node} in another site"};
+    case kFilled: return {"filled", kNone, 0, "has all rows, and counts in quorums"};
+  }
+  return {};
+}
+
+std::string text_of(const ProtocolEvent& event, Protocol protocol, uint64_t count) {
+  std::string_view rest = facts_of(event.kind).text;
+  if (event.kind == ProtocolEvent::Kind::kFollower && protocol == Protocol::kMultiPaxos)
+    rest = "phase 2b: accepts what {node} proposes in {term}";
+  std::string text;
+  for (size_t open = rest.find('{'); open != std::string_view::npos; open = rest.find('{')) {
+    const size_t close = rest.find('}');
+    text += rest.substr(0, open);
+    text += value_text(rest.substr(open + 1, close - open - 1), event, protocol, count);
+    rest.remove_prefix(close + 1);
+  }
+  return text += rest;
+}
+
+}  // namespace cairn::consensus

@@ -1,0 +1,100 @@
+// One step of a replication protocol, for people who watch it (docs/internals/consensus.md, "Events"). It has a fixed
+// size, and no decision depends on it.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "base/types.h"
+#include "consensus/configuration.h"
+#include "consensus/protocol.h"
+
+namespace cairn::consensus {
+
+struct ProtocolEvent {
+  // The texts in protocol_event.cc show which members each kind uses.
+  enum class Kind : uint8_t {
+    kLeaderLost,
+    kPreVote,
+    kPreVoteGranted,
+    kPreVoteRefused,
+    kVoteRefused,
+    kLeader,
+    kFollower,
+    kNoLeader,
+    kSteppedDown,
+    kFirstCommit,
+    kTruncated,
+    kSnapshotNeeded,
+    kSnapshotSent,
+    kSnapshotFailed,
+    kSnapshotInstalled,
+    kMembers,
+    kJointMembers,
+    kTransfer,
+    kTransferFailed,
+    kToldToCampaign,
+    kSuspect,
+    kDamaged,
+    kMended,
+    kFollowerSuspect,
+    kFollowerReadmitted,
+    // Raft
+    kCandidate,
+    kVoteGranted,
+    kVoteCounted,
+    // Multi-Paxos
+    kPrepare,
+    kPromise,
+    kPromiseCounted,
+    kGapsFilled,
+    kAccept,
+    // ZAB
+    kDiscovery,
+    kEpochAccepted,
+    kEpochCounted,
+    kBetterHistory,
+    kSynchronization,
+    kBroadcast,
+    // Convergent ranges
+    kReadRepair,
+    kHintNoted,
+    kHintDelivered,
+    kHintStored,
+    kHintHandedOn,
+    kTreesEqual,
+    kTreesDiffer,
+    kRowsFetched,
+    kSentToSite,
+    kFetchedFromSite,
+    kFilled,
+  };
+  Kind kind = Kind::kLeaderLost;
+  NodeId node = {};  // the other one, where there is one
+  Term term = {};
+  LogIndex index = {};
+  const char* why = "";  // a literal
+  uint64_t first = 0, second = 0;
+};
+
+inline constexpr uint64_t kUnknownCounter = ~uint64_t{0};  // of a zxid whose epoch began before the log
+
+// For `first` and `second`: a bit for each node up to 63. Bit 0 stands for all others.
+uint64_t node_bits(std::span<const Member> members);
+
+enum class Direction : uint8_t { kNone, kTo, kFrom };  // of the message between the replica and `node`
+
+struct EventKindFacts {
+  std::string_view name;  // in the admin API
+  Direction direction = Direction::kNone;
+  uint64_t repeats_within_ms = 0;  // the same event again within this time is only counted; 0: never
+  std::string_view text;
+};
+EventKindFacts facts_of(ProtocolEvent::Kind kind);
+
+// A sentence without its subject, which is the replica. `count`: how often it has happened.
+std::string text_of(const ProtocolEvent& event, Protocol protocol, uint64_t count = 1);
+
+}  // namespace cairn::consensus

@@ -1,0 +1,105 @@
+// Commands of clients over HTTP, for the console's box.
+#include <algorithm>
+
+#include "server/admin/data_routes.h"
+#include "server/admin/replica_calls.h"
+#include "server/cluster/clients/lent_sessions.h"
+#include "server/cluster/node_admin.h"
+#include "server/resp/reply_parser.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kReplyDepthMax = 32;
+
+std::string_view reply_type_name(const ReplyHead& head) {
+  switch (head.type) {
+    case '+': return "status";
+    case '-':
+    case '!': return "error";
+    case ':': return "integer";
+    case ',':
+    case '(': return "number";
+    case '#': return "boolean";
+    case '$':
+    case '=': return head.number < 0 ? "nil" : "string";
+    case '_': return "nil";
+    default: return head.number < 0 ? "nil" : "array";
+  }
+}
+
+// Takes one reply from the front of `bytes`, which may end before it does.
+json take_reply_json(std::string_view& bytes, size_t depth) {
+  ReplyHead head;
+  if (depth == kReplyDepthMax || read_reply_head(bytes, head) != ReplyState::kComplete) {
+    const size_t line_end = bytes.starts_with('$') ? bytes.find('\n') : std::string_view::npos;
+    json out = {{"type", line_end != std::string_view::npos ? "string" : "unknown"}, {"cut", true}};
+    if (line_end != std::string_view::npos) put_bytes_as(out, "text", bytes.substr(line_end + 1));
+    bytes = {};
+    return out;
+  }
+  bytes.remove_prefix(head.bytes);
+  const std::string_view type = reply_type_name(head);
+  json out = {{"type", type}};
+  if (type == "array") {
+    json& items = out["items"] = json::array();
+    while (items.size() < head.children && !bytes.empty()) items.push_back(take_reply_json(bytes, depth + 1));
+    if (items.size() < head.children) out["cut"] = true;
+  } else if (type != "nil") {
+    put_bytes_as(out, "text", type == "integer" ? std::to_string(head.number) : std::string(head.text));
+  }
+  return out;
+}
+
+json lent_reply_json(const LentReply& reply) {
+  if (reply.state == LentReply::State::kNotRun) return {{"type", "not_run"}};
+  if (reply.state == LentReply::State::kUnanswered) return {{"type", "unanswered"}};
+  std::string_view bytes = reply.bytes;
+  return take_reply_json(bytes, 0);
+}
+
+Problem problem_of_commands(const Error& error) {
+  constexpr const char* kNoneRan = "No command was run.";
+  if (error.code == ErrorCode::kInvalidArgument)
+    return {.status = 400, .detail = error.message, .hint = kNoneRan, .field = "commands"};
+  if (error.code != ErrorCode::kUnsupported) return {.status = 503, .detail = error.message, .hint = kNoneRan};
+  return {.status = 403, .detail = error.message, .hint = "Send requirepass as `password`.", .field = "password"};
+}
+
+void run_commands(const AdminSources& s, const json& body, const AdminDone& done) {
+  if (const auto refused = refuse_without_token(s)) return done(refused->reply());
+  const auto keyspace = s.node->directory().keyspace_named(body.value("keyspace", "default"));
+  const uint32_t number = keyspace ? s.node->directory().keyspace(*keyspace).number : 0;
+  if (!keyspace || (number == 0 && !is_default(*keyspace))) return done(no_keyspace("keyspace").reply());
+  const LentRequest request{.lines = body.at("commands").get<std::vector<std::string>>(),
+                            .password = body.value("password", ""),
+                            .database = number,
+                            .stats = s.stats};
+  s.node->lent_sessions().run(request, [done](const Result<std::vector<LentReply>>& replies) {
+    if (!replies) return done(problem_of_commands(replies.error()).reply());
+    json list = json::array();
+    for (const LentReply& reply : *replies) list.push_back(lent_reply_json(reply));
+    done(json_reply({{"replies", std::move(list)}}));
+  });
+}
+
+}  // namespace
+
+void add_command_routes(RouteTable& table, const AdminSources& s) {
+  table.push_back(
+      {.method = "POST",
+       .path = "/v1/commands",
+       .id = "runCommands",
+       .summary = "Runs commands of clients, one after another, in a session that ends with the request",
+       .parameters = {},
+       .body = "Commands",
+       .answers = {{200, kJson, "CommandReplies", "A reply for each command; errors of commands are replies"},
+                   {403, kProblemJson, "Problem",
+                    "Clients need a password: it is missing or wrong, or there is no token"},
+                   {404, kProblemJson, "Problem", "No such keyspace"}},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { run_commands(s, call->body, done); }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,78 @@
+// The protocol of a range at work: the newest events of its replicas.
+#include <fmt/format.h>
+
+#include "server/admin/admin_api.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/wire/replica_report.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+json node_or_null(uint64_t node) { return node != 0 ? json(node) : json(nullptr); }
+
+json report_json(const ReplicaReport& report) {
+  json events = json::array();
+  for (const ReplicaReport::Event& event : report.events) {
+    events.push_back({{"seq", event.seq},
+                      {"time_ms", event.time_ms},
+                      {"kind", event.kind},
+                      {"text", event.text},
+                      {"term", event.term},
+                      {"to", node_or_null(event.to)},
+                      {"from", node_or_null(event.from)},
+                      {"count", event.count},
+                      {"last_ms", event.last_ms}});
+  }
+  return {{"node", report.node.value},  {"role", report.role},
+          {"term", report.term},        {"leader", node_or_null(report.leader)},
+          {"first", report.first},      {"last", report.last},
+          {"commit", report.commit},    {"applied", report.applied},
+          {"events", std::move(events)}};
+}
+
+void range_events(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
+  const RangeId id{call.number("id").value_or(0)};
+  const sharding::RangeDescriptor* row = s.node->directory().find_range(id);
+  const auto missing = [&](std::string detail, std::string hint) {
+    done(Problem{.status = 404, .detail = std::move(detail), .hint = std::move(hint), .field = "id"}.reply());
+  };
+  if (row == nullptr && id != kSystemRange)
+    return missing(fmt::format("no range {}", id.value), "/v1/ranges lists them.");
+  const auto protocol = row != nullptr ? consensus::protocol_of(row->keyspace_id) : consensus::Protocol::kRaft;
+  const json head = {
+      {"range", id.value}, {"keyspace", row != nullptr ? row->keyspace : "system"}, {"consensus", to_string(protocol)}};
+  const auto answer = [head, done](const RangeReport& found) {
+    json out = head;
+    out["replicas"] = out["unreachable"] = json::array();
+    for (const ReplicaReport& report : found.replicas) out["replicas"].push_back(report_json(report));
+    for (const NodeId node : found.unreachable) out["unreachable"].push_back(node.value);
+    done(json_reply(out));
+  };
+  const std::string* which = call.text("replicas");
+  if (which != nullptr && *which == "all") return s.node->gather_reports(id, answer);
+  if (const auto own = s.node->own_report(id)) return answer({{*own}, {}});
+  missing(fmt::format("range {} has no replica on this node", id.value), "replicas=all asks the nodes that have one.");
+}
+
+}  // namespace
+
+void add_event_routes(RouteTable& table, const AdminSources& s) {
+  table.push_back({.method = "GET",
+                   .path = "/v1/ranges/{id}/events",
+                   .id = "listRangeEvents",
+                   .summary = "The newest steps of a range's protocol, and how far its replicas have come",
+                   .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"},
+                                  {.name = "replicas",
+                                   .kind = ParameterKind::kChoice,
+                                   .help = "all: the other nodes are asked too; without it: local",
+                                   .example = "all",
+                                   .choices = "local|all"}},
+                   .body = {},
+                   .answers = {{200, kJson, "RangeEvents", "Replica by replica"},
+                               {404, kProblemJson, "Problem", "No such range, or no replica of it is here"}},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) { range_events(s, *call, done); }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,107 @@
+#include "server/cluster/shard/replica_reports.h"
+
+#include <algorithm>
+
+#include "server/cluster/forward/relay.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kReportsAwaited = kSecond;
+
+std::string_view reported_role(const Replica& replica, NodeId self) {
+  if (replica.convergent()) return "peer";
+  return replica.core().configuration().is_learner(self) ? "learner" : to_string(replica.core().role());
+}
+
+ReplicaReport::Event reported_event(const consensus::EventRing::Record& record, consensus::Protocol protocol) {
+  const consensus::EventKindFacts facts = facts_of(record.event.kind);
+  const uint64_t node = record.event.node.value;
+  return {.seq = record.seq,
+          .time_ms = record.first_ms,
+          .last_ms = record.last_ms,
+          .count = record.count,
+          .term = record.event.term.value,
+          .to = facts.direction == consensus::Direction::kTo ? node : 0,
+          .from = facts.direction == consensus::Direction::kFrom ? node : 0,
+          .kind = std::string(facts.name),
+          .text = text_of(record.event, protocol, record.count)};
+}
+}  // namespace
+
+std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
+  const Replica* replica = ranges_.find(range);
+  if (replica == nullptr) return std::nullopt;
+  const consensus::ReplicatedLog& core = replica->core();
+  const bool has_terms = !replica->convergent();
+  ReplicaReport report{.node = node_.identity.node,
+                       .role = std::string(reported_role(*replica, node_.identity.node)),
+                       .term = has_terms ? core.term().value : 0,
+                       .leader = has_terms ? core.leader().value : 0,
+                       .first = core.first_index().value,
+                       .last = core.last_index().value,
+                       .commit = core.commit_index().value,
+                       .applied = replica->applied().value,
+                       .events = {}};
+  for (const consensus::EventRing::Record& record : replica->events().records())
+    report.events.push_back(reported_event(record, consensus::protocol_of(replica->keyspace())));
+  return report;
+}
+
+// By group 0, and by the log here, which may know better.
+std::set<NodeId> ReplicaReports::holders(RangeId range) const {
+  std::set<NodeId> nodes;
+  if (const sharding::RangeDescriptor* row = node_.directory.find_range(range)) {
+    for (const auto& [node, replica] : row->members) nodes.insert(node);
+    for (const auto& [node, replica] : row->joining) nodes.insert(node);
+  }
+  if (const Replica* replica = ranges_.find(range)) {
+    for (const consensus::Member& member : replica->core().configuration().members()) nodes.insert(member.node);
+  }
+  return nodes;
+}
+
+void ReplicaReports::gather(RangeId range, Done done) {
+  const uint64_t request = ++last_request_;
+  Gathering& gathering = gatherings_[request];
+  gathering.done = std::move(done);
+  if (auto report = own(range)) gathering.found.replicas.push_back(std::move(*report));
+  for (const NodeId node : holders(range)) {
+    if (node == node_.identity.node) continue;
+    if (node_.peer(node).reachable && relay_.understands(node, UnderstandsFrame::kReports)) {
+      gathering.awaited.insert(node);
+      sender_.send(node, ReportRequestFrame{request, range}.encode());
+    } else {
+      gathering.found.unreachable.push_back(node);
+    }
+  }
+  if (gathering.awaited.empty()) return finish(request);
+  loop_.run_after(kReportsAwaited, [this, request] { finish(request); });
+}
+
+void ReplicaReports::on_request(NodeId from, std::string_view frame) {
+  if (const auto asked = ReportRequestFrame::decode(frame))
+    sender_.send(from, ReportFrame{asked->request, own(asked->range)}.encode());
+}
+
+void ReplicaReports::on_report(NodeId from, std::string_view frame) {
+  auto told = ReportFrame::decode(frame);
+  const auto found = told ? gatherings_.find(told->request) : gatherings_.end();
+  if (found == gatherings_.end() || found->second.awaited.erase(from) == 0) return;
+  if (told->report && told->report->node == from) found->second.found.replicas.push_back(std::move(*told->report));
+  if (found->second.awaited.empty()) finish(found->first);
+}
+
+void ReplicaReports::finish(uint64_t request) {
+  auto taken = gatherings_.extract(request);
+  if (!taken) return;
+  auto& [found, awaited, done] = taken.mapped();
+  found.unreachable.insert(found.unreachable.end(), awaited.begin(), awaited.end());
+  std::ranges::sort(found.unreachable);
+  std::ranges::sort(found.replicas, {}, &ReplicaReport::node);
+  done(std::move(found));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,45 @@
+// Tells operators how far the replicas of a range are, and what they have done lately. It works only when it is asked.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "server/cluster/state/shard_part.h"
+#include "server/cluster/wire/replica_report.h"
+
+namespace cairn::server {
+
+class Ranges;
+class Relay;
+
+class ReplicaReports : ShardPart {
+ public:
+  using Done = std::function<void(RangeReport)>;
+  ReplicaReports(const ShardPart& part, const Ranges& ranges, const Relay& relay)
+      : ShardPart(part), ranges_(ranges), relay_(relay) {}
+
+  std::optional<ReplicaReport> own(RangeId range) const;  // none: no replica of it is here
+  // `done` runs once, within a second, and maybe inside this call.
+  void gather(RangeId range, Done done);
+
+  void on_request(NodeId from, std::string_view frame);
+  void on_report(NodeId from, std::string_view frame);
+
+ private:
+  struct Gathering {
+    RangeReport found;
+    std::set<NodeId> awaited;
+    Done done;
+  };
+  std::set<NodeId> holders(RangeId range) const;
+  void finish(uint64_t request);
+
+  const Ranges& ranges_;
+  const Relay& relay_;
+  std::map<uint64_t, Gathering> gatherings_;  // at most one for each connection of the admin API
+  uint64_t last_request_ = 0;
+};
+
+}  // namespace cairn::server
