@@ -60,7 +60,7 @@ def shows_the_cluster(workspace):
         browser.until("/[0-9]/.test(document.getElementById('t-write').innerText)", "latency of writes")
         browser.until("document.querySelector('#s-ops path:last-child').getAttribute('d').split('L').length >= 3", "a sparkline")
         expect(browser.value("document.querySelectorAll('#nodes .node').length") == 3, "three nodes")
-        expect(browser.value("document.querySelectorAll('#ranges tbody tr').length") == 17, "seventeen ranges")
+        browser.until("document.querySelectorAll('#ranges tbody tr').length === 17", "seventeen ranges")
         wanted = json.loads(http_get(node.admin, "/v1/ranges?key=user:42"))
         expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => r.cells[0].innerText).join()") == ",".join(map(str, range(17))), "their order")
         browser.value("document.querySelector('#key').value = 'user:42'; document.querySelector('#by-key').requestSubmit()")

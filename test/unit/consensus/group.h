@@ -88,7 +88,8 @@ class Group final : public Cluster {
   }
 
   bool connected(NodeId a, NodeId b) override { return !cut.contains(a.value) && !cut.contains(b.value); }
-  void observe(Node& /*node*/, const Output& out) override {
+  void observe(Node& n, const Output& out) override {
+    for (const ProtocolEvent& event : out.protocol_events) shown[n.id.value].push_back(event);
     for (const Event& event : out.events) {
       if (event.kind == Event::Kind::kPhase) phases.push_back(event.detail);
     }
@@ -99,6 +100,7 @@ class Group final : public Cluster {
 
   std::set<uint64_t> cut, slow_disks;
   Texts phases;
+  std::map<uint64_t, std::vector<ProtocolEvent>> shown;  // by node
   std::vector<ReadReady> reads;
   size_t snapshots_needed = 0;
   ProposalResult proposed;

@@ -1,0 +1,104 @@
+// The dialog that stands between a click and a change of the cluster.
+import { ask, explained } from "./api.js";
+import { $, action, holding, make, state } from "./page.js";
+import { sentence } from "./text.js";
+
+let asked = 0; // only the newest question counts
+
+function openAsker(name, choices) {
+  ++asked;
+  $("asker-yes").hidden = false;
+  $("asker-name").textContent = name;
+  $("asker-choices").replaceChildren(...choices);
+  $("asker-yes").disabled = true;
+  $("asker").showModal();
+}
+
+function tell(text, wrong) {
+  $("asker-text").textContent = text;
+  $("asker-text").className = wrong ? "wrong" : "";
+}
+
+// Says first what would happen. `choices`: parameter -> ids of nodes.
+function propose(name, path, choices = {}) {
+  const selects = Object.entries(choices).map(([parameter, ids]) => {
+    const select = make("select");
+    select.name = parameter;
+    select.append(...ids.map((id) => new Option("node " + id, id)));
+    select.addEventListener("change", () => send(true));
+    return select;
+  });
+  async function send(dry) {
+    const query = new URLSearchParams([...selects.map((s) => [s.name, s.value]), ["dry_run", dry]]),
+      turn = ++asked;
+    $("asker-yes").disabled = true;
+    tell("Asking…");
+    try {
+      const { effect } = await (await ask(path + "?" + query, "POST")).json();
+      if (turn !== asked) return;
+      tell(sentence(effect) + ".");
+      $("asker-yes").disabled = !dry;
+      if (dry) return;
+      state.stale = true;
+      $("asker").close();
+    } catch (error) {
+      if (turn === asked) tell(explained(error), true);
+    }
+  }
+  $("asker-form").onsubmit = (event) => {
+    event.preventDefault();
+    send(false);
+  };
+  openAsker(
+    name,
+    selects.map((select) => {
+      const label = make("label", "", select.name + " ");
+      label.append(select);
+      return label;
+    }),
+  );
+  selects.every((s) => s.value) ? send(true) : tell("There is no other node for it.", true);
+}
+
+// `actions`: [word, path, choices].
+export function buttons(what, actions) {
+  return holding(
+    "div",
+    "acts",
+    ...actions.map(([word, path, choices]) =>
+      action(word, `${word} ${what}`, () => propose(`${word} ${what}`, path, choices)),
+    ),
+  );
+}
+
+// With `word`, the operator has to type that first.
+export function confirmFirst(name, text, act, word = "") {
+  const typed = make("input");
+  typed.addEventListener("input", () => {
+    $("asker-yes").disabled = typed.value !== word;
+  });
+  openAsker(name, word ? [holding("label", "", "Type ", make("code", "", word), " to go on ", typed)] : []);
+  tell(text);
+  $("asker-yes").disabled = word !== "";
+  $("asker-form").onsubmit = async (event) => {
+    event.preventDefault();
+    if ($("asker-yes").disabled) return;
+    const turn = ++asked;
+    $("asker-yes").disabled = true;
+    try {
+      await act();
+      state.stale = true;
+      if (turn === asked) $("asker").close();
+    } catch (error) {
+      if (turn === asked) tell(explained(error), true);
+    }
+  };
+}
+
+export function explain(name, text) {
+  openAsker(name, []);
+  $("asker-yes").hidden = true;
+  tell(text);
+}
+
+$("asker-no").addEventListener("click", () => $("asker").close());

@@ -1,0 +1,106 @@
+// How the cluster is, and what goes on in it: warnings, jobs, decisions and slow commands.
+import { ask } from "./api.js";
+import { confirmFirst } from "./asker.js";
+import { $, action, colour, fillTable, holding, make, meter, state } from "./page.js";
+import { age, clock, count, seconds, sentence, sizeText } from "./text.js";
+
+const DECISIONS = 8;
+
+export function showHealth(cluster) {
+  $("health").className = "health " + cluster.status;
+  const nodes = cluster.nodes,
+    copies = cluster.copies;
+  const text = { ok: "All is well", degraded: "Needs a look", failing: "Outage: some keys take no writes" };
+  $("verdict").textContent =
+    cluster.status === "failing" && copies.leaderless
+      ? `Outage: ${copies.leaderless} of ${count(copies.ranges, "range")} without a leader`
+      : text[cluster.status];
+  const spare =
+    cluster.status === "failing"
+      ? ""
+      : cluster.can_lose_one_more_node
+        ? "One more node may fail and everything still serves."
+        : nodes.total < 3
+          ? "There is no spare node: a failure would stop some ranges."
+          : "No further node may fail.";
+  $("verdict-more").textContent =
+    `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
+    `${count(cluster.ranges.total, "range")}, ${count(cluster.keyspaces[0].replication_factor, "replica")} each. ${spare}`;
+  $("messages").replaceChildren(
+    ...cluster.messages.map((m) => {
+      const item = make("li", m.severity);
+      item.append(make("b", "", sentence(m.text)), make("span", "", m.hint));
+      return item;
+    }),
+  );
+  $("whoami").textContent = `node ${cluster.node} of cluster ${cluster.id.slice(0, 8)}`;
+  const self = state.nodes.find((n) => n.self);
+  $("whose").textContent = `Node ${cluster.node}${self ? ", " + self.client_addr : ""}: this node alone`;
+  $("own-colour").className = "swatch " + colour(cluster.node);
+  $("version").textContent = "Cairn " + cluster.version;
+  document.title = (cluster.status === "ok" ? "" : "● ") + "Cairn · node " + cluster.node;
+}
+
+function cancelJob(job) {
+  confirmFirst("Cancel a job", sentence(job.text) + ".", () => ask("/v1/jobs/" + encodeURIComponent(job.id), "DELETE"));
+}
+
+function jobLine(job) {
+  const { done, total, unit } = job.progress;
+  const amount = unit === "bytes" ? sizeText(done) + " of " + sizeText(total) : `${done} of ${count(total, "range")}`;
+  const what = holding("span", "", make("span", "tag " + job.state, job.state), " " + sentence(job.text));
+  what.append(...job.blocked_by.map((why) => make("small", "", sentence(why))));
+  const cancel = action("Cancel…", "Cancel " + job.id, () => cancelJob(job));
+  return holding(
+    "div",
+    "job " + job.state,
+    what,
+    meter(total ? done / total : 0),
+    make("span", "count", amount),
+    cancel,
+  );
+}
+
+export function showJobs(jobs) {
+  $("jobs-card").hidden = jobs.length === 0;
+  $("n-jobs").textContent = count(jobs.length, "job");
+  $("jobs").replaceChildren(...jobs.map(jobLine));
+}
+
+export function showDecisions(decisions) {
+  $("decisions-card").hidden = decisions.length === 0;
+  $("decisions").replaceChildren(
+    ...decisions.slice(0, DECISIONS).map((d) => {
+      const item = make("li");
+      item.append(
+        make("span", "count", age(Math.max(0, (Date.now() - d.at_ms) / 1000)) + " ago"),
+        make("span", "count", d.by),
+        make("span", "", sentence(d.text)),
+      );
+      return item;
+    }),
+  );
+}
+
+export function showSlow(commands) {
+  $("slow").hidden = commands.length === 0;
+  const self = state.nodes.find((n) => n.self);
+  $("n-slow").textContent =
+    (commands.length ? "the newest" : "none") + " from clients of node " + (self ? self.id : "");
+  fillTable(
+    "slow",
+    commands.map((command) => {
+      const row = make("tr"),
+        text = command.arguments.join(" "),
+        what = make("td", "command", text);
+      what.title = text;
+      row.append(
+        make("td", "", clock(command.at)),
+        make("td", "num", seconds(command.duration_us / 1e6).join(" ")),
+        what,
+        make("td", "", command.client_name || command.client),
+      );
+      return row;
+    }),
+  );
+}

@@ -1,0 +1,132 @@
+// Makes a keyspace, or changes one. The node judges the choices.
+import { ask, explained } from "./api.js";
+import { $, holding, make, state } from "./page.js";
+
+const CONVERGENT = ["quorum", "sites"];
+const convergent = (k) => CONVERGENT.includes(k.consensus);
+const chosenBy = (choice, name) => (choice.origin === "keyspace" ? choice[name] : "");
+
+// `name`: the member of the request. `fixed`: it is chosen at the creation only. `applies`: to a keyspace with these
+// choices. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node.
+const FIELDS = [
+  { name: "name", label: "Name", fixed: true, required: true },
+  { name: "consensus", label: "Consensus", fixed: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
+  { name: "sharding", label: "Sharding", fixed: true, choices: ["hash", "whole", "range"] },
+  { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16", applies: (k) => k.sharding === "hash" },
+  { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
+  { name: "replication_factor", label: "Copies", most: 7, usual: "as the cluster" },
+  {
+    name: "durability",
+    label: "Durability",
+    choices: ["always", "quorum", "all", "semi-sync", "own-disk", "memory"],
+    applies: (k) => !convergent(k),
+  },
+  { name: "read_quorum", label: "Read quorum", most: 7, usual: "a majority", nullable: true, applies: convergent },
+  {
+    name: "write_quorum",
+    label: "Write quorum",
+    most: 7,
+    usual: "a majority",
+    nullable: true,
+    applies: (k) => convergent(k) || k.consensus === "multipaxos",
+  },
+  {
+    name: "sloppy_quorum",
+    label: "Sloppy quorum",
+    fixed: true,
+    choices: ["false", "true"],
+    write: JSON.parse,
+    applies: (k) => k.consensus === "quorum",
+  },
+  {
+    name: "siblings",
+    label: "Siblings",
+    fixed: true,
+    choices: ["false", "true"],
+    write: JSON.parse,
+    applies: convergent,
+  },
+  { name: "rebalancing", label: "Rebalancing", choices: ["", "fixed", "dynamic", "proportional"], usual: "the usual" },
+  {
+    name: "compaction",
+    label: "Compaction",
+    choices: ["", "stcs", "lcs", "twcs", "ics"],
+    usual: "as configured",
+    nullable: true,
+    read: (k) => chosenBy(k.compaction, "strategy"),
+    write: (text) => ({ strategy: text || null }),
+  },
+  {
+    name: "compression",
+    label: "Compression",
+    choices: ["", "none", "lz4", "zstd"],
+    usual: "as configured",
+    nullable: true,
+    read: (k) => chosenBy(k.compression, "algorithm"),
+  },
+  { name: "retention", label: "Retention of series", usual: "for ever, or 15d", applies: (k) => !convergent(k) },
+];
+
+const form = $("keyspace-form");
+const controlOf = (field) => form.elements.namedItem(field.name);
+
+function control(field, keyspace) {
+  const element = make(field.choices ? "select" : "input");
+  if (field.choices) element.append(...field.choices.map((choice) => new Option(choice || field.usual, choice)));
+  else Object.assign(element, { placeholder: field.usual ?? "", required: !!field.required, autocomplete: "off" });
+  if (field.most) Object.assign(element, { type: "number", min: 1, max: field.most });
+  if (keyspace) element.value = (field.read ? field.read(keyspace) : keyspace[field.name]) ?? "";
+  element.dataset.before = element.value;
+  return Object.assign(element, { name: field.name, disabled: !!(keyspace && field.fixed) });
+}
+
+function hideWhatDoesNotApply() {
+  const chosen = Object.fromEntries(FIELDS.map((field) => [field.name, controlOf(field).value]));
+  for (const field of FIELDS) controlOf(field).parentElement.hidden = !(field.applies?.(chosen) ?? true);
+}
+
+// Only what the operator has changed.
+function request() {
+  const body = {};
+  for (const field of FIELDS) {
+    const { value, dataset, parentElement } = controlOf(field);
+    if (parentElement.hidden || value === dataset.before || (value === "" && !field.nullable)) continue;
+    body[field.name] = field.write ? field.write(value) : value === "" ? null : field.most ? Number(value) : value;
+  }
+  return body;
+}
+
+async function save(keyspace) {
+  const body = request();
+  $("keyspace-yes").disabled = true;
+  try {
+    if (!keyspace) await ask("/v1/keyspaces", "POST", body);
+    else if (Object.keys(body).length > 0)
+      await ask("/v1/keyspaces/" + encodeURIComponent(keyspace.name), "PATCH", body);
+    state.stale = true;
+    $("keyspace-dialog").close();
+  } catch (error) {
+    $("keyspace-wrong").textContent = explained(error);
+    form.elements.namedItem(error.problem?.field ?? "")?.focus();
+  }
+  $("keyspace-yes").disabled = false;
+}
+
+// Null: a new one.
+export function editKeyspace(keyspace) {
+  $("keyspace-title").textContent = keyspace ? "Change keyspace " + keyspace.name : "A new keyspace";
+  $("keyspace-yes").textContent = keyspace ? "Change" : "Create";
+  $("keyspace-wrong").textContent = "";
+  $("keyspace-fields").replaceChildren(
+    ...FIELDS.map((field) => holding("label", "", field.label, control(field, keyspace))),
+  );
+  hideWhatDoesNotApply();
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    save(keyspace);
+  };
+  $("keyspace-dialog").showModal();
+}
+
+form.addEventListener("change", hideWhatDoesNotApply);
+$("keyspace-no").addEventListener("click", () => $("keyspace-dialog").close());

@@ -1,0 +1,84 @@
+// The keyspaces: their choices, and what this node does for each.
+import { ask } from "./api.js";
+import { confirmFirst } from "./asker.js";
+import { editKeyspace } from "./keyspace_form.js";
+import { $, action, fillTable, holding, make, offerKeyspaces } from "./page.js";
+import { count, seconds, short } from "./text.js";
+
+let before = null; // the figures of the last turn
+
+function waitsFor(k) {
+  const disks = k.write_quorum ? count(k.write_quorum, "disk") : "a majority of the disks";
+  if (k.consensus === "sites") return disks + " of its site";
+  if (k.sloppy_quorum) return disks + ", also of stand-ins";
+  return (
+    {
+      all: "all disks",
+      "own-disk": "the leader’s disk",
+      memory: "the leader’s memory",
+      "semi-sync": "the leader’s disk, and the memory of " + count(k.durability_followers || 1, "follower"),
+    }[k.durability] || disks
+  );
+}
+
+function deleteKeyspace({ name, ranges }) {
+  const text = `All keys in its ${count(ranges, "range")} are deleted, on every node. This cannot be undone.`;
+  confirmFirst("Delete keyspace " + name, text, () => ask("/v1/keyspaces/" + encodeURIComponent(name), "DELETE"), name);
+}
+
+function keyspaceRow(k) {
+  const acts = holding(
+    "div",
+    "acts",
+    action("Change", "Change keyspace " + k.name, () => editKeyspace(k)),
+  );
+  if (k.name !== "default") acts.append(action("Delete", "Delete keyspace " + k.name, () => deleteKeyspace(k)));
+  return holding(
+    "tr",
+    "",
+    make("td", "id bounds", k.name),
+    make("td", "num", k.number ?? "–"),
+    make("td", "", k.consensus),
+    make("td", "num", k.replication_factor),
+    make("td", "bounds wide", waitsFor(k)),
+    make("td", "", k.sharding),
+    make("td", "", k.compaction.strategy),
+    make("td", "num", k.ranges),
+    holding("td", "wide", acts),
+  );
+}
+
+export function showKeyspaces(keyspaces) {
+  fillTable("keyspaces", keyspaces.map(keyspaceRow));
+  offerKeyspaces(
+    $("series-keyspace"),
+    keyspaces.map((k) => k.name),
+  );
+}
+
+export function showKeyspaceFigures(figures) {
+  const now = performance.now();
+  fillTable(
+    "keyspace-figures",
+    figures.map((f) => {
+      const last = before?.figures.find((known) => known.keyspace === f.keyspace);
+      const rate = (name) =>
+        last ? short((Math.max(0, f[name] - last[name]) * 1000) / (now - before.at)) + "/s" : "–";
+      const took = (name) => (f.latency_us.count ? seconds(f.latency_us[name] / 1e6).join(" ") : "–");
+      const cells = [
+        rate("commands"),
+        took("p50"),
+        took("p99"),
+        rate("messages"),
+        rate("syncs"),
+        short(f.lag_entries),
+        short(f.repairs),
+        short(f.unavailable),
+      ];
+      return holding("tr", "", make("td", "id bounds", f.keyspace), ...cells.map((text) => make("td", "num", text)));
+    }),
+  );
+  before = { at: now, figures };
+}
+
+$("new-keyspace").addEventListener("click", () => editKeyspace(null));

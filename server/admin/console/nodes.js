@@ -1,0 +1,76 @@
+// A card for each node.
+import { buttons, explain } from "./asker.js";
+import { $, colour, make, meter, state } from "./page.js";
+import { age, bytes, clock, count, short } from "./text.js";
+
+function factLines({ facts, state }) {
+  if (!facts) return [];
+  if (state !== "reachable") return [["Version", facts.version]];
+  return [
+    ["Load", short(facts.commands_per_s) + " commands/s"],
+    ["Memory", bytes(facts.memory_bytes).join(" ")],
+    ["Disk", `${bytes(facts.disk_bytes).join(" ")}, ${bytes(facts.disk_free_bytes).join(" ")} free`],
+    ["Version", `${facts.version}, up ${age(facts.uptime_s)}`],
+  ];
+}
+
+export function showNodes(nodes, led) {
+  const all = nodes.reduce((sum, n) => sum + n.bytes_held, 0),
+    share = (node) => (all ? node.bytes_held / all : 0);
+  $("n-nodes").textContent = count(nodes.length, "member");
+  $("nodes").replaceChildren(
+    ...nodes.map((node) => {
+      const card = make("div", "node" + (node.state === "reachable" ? "" : " down"));
+      const name = make("div", "name");
+      name.append(make("i", "swatch " + colour(node.id)), make("span", "", "Node " + node.id));
+      if (node.self) name.append(make("em", "", "this one"));
+      if (node.membership !== "up") name.append(make("span", "tag " + node.membership, node.membership));
+      if (node.disk_full) name.append(make("span", "tag damaged", "disk full"));
+      name.append(make("span", "tag " + node.state, node.state === "reachable" ? "up" : "down"));
+      const list = make("dl");
+      const facts = [["Clients", node.client_addr]];
+      if (node.state !== "reachable")
+        facts.push(["Down since", node.down_since ? clock(node.down_since) : "before this node started"]);
+      facts.push(["Leads", `${led ? led.get(node.id) || 0 : "…"} of its ${count(node.ranges_held, "range")}`]);
+      facts.push(
+        ["Share", `${bytes(node.bytes_held).join(" ")}, ${Math.round(100 * share(node))} % of all copies`],
+        ...factLines(node),
+      );
+      if (node.zone) facts.push(["Zone", node.zone]);
+      facts.push(["Starts", node.incarnation || "not heard of"]);
+      for (const [term, value] of facts) list.append(make("dt", "", term), make("dd", "", value));
+      list.append(make("dt", "", "Admin"));
+      const there = make("dd");
+      if (node.self) {
+        there.textContent = node.admin_addr;
+      } else {
+        const link = make("a", "", node.admin_addr);
+        link.href = "http://" + node.admin_addr + "/";
+        link.rel = "noreferrer";
+        there.append(link);
+      }
+      list.append(there);
+      card.append(name, list, meter(share(node)), nodeButtons(node));
+      return card;
+    }),
+  );
+}
+
+function nodeButtons({ id, membership }) {
+  const path = `/v1/nodes/${id}/`,
+    first = membership === "up" ? ["Drain", path + "drain"] : ["Resume", path + "resume"];
+  return buttons(
+    "node " + id,
+    membership === "lost" ? [] : membership === "leaving" ? [first] : [first, ["Decommission", path + "decommission"]],
+  );
+}
+
+$("join").addEventListener("click", () => {
+  const member = state.nodes.find((n) => n.self);
+  explain(
+    "Add a node",
+    "Start cairnd on the new machine, with an empty data directory and this cluster's peer.secret:\n\n" +
+      `cairnd start --config cairn.yaml --join ${member.peer_addr}\n\n` +
+      "It then takes its share of copies and leaderships by itself.",
+  );
+});

@@ -1,0 +1,59 @@
+// What the parts of the page share: what is known of the cluster, and how elements are made. Text stays text.
+
+// `order`: a node's place among the others, for its colour. `stale`: the ranges have changed by a request.
+export const state = { nodes: [], keyspaces: [], ranges: null, order: new Map(), stale: false };
+export const $ = (id) => document.getElementById(id);
+
+export function make(tag, className, text) {
+  const element = document.createElement(tag);
+  if (className) element.className = className;
+  if (text !== undefined) element.textContent = text;
+  return element;
+}
+export const colour = (node) => (state.order.has(node) ? "n" + (state.order.get(node) % 8) : "none");
+
+export function drawn(tag, attributes, text = "") {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.textContent = text;
+  return element;
+}
+
+export function holding(tag, className, ...children) {
+  const element = make(tag, className);
+  element.append(...children);
+  return element;
+}
+
+export const nodeName = (node) => holding("span", "who", make("i", "swatch " + colour(node)), "node " + node);
+
+export function action(word, label, act) {
+  const button = make("button", "act", word);
+  button.setAttribute("aria-label", label);
+  button.addEventListener("click", act);
+  return button;
+}
+
+export function meter(share) {
+  const bar = make("i");
+  bar.style.width = (100 * share).toFixed(1) + "%";
+  return holding("div", "meter", bar);
+}
+
+// On a narrow screen each cell stands below the name of its column.
+export function fillTable(id, rows) {
+  const names = [...$(id).tHead.rows[0].cells].map((cell) => cell.textContent);
+  for (const row of rows)
+    [...row.cells].forEach((cell, i) => {
+      cell.dataset.name = names[i];
+    });
+  $(id).tBodies[0].replaceChildren(...rows);
+}
+
+export function offerKeyspaces(choice, names) {
+  const chosen = choice.value;
+  choice.hidden = names.length < 2;
+  if (names.join() === [...choice.options].map((o) => o.value).join()) return;
+  choice.replaceChildren(...names.map((name) => make("option", "", name)));
+  choice.value = names.includes(chosen) ? chosen : "default";
+}

@@ -1,0 +1,187 @@
+// The table of ranges.
+import { ask, askJson, reason } from "./api.js";
+import { buttons } from "./asker.js";
+import { $, fillTable, holding, make, nodeName, state } from "./page.js";
+import { boundsText, bytes, count, plain, short } from "./text.js";
+
+const RANGES_MAX = 5000,
+  ROWS = 50;
+const OUTAGE_WAIT_MS = 300; // for leaders that the node already knows to be missing
+const table = { sort: ["id", 1], rows: ROWS, found: null };
+
+// The first time, `shown` is called after each page.
+export async function loadRanges(outage, shown) {
+  const all = [],
+    first = state.ranges === null;
+  for (let path = "/v1/ranges?limit=500" + (outage ? "&wait_ms=" + OUTAGE_WAIT_MS : ""); path;) {
+    const reply = await ask(path);
+    all.push(...(await reply.json()));
+    path = all.length < RANGES_MAX && /<([^>]+)>; rel="next"/.exec(reply.headers.get("Link") || "")?.[1];
+    if (path && !first) continue;
+    state.ranges = all;
+    shown();
+  }
+}
+
+// Node -> how many ranges it leads. Null until they are known.
+export function leaderships() {
+  if (!state.ranges) return null;
+  const led = new Map();
+  for (const r of state.ranges) if (r.leader && r.id !== 0) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
+  return led;
+}
+
+export function rangeButtons(range) {
+  const path = `/v1/ranges/${range.id}/`,
+    holders = range.replicas.map((r) => r.node);
+  const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
+  const keepsBounds = state.keyspaces.some((k) => k.name === range.keyspace && k.consensus !== "raft");
+  return buttons(
+    "range " + range.id,
+    range.id !== 0
+      ? [
+          ...(keepsBounds
+            ? []
+            : [
+                ["Split", path + "split"],
+                ["Merge", path + "merge"],
+              ]),
+          ["Move", path + "move", { from: holders, to: others }],
+          ["Transfer", path + "transfer", { to: holders.filter((id) => !range.leader || id !== range.leader.node) }],
+        ]
+      : [],
+  );
+}
+
+const farthest = (range) => Math.max(0, ...range.replicas.map((r) => r.lag));
+const ORDER = {
+  id: (r) => r.id,
+  slot: (r) => (r.slots ? r.slots[0] : -1),
+  state: (r) => ["damaged", "leaderless", "degraded", "healthy"].indexOf(r.state),
+  leader: (r) => (r.leader ? r.leader.node : -1),
+  lag: farthest,
+  commit: (r) => r.commit,
+  size: (r) => r.size_bytes,
+  load: (r) => r.commands_per_s,
+};
+
+function fits(range, words, wantedState) {
+  if (wantedState && range.state !== wantedState) return false;
+  const node = /^node\s*(\d+)$/.exec(words);
+  if (node) return range.replicas.some((r) => r.node === Number(node[1]));
+  if (!/^\d+$/.test(words)) return words === "" || range.keyspace.includes(words) || range.state.includes(words);
+  const number = Number(words);
+  return range.id === number || (range.slots && number >= range.slots[0] && number <= range.slots[1]);
+}
+
+function rangeRow(range) {
+  const row = make("tr", range.id === table.found ? "found" : "");
+  const link = make("a", "", range.id),
+    bounds = make("td", "bounds wide", boundsText(range));
+  link.href = "#range/" + range.id;
+  link.title = "Watch its protocol and its tree";
+  bounds.title = boundsText(range, true);
+  row.append(holding("td", "id", link), bounds);
+  const tag = make("td");
+  tag.append(make("span", "tag " + range.state, range.state));
+  const leader = holding("td", "", range.leader ? nodeName(range.leader.node) : "none");
+  const replicas = make("td"),
+    list = make("span", "replicas");
+  for (const r of range.replicas) {
+    const behind = r.snapshotting || r.lag > 10000;
+    const chip = make(
+      "span",
+      "replica" + (r.role === "leader" ? " leader" : !r.reachable ? " away" : behind ? " behind" : ""),
+      r.node,
+    );
+    chip.title =
+      `node ${r.node}: ${r.role}, ` +
+      (r.reachable
+        ? r.role === "peer"
+          ? r.snapshotting
+            ? "catches up"
+            : "up to date"
+          : r.snapshotting
+            ? "receives a snapshot"
+            : count(r.lag, "entry", "entries") + " behind"
+        : "unreachable");
+    list.append(chip);
+  }
+  replicas.append(list);
+  row.append(
+    tag,
+    leader,
+    replicas,
+    make("td", "num", range.leader ? short(farthest(range)) : "–"),
+    make("td", "num", plain.format(range.commit)),
+    make("td", "num", bytes(range.size_bytes).join(" ")),
+    make("td", "num", short(range.commands_per_s) + "/s"),
+    holding("td", "wide", rangeButtons(range)),
+  );
+  return row;
+}
+
+export function showRanges() {
+  if (!state.ranges) return;
+  const [key, direction] = table.sort;
+  const words = $("search").value.trim().toLowerCase();
+  const list = state.ranges.filter((r) => r.id === table.found || fits(r, words, $("state").value));
+  list.sort(
+    (a, b) =>
+      (b.id === table.found) - (a.id === table.found) || direction * (ORDER[key](a) - ORDER[key](b)) || a.id - b.id,
+  );
+  fillTable("ranges", list.slice(0, table.rows).map(rangeRow));
+  for (const head of document.querySelectorAll("th[data-sort]")) {
+    head.removeAttribute("aria-sort");
+    if (head.dataset.sort === key) head.setAttribute("aria-sort", direction > 0 ? "ascending" : "descending");
+  }
+  $("n-ranges").textContent =
+    list.length === state.ranges.length
+      ? plain.format(list.length)
+      : `${plain.format(list.length)} of ${plain.format(state.ranges.length)}`;
+  $("more").hidden = list.length <= table.rows;
+  $("no-ranges").hidden = list.length > 0;
+  $("no-ranges").textContent = state.ranges.length ? "No range fits." : "The ranges are not created yet.";
+}
+
+async function findKey(event) {
+  event.preventDefault();
+  const key = $("key").value;
+  table.found = null;
+  if (key !== "") {
+    try {
+      table.found = (await askJson("/v1/ranges?key=" + encodeURIComponent(key))).id;
+    } catch (error) {
+      $("n-ranges").textContent = reason(error);
+      return;
+    }
+  }
+  showRanges();
+}
+
+$("search").addEventListener("input", () => {
+  table.rows = ROWS;
+  showRanges();
+});
+$("state").addEventListener("change", () => {
+  table.rows = ROWS;
+  showRanges();
+});
+$("by-key").addEventListener("submit", findKey);
+$("key").addEventListener("input", (event) => {
+  if (event.target.value === "" && table.found !== null) findKey(event);
+});
+$("more").addEventListener("click", () => {
+  table.rows += 4 * ROWS;
+  showRanges();
+});
+for (const head of document.querySelectorAll("th[data-sort]")) {
+  head.addEventListener("click", () => {
+    const key = head.dataset.sort;
+    table.sort = [
+      key,
+      table.sort[0] === key ? -table.sort[1] : ["lag", "size", "commit", "load"].includes(key) ? -1 : 1,
+    ];
+    showRanges();
+  });
+}

@@ -1,0 +1,129 @@
+// The ring of consistent hashing: virtual nodes outside, the ranges of a keyspace inside.
+import { askJson } from "./api.js";
+import { $, colour, drawn, holding, make, nodeName, offerKeyspaces, state } from "./page.js";
+import { plain } from "./text.js";
+
+const RADIUS = 180,
+  RANGES_AT = 152,
+  NAMED_MAX = 32;
+const shown = { ring: null, range: null, node: null, drawn: "" };
+
+function place(at, radius) {
+  const angle = 2 * Math.PI * at;
+  return [(radius * Math.sin(angle)).toFixed(2), (-radius * Math.cos(angle)).toFixed(2)];
+}
+
+function arc(from, to, radius) {
+  return `M${place(from, radius)}A${radius} ${radius} 0 ${(to - from + 1) % 1 > 0.5 ? 1 : 0} 1 ${place(to, radius)}`;
+}
+
+// A virtual node owns the arc that ends at it.
+function drawNodes({ nodes, points }) {
+  return nodes.flatMap(({ node }) => {
+    const own = points.map((point, i) => [points.at(i - 1).at, point]).filter(([, point]) => point.node === node);
+    const look = colour(node) + (shown.node !== null && shown.node !== node ? " dim" : "");
+    const ticks = own.map(([, { at }]) => `M${place(at, RADIUS + 13)}L${place(at, RADIUS + 20)}`);
+    return [
+      drawn("path", { class: "arcs " + look, d: own.map(([from, { at }]) => arc(from, at, RADIUS)).join("") }),
+      drawn("path", { class: "ticks " + look, d: ticks.join("") }),
+    ];
+  });
+}
+
+// Names that would cover each other move inwards.
+function drawRanges({ ranges }) {
+  const named = ranges.length <= NAMED_MAX,
+    lastAt = [];
+  return [...ranges]
+    .sort((a, b) => a.at - b.at)
+    .map((range) => {
+      let row = 0;
+      while (named && row < 3 && range.at - (lastAt[row] ?? -1) < 0.028 + 0.006 * row) ++row;
+      lastAt[row] = range.at;
+      const [x, y] = place(range.at, RANGES_AT - 24 * row),
+        dim = shown.node !== null && range.owners[0] !== shown.node;
+      const mark = drawn("g", {
+        class: `range ${colour(range.owners[0])}${range.id === shown.range ? " chosen" : ""}${dim ? " dim" : ""}`,
+      });
+      mark.append(
+        drawn("path", { d: `M${x} ${y}L${place(range.at, RADIUS - 10)}` }),
+        drawn("circle", { cx: x, cy: y, r: named ? 11 : 3 }),
+        drawn("title", {}, "Range " + range.id),
+      );
+      if (named) mark.append(drawn("text", { x, y, dy: 3.5 }, range.id));
+      mark.addEventListener("click", () => choose({ range: range.id }));
+      return mark;
+    });
+}
+
+function describeRange(range) {
+  if (!range) return [make("p", "count", "An ordered keyspace has no slots, so its ranges are not on the ring.")];
+  const link = make("a", "", "Watch range " + range.id),
+    names = (nodes) => holding("dd", "", ...nodes.map(nodeName));
+  link.href = "#range/" + range.id;
+  return [
+    holding(
+      "dl",
+      "",
+      make("dt", "", "Clockwise from it"),
+      names(range.owners),
+      make("dt", "", "Its replicas"),
+      names(range.replicas),
+    ),
+    link,
+  ];
+}
+
+function drawRing() {
+  const { ring } = shown;
+  if (!ring.ranges.some((range) => range.id === shown.range)) shown.range = ring.ranges[0]?.id ?? null;
+  $("ring").replaceChildren(
+    ...drawNodes(ring),
+    ...drawRanges(ring),
+    drawn("text", { class: "middle", y: 0 }, plain.format(ring.points.length)),
+    drawn("text", { y: 20 }, "virtual nodes"),
+  );
+  $("n-ring").textContent = `${ring.virtual_nodes} virtual nodes for each node`;
+  $("ring-nodes").replaceChildren(
+    ...ring.nodes.map(({ node, share }) => {
+      const button = holding(
+        "button",
+        "",
+        nodeName(node),
+        make("span", "count", `${(100 * share).toFixed(1)} % of the ring`),
+      );
+      button.ariaPressed = String(node === shown.node);
+      button.addEventListener("click", () => choose({ node: node === shown.node ? null : node }));
+      return holding("li", "", button);
+    }),
+  );
+  $("ring-range").hidden = ring.ranges.length === 0;
+  $("ring-range").replaceChildren(
+    ...ring.ranges.map(({ id }) => new Option("Range " + id, id, false, id === shown.range)),
+  );
+  $("ring-chosen").replaceChildren(...describeRange(ring.ranges.find((range) => range.id === shown.range)));
+  $("ring-rule").textContent =
+    ring.rebalancing === "proportional"
+      ? "This keyspace rebalances proportionally: a node below its share takes the ranges that the ring gives it."
+      : `The rebalancing of this keyspace is ${ring.rebalancing}, so its replicas may lie elsewhere. Only proportional keeps following the ring.`;
+}
+
+function choose(choice) {
+  Object.assign(shown, choice);
+  drawRing();
+}
+
+export async function showRing() {
+  offerKeyspaces(
+    $("ring-keyspace"),
+    state.keyspaces.map((k) => k.name),
+  );
+  const ring = await askJson("/v1/ring?keyspace=" + encodeURIComponent($("ring-keyspace").value));
+  const picture = JSON.stringify([ring, [...state.order]]);
+  if (ring.keyspace === $("ring-keyspace").value && picture !== shown.drawn) choose({ ring, drawn: picture });
+}
+
+$("ring-keyspace").addEventListener("change", () => {
+  state.stale = true;
+});
+$("ring-range").addEventListener("change", (event) => choose({ range: Number(event.target.value) }));

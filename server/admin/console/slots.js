@@ -1,0 +1,97 @@
+// Who leads which slots of a keyspace, and where its load is.
+import { $, colour, make, offerKeyspaces, state } from "./page.js";
+import { leaderships } from "./ranges.js";
+import { count, keysText, short } from "./text.js";
+
+// The ranges of the chosen keyspace, in their order. Ordered ones are drawn equally wide.
+function drawnRanges(ranges) {
+  const own = ranges.filter((r) => r.keyspace === $("keyspace").value);
+  if (!own.some((r) => r.keys)) return own.sort((a, b) => a.slots[0] - b.slots[0]);
+  const width = Math.floor(16384 / own.length);
+  own.sort((a, b) => (unescape(a.keys[0]) < unescape(b.keys[0]) ? -1 : 1));
+  return own.map((r, i) => ({ ...r, slots: [i * width, (i + 1) * width - 1] }));
+}
+
+const pieceText = (p) => (p.range.keys ? "keys " + keysText(p.range) : `slots ${p.from}–${p.to}`);
+
+function showSlots(ranges, led) {
+  const users = drawnRanges(ranges);
+  const pieces = [];
+  for (const range of users) {
+    const leader = range.leader ? range.leader.node : null,
+      last = pieces[pieces.length - 1];
+    // With many ranges, neighbours of one leader are drawn as one.
+    if (users.length > 256 && last && last.leader === leader) {
+      last.to = range.slots[1];
+      continue;
+    }
+    pieces.push({ leader, from: range.slots[0], to: range.slots[1], range });
+  }
+  $("slots").replaceChildren(
+    ...pieces.map((p) => {
+      const bar = make("i", p.leader === null ? "none" : colour(p.leader));
+      bar.style.flexGrow = String(p.to - p.from + 1);
+      bar.title = pieceText(p) + ": " + (p.leader === null ? "no leader" : "node " + p.leader);
+      return bar;
+    }),
+  );
+  const rows = state.nodes.map((n) => [
+    "swatch " + colour(n.id),
+    `node ${n.id} leads ${count(led.get(n.id) || 0, "range")}`,
+  ]);
+  const without = ranges.filter((r) => !r.leader).length;
+  if (without) rows.push(["swatch none", count(without, "range") + " without a leader"]);
+  $("legend").replaceChildren(
+    ...rows.map(([swatch, text]) => {
+      const item = make("li");
+      item.append(make("i", swatch), document.createTextNode(text));
+      return item;
+    }),
+  );
+}
+
+function showHeat(ranges) {
+  const users = drawnRanges(ranges);
+  const pieces = [];
+  for (const range of users) {
+    // With many ranges, neighbours are drawn as one.
+    const last = pieces[pieces.length - 1];
+    if (last && users.length > 256 && range.slots[1] - last.from < 64) {
+      last.to = range.slots[1];
+      last.load += range.commands_per_s;
+    } else {
+      pieces.push({ from: range.slots[0], to: range.slots[1], load: range.commands_per_s, range });
+    }
+  }
+  const density = (p) => p.load / (p.to - p.from + 1),
+    most = Math.max(0, ...pieces.map(density));
+  const top = Math.max(most, (4 * pieces.reduce((sum, p) => sum + p.load, 0)) / 16384); // an even load stays pale
+  $("heat").replaceChildren(
+    ...pieces.map((p) => {
+      const bar = make("i");
+      bar.style.flexGrow = String(p.to - p.from + 1);
+      bar.style.opacity = (0.04 + (most ? (0.96 * density(p)) / top : 0)).toFixed(2);
+      bar.title = `${pieceText(p)}: ${short(p.load)} commands/s`;
+      return bar;
+    }),
+  );
+  const hottest = pieces.find((p) => most && density(p) === most);
+  $("heat-sub").textContent = hottest
+    ? `Load. The hottest are the ${pieceText(hottest)}, with ${short(hottest.load)} commands/s.`
+    : "No load.";
+}
+
+export function showMaps() {
+  const choice = $("keyspace");
+  offerKeyspaces(
+    choice,
+    state.keyspaces.map((k) => k.name),
+  );
+  const ordered = state.keyspaces.some((k) => k.name === choice.value && k.sharding === "range");
+  $("n-slots").textContent = "who leads which " + (ordered ? "keys" : "of the 16384 hash slots");
+  if (!state.ranges) return;
+  showSlots(state.ranges, leaderships());
+  showHeat(state.ranges);
+}
+
+$("keyspace").addEventListener("change", showMaps);

@@ -1,0 +1,84 @@
+// How numbers, times and bounds are written.
+
+export const plain = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+export function short(n) {
+  if (n < 10000) return n < 10 && n % 1 ? n.toFixed(1) : plain.format(n);
+  if (n < 1e6) return (n / 1e3).toFixed(n < 1e5 ? 1 : 0) + "k";
+  return (n / 1e6).toFixed(n < 1e7 ? 2 : 1) + "M";
+}
+export function bytes(n) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  let i = 0;
+  while (n >= 1024 && i < units.length - 1) {
+    n /= 1024;
+    ++i;
+  }
+  return [n >= 100 || i === 0 ? n.toFixed(0) : n.toFixed(1), units[i]];
+}
+// A number that is round in its unit.
+export function scale(s) {
+  const [size, unit] = s < 0.9999e-3 ? [s * 1e6, "µs"] : s < 0.9999 ? [s * 1e3, "ms"] : [s, "s"];
+  return +size.toPrecision(3) + " " + unit;
+}
+export function seconds(s) {
+  if (s < 1e-3) return [(s * 1e6).toFixed(0), "µs"];
+  if (s < 1) return [(s * 1e3).toFixed(s < 0.01 ? 2 : s < 0.1 ? 1 : 0), "ms"];
+  return [s.toFixed(1), "s"];
+}
+export function age(s) {
+  if (s < 120) return Math.floor(s) + " s";
+  if (s < 7200) return Math.floor(s / 60) + " min";
+  if (s < 172800) return Math.floor(s / 3600) + " h";
+  return Math.floor(s / 86400) + " days";
+}
+export const count = (n, one, many) => plain.format(n) + " " + (n === 1 ? one : many || one + "s");
+export const sentence = (text) => text[0].toUpperCase() + text.slice(1);
+export function clock(second) {
+  const ago = Date.now() / 1000 - second;
+  return (
+    new Date(second * 1000).toLocaleString(
+      [],
+      ago < 43200 ? { timeStyle: "medium" } : { dateStyle: "medium", timeStyle: "short" },
+    ) + ` (${age(Math.max(0, ago))} ago)`
+  );
+}
+
+const BOUND_CHARACTERS = 22;
+export const sizeText = (n) => bytes(n).join(" ");
+
+// A bound comes percent-encoded. It stays so unless it is printable UTF-8.
+function keyText(encoded, whole) {
+  let key;
+  try {
+    key = /\p{C}/u.test(decodeURIComponent(encoded)) ? encoded : decodeURIComponent(encoded);
+  } catch {
+    key = encoded;
+  }
+  const letters = [...key],
+    half = BOUND_CHARACTERS / 2;
+  const fits = whole || letters.length <= BOUND_CHARACTERS;
+  return `"${fits ? key : letters.slice(0, half).join("") + "…" + letters.slice(-half).join("")}"`;
+}
+
+export function keysText({ keys }, whole) {
+  return keyText(keys[0], whole) + " – " + (keys[1] === null ? "end" : keyText(keys[1], whole));
+}
+
+export function boundsText(range, whole) {
+  if (range.id === 0) return "system";
+  return (
+    (range.keyspace === "default" ? "" : range.keyspace + " ") +
+    (range.keys ? keysText(range, whole) : range.slots.join(" – "))
+  );
+}
+export const textOf = (object, name) => object[name] ?? object[name + "_escaped"];
+
+export function timeOfDay(ms, fractionalSecondDigits = undefined) {
+  return new Date(ms).toLocaleTimeString("en", {
+    hourCycle: "h23",
+    hour: "2-digit",
+    minute: "2-digit",
+    second: "2-digit",
+    fractionalSecondDigits,
+  });
+}

@@ -1,0 +1,159 @@
+// The LSM tree of one replica on this node, what it costs, and its flushes and compactions while the page watches.
+import { ask, askJson, explained } from "./api.js";
+import { explain } from "./asker.js";
+import { $, holding, make, state } from "./page.js";
+import { count, sizeText, timeOfDay } from "./text.js";
+
+const CHANGES_KEPT = 12,
+  RUNS_DRAWN = 40;
+const watched = { range: null, tree: null, costs: null };
+
+function showCosts(costs) {
+  const tile = (name, factor, unit, detail) =>
+    holding(
+      "div",
+      "cost",
+      make("h2", "", name),
+      holding("p", "figure", make("b", "", factor ? factor.toFixed(2) : "–"), make("span", "", unit)),
+      make("p", "count", detail),
+    );
+  $("costs").replaceChildren(
+    tile(
+      "Write amplification",
+      costs.write,
+      "×",
+      `${sizeText(costs.flushed_bytes + costs.compacted_out_bytes)} written for ${sizeText(costs.user_bytes)} of rows`,
+    ),
+    tile(
+      "Read amplification",
+      costs.read,
+      "runs a read",
+      `${count(costs.runs_probed, "run")} searched by ${count(costs.reads, "read")}`,
+    ),
+    tile(
+      "Space amplification",
+      costs.space,
+      "×",
+      `${sizeText(costs.total_bytes)} on disk for ${sizeText(costs.live_bytes)} that live`,
+    ),
+  );
+}
+
+// The width is the square root of the size, so that small runs show beside large ones.
+function block(className, size, largest, text, title) {
+  const element = make("span", "run " + className, text);
+  element.style.flexBasis = (70 * Math.sqrt(size / largest)).toFixed(1) + "%";
+  element.title = title;
+  return element;
+}
+
+function showLevels(tree) {
+  const largest = Math.max(1, tree.memtable_bytes, ...tree.runs.map((run) => run.bytes));
+  const level = (name, detail, blocks) =>
+    holding(
+      "div",
+      "level",
+      holding("span", "", make("b", "", name), make("small", "", detail)),
+      holding("div", "runs", ...blocks),
+    );
+  const isNew = (run) =>
+    watched.tree && !watched.tree.runs.some((known) => known.run === run.run && known.bytes === run.bytes);
+  const runBlock = (run) =>
+    block(
+      isNew(run) ? "new" : "",
+      run.bytes,
+      largest,
+      sizeText(run.bytes),
+      `Run ${run.run}: ${count(run.files, "file")}, ${count(run.entries, "row")}, ${count(run.tombstones, "deletion")}`,
+    );
+  const memory = block(
+    "memory",
+    tree.memtable_bytes,
+    largest,
+    sizeText(tree.memtable_bytes),
+    "Writes that are not in tables yet",
+  );
+  $("levels").replaceChildren(
+    level("Memtable", "in memory", [memory]),
+    ...tree.levels.map((one) => {
+      const runs = tree.runs.filter((run) => run.level === one.level),
+        blocks = runs.slice(0, RUNS_DRAWN).map(runBlock);
+      if (runs.length > RUNS_DRAWN) blocks.push(make("span", "count", `and ${runs.length - RUNS_DRAWN} more`));
+      return level("Level " + one.level, `${count(runs.length, "run")}, ${count(one.files, "file")}`, blocks);
+    }),
+  );
+  $("levels").classList.toggle("compacting", tree.compacting);
+}
+
+function nextText({ next, compacting, full_compaction_at, health }) {
+  if (health.condition !== "ok") return `The tree is ${health.condition.replace("_", " ")}: ${health.reason}`;
+  if (full_compaction_at) return "Compacting everything, as it was asked.";
+  if (!next) return compacting ? "Compacting." : "The strategy has nothing to compact.";
+  return `${compacting ? "Compacting" : "Next"}: ${next.kind} ${count(next.files, "file")} of ${sizeText(next.bytes)} into level ${next.output_level} (${next.reason}).`;
+}
+
+// The counters tell what has happened between two looks, however short it was.
+function noteChanges(tree, costs) {
+  const more = (name) => costs[name] - watched.costs[name];
+  const runs = `; ${count(tree.runs.length, "run")} now`;
+  for (const [kind, size, text] of [
+    ["flush", more("flushed_bytes"), `${sizeText(more("flushed_bytes"))} written from the memtable`],
+    [
+      "compaction",
+      more("compacted_in_bytes"),
+      `${sizeText(more("compacted_in_bytes"))} merged into ${sizeText(more("compacted_out_bytes"))}`,
+    ],
+    ["drop", more("dropped_bytes"), `${sizeText(more("dropped_bytes"))} of dead rows went unread`],
+  ]) {
+    if (size <= 0) continue;
+    const tag = holding("span", "", make("span", "tag " + (kind === "flush" ? "" : "good"), kind));
+    $("changes").prepend(
+      holding("li", "", make("span", "count", timeOfDay(Date.now())), tag, make("span", "", text + runs)),
+    );
+  }
+  while ($("changes").childElementCount > CHANGES_KEPT) $("changes").lastChild.remove();
+}
+
+function showElsewhere(holders) {
+  const links = state.nodes
+    .filter((node) => holders.includes(node.id))
+    .map((node) => {
+      const link = make("a", "", "node " + node.id);
+      return Object.assign(link, { href: `http://${node.admin_addr}/#range/${watched.range}`, rel: "noreferrer" });
+    });
+  $("tree-next").replaceChildren(
+    "Each replica has a tree of its own, and none is on this node. See ",
+    ...links.flatMap((link, i) => (i ? [", ", link] : [link])),
+    ".",
+  );
+}
+
+// `holders`: the nodes with a replica.
+export async function showTree(range, holders) {
+  if (watched.range !== range) {
+    Object.assign(watched, { range, tree: null, costs: null });
+    for (const id of ["costs", "levels", "changes", "tree-next", "n-tree"]) $(id).replaceChildren();
+  }
+  const self = state.nodes.find((node) => node.self)?.id,
+    here = holders.includes(self);
+  $("tree-tools").hidden = $("tree").hidden = !here;
+  if (!here) return showElsewhere(holders);
+  const [[tree], { together }] = await Promise.all(
+    ["levels", "amplification"].map((what) => askJson(`/v1/storage/${what}?range=${range}`)),
+  );
+  if (watched.range !== range) return;
+  $("n-tree").textContent = `of the replica on node ${self}: ${tree.strategy}, ${count(tree.runs.length, "run")}`;
+  $("tree-next").textContent = nextText(tree);
+  showCosts(together);
+  showLevels(tree);
+  if (watched.costs) noteChanges(tree, together);
+  Object.assign(watched, { tree, costs: together });
+}
+
+for (const what of ["flush", "compact"]) {
+  $("tree-" + what).addEventListener("click", () => {
+    ask(`/v1/storage/${what}?range=${watched.range}`, "POST").catch((error) =>
+      explain("It has failed", explained(error)),
+    );
+  });
+}
