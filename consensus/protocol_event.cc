@@ -104,7 +104,7 @@ EventKindFacts facts_of(ProtocolEvent::Kind kind) {
               "synchronization: sends its history up to {zxid}, and NEWLEADER as zxid {epoch}:0"};
     case kBroadcast: return {"broadcast", kNone, 0, "broadcast: a quorum has its history, up to {zxid}"};
     case kReadRepair:
-      return {"read-repair", kTo, kBurstMs, "read repair: differed from {node} in {count key}; both get the merge"};
+      return {"read-repair", kTo, kBurstMs, "read repair: finds that {node} differs in {count key}, and merges both"};
     case kHintNoted: return {"hint-noted", kNone, kBurstMs, "notes hints for {count key} that {node} has not taken"};
     case kHintDelivered: return {"hint-delivered", kTo, kBurstMs, "has delivered {count hint} to {node}"};
     case kHintStored:

@@ -41,9 +41,10 @@ void add_replica(KeyspaceFigures& figures, const consensus::Status& status) {
 
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
   const std::vector<ShardFacts> shards = node.shards();
-  std::map<uint32_t, KeyspaceFigures> by_age;
+  const auto age_of = [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); };
+  std::map<std::pair<bool, uint32_t>, KeyspaceFigures> by_age;
   for (const auto& [id, record] : node.directory().keyspaces()) {
-    KeyspaceFigures& figures = by_age[serial_of(id)];
+    KeyspaceFigures& figures = by_age[age_of(id)];
     figures.name = is_default(id) ? "default" : record.name;
     figures.consensus = to_string(consensus::protocol_of(id));
     for (const ShardFacts& shard : shards) add_counts(figures, id, shard);
@@ -51,8 +52,7 @@ std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
   for (const RangeId range : node.local_ranges()) {
     const sharding::RangeDescriptor* row = range == kSystemRange ? nullptr : node.directory().find_range(range);
     if (row == nullptr || !node.directory().keyspaces().contains(row->keyspace_id)) continue;
-    if (const auto replica = node.replica(range))
-      add_replica(by_age.at(serial_of(row->keyspace_id)), replica->consensus);
+    if (const auto replica = node.replica(range)) add_replica(by_age.at(age_of(row->keyspace_id)), replica->consensus);
   }
   const auto all = by_age | std::views::values;
   return {all.begin(), all.end()};

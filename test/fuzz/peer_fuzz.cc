@@ -10,6 +10,7 @@
 #include "server/cluster/forward/relay.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
 #include "server/cluster/wire/snapshot_frames.h"
 #include "server/net/peer_wire.h"
@@ -69,6 +70,8 @@ void decode_all(std::string_view payload) {
   round_trip<SnapshotRequestFrame>(payload, "snapshot request");
   round_trip<SnapshotResumeFrame>(payload, "snapshot resume");
   round_trip<RangeFactsFrame>(payload, "range facts");
+  round_trip<ReportRequestFrame>(payload, "report request");
+  round_trip<ReportFrame>(payload, "report");
   round_trip<Request>(payload, "request");
   round_trip<ShapeEntry>(payload, "shape");
   round_trip<JoinFrame>(payload, "join");

@@ -6,6 +6,8 @@ Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
 import contextlib
 import json
+import os
+import re
 import signal
 import urllib.parse
 
@@ -90,14 +92,16 @@ def enter(browser, selector, value):
 
 
 def timeline_with(browser, range_id, wanted):
-    """The kinds that the timeline shows, once those wanted are among them in this order."""
+    """Waits until the timeline has these kinds in this order."""
     browser.value("location.hash = 'range/%d'" % range_id)
 
     def look():
         kinds = browser.value("[...document.querySelectorAll('#timeline .event')].map((e) => e.dataset.kind)")
         rest = iter(kinds)
-        return all(kind in rest for kind in wanted) and kinds
-    return wait_for(look, "the events %s of range %d" % (wanted, range_id), 20, 0.05)
+        if all(kind in rest for kind in wanted):
+            return True
+        raise ValueError(kinds)
+    wait_for(look, "the events %s of range %d" % (wanted, range_id), 20, 0.05)
 
 
 def lead_from(cluster, node_id, range_id):
@@ -128,7 +132,7 @@ def check_elections(browser, workspace, node, ranges, dead):
 
 
 def protocols_at_work(workspace):
-    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2})
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False})
     for node, zone in zip(cluster.nodes, "abc"):
         node.flags.append("--cluster.zone=" + zone)
     first, second, third = cluster.start().nodes
@@ -156,7 +160,7 @@ def protocols_at_work(workspace):
         third.start()
         wait_for(lambda: run_in(third, ranges["quorum"][0], ("GET", "k")) == [b"new"], "a read through the stale replica")
         timeline_with(browser, ranges["quorum"][1], ["read-repair"])
-        shows(browser, "#timeline", "Node %d read repair" % third_id)
+        shows(browser, "#timeline", "Read repair: Node %d finds" % third_id)
         look_at(browser, workspace, "read-repair", ".event .says", ".event .tag.good")
         for name, kinds in (("hinted", {"hint-noted", "hint-delivered"}), ("sites", {"site-sent"}), ("unread", {"merkle-differs", "rows-fetched"})):
             wait_for(lambda: kinds <= kinds_of(first, ranges[name][1]), "%s in %s" % (kinds, name), 20, 0.1)
@@ -166,6 +170,11 @@ def protocols_at_work(workspace):
         repairs = browser.value("[...document.querySelectorAll('#keyspace-figures tr')].find((r) => r.cells[0].innerText === 'hinted').cells[7].innerText")
         expect(int(repairs) >= 1, "the delivered hint is a repair of its keyspace")
         look_at(browser, workspace, "cluster", "#keyspace-figures td")
+    logs = ""
+    for node in cluster.nodes:
+        with open(os.path.join(node.directory, "log")) as log:
+            logs += log.read()
+    expect("configuration: voters 1, 2, 3" in logs and not re.search(r" $", logs, re.M), "the log names the voters, and no line ends blank")
 
 
 def check_ring(browser, workspace, node):
@@ -245,6 +254,7 @@ def keyspace_tree_and_box(workspace):
         wait_for(lambda: ask(node.admin, "POST", split).status == 202, "the split")
         browser.value("location.hash = ''")
         shows(browser, "#ranges", MARKUP + "…")
+        shows(browser, "#keyspace-figures", "default")
         look_at(browser, workspace, "long-bound", "td.bounds")
         click(browser, "[aria-label='Delete keyspace pages']")
         expect(browser.value("document.querySelector('#asker-yes').disabled"), "a keyspace is deleted without its name")
@@ -275,6 +285,17 @@ def commands_are_guarded(workspace):
     expect(replies[0]["text"] == "0", "a refused request has run a command")
     expect(replies[5]["cut"] and 100000 < len(replies[5]["text"]) <= 256 << 10 and replies[6]["text"] == "PONG", "a long reply is cut")
     expect(len(run("CLIENT LIST").json()["replies"][0]["text"].splitlines()) == 1, "the sessions end with their requests")
+    with console_of(workspace, node, "#commands", allowed=("401", "403")) as browser:
+        browser.until("!document.querySelector('#gate').hidden", "the question for the token")
+        enter(browser, "#token", TOKEN)
+        click(browser, "#gate button")
+        browser.until("!document.querySelector('#board').hidden", "the board")
+        enter(browser, "#command", "PING")
+        click(browser, "#command-run")
+        shows(browser, "#exchanges", "Clients need a password")
+        enter(browser, "#command-password", "the-password")
+        click(browser, "#command-run")
+        shows(browser, "#exchanges", "PONG")
 
 
 def password_needs_a_token(workspace):

@@ -33,6 +33,7 @@ function keyspaceRow(k) {
     action("Change", "Change keyspace " + k.name, () => editKeyspace(k)),
   );
   if (k.name !== "default") acts.append(action("Delete", "Delete keyspace " + k.name, () => deleteKeyspace(k)));
+  acts.hidden = k.number === null; // the node keeps such a one for itself
   return holding(
     "tr",
     "",

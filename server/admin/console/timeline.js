@@ -1,9 +1,10 @@
 // The protocol of one range: how far each replica is, and what the replicas have done, in one order.
 import { askJson } from "./api.js";
 import { $, colour, holding, make, nodeName, state } from "./page.js";
-import { age, plain, timeOfDay } from "./text.js";
+import { age, plain, sentence, timeOfDay } from "./text.js";
 
 const PAUSE_MS = 1000; // a longer one between two events gets a line of its own
+const PHASE = /^((?:phase \w+|discovery|synchronization|broadcast|read repair|anti-entropy): )?(.*)/s;
 const TERM_WORDS = { raft: "term", multipaxos: "ballot", zab: "epoch" };
 // Within one millisecond and one term, a cause stands before its effect.
 const STAGES = [
@@ -38,7 +39,7 @@ const TONES = [
   ["warn", /^(.*-refused|truncated|gaps-filled|stepped-down|no-leader|hint-noted|merkle-differs)$/],
 ];
 
-const seen = { range: null, events: new Map(), drawn: "" }; // `events`: by node; those of a silent one stay
+const seen = { range: null, events: new Map(), drawn: "", atEnd: true }; // `events`: by node; those of a silent one stay
 const stage = (event) => STAGES.findIndex((kinds) => kinds.includes(event.kind));
 const earlier = (a, b) => a.time_ms - b.time_ms || a.term - b.term || stage(a) - stage(b);
 
@@ -130,12 +131,14 @@ function lanes(nodes, roles, event) {
 
 function eventRow(event, nodes, roles) {
   const tone = TONES.find(([, kinds]) => kinds.test(event.kind))?.[0] ?? "";
-  const text = holding("span", "says", make("b", "", "Node " + event.node), " " + event.text);
+  const [, phase, rest] = PHASE.exec(event.text),
+    clock = timeOfDay(event.time_ms, 3);
+  const text = holding("span", "says", phase ? sentence(phase) : "", make("b", "", "Node " + event.node), " " + rest);
   if (event.last_ms - event.time_ms >= PAUSE_MS) text.append(make("small", "", " until " + timeOfDay(event.last_ms)));
   const row = holding(
     "li",
     "event",
-    make("time", "", timeOfDay(event.time_ms, 3)),
+    holding("time", "", clock.slice(0, -4), make("span", "", clock.slice(-4))),
     lanes(nodes, roles, event),
     text,
     make("span", "tag " + tone, event.kind),
@@ -156,25 +159,25 @@ function drawTimeline(nodes) {
       );
     // A leader that has died cannot tell it.
     if (event.kind === "leader") for (const [node, role] of roles) if (role === "leader") roles.set(node, "follower");
+    if (event.kind === "follower" && seen.events.get(event.from)?.length === 0) roles.set(event.from, "leader");
     if (ROLE_AFTER[event.kind]) roles.set(event.node, ROLE_AFTER[event.kind]);
     rows.push(eventRow(event, nodes, roles));
     before = event.time_ms;
   }
   const heads = holding("span", "lanes", ...nodes.map((node) => make("b", "lane", node)));
   const list = $("timeline"),
-    atEnd = list.scrollTop + list.clientHeight >= list.scrollHeight - 8,
     top = list.scrollTop;
   list.replaceChildren(
     holding("li", "heads", make("time", "", "Node"), heads, make("span", "says", rows.length ? "" : "No events yet.")),
     ...rows,
   );
-  list.scrollTop = atEnd ? list.scrollHeight : top;
+  list.scrollTop = seen.atEnd ? list.scrollHeight : top;
 }
 
 // The result: the nodes with a replica; null if another range is wanted by now.
 export async function showTimeline(range) {
   if (seen.range !== range) {
-    Object.assign(seen, { range, events: new Map(), drawn: "" });
+    Object.assign(seen, { range, events: new Map(), drawn: "", atEnd: true });
     for (const id of ["timeline", "replicas", "n-events"]) $(id).replaceChildren();
   }
   const answer = await askJson(`/v1/ranges/${range}/events?replicas=all`);
@@ -191,3 +194,11 @@ export async function showTimeline(range) {
   seen.drawn = picture;
   return nodes;
 }
+
+// The timeline follows its end until the reader leaves it.
+$("timeline").addEventListener("scroll", ({ target }) => {
+  seen.atEnd = target.scrollTop + target.clientHeight >= target.scrollHeight - 8;
+});
+window.addEventListener("resize", () => {
+  if (seen.atEnd) $("timeline").scrollTop = $("timeline").scrollHeight;
+});

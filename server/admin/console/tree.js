@@ -42,7 +42,7 @@ function showCosts(costs) {
 // The width is the square root of the size, so that small runs show beside large ones.
 function block(className, size, largest, text, title) {
   const element = make("span", "run " + className, text);
-  element.style.flexBasis = (70 * Math.sqrt(size / largest)).toFixed(1) + "%";
+  element.style.flexBasis = (40 * Math.sqrt(size / largest)).toFixed(1) + "%";
   element.title = title;
   return element;
 }
