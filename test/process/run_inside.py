@@ -184,8 +184,8 @@ def check_ring(browser, workspace, node):
         follows = next((point for point in ring["points"] if point["at"] >= placed["at"]), ring["points"][0])
         expect(placed["owners"][0] == follows["node"] and sorted(placed["owners"]) == placed["replicas"], "a range on the ring: %s" % placed)
     browser.value("location.hash = 'ring'")
-    browser.until("document.querySelectorAll('#ring .range').length === 2", "the ranges on the ring")
-    ticks = browser.value("[...document.querySelectorAll('#ring .ticks')].map((p) => p.getAttribute('d').split('M').length - 1)")
+    browser.until("document.querySelectorAll('#ring-picture .range').length === 2", "the ranges on the ring")
+    ticks = browser.value("[...document.querySelectorAll('#ring-picture .ticks')].map((p) => p.getAttribute('d').split('M').length - 1)")
     expect(ticks == [ring["virtual_nodes"]] * 3, "a tick for each virtual node: %s" % ticks)
     look_at(browser, workspace, "ring", "#ring-rule", ".ring dt")
 

@@ -77,9 +77,9 @@ function describeRange(range) {
 function drawRing() {
   const { ring } = shown;
   if (!ring.ranges.some((range) => range.id === shown.range)) shown.range = ring.ranges[0]?.id ?? null;
-  $("ring").replaceChildren(
+  $("ring-picture").replaceChildren(
     ...drawNodes(ring),
-    ...drawRanges(ring),
+    ...drawRanges(ring).reverse(),
     drawn("text", { class: "middle", y: 0 }, plain.format(ring.points.length)),
     drawn("text", { y: 20 }, "virtual nodes"),
   );
