@@ -190,6 +190,7 @@ def by_keyspace(workspace):
     over = lambda nodes, name, field: max(row[field] for one in nodes for row in ask(one.admin, "GET", "/v1/node/keyspaces").json() if row["keyspace"] == name)
     expect(over(cluster.nodes[:2], "paxos", "lag_entries") >= 20, "the lag of the dead node")
     cluster.nodes[2].start()
+    cluster.wait_ready()
     wait_for(lambda: over(cluster.nodes, "loose", "repairs") > 0 and over(cluster.nodes, "paxos", "lag_entries") == 0, "repairs, and no lag", 30)
     expect(over(cluster.nodes, "paxos", "repairs") == 0, "repairs of another keyspace")
     expect(ask(node.admin, "DELETE", "/v1/keyspaces/paxos").status < 300, "DELETE")
