@@ -151,7 +151,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
           action: "Make room before writes are refused."
       - alert: CairnOutcomesUnknown
-        expr: increase(cairn_consensus_indeterminate_total[10m]) > 0
+        expr: increase(cairn_consensus_indeterminate_total[10m]) > 0 or increase(cairn_resp_forward_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} commands on {{ $labels.instance }} were answered INDETERMINATE in ten minutes"

@@ -103,7 +103,10 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_resp_forward_refused_total", "Forwarded commands that came back: not the leader.",
                forwarding.refused);
   page.counter("cairn_resp_forward_expired_total", "Commands that found no leader in time.", forwarding.expired);
-  page.counter("cairn_resp_forward_lost_total", "Forwarded writes whose outcome is unknown.", forwarding.lost);
+  page.counter("cairn_resp_inquiries_total", "Commands whose reply was lost with a leader, and was asked for.",
+               forwarding.doubted);
+  page.counter("cairn_resp_forward_lost_total", "Writes whose reply was lost, and whose outcome nobody could tell.",
+               forwarding.lost);
   const auto& follower_reads = shard.follower_reads;
   page.counter("cairn_follower_reads_total", "Reads that a replica here answered while it followed.",
                follower_reads.served);

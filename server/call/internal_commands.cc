@@ -62,6 +62,7 @@ const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | 
 const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
 const CommandSpec kFlushGenerationCommand = internal_command("\x01GENFLUSH", 2, kWrite | kForRange, &run_flush);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
+const CommandSpec kOutcomeCommand = internal_command("\x01OUTCOME", 2, kReadOnly, nullptr);
 const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
 const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
 
@@ -87,6 +88,7 @@ const CommandSpec* find_any_command(std::string_view name) {
                                             &kCountGenerationCommand,
                                             &kFlushGenerationCommand,
                                             &kRequestCommand,
+                                            &kOutcomeCommand,
                                             &kOrderedPageCommand,
                                             &kSwapDatabasesCommand,
                                             &kCountDatabaseCommand,

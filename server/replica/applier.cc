@@ -100,6 +100,7 @@ bool Applier::apply_part(const consensus::Entry& entry, size_t& operations_left)
   part_place_ = last ? 0 : part_place_ + part.size();
   if (last) {
     replica_.receipts.applied(entry.index, position.time_ms, data->receipts);
+    replica_.write_receipts.applied(entry.index, position.time_ms, data->write_receipts);
     replica_.metrics.entries_applied.add_owned();
   }
   if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
@@ -130,6 +131,7 @@ bool Applier::apply_shape(const consensus::Entry& entry, const storage::AppliedP
 // The result is true, for nothing is left to do with the entry.
 bool Applier::skip(const Error& error) {
   skipped_ = true;
+  replica_.write_receipts.missed_up_to(replica_.core().commit_index());
   replica_.host.replica_failed(replica_.self, error);
   return true;
 }
@@ -162,6 +164,7 @@ void Applier::end_install(bool ok, const storage::AppliedPosition& position, con
   skipped_ = false;
   follow_state();
   replica_.receipts.missed_up_to(position.index);
+  replica_.write_receipts.missed_up_to(position.index);
   replica_.clock.followed(position.time_ms, replica_.loop.now());
   replica_.log.snapshot_installed(
       {.index = position.index, .term = position.term, .configuration = configuration, .time_ms = position.time_ms});

@@ -44,14 +44,15 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
 
 void CommandRunner::end(ReplyGate::Leftovers& left) {
   replica_.receipts.forget_pending();
+  replica_.write_receipts.forget_pending();
   ++replica_.leaderships;  // the end is a moment of its own, behind every watch
   ++replica_.evaluations;
   life_.end();
   for (auto& [id, waiting] : queues_.take_all()) {
     long_commands_.end(waiting);
-    if (!waiting.proposed) left.again.emplace_back(waiting.order, std::move(waiting.command));
+    if (!waiting.proposed) left.again.push_back({waiting.order, std::move(waiting.command)});
   }
-  for (auto& [order, command] : std::exchange(counting_, {})) left.again.emplace_back(order, std::move(command));
+  for (auto& [order, command] : std::exchange(counting_, {})) left.again.push_back({order, std::move(command)});
 }
 
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }

@@ -67,6 +67,7 @@ class CommandRunner {
  private:
   std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool tell_outcome(const CommandCall& call, RespWriter& reply);
   void count_keys(const CommandCall& call);
   void turn_time_back();
   void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);

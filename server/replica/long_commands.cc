@@ -175,7 +175,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
   batches_.propose_open();  // what was evaluated before comes first
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
-  if (batches_.has_open() || batches_.awaits_commits(size + 2 * Receipts::kReplyMax)) return false;
+  if (batches_.has_open() || batches_.awaits_commits(size + 4 * Receipts::kReplyMax)) return false;
 
   runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
@@ -190,7 +190,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
     replica_.receipts.add(attempt->ticket, command.reply(), batch);
   ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);
   batches_.after(batch, runner_.with_waiting(waiting.id, &runner_, &CommandRunner::finish));
-  batches_.propose(command.effects().take(), std::move(reply), waiting.proposed);
+  batches_.propose(call, command.effects().take(), std::move(reply), waiting.proposed);
   return true;
 }
 

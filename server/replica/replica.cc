@@ -20,7 +20,16 @@ sharding::RangeDescriptor decoded(std::string_view descriptor) {
 
 Replica::Replica(ReplicaHost& host, RangeId range, ReplicaId id, std::string_view descriptor,
                  std::unique_ptr<consensus::ReplicatedLog> core, storage::Tablet& tablet, const Options& options)
-    : state_{host, *this, range, id, decoded(descriptor), tablet, log_, options, Receipts(tablet.applied().index)},
+    : state_{host,
+             *this,
+             range,
+             id,
+             decoded(descriptor),
+             tablet,
+             log_,
+             options,
+             Receipts(tablet.applied().index),
+             WriteReceipts(tablet.applied().index)},
       log_(state_, *this, std::move(core)),
       applier_(state_, leadership_) {}
 

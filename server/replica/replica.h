@@ -59,6 +59,10 @@ class Replica final : private LogDriverOwner {
   // Requires leads(). True: the reply was appended to `reply`. False: it is delivered to call.target later, exactly
   // once.
   bool execute(const CommandCall& call, RespWriter& reply);
+  // A forwarded write that wants a receipt may run. `floor`: see WriteReceipts::admit().
+  bool admits(const ReplyTarget& target, Term term, uint64_t floor) {
+    return term == core().term() && state_.write_receipts.admit(target.node, target.id, floor);
+  }
   // Of a command that only reads. Requires leads(). True: the reply, which had nothing to wait for, was appended.
   // False: nothing was, and the command leaves no trace.
   bool read_at_once(const CommandCall& call, RespWriter& reply);

@@ -64,6 +64,7 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     replica_.host.request(call.argv.back(), call.target);
     return false;
   }
+  if (call.spec == &kOutcomeCommand) return tell_outcome(call, reply);
   const auto report = [&](const std::string& text) {
     const size_t start = reply.size();
     reply.bulk(text);
@@ -84,6 +85,26 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     return true;
   }
   return std::nullopt;
+}
+
+// The answer needs no read round: this leader has committed an entry of its own, so no earlier one can still commit.
+bool CommandRunner::tell_outcome(const CommandCall& call, RespWriter& reply) {
+  const auto doubt = call.argv.size() == 2 ? Doubt::decode(call.argv[1]) : std::nullopt;
+  const NodeId origin = call.target.node.value != 0 ? call.target.node : replica_.core().leader();
+  WriteReceipts::Answer answer{doubt ? Finding::kNotYet : Finding::kCannotTell};
+  if (doubt && doubt->term <= leadership_.term()) answer = replica_.write_receipts.settle(origin, *doubt);
+  const auto is_the_write = [&](const auto& waiting) {
+    const ReplyTarget& target = waiting.second.command.target();
+    return target.wants_receipt && target.node == origin && target.id == doubt->request;
+  };
+  if (answer.finding == Finding::kNotApplied && doubt->term == leadership_.term() &&
+      std::ranges::any_of(queues_.all(), is_the_write))
+    answer.finding = Finding::kNotYet;
+  if (answer.finding == Finding::kApplied) return batches_.repeat_write(call, reply, answer.reply);
+  reply.integer(static_cast<int64_t>(answer.finding));
+  // The receipt of a write without effects waits for an entry, which may never come by itself.
+  if (answer.finding == Finding::kNotYet && replica_.write_receipts.open_bytes() > 0) batches_.force_entry();
+  return true;
 }
 
 bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {

@@ -52,6 +52,7 @@ void decode_all(std::string_view payload) {
   round_trip<HeartbeatFrame>(payload, "heartbeat");
   round_trip<HeartbeatReplyFrame>(payload, "heartbeat reply");
   round_trip<ForwardFrame>(payload, "forward");
+  round_trip<KnownLogFrame>(payload, "known log");
   round_trip<ForwardReplyFrame>(payload, "forward reply");
   round_trip<ForwardPieceFrame>(payload, "forward piece");
   round_trip<UnderstandsFrame>(payload, "understands");

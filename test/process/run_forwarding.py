@@ -102,6 +102,9 @@ def unknown_outcome(workspace):
     leader.process.send_signal(signal.SIGSTOP)
     for client in (told, closed):
         client.send("INCR", "k")
+    expect(sorted([told.read(), closed.read()]) == [3, 4], "the next leader runs both, once")
+    for client in (told, closed):
+        client.send("CAIRN.WITH", "all", "INCR", "k")
     expect(told.read().startswith("INDETERMINATE"), "the error by default")
     expect(closed.file.read() == b"", "a closed connection with client.close_if_indeterminate")
 

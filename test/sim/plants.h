@@ -70,7 +70,9 @@ inline std::vector<std::string_view> plants() {
           "site-waits-for-others",
           "no-anti-entropy",
           "set-keeps-other-expiry",
-          "purge-takes-new-counter"};
+          "purge-takes-new-counter",
+          "write-without-receipt",
+          "repeat-whatever-is-found"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a

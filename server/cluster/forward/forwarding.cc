@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/command_sink.h"
+#include "server/call/outcome.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/reply_limit.h"
@@ -38,6 +39,11 @@ constexpr std::string_view kTooLong =
     "another node: send it in parts\r\n";
 constexpr std::string_view kLost =
     "-INDETERMINATE the request may have been applied: the connection to the range's leader was lost\r\n";
+constexpr std::string_view kNobodyTells =
+    "-INDETERMINATE the request may have been applied: its leader was lost, and no other one can tell\r\n";
+constexpr std::string_view kPassedBy =
+    "-CLUSTERDOWN the leader of the range was lost, and later writes of the connection may have been applied; the "
+    "command was not applied\r\n";
 
 bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
 
@@ -50,8 +56,7 @@ Duration longest_work(const CommandSpec& spec) {
 }
 }  // namespace
 
-void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
-  const Key key{session, range};
+Forwarding::Item& Forwarding::insert(const Key& key, const CommandCall& call, Instant deadline) {
   const auto [found, begins] = streams_.try_emplace(key);
   Stream& stream = found->second;
   if (begins) stream.epoch = ++last_epoch_;
@@ -64,8 +69,25 @@ void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, I
   Item& item = *stream.items.emplace(std::find_if_not(stream.items.rbegin(), stream.items.rend(), is_later).base());
   item.command = OwnedCommand(call);
   item.deadline = std::min(deadline, loop_.now() + wait_for_leader_);
+  return item;
+}
+
+void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
+  insert({session, range}, call, deadline);
   ++waiting_;
-  pump(key);
+  pump({session, range});
+}
+
+void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall& call, const Doubt& doubt,
+                             std::string reply, Instant deadline) {
+  const Key key{session, range};
+  Item& item = insert(key, call, deadline);
+  item.range = range;
+  item.request = next_request_++;
+  requests_[item.request] = key;
+  Stream& stream = streams_.at(key);
+  ++stream.sent;
+  inquire(stream, item, doubt, std::move(reply));
 }
 
 void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
@@ -145,10 +167,11 @@ void Forwarding::pump(const Key& key) {
   }
   stream.pumping = true;
   std::vector<std::string_view> argv;
-  while (stream.sent < stream.items.size()) {
+  while (!stream.refused && stream.sent < stream.items.size()) {
     const auto [kind, range] = host_.destination(stream.items[stream.sent].command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
-    const bool gone = kind != Destination::Kind::kRange;
+    const bool passed_by = stream.items[stream.sent].doubted && stream.items[stream.sent].overtaken;
+    const bool gone = kind != Destination::Kind::kRange || passed_by;
     const bool here = gone || host_.leads(range);
     if (here ? stream.sent > 0 : !may_send(range, stream)) break;  // earlier ones are still away
     if (follows_read(stream) && !CAIRN_PLANTED("write-passes-read")) break;
@@ -162,7 +185,9 @@ void Forwarding::pump(const Key& key) {
     stream.items.erase(next);
     --waiting_;
     std::string reply;
-    if (gone) {
+    if (passed_by) {
+      host_.deliver(item.command.target(), kPassedBy);
+    } else if (gone) {
       host_.deliver(item.command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
     } else if (!here) {
       host_.deliver(item.command.target(), kTooLong);
@@ -197,15 +222,12 @@ bool Forwarding::follows_read(Stream& stream) {
   if (stream.sent == 0) stream.reads = false;
   Item& next = stream.items[stream.sent];
   if (!stream.reads || !is_write(next.command)) return false;
-  const auto keys_of = [](Item& item) -> const KeyPrints& {
-    return item.keys ? *item.keys : item.keys.emplace(item.command);
-  };
   stream.reads = false;
   for (size_t at = stream.sent; at-- > 0;) {
     Item& earlier = stream.items[at];
     if (is_write(earlier.command)) continue;
     stream.reads = true;
-    if (keys_of(earlier).may_share(keys_of(next))) return true;
+    if (earlier.prints().may_share(next.prints())) return true;
   }
   return false;
 }
@@ -227,6 +249,7 @@ bool Forwarding::may_send(RangeId range, Stream& stream) {
   item.range = range;
   item.peer = leader;
   item.hop = hop;
+  item.log = may_be_doubted(*item.command.spec()) ? host_.known_log(range) : std::nullopt;
   return true;
 }
 
@@ -241,6 +264,7 @@ std::string Forwarding::encode(const Key& key, const Stream& stream, std::vector
   frame.slot = call.place.slot;
   frame.database = call.place.database;
   frame.consistency = call.target.consistency;
+  if (const auto& log = stream.items[stream.sent].log) frame.terms = {log->term, log->commit, floor_};
   frame.argv.assign(call.argv.begin(), call.argv.end());
   return frame.encode();
 }
@@ -271,18 +295,67 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   Stream& stream = streams_.at(key);
   Item* item = find_item(stream, frame.request, from);
   if (item == nullptr) return;
-  if (frame.status == ForwardReplyFrame::Status::kReply) return answered(key, stream, *item, frame.reply);
-  requests_.erase(request);
-  --stream.sent;
+  if (frame.status == ForwardReplyFrame::Status::kReply) {
+    if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(key, stream, *item, frame.reply);
+    if (!item->asking) inquire(stream, *item, {item->log->term, item->log->commit, item->request});
+    return;
+  }
   metrics_.refused.add_owned();
-  item->request = 0;
-  item->peer = item->hop = {};
-  ++waiting_;
-  stream.refused = true;
+  take_back(stream, *item);
   host_.learn_leader(item->range, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
   if (closed(key.first)) return pump(key);
   pump_later(loop_.now() + wait_for_leader_ < item->deadline + kEarly ? kEarlyRetry : kRetry);
+}
+
+// It was not applied, and waits to be sent again.
+void Forwarding::take_back(Stream& stream, Item& item) {
+  requests_.erase(std::exchange(item.request, 0));
+  --stream.sent;
+  ++waiting_;
+  stream.refused = true;
+  item.peer = item.hop = {};
+  item.pieces = {};
+  item.asking = false;
+}
+
+// Its first reply may still come, and counts as well.
+void Forwarding::inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply) {
+  metrics_.doubted.add_owned();
+  stream.refused = item.asking = item.doubted = true;
+  item.sent = loop_.now();
+  auto done = [this, request = item.request, kept = std::move(kept_reply)](Finding finding, std::string_view reply) {
+    if (CAIRN_PLANTED("repeat-whatever-is-found")) finding = Finding::kNotApplied;
+    settle(request, finding, reply.empty() ? kept : reply);
+  };
+  const Consistency level = is_write(item.command) ? item.command.target().consistency : Consistency::kQuorum;
+  host_.inquire({item.range, doubt, level, item.deadline, std::move(done)});
+}
+
+void Forwarding::settle(uint64_t request, Finding finding, std::string_view reply) {
+  const auto found = requests_.find(request);
+  if (found == requests_.end()) return;
+  const Key key = found->second;
+  Stream& stream = streams_.at(key);
+  Item& item = *std::ranges::find(stream.items, request, &Item::request);
+  if (finding == Finding::kApplied) return answered(key, stream, item, reply);
+  if (finding == Finding::kNotApplied) {
+    take_back(stream, item);
+    return pump_later(0);
+  }
+  if (!is_write(item.command)) return answered(key, stream, item, kNoAnswer);
+  metrics_.lost.add_owned();
+  answered(key, stream, item, kNobodyTells);
+}
+
+// The item may have been applied. A write before it that has left no receipt must not run behind it.
+void Forwarding::note_overtaking(Stream& stream, Item& item) {
+  if (!is_write(item.command)) return;
+  for (Item& earlier : stream.items) {
+    if (&earlier == &item) return;
+    if (!earlier.overtaken && (earlier.log || earlier.doubted))
+      earlier.overtaken = earlier.prints().may_share(item.prints());
+  }
 }
 
 void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
@@ -310,7 +383,8 @@ void Forwarding::answered(const Key& key, Stream& stream, Item& item, std::strin
   requests_.erase(item.request);
   --stream.sent;
   stream.heard = loop_.now();
-  if (item.large()) large_heard_[item.peer] = stream.heard;
+  if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
+  note_overtaking(stream, item);
   std::erase_if(stream.items, [request = item.request](const Item& i) { return i.request == request; });
   host_.deliver(target, reply);
   pump(key);
@@ -343,26 +417,27 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
     Stream& stream = found->second;
     std::vector<ReplyTarget> unknown, expired;
     for (auto item = stream.items.begin(); item != stream.items.end();) {
-      if (item->request == 0 || !lost(*item)) {
+      if (item->request == 0 || item->asking || !lost(*item)) {
         ++item;
         continue;
       }
-      requests_.erase(item->request);
-      --stream.sent;
-      stream.refused = true;
-      if (sent && is_write(item->command)) {
-        unknown.push_back(item->command.target());
-        item = stream.items.erase(item);
-      } else if (loop_.now() >= item->deadline || (sent && ++item->lost == kLostMax)) {
-        expired.push_back(item->command.target());
-        item = stream.items.erase(item);
-      } else {
-        item->request = 0;
-        item->peer = item->hop = {};
-        item->pieces = {};
-        ++waiting_;
+      const bool too_often = sent && ++item->lost == kLostMax;
+      if (sent && item->log && !too_often) {
+        item->deadline = loop_.now() + wait_for_leader_;  // it may have been running for long
+        inquire(stream, *item, {item->log->term, item->log->commit, item->request});
         ++item;
+        continue;
       }
+      take_back(stream, *item);
+      const bool may_have_run = sent && is_write(item->command);
+      if (!may_have_run && !too_often && loop_.now() < item->deadline) {
+        ++item;
+        continue;
+      }
+      if (may_have_run) note_overtaking(stream, *item);
+      (may_have_run ? unknown : expired).push_back(item->command.target());
+      --waiting_;
+      item = stream.items.erase(item);
     }
     const bool empty = stream.items.empty();  // what is delivered may end the stream
     for (const ReplyTarget& target : unknown) {
@@ -392,7 +467,7 @@ void Forwarding::client_closed(uint64_t session) {
        ++at) {
     keys.push_back(at->first);
     for (const Item& item : at->second.items) {
-      if (item.request != 0) ways.insert(item.way());
+      if (item.peer.value != 0 && item.request != 0) ways.insert(item.way());
     }
   }
   for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, false}.encode());
@@ -420,7 +495,7 @@ void Forwarding::session_closed(uint64_t session) {
   std::set<ForwardWay> ways;
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;) {
     for (const Item& item : at->second.items) {
-      if (item.request != 0) ways.insert(item.way());
+      if (item.peer.value != 0 && item.request != 0) ways.insert(item.way());
       drop(item);
     }
     at = streams_.erase(at);
@@ -438,7 +513,17 @@ void Forwarding::pump_all() {
     pump(key);
   }
   route_all();
+  raise_floor();
   if (waiting_ > 0) pump_later(4 * kRetry);
+}
+
+void Forwarding::raise_floor() {
+  floor_ = next_request_;
+  for (const auto& [key, stream] : streams_) {
+    for (const Item& item : stream.items) {
+      if (item.log && item.request != 0) floor_ = std::min(floor_, item.request);
+    }
+  }
 }
 
 void Forwarding::pump_later(Duration delay) {
@@ -478,6 +563,7 @@ void Forwarding::expire(const Key& key) {
     const bool writes = is_write(item->command);
     expired.emplace_back(item->command.target(), !sent ? kNoLeader : writes ? kNoOutcome : kNoAnswer);
     if (sent) {
+      note_overtaking(stream, *item);
       requests_.erase(item->request);
       --stream.sent;
     } else {
@@ -503,27 +589,6 @@ void Forwarding::fail_all(std::string_view error) {
   for (const auto& [session, items] : unrouted) {
     for (const Item& item : items) host_.deliver(item.command.target(), error);
   }
-}
-
-bool RefusedStreams::refused(const ReplyTarget& target, RangeId range) {
-  const auto found = refusals_.find({target.node, target.sequence, range});
-  if (found == refusals_.end()) return false;
-  const Refusal now{target.id >> kRequestBits, target.epoch};
-  if (now > found->second) {
-    refusals_.erase(found);
-    return false;
-  }
-  return now.life == found->second.life;
-}
-
-void RefusedStreams::refuse(const ReplyTarget& target, RangeId range) {
-  if (refusals_.size() >= kMax) refusals_.erase(refusals_.begin());
-  Refusal& known = refusals_[{target.node, target.sequence, range}];
-  known = std::max(known, Refusal{target.id >> kRequestBits, target.epoch});
-}
-
-void RefusedStreams::forget(NodeId node) {
-  std::erase_if(refusals_, [&](const auto& entry) { return entry.first.node == node; });
 }
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
 // Commands of this node's connections that cannot run here at once: forwarded to the leader, or waiting for one, or for
 // this node to know their range. First-in first-out per (connection, range), retries included. A read that is
-// lost is sent again, so a write of its key waits for its answer.
+// lost is sent again, so a write of its key waits for its answer. A write that is lost is in doubt: its stream waits
+// until a leader has said what became of it.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +17,9 @@
 #include "base/metrics.h"
 #include "base/types.h"
 #include "server/call/command_call.h"
+#include "server/cluster/forward/inquiries.h"
 #include "server/cluster/forward/key_prints.h"
+#include "server/cluster/forward/refused_streams.h"
 #include "server/cluster/forward/relay.h"
 
 namespace cairn::server {
@@ -25,12 +28,10 @@ struct ForwardingMetrics {
   Counter forwarded;  // sent to another node
   Counter refused;    // answered: not the leader
   Counter expired;    // no leader, or no range, within cluster.wait_for_leader
-  Counter lost;       // the connection went, or no answer came, while the outcome was unknown
+  Counter doubted;    // the reply was lost, and a leader was asked for it
+  Counter lost;       // nobody could tell the outcome
   Counter withdrawn;  // had to wait, and its client had closed the connection
 };
-
-// The number of a request begins with the life of its node.
-inline constexpr int kRequestBits = 40;
 
 inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
 
@@ -59,6 +60,9 @@ class ForwardingHost {
   virtual NodeId leader_of(RangeId range) = 0;
   virtual void learn_leader(RangeId range, NodeId leader) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
+  // None: the range keeps no receipts, so nobody can be asked about its writes.
+  virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }
+  virtual void inquire(Inquiry inquiry) = 0;
   // Brings a command that waited for its range to where it runs; `deadline` goes with it. False: its range is still
   // unknown. May deliver replies before it returns.
   virtual bool resume(const CommandCall& call, Instant deadline) = 0;
@@ -71,7 +75,7 @@ class Forwarding {
       : loop_(loop), host_(host), relay_(relay), wait_for_leader_(wait_for_leader) {}
   // Before the first command. Requests of two lives of a node have different numbers: a late answer to the former one
   // is for nobody.
-  void begin_life(Incarnation incarnation) { next_request_ = (incarnation.value << kRequestBits) + 1; }
+  void begin_life(Incarnation incarnation) { floor_ = next_request_ = (incarnation.value << kRequestBits) + 1; }
 
   // True if commands of this connection for this range are under way or waiting: a new one has to queue behind them.
   bool busy(uint64_t session, RangeId range) const {
@@ -79,6 +83,9 @@ class Forwarding {
   }
   // `deadline`: earlier than cluster.wait_for_leader from now, for a command that has waited before.
   void add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline = kNever);
+  // A command that ran here. It gets `reply` if the entry in doubt has committed, and else runs again.
+  void add_doubted(uint64_t session, RangeId range, const CommandCall& call, const Doubt& doubt, std::string reply,
+                   Instant deadline);
   // Commands whose range this node does not know yet (it is starting, or the cluster has none): one queue for each
   // connection. While it is not empty, whatever else the connection sends has to queue behind.
   bool unrouted(uint64_t session) const {
@@ -126,6 +133,11 @@ class Forwarding {
     uint32_t lost = 0;              // times that it was sent in vain
     std::string pieces;             // of its reply, as far as they have come
     std::optional<KeyPrints> keys;  // made when they are first compared
+    std::optional<KnownLog> log;    // of a write that has asked for a receipt
+    bool asking = false;            // it is in doubt, and counts as sent
+    bool doubted = false;           // now or before
+    bool overtaken = false;         // a later write of one of its keys may have been applied
+    const KeyPrints& prints() { return keys ? *keys : keys.emplace(command); }
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }
   };
@@ -143,6 +155,12 @@ class Forwarding {
 
   static Item* find_item(Stream& stream, uint64_t request, NodeId from);
   void answered(const Key& key, Stream& stream, Item& item, std::string_view reply);
+  Item& insert(const Key& key, const CommandCall& call, Instant deadline);
+  void take_back(Stream& stream, Item& item);
+  void inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply = {});
+  void settle(uint64_t request, Finding finding, std::string_view reply);
+  static void note_overtaking(Stream& stream, Item& item);
+  void raise_floor();
   void give_back(bool sent, const std::function<bool(const Item&)>& lost);
   void pump(const Key& key);
   bool has_outdated(uint64_t session) const;
@@ -167,36 +185,11 @@ class Forwarding {
   std::set<uint64_t> closed_;              // connections whose clients have closed their side
   std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others
   uint64_t next_request_ = 1;
+  uint64_t floor_ = 1;  // no write with a lower request is without an answer
   // Of all streams: other nodes remember what they refused of one that has ended, and another may follow it.
   uint64_t last_epoch_ = 0;
   size_t waiting_ = 0;
   ForwardingMetrics metrics_;
-};
-
-// The receiving side's memory of refusals: after one, the rest of the stream is refused up to that epoch, so that
-// nothing overtakes what was refused. A node that starts again begins its sessions and epochs anew: refusals of its
-// former life, which may even come late, do not count for them.
-class RefusedStreams {
- public:
-  // `target`: kPeer.
-  bool refused(const ReplyTarget& target, RangeId range);
-  void refuse(const ReplyTarget& target, RangeId range);
-  void forget(NodeId node);
-
- private:
-  static constexpr size_t kMax = 100'000;
-  struct Key {
-    NodeId node;
-    uint64_t session;
-    RangeId range;
-    friend auto operator<=>(const Key&, const Key&) = default;
-  };
-  struct Refusal {
-    uint64_t life = 0;
-    uint64_t epoch = 0;
-    friend auto operator<=>(const Refusal&, const Refusal&) = default;
-  };
-  std::map<Key, Refusal> refusals_;
 };
 
 }  // namespace cairn::server

@@ -13,12 +13,14 @@ constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above 
 
 bool is_answer(std::string_view frame) {
   const auto kind = static_cast<FrameKind>(frame_kind(frame));
-  return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece;
+  return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece || kind == FrameKind::kKnownLog;
 }
 
 bool may_be_passed_on(std::string_view frame) {
   switch (static_cast<FrameKind>(frame_kind(frame))) {
     case FrameKind::kForward:
+    case FrameKind::kForwardWrite:
+    case FrameKind::kKnownLog:
     case FrameKind::kForwardReply:
     case FrameKind::kForwardPiece:
     case FrameKind::kWithdraw:

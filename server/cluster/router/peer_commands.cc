@@ -11,6 +11,8 @@ namespace {
 constexpr uint64_t kReplyQueueMax = 32u << 20;
 constexpr Duration kReplyQueueLook = kMillisecond;
 constexpr Duration kLongReplyLook = kMillisecond;
+// A replica that has started since the commit that an origin knows cannot tell it what became of its writes.
+constexpr uint64_t kKnownLogLagMax = 32;
 // A peer that cannot read pieces drops the connection at a longer frame, and asks again.
 constexpr size_t kWholeReplyMax = kFrameBytesMax - 1024;
 constexpr std::string_view kReplyTooLongForPeer =
@@ -72,11 +74,21 @@ void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& byte
   if (!frame) return;
   relay_.command_came(from);
   const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch},
-                           frame->consistency};
-  const Replica* replica = ranges_.find(frame->range);
+                           frame->consistency,
+                           frame->terms.has_value()};
+  Replica* replica = ranges_.find(frame->range);
   const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
   const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
-  range_router_.serve(frame->range, call, refused_.refused(target, frame->range));
+  const bool barred =
+      frame->terms && replica != nullptr && replica->leads() && !admits(*replica, target, *frame->terms);
+  range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred);
+}
+
+bool PeerCommands::admits(Replica& leader, const ReplyTarget& target, const ForwardFrame::Terms& terms) {
+  const consensus::ReplicatedLog& core = leader.core();
+  if (terms.term != core.term() || core.commit_index().value > terms.commit.value + kKnownLogLagMax)
+    send_reply(target.node, KnownLogFrame{leader.range(), core.term(), core.commit_index()}.encode());
+  return leader.admits(target, terms.term, terms.floor);
 }
 
 void PeerCommands::answer(const ReplyTarget& target, std::string_view reply) {

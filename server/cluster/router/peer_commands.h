@@ -6,11 +6,13 @@
 
 #include "server/cluster/forward/forwarding.h"
 #include "server/cluster/forward/long_replies.h"
+#include "server/cluster/forward/refused_streams.h"
 
 namespace cairn::server {
 
 class RangeRouter;
 class Ranges;
+class Replica;
 
 class PeerCommands : ShardPart {
  public:
@@ -26,6 +28,7 @@ class PeerCommands : ShardPart {
 
  private:
   void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
+  bool admits(Replica& leader, const ReplyTarget& target, const ForwardFrame::Terms& terms);
   void send_reply(NodeId to, std::string frame);
   void send_long_replies();
 

@@ -28,7 +28,10 @@ RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& conv
       relay_(relay),
       hub_(hub),
       resume_(std::move(resume)),
-      forwarding_(loop_, *this, relay, node_.options.wait_for_leader) {}
+      forwarding_(loop_, *this, relay, node_.options.wait_for_leader),
+      inquiries_(loop_, [this](const CommandCall& call, RangeId range, Instant deadline, ReplyDone done) {
+        ask(call, range, std::move(done), deadline);
+      }) {}
 
 // ---- the way to a range ----
 
@@ -100,9 +103,9 @@ void RangeRouter::refuse(const ReplyTarget& target, RangeId range, NodeId leader
   peer_commands_.refuse(target, range, is_convergent(range) ? convergent_.origin_after_this(range) : leader);
 }
 
-void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done) {
+void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline) {
   call.target.reply_to(callback(std::move(done)));
-  route(stream_of(call.target), range, call);
+  route(stream_of(call.target), range, call, deadline);
 }
 
 void RangeRouter::ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument) {
@@ -117,6 +120,20 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   if (target.kind == Kind::kPeer) return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   if (target.kind == Kind::kStep) return deliver(target, kCallbackLost);
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
+}
+
+void RangeRouter::doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) {
+  if (awaited(call.target))
+    forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
+}
+
+std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
+  if (node_.directory.level() < kOnceLevel || range == kSystemRange) return std::nullopt;
+  const Replica* replica = ranges_.find(range);
+  if (replica != nullptr ? replica->convergent() : is_convergent(range)) return std::nullopt;
+  KnownLog log = known_logs_[range];
+  if (replica != nullptr) log.commit = std::max(log.commit, replica->core().commit_index());
+  return log;
 }
 
 Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
@@ -262,7 +279,10 @@ void RangeRouter::withdraw_closed() {
 void RangeRouter::leader_changed(const Replica& replica) {
   if (replica.convergent()) return forwarding_.pump_later(0);
   if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
-  if (replica.core().leader().value != 0) leader_hints_[replica.range()] = replica.core().leader();
+  if (replica.core().leader().value != 0) {
+    leader_hints_[replica.range()] = replica.core().leader();
+    known_logs_[replica.range()] = {replica.core().term(), replica.core().commit_index()};
+  }
   forwarding_.pump_later(0);
 }
 
@@ -270,7 +290,9 @@ void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
   forwarding_.ranges_changed(changed);
   for (const RangeId range : changed) {
     for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.outdate(session, range);
-    if (!ranges_.map().has(range)) leader_hints_.erase(range);
+    if (ranges_.map().has(range)) continue;
+    leader_hints_.erase(range);
+    known_logs_.erase(range);
   }
   forwarding_.pump_later(0);
 }

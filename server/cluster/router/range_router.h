@@ -29,9 +29,11 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   // The call of a peer runs here, or is refused.
   void serve(RangeId range, const CommandCall& call, bool behind_refusal);
   // `done` gets the reply of whoever leads the range, once: never inside this call unless that is here.
-  void ask(CommandCall call, RangeId range, ReplyDone done);
+  void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
+  void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply);  // see ReplicaHost
+  void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
   ReplyAddress callback(ReplyDone done);
   bool awaited(const ReplyAddress& address) const;  // false: it names a connection that is gone
@@ -68,6 +70,8 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
   void learn_leader(RangeId range, NodeId leader) override;
+  std::optional<KnownLog> known_log(RangeId range) override;
+  void inquire(Inquiry inquiry) override { inquiries_.begin(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
   // The replica here takes the call if it leads, or is the origin, and has the keys. Null: it does not.
@@ -84,9 +88,11 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   SessionHub& hub_;
   const Resume resume_;
   Forwarding forwarding_;
+  Inquiries inquiries_;
   FollowerReads follower_reads_{*this, *this, ranges_, hub_};
   PeerCommands peer_commands_{*this, *this, ranges_, relay_};
   std::map<RangeId, NodeId> leader_hints_;
+  std::map<RangeId, KnownLog> known_logs_;
   ClosedClients withdrawn_;
   Instant redispatch_by_ = kNever;  // for what a replica hands on now
   std::map<uint64_t, ReplyDone> callbacks_;

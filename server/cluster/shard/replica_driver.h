@@ -56,6 +56,9 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { range_router_.deliver(target, reply); }
   void redispatch(const CommandCall& call, RangeId range) override { range_router_.redispatch(call, range); }
+  void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) override {
+    range_router_.doubt(call, range, doubt, std::move(reply));
+  }
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }

@@ -32,6 +32,10 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
 void Shard::on_command_frame(const PeerIdentity& from, const SharedBytes& frame) {
   Forwarding& forwarding = range_router_.forwarding();
   switch (static_cast<FrameKind>(frame_kind(frame.view()))) {
+    case FrameKind::kKnownLog:
+      if (const auto log = KnownLogFrame::decode(frame.view())) range_router_.learn_log(*log);
+      return;
+    case FrameKind::kForwardWrite:
     case FrameKind::kForward: return range_router_.peer_commands().on_forward(from, frame);
     case FrameKind::kWithdraw: return range_router_.peer_commands().on_withdraw(from, frame);
     case FrameKind::kNotices: return messaging_.on_frame(from, frame.view());

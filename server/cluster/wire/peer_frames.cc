@@ -75,10 +75,13 @@ std::optional<ConsensusFrame> ConsensusFrame::decode(const SharedBytes& frame) {
 }
 
 std::string ForwardFrame::encode() const {
-  std::string out = begin(FrameKind::kForward);
-  size_t bytes = 64;
+  std::string out = begin(terms ? FrameKind::kForwardWrite : FrameKind::kForward);
+  size_t bytes = 96;
   for (std::string_view arg : argv) bytes += arg.size() + 5;
   out.reserve(bytes);
+  if (terms) {
+    for (const uint64_t part : {terms->term.value, terms->commit.value, request - terms->floor}) put_varint(out, part);
+  }
   put_varint(out, request);
   put_varint(out, range.value);
   put_varint(out, session);
@@ -93,9 +96,13 @@ std::string ForwardFrame::encode() const {
 }
 std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
   Decoder in(frame);
-  if (!expect(in, FrameKind::kForward)) return std::nullopt;
+  const bool has_terms = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kForwardWrite);
+  if (!expect(in, has_terms ? FrameKind::kForwardWrite : FrameKind::kForward)) return std::nullopt;
   ForwardFrame f;
+  if (has_terms) f.terms = {in.number<TermTag>(), in.number<LogIndexTag>(), in.varint()};
   f.request = in.varint();
+  if (f.terms && f.terms->floor > f.request) return std::nullopt;
+  if (f.terms) f.terms->floor = f.request - f.terms->floor;
   f.range = in.number<RangeIdTag>();
   f.session = in.varint();
   f.epoch = in.varint();
@@ -113,6 +120,18 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
   }
   if (f.argv.empty() || (f.proto != 2 && f.proto != 3) || f.slot >= 16384) return std::nullopt;
   return finish(in, std::move(f));
+}
+
+std::string KnownLogFrame::encode() const {
+  std::string out = begin(FrameKind::kKnownLog);
+  for (const uint64_t part : {uint64_t{range.value}, term.value, commit.value}) put_varint(out, part);
+  return out;
+}
+std::optional<KnownLogFrame> KnownLogFrame::decode(std::string_view frame) {
+  Decoder in(frame);
+  if (!expect(in, FrameKind::kKnownLog)) return std::nullopt;
+  const KnownLogFrame f{in.number<RangeIdTag>(), in.number<TermTag>(), in.number<LogIndexTag>()};
+  return finish(in, f);
 }
 
 std::string ForwardReplyFrame::encode() const {

@@ -33,6 +33,8 @@ enum class FrameKind : uint8_t {
   kNotices = 27,     // messaging.h
   kRangeFacts = 28,  // range_facts.h
   kConvergent = 29,  // server/cluster/convergent/values/notes.h
+  kForwardWrite = 30,
+  kKnownLog = 31,
   kSnapshotBegin = 32,
   kSnapshotChunk = 33,
   kSnapshotReply = 34,
@@ -93,8 +95,23 @@ struct ForwardFrame {
   std::vector<std::string_view> argv;               // views into the frame
   uint8_t database = 0;                             // sent only if it is not 0, or if the next field is
   Consistency consistency = Consistency::kDefault;  // sent only if it is another one
+  // Of a write that wants a receipt. With it the frame is a kForwardWrite.
+  struct Terms {
+    Term term;           // a leader of another one refuses the write
+    LogIndex commit;     // as far as the sender knows
+    uint64_t floor = 0;  // the sender will not ask for a lower request
+  };
+  std::optional<Terms> terms;
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame);
+};
+// From the leader of a range to a node whose writes have outdated ForwardFrame::Terms.
+struct KnownLogFrame {
+  RangeId range;
+  Term term;
+  LogIndex commit;
+  std::string encode() const;
+  static std::optional<KnownLogFrame> decode(std::string_view frame);
 };
 struct ForwardReplyFrame {
   enum class Status : uint8_t { kReply = 0, kRefused = 1 };

@@ -12,6 +12,7 @@ inline constexpr uint32_t kProtocolsLevel = 5;    // other protocols than Raft, 
 inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a convergent value; a range's time can go back
 inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention of a keyspace
 inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer; commands of Redis 8; cluster ports
-inline constexpr uint32_t kBuildLevel = kCostsLevel;
+inline constexpr uint32_t kOnceLevel = 9;         // entries have the receipts of forwarded writes
+inline constexpr uint32_t kBuildLevel = kOnceLevel;
 
 }  // namespace cairn::server

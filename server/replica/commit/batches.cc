@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/internal_commands.h"
 #include "server/call/peers.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
@@ -51,7 +52,10 @@ void Batches::end_turn() {
 
 // The reply waits for the commit of the open batch.
 void Batches::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
-  gate_.add_write(call, reply.buffer().substr(reply_start), order);
+  std::string text = reply.buffer().substr(reply_start);
+  if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
+    replica_.write_receipts.add(call.target.node, call.target.id, text);
+  gate_.add_write(call, std::move(text), order);
   reply.rollback(reply_start);
   if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
 }
@@ -59,6 +63,9 @@ void Batches::park_write(const CommandCall& call, RespWriter& reply, size_t repl
 // Decides what the reply of a command without effects waits for.
 bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
                           uint64_t seen_batch, Notices notices) {
+  if (call.target.wants_receipt)
+    seen_batch =
+        std::max(seen_batch, note_idle_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
   // The value was taken above; now the clock is asked. In this order the check is the linearization point.
   replica_.served_at = replica_.loop.now();
   const bool leased = replica_.core().may_serve(replica_.served_at);
@@ -77,8 +84,37 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
     return true;
   }
   if (CAIRN_PLANTED("uncommitted-read")) return true;
-  gate_.add({call, std::string_view(reply.buffer()).substr(reply_start), order, round}, waits ? seen_batch : 0);
+  ReplyGate::Reply parked(call, std::string_view(reply.buffer()).substr(reply_start), order, round);
+  parked.batch = evaluator_.batch_number();
+  gate_.add(std::move(parked), waits ? seen_batch : 0);
   reply.rollback(reply_start);
+  return false;
+}
+
+// A write that has changed nothing gets a receipt too, so that it is not repeated behind a later one. If it has sent
+// messages, they wait for the entry with that receipt; the result is its batch, or else 0.
+uint64_t Batches::note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
+  const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
+  if (std::ranges::none_of(notices, is_message)) {
+    replica_.write_receipts.add_idle(call.target.node, call.target.id, reply, has_open());
+    return 0;
+  }
+  replica_.write_receipts.add(call.target.node, call.target.id, reply);
+  force_entry();
+  return evaluator_.batch_number();
+}
+
+void Batches::force_entry() {
+  if (!has_open()) evaluator_.write([](RowView& rows) { rows.remove(kProbeRow); });
+}
+
+bool Batches::repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply) {
+  const size_t start = reply.size();
+  reply.bulk(first_reply);
+  const Durability mode = gate_.rule().mode_for(call.target.consistency, true);
+  if (mode != Durability::kAll && mode != Durability::kSemiSync) return true;
+  repeat(call, {.client = {}, .reply = reply.buffer().substr(start), .index = replica_.core().commit_index()});
+  reply.rollback(start);
   return false;
 }
 
@@ -139,25 +175,33 @@ void Batches::propose_time() {
   replica_.log.carry_out();
 }
 
-void Batches::propose(std::string payload, ReplyGate::Reply reply, bool& in_log) {
+void Batches::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {
+  if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
   in_log = append(std::move(payload));
-  in_log ? gate_.add_long(std::move(reply)) : refused_();
+  in_log ? gate_.add_long(call, std::move(reply)) : refused_();
   replica_.log.carry_out();
 }
 
 bool Batches::append(std::string payload) {
   const uint64_t stamp = replica_.host.level() >= kCrossingsLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
-  DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_open(), stamp);
+  // A node that asks for a receipt knows that the cluster has the level, even if this one does not yet.
+  const bool answerable =
+      (replica_.host.level() >= kOnceLevel && !replica_.convergent() && replica_.range.value != 0) ||
+      replica_.write_receipts.open_bytes() > 0;
+  const Term term = replica_.core().term();
+  std::string receipts = answerable ? replica_.write_receipts.take_open(term) : std::string();
+  DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_open(), stamp, receipts);
   const size_t bytes = payload.size();
   const Instant now = replica_.loop.now();
   replica_.clock.led(turn_ms_, now);
   const auto index =
       replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});
   if (!index) return false;
+  replica_.write_receipts.proposed(*index, std::move(receipts));
   closed_round_ = replica_.last_round;
   pending_.push_back({evaluator_.proposed(), *index, now, bytes, closed_round_});
   pending_bytes_ += bytes;
-  gate_.proposed(pending_.back().number, *index, now);
+  gate_.proposed(pending_.back().number, *index, now, answerable ? term : Term());
   replica_.metrics.entries_proposed.add_owned();
   return true;
 }

@@ -27,18 +27,23 @@ class Batches {
   bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
                    uint64_t seen_batch = 0, Notices notices = {});
   void repeat(const CommandCall& call, const Receipt& receipt);
+  // The reply to kOutcomeCommand for a write that is applied. True: it has nothing to wait for, and is in `reply`.
+  bool repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
   // The operations are in the open batch, or become the next one.
   void announce(const CommandCall& call, std::string_view operations, Notices notices);
 
   bool has_open() const { return !evaluator_.batch().empty(); }
-  size_t open_bytes() const { return evaluator_.batch().bytes().size() + replica_.receipts.open_bytes(); }
+  size_t open_bytes() const {
+    return evaluator_.batch().bytes().size() + replica_.receipts.open_bytes() + replica_.write_receipts.open_bytes();
+  }
+  void force_entry();  // the open batch becomes an entry, even if no command has effects in it
   // The log has no room yet. Or it would refuse, as during a transfer, and that would leave pending writes in doubt.
   bool awaits_commits(size_t bytes) const;
   void propose_open(Task when_applied = {});
   // An entry without effects tells the replicas the time of this turn, unless another one is on its way.
   void propose_time();
   // The payload has the effects of a long command. `in_log` becomes true if the log takes it, before anything follows.
-  void propose(std::string payload, ReplyGate::Reply reply, bool& in_log);
+  void propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log);
 
   void committed(LogIndex index);
   void applied(LogIndex index, size_t end);  // up to that byte of the payload; SIZE_MAX: wholly
@@ -70,6 +75,7 @@ class Batches {
   }
   bool append(std::string payload);  // false: it certainly is not in the log
   void commit_oldest();
+  uint64_t note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices);
   const Parcel& add_notices(Parcel parcel);  // it also waits for all that those before it wait for
   void release_notices();
   void send_counts(const CommandCall& call, Notices& notices);

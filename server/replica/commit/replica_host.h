@@ -10,6 +10,7 @@
 #include "base/types.h"
 #include "consensus/replicated_log.h"
 #include "server/call/command_call.h"
+#include "server/call/doubt.h"
 #include "server/call/loop.h"
 
 namespace cairn::storage {
@@ -67,6 +68,8 @@ class ReplicaHost {
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // A command that certainly had no effect here: to whoever leads now. Called in order of arrival.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
+  // In the same order: a command of this node that gets `reply` if the entry in doubt commits, and else runs again.
+  virtual void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) = 0;
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order

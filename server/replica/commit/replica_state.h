@@ -13,6 +13,7 @@
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/retention.h"
 #include "server/replica/waiting/receipts.h"
+#include "server/replica/waiting/write_receipts.h"
 
 namespace cairn::storage {
 class Tablet;
@@ -50,6 +51,7 @@ struct ReplicaState {
   LogDriver& log;
   const ReplicaOptions options;
   Receipts receipts;
+  WriteReceipts write_receipts;
   const Loop& loop = host.loop();
   ReplicaMetrics& metrics = host.metrics();
   const std::shared_ptr<const Audience> audience = host.audience();

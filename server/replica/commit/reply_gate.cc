@@ -18,6 +18,11 @@ constexpr std::string_view kIndeterminate =
 constexpr std::string_view kOvertaken =
     "-CLUSTERDOWN leadership of the range changed, and later writes of the connection may have been applied; the "
     "command was not applied\r\n";
+
+// Somebody on this node waits for the reply.
+bool is_own(const ReplyTarget& target) {
+  return target.kind == ReplyTarget::Kind::kSession || (target.kind == ReplyTarget::Kind::kCallback && target.id != 0);
+}
 }  // namespace
 
 void ReplyGate::set_rule(const AckGate& rule) {
@@ -64,20 +69,24 @@ void ReplyGate::add_committed(Reply reply, LogIndex index) {
   short_.back().replies.push_back(std::move(reply));
 }
 
-void ReplyGate::add_long(Reply reply) {
+void ReplyGate::add_long(const CommandCall& call, Reply reply) {
   note_level(reply.target);
+  if (is_own(reply.target)) reply.number = proposed_.back().commands.add(call);
   proposed_.back().after_applied.push_back(std::move(reply));
 }
 
-void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now) {
+void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now, Term term) {
   last_replies_ = std::min(open_.size(), kExpectedRepliesMax);
   proposed_.push_back({batch, index, now, std::exchange(open_, {})});
-  commands_.clear();
+  proposed_.back().term = term;
+  proposed_.back().commands = std::exchange(commands_, std::exchange(spare_, {}));
 }
 
 void ReplyGate::committed(Instant now) {
   Batch batch = std::move(proposed_.front());
   proposed_.pop_front();
+  spare_ = std::move(batch.commands);
+  spare_.clear();
   if (!batch.after_applied.empty())
     unapplied_.push_back({batch.number, batch.index, 0, std::move(batch.after_applied)});
   pass(std::move(batch), now);
@@ -184,7 +193,7 @@ bool ReplyGate::awaits_copies() const {
                        std::ranges::any_of(short_, has_one));
 }
 
-// What was proposed may still commit under the next leader: its fate is unknown. Everything else runs elsewhere, unless
+// What was proposed may still commit under the next leader, so it is in doubt. Everything else runs elsewhere, unless
 // it would see, or undo, such a write that its connection has sent behind it.
 void ReplyGate::sort_out_uncommitted(Leftovers& left) {
   std::map<Connection, uint64_t> last_write;
@@ -192,34 +201,63 @@ void ReplyGate::sort_out_uncommitted(Leftovers& left) {
     if (connection.second != 0) last_write[connection] = std::max(last_write[connection], order);
   };
   std::vector<Reply*> reads;
-  const auto sort_out = [&](Reply& reply) {
-    if (reply.retry) return reads.push_back(&reply);
-    note_write(connection_of(reply.target), reply.order);
-    left.unknown.push_back(reply.target);
-  };
   for (Batch& batch : proposed_) {
+    const auto sort_out = [&](Reply& reply) {
+      reply.batch = std::max(reply.batch, batch.number);
+      if (reply.retry) return reads.push_back(&reply);
+      note_write(connection_of(reply.target), reply.order);
+      sort_out_write(reply, batch, left);
+    };
     for (const auto& [connection, order] : batch.answered) note_write(connection, order);
     std::ranges::for_each(batch.replies, sort_out);
     std::ranges::for_each(batch.after_applied, sort_out);
   }
-  for (auto& [round, replies] : rounds_) std::ranges::for_each(replies, sort_out);
+  for (auto& [round, replies] : rounds_) {
+    for (Reply& reply : replies) reply.retry ? reads.push_back(&reply) : left.unknown.push_back(reply.target);
+  }
   for (Reply* read : reads) {
     const auto write = last_write.find(connection_of(read->target));
     if (write != last_write.end() && write->second > read->order) {
-      left.overtaken.push_back(read->target);
+      sort_out_overtaken(*read, left);
     } else {
-      left.again.emplace_back(read->order, std::move(*read->retry));
+      left.again.push_back({read->order, std::move(*read->retry)});
     }
   }
   for (Reply& reply : open_) {
     if (reply.number != 0) {
-      left.again.emplace_back(reply.order, commands_.take(reply.number, reply.target));
+      left.again.push_back({reply.order, commands_.take(reply.number, reply.target)});
     } else if (reply.retry) {
-      left.again.emplace_back(reply.order, std::move(*reply.retry));
+      left.again.push_back({reply.order, std::move(*reply.retry)});
     } else {
       left.unknown.push_back(reply.target);
     }
   }
+}
+
+// Another node takes INDETERMINATE for the sign to ask.
+void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
+  if (batch.term.value != 0 && write.number != 0 && is_own(write.target)) {
+    OwnedCommand command = batch.commands.take(write.number, write.target);
+    if (may_be_doubted(*command.spec()))
+      return left.again.push_back(
+          {write.order, std::move(command), Doubt{batch.term, batch.index.prev()}, std::move(write.text)});
+  }
+  left.unknown.push_back(write.target);
+}
+
+// Its reply is right if the next entry behind its evaluation commits. If that does not, no later one does.
+void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
+  if (read.target.wants_receipt) return left.unknown.push_back(read.target);
+  const CommandSpec& spec = *read.retry->spec();
+  if (proposed_.front().term.value == 0 || is_attempt(spec)) return left.overtaken.push_back(read.target);
+  // Another node holds a write back while a read of its keys has no answer. A message has not left yet.
+  const bool only_sends = (spec.flags & (kSendsMessages | kRunsScripts)) == kSendsMessages;
+  if (!is_own(read.target) && (spec.flags & kWrite) != 0) return left.overtaken.push_back(read.target);
+  if (!is_own(read.target) || only_sends || read.batch > proposed_.back().number)
+    return left.again.push_back({read.order, std::move(*read.retry)});
+  if (read.batch < proposed_.front().number) return left.done.push_back(std::move(read));
+  const Batch& next = proposed_[read.batch - proposed_.front().number];
+  left.again.push_back({read.order, std::move(*read.retry), Doubt{next.term, next.index.prev()}, std::move(read.text)});
 }
 
 ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
@@ -243,16 +281,21 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   return left;
 }
 
+// A reply may bring the next command of its connection, which must find the earlier ones in line.
 void ReplyGate::answer(Leftovers& left) {
+  std::ranges::stable_sort(left.again, {}, &Unfinished::order);
+  std::vector<std::string_view> argv;
+  for (Unfinished& unfinished : left.again) {
+    const CommandCall call = unfinished.command.call(argv);
+    unfinished.doubt ? replica_.host.doubt(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
+                     : replica_.host.redispatch(call, replica_.range);
+  }
   for (Reply& reply : left.done) leave(reply);
   for (const ReplyTarget& target : left.unknown) {
-    replica_.metrics.indeterminate.add_owned();
+    if (!target.wants_receipt) replica_.metrics.indeterminate.add_owned();
     replica_.host.deliver(target, kIndeterminate);
   }
   for (const ReplyTarget& target : left.overtaken) replica_.host.deliver(target, kOvertaken);
-  std::ranges::stable_sort(left.again, {}, &std::pair<uint64_t, OwnedCommand>::first);
-  std::vector<std::string_view> argv;
-  for (const auto& [order, command] : left.again) replica_.host.redispatch(command.call(argv), replica_.range);
 }
 
 }  // namespace cairn::server

@@ -12,13 +12,14 @@
 
 #include "base/lazy_queue.h"
 #include "server/call/command_call.h"
+#include "server/call/doubt.h"
 #include "server/replica/commit/ack_gate.h"
 
 namespace cairn::server {
 
 struct ReplicaState;
 
-// The commands whose effects are in a batch, until the log has it: if it refuses them, the commands run elsewhere.
+// The commands whose effects are in a batch, until it commits: if it never does, the commands run elsewhere.
 // They share a buffer, for nearly all of them are forgotten together. Thread safety: none.
 class BatchCommands {
  public:
@@ -86,14 +87,22 @@ class ReplyGate {
     std::string text;
     uint64_t order = 0;   // of arrival
     uint64_t round = 0;   // also waits for this read round; 0: none
+    uint64_t batch = 0;   // that was open when a command without effects ran: its commit proves the reply right
     bool writes = false;  // it needs the durability of a write
-    // To run elsewhere if leadership is lost: its number among the commands of the open batch, or the command.
+    // To run elsewhere if leadership is lost: its number among the commands of its batch, or the command.
     uint32_t number = 0;
     std::unique_ptr<OwnedCommand> retry;
   };
+  // A command that goes to the next leader.
+  struct Unfinished {
+    uint64_t order = 0;
+    OwnedCommand command;
+    std::optional<Doubt> doubt = {};  // none: it had no effect
+    std::string reply = {};           // if the entry in doubt commits
+  };
   // What is left of the replies at the end of a leadership.
   struct Leftovers {
-    std::vector<std::pair<uint64_t, OwnedCommand>> again;  // they had no effect; with their order of arrival
+    std::vector<Unfinished> again;
     std::vector<Reply> done;
     std::vector<ReplyTarget> unknown;    // their writes may still commit, or may never get their copies
     std::vector<ReplyTarget> overtaken;  // they had no effect, but would now run behind later writes of their client
@@ -114,14 +123,14 @@ class ReplyGate {
   // The reply tells of a write that is committed at `index` or before. It leaves with open().
   void add_committed(Reply reply, LogIndex index);
   // The effects of the batch that was just proposed are not in the overlay, so its reply also waits for applied().
-  void add_long(Reply reply);
+  void add_long(const CommandCall& call, Reply reply);
   // True: a reply that has seen this uncommitted batch need not wait for it.
   bool may_show(uint64_t batch, Consistency level) const {
     return batch <= passed_batch_ && is_weak(rule_.mode_for(level, false));
   }
 
   // Each batch goes through these in turn.
-  void proposed(uint64_t batch, LogIndex index, Instant now);
+  void proposed(uint64_t batch, LogIndex index, Instant now, Term term);  // `term`: see Batch
   void committed(Instant now);  // the oldest proposed one
   void applied(uint64_t batch);
 
@@ -150,6 +159,8 @@ class ReplyGate {
     std::vector<Reply> after_applied = {};
     std::vector<std::pair<Connection, uint64_t>> answered = {};  // writes that have left, with their order
     size_t modes_reached = 0;                                    // at the last look
+    Term term = {};  // that its entry names, so that a later leader can tell whether it has committed; 0: none
+    BatchCommands commands = {};
   };
 
   static Connection connection_of(const ReplyTarget& target) { return {target.node, target.session()}; }
@@ -162,6 +173,8 @@ class ReplyGate {
   void pass(Batch batch, Instant now = 0);
   void leave(Reply& reply, Instant now = 0);  // 0: the clock was not read
   void sort_out_uncommitted(Leftovers& left);
+  static void sort_out_write(Reply& write, Batch& batch, Leftovers& left);
+  void sort_out_overtaken(Reply& read, Leftovers& left);
 
   const ReplicaState& replica_;
   AckGate rule_;
@@ -174,6 +187,7 @@ class ReplyGate {
 
   std::vector<Reply> open_;  // of the open batch
   BatchCommands commands_;   // of these
+  BatchCommands spare_;      // the buffers of a committed batch
   size_t last_replies_ = 0;  // of the batch before: about as many will come
   LazyQueue<Batch> proposed_;
   LazyQueue<Batch> unapplied_;                     // committed

@@ -1,6 +1,6 @@
 // The payload of a log entry with effects (docs/internals/formats/batch.md).
 //
-//   version counter u64 | operations | [receipts | their length u32] | [time u64]
+//   version counter u64 | operations | [receipts | their length u32] | [write receipts | length u32] | [time u64]
 #pragma once
 
 #include <optional>
@@ -19,11 +19,13 @@ constexpr bool has_given_versions(uint64_t counter) { return counter % kMarkedVe
 struct DataEntry {
   static constexpr uint64_t kHasReceipts = uint64_t{1} << 63;  // in the header
   static constexpr uint64_t kHasTime = uint64_t{1} << 62;
+  static constexpr uint64_t kHasWriteReceipts = uint64_t{1} << 61;
 
   uint64_t version_counter = 0;  // after the entry
   std::string_view operations;
   std::string_view receipts = {};
   uint64_t time_ms = 0;  // of the range, which may go back, unlike that of the log. 0: that of the log
+  std::string_view write_receipts = {};
 
   static std::optional<DataEntry> decode(std::string_view payload) {
     if (payload.size() < kBatchHeader) return std::nullopt;
@@ -35,23 +37,35 @@ struct DataEntry {
       time_ms = get_fixed<uint64_t>(&payload[payload.size() - sizeof time_ms]);
       payload.remove_suffix(sizeof time_ms);
     }
-    const uint64_t counter = header & ~(kHasReceipts | kHasTime);
-    if ((header & kHasReceipts) == 0) return DataEntry{counter, payload, {}, time_ms};
-    if (payload.size() < sizeof(uint32_t)) return std::nullopt;
-    const size_t end = payload.size() - sizeof(uint32_t), length = get_fixed<uint32_t>(&payload[end]);
-    if (length > end) return std::nullopt;
-    return DataEntry{counter, payload.substr(0, end - length), payload.substr(end - length, length), time_ms};
+    DataEntry entry{header & ~(kHasReceipts | kHasTime | kHasWriteReceipts), {}, {}, time_ms};
+    if ((header & kHasWriteReceipts) != 0 && !take_section(payload, entry.write_receipts)) return std::nullopt;
+    if ((header & kHasReceipts) != 0 && !take_section(payload, entry.receipts)) return std::nullopt;
+    entry.operations = payload;
+    return entry;
   }
 
   // `payload` has room for the header, and the operations.
-  static void finish(std::string& payload, uint64_t version_counter, std::string_view receipts, uint64_t time_ms = 0) {
-    const uint64_t header = version_counter | (receipts.empty() ? 0 : kHasReceipts) | (time_ms == 0 ? 0 : kHasTime);
+  static void finish(std::string& payload, uint64_t version_counter, std::string_view receipts, uint64_t time_ms = 0,
+                     std::string_view write_receipts = {}) {
+    const uint64_t header = version_counter | (receipts.empty() ? 0 : kHasReceipts) | (time_ms == 0 ? 0 : kHasTime) |
+                            (write_receipts.empty() ? 0 : kHasWriteReceipts);
     std::memcpy(payload.data(), &header, kBatchHeader);
-    if (!receipts.empty()) {
-      payload += receipts;
-      put_u32(payload, static_cast<uint32_t>(receipts.size()));
+    for (const std::string_view section : {receipts, write_receipts}) {
+      if (section.empty()) continue;
+      payload += section;
+      put_u32(payload, static_cast<uint32_t>(section.size()));
     }
     if (time_ms != 0) put_u64(payload, time_ms);
+  }
+
+ private:
+  static bool take_section(std::string_view& payload, std::string_view& section) {  // from the end
+    if (payload.size() < sizeof(uint32_t)) return false;
+    const size_t end = payload.size() - sizeof(uint32_t), length = get_fixed<uint32_t>(&payload[end]);
+    if (length > end) return false;
+    section = payload.substr(end - length, length);
+    payload = payload.substr(0, end - length);
+    return true;
   }
 };
 

@@ -36,7 +36,7 @@ TEST_CASE_METHOD(test::QuietRange, "commands that wait are answered once, whenev
     for (Session* session : sessions) {
       const Words got = replies(*session, 2, kMillisecond);
       CAPTURE(transfers, delay, got[0]);
-      CHECK((!got[0].empty() && (got[0][0] != '-' || got[0].starts_with("-INDETERMINATE"))));
+      CHECK((!got[0].empty() && got[0][0] != '-'));
       CHECK(got[1].empty());
     }
     for (test::HarnessNode* node : nodes) CHECK(replica(*node).idle());

@@ -22,7 +22,7 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
   cut_off(first);
   const Words got = replies(session, 4, 30 * kSecond);
   CAPTURE(forwarded, between, got);
-  CHECK_THAT(got[0], Catch::StartsWith("-INDETERMINATE"));
+  CHECK_THAT(got[0], Catch::StartsWith(forwarded ? "+OK" : "-INDETERMINATE"));  // the leader stays cut off
   CHECK_FALSE(got[2].empty());
   CHECK_FALSE(got[2].contains("second"));
   CHECK(ask(later, {"MGET", "k", "gone"}) == test::request({"second", "second"}));

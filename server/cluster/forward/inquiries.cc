@@ -1,0 +1,40 @@
+#include "server/cluster/forward/inquiries.h"
+
+#include <array>
+
+#include "server/call/internal_commands.h"
+#include "server/call/outcome.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kAskAgainAfter = 5 * kMillisecond;
+
+bool says(const ReplyHead& head, Finding finding) {
+  return head.type == ':' && head.number == static_cast<int64_t>(finding);
+}
+}  // namespace
+
+void Inquiries::begin(Inquiry inquiry) {
+  loop_.run_later([this, shared = std::make_shared<const Inquiry>(std::move(inquiry))] { ask(shared); });
+}
+
+void Inquiries::ask(const Shared& inquiry) {
+  if (loop_.now() >= inquiry->deadline) return inquiry->done(Finding::kCannotTell, {});
+  const std::string doubt = inquiry->doubt.encode();
+  const std::array<std::string_view, 2> argv{kOutcomeCommand.name, doubt};
+  ask_({&kOutcomeCommand, argv, {}, 2, {{}, inquiry->consistency}}, inquiry->range, inquiry->deadline,
+       [this, inquiry](std::string_view reply) { answered(inquiry, reply); });
+}
+
+void Inquiries::answered(const Shared& inquiry, std::string_view reply) {
+  const Outcome outcome = outcome_of(reply);
+  if (outcome == Outcome::kShortOfCopies) return inquiry->done(Finding::kApplied, reply);
+  const ReplyHead head = take_head(reply);
+  if (head.type == '$') return inquiry->done(Finding::kApplied, head.text);
+  if (says(head, Finding::kNotApplied)) return inquiry->done(Finding::kNotApplied, {});
+  if (says(head, Finding::kNotYet) || outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied)
+    return void(loop_.run_after(kAskAgainAfter, [this, inquiry] { ask(inquiry); }));
+  inquiry->done(Finding::kCannotTell, {});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,171 @@
+#include "server/replica/waiting/write_receipts.h"
+
+#include <algorithm>
+#include <optional>
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kPlainOk = "+OK\r\n";  // takes no bytes
+constexpr std::string_view kReplyNotKept =
+    "-INDETERMINATE the command was applied, but its reply of more than 1048576 bytes was lost with its leader\r\n";
+constexpr size_t kIdleReplyMax = 1024;
+constexpr size_t kIdleBytesMax = 64U << 10U;
+constexpr size_t kGroupOverhead = 64;
+
+uint64_t step_between(uint64_t from, uint64_t to) { return to >= from ? (to - from) * 2 : (from - to) * 2 - 1; }
+uint64_t after_step(uint64_t from, uint64_t step) { return step % 2 == 0 ? from + step / 2 : from - (step + 1) / 2; }
+
+std::optional<std::string_view> reply_in(std::string_view receipts, uint64_t wanted) {
+  uint64_t request = 0;
+  for (Decoder in(receipts); in.ok() && !in.at_end();) {
+    request = after_step(request, in.varint());
+    const std::string_view reply = in.bytes();
+    if (in.ok() && request == wanted) return reply.empty() ? kPlainOk : reply;
+  }
+  return std::nullopt;
+}
+
+struct EncodedGroup {
+  NodeId origin;
+  uint64_t floor = 0;
+  uint64_t highest = 0;
+  std::string_view receipts;
+};
+
+// False: the bytes are malformed.
+template <class Visit>
+bool for_each_group(Decoder& in, Visit visit) {
+  while (in.ok() && !in.at_end()) {
+    const EncodedGroup group{in.number<NodeIdTag>(), in.varint(), in.varint(), in.bytes()};
+    if (in.ok()) visit(group);
+  }
+  return in.ok();
+}
+}  // namespace
+
+bool WriteReceipts::admit(NodeId origin, uint64_t request, uint64_t floor) {
+  Origin& known = origins_[origin];
+  known.floor = std::max(known.floor, floor);
+  return request > known.fence;
+}
+
+void WriteReceipts::add(NodeId origin, uint64_t request, std::string_view reply) {
+  Origin& known = origins_[origin];
+  std::string& out = known.open.receipts;
+  const size_t before = out.size();
+  put_varint(out, step_between(std::exchange(known.last, request), request));
+  if (reply == kPlainOk) reply = {};
+  put_bytes(out, reply.size() > kReplyMax ? kReplyNotKept : reply);
+  known.open.highest = std::max(known.open.highest, request);
+  open_bytes_ += out.size() - before;
+}
+
+void WriteReceipts::add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows) {
+  if (!entry_follows && open_bytes_ > kIdleBytesMax) drop_open();
+  if (reply.size() <= kIdleReplyMax && open_bytes_ <= kReplyMax) add(origin, request, reply);
+}
+
+std::string WriteReceipts::take_open(Term term) {
+  std::string out;
+  put_varint(out, term.value);
+  if (open_bytes_ == 0) return out;
+  out.reserve(open_bytes_ + kGroupOverhead);
+  for (const auto& [node, origin] : origins_) {
+    if (origin.open.receipts.empty()) continue;
+    for (const uint64_t part : {uint64_t{node.value}, origin.floor, origin.open.highest}) put_varint(out, part);
+    put_bytes(out, origin.open.receipts);
+  }
+  drop_open();
+  return out;
+}
+
+void WriteReceipts::drop_open() {
+  for (auto& [node, origin] : origins_) {
+    origin.last = origin.open.highest = 0;
+    origin.open.receipts.clear();
+    if (origin.open.receipts.capacity() > kIdleReplyMax) origin.open.receipts.shrink_to_fit();
+  }
+  open_bytes_ = 0;
+}
+
+void WriteReceipts::proposed(LogIndex index, std::string receipts) {
+  Decoder in(receipts);
+  (void)in.varint();
+  if (in.ok() && !in.at_end()) proposed_.emplace_back(index, std::move(receipts));
+}
+
+void WriteReceipts::forget_pending() {
+  drop_open();
+  proposed_.clear();
+}
+
+bool WriteReceipts::is_pending(NodeId origin, uint64_t request) const {
+  bool found = reply_in(origins_.at(origin).open.receipts, request).has_value();
+  for (const auto& [index, receipts] : proposed_) {
+    Decoder in(receipts);
+    (void)in.varint();
+    for_each_group(in, [&](const EncodedGroup& group) {
+      found = found || (group.origin == origin && group.highest >= request && reply_in(group.receipts, request));
+    });
+  }
+  return found;
+}
+
+WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const Doubt& doubt) {
+  const bool complete = doubt.after >= missed_to_;
+  if (doubt.request == 0) {
+    // An entry counts only behind all that its leader had proposed before it.
+    const auto last = last_of_term_.find(doubt.term);
+    if (last != last_of_term_.end() && last->second > doubt.after) return {Finding::kApplied};
+    return {complete ? Finding::kNotApplied : Finding::kCannotTell};
+  }
+  Origin& known = origins_[origin];
+  known.fence = std::max(known.fence, doubt.request);
+  for (const Group& group : known.kept) {
+    if (group.highest < doubt.request) continue;
+    if (const auto reply = reply_in(group.receipts, doubt.request)) return {Finding::kApplied, *reply};
+  }
+  if (is_pending(origin, doubt.request)) return {Finding::kNotYet};
+  return {complete && doubt.request > known.forgotten ? Finding::kNotApplied : Finding::kCannotTell};
+}
+
+void WriteReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view receipts) {
+  while (!proposed_.empty() && proposed_.front().first <= index) proposed_.pop_front();
+  if (receipts.empty()) return;
+  Decoder in(receipts);
+  note_term(in.number<TermTag>(), index);
+  const bool whole = for_each_group(in, [&](const EncodedGroup& group) {
+    Origin& origin = origins_[group.origin];
+    origin.floor = std::max(origin.floor, group.floor);
+    origin.kept.push_back({group.highest, time_ms, std::string(group.receipts)});
+    bytes_ += group.receipts.size() + kGroupOverhead;
+  });
+  if (!whole) missed_up_to(index);
+  if (bytes_ == 0) return;
+  for (auto& [node, origin] : origins_) {
+    const auto is_over = [&, floor = origin.floor](const Group& group) {
+      return group.highest < floor || group.time_ms + kKeptMs < time_ms;
+    };
+    while (!origin.kept.empty() && is_over(origin.kept.front())) drop_oldest(origin);
+  }
+  const auto oldest = [](const auto& origin) {
+    return origin.second.kept.empty() ? UINT64_MAX : origin.second.kept.front().time_ms;
+  };
+  while (bytes_ > kBytesMax) drop_oldest(std::ranges::min_element(origins_, {}, oldest)->second);
+}
+
+void WriteReceipts::note_term(Term term, LogIndex index) {
+  last_of_term_[term] = index;
+  if (last_of_term_.size() <= kTermsMax) return;
+  missed_up_to(last_of_term_.begin()->second);
+  last_of_term_.erase(last_of_term_.begin());
+}
+
+void WriteReceipts::drop_oldest(Origin& origin) {
+  const Group& group = origin.kept.front();
+  origin.forgotten = std::max(origin.forgotten, group.highest);
+  bytes_ -= group.receipts.size() + kGroupOverhead;
+  origin.kept.pop_front();
+}
+
+}  // namespace cairn::server

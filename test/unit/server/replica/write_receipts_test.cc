@@ -1,0 +1,98 @@
+#include "server/replica/waiting/write_receipts.h"
+
+#include <catch2/catch.hpp>
+
+namespace cairn::server {
+namespace {
+
+struct ReceiptsOfTwo {
+  static constexpr NodeId kOrigin{2};
+
+  std::string propose() {
+    std::string bytes = leader.take_open(term);
+    index = index.next();
+    leader.proposed(index, bytes);
+    return bytes;
+  }
+  void commit(const std::string& bytes) {
+    leader.applied(index, time_ms, bytes);
+    follower.applied(index, time_ms, bytes);
+  }
+  void write(uint64_t request, std::string_view reply, uint64_t floor = 0) {
+    REQUIRE(leader.admit(kOrigin, request, floor));
+    leader.add(kOrigin, request, reply);
+    commit(propose());
+  }
+  WriteReceipts::Answer ask(uint64_t request) { return follower.settle(kOrigin, {term, LogIndex{10}, request}); }
+
+  Term term{3};
+  LogIndex index{10};
+  uint64_t time_ms = 1000;
+  WriteReceipts leader{index};
+  WriteReceipts follower{index};
+};
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "a follower knows the replies of each origin, in whatever order they were given") {
+  leader.add(kOrigin, 900, ":5\r\n");
+  leader.add(NodeId{3}, 7, ":6\r\n");
+  leader.add(kOrigin, 5, "+OK\r\n");
+  leader.add(kOrigin, 6, std::string(WriteReceipts::kReplyMax + 1, 'x'));
+  commit(propose());
+  CHECK(ask(900).reply == ":5\r\n");
+  CHECK(ask(5).reply == "+OK\r\n");
+  CHECK(ask(6).reply.starts_with("-INDETERMINATE the command was applied"));
+  CHECK(ask(7).finding == Finding::kNotApplied);
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "a leader tells nothing of a write on its way, and admits none that was asked for") {
+  const auto finding = [&](uint64_t request) { return leader.settle(kOrigin, {term, LogIndex{10}, request}).finding; };
+  leader.add(kOrigin, 5, ":1\r\n");
+  CHECK(finding(5) == Finding::kNotYet);
+  const std::string bytes = propose();
+  CHECK(finding(5) == Finding::kNotYet);
+  commit(bytes);
+  CHECK(finding(5) == Finding::kApplied);
+  CHECK(finding(6) == Finding::kNotApplied);
+  CHECK_FALSE(leader.admit(kOrigin, 6, 0));
+  CHECK(leader.admit(kOrigin, 7, 0));
+  CHECK(leader.admit(NodeId{3}, 6, 0));
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "a receipt that is gone never counts as a write that was not applied") {
+  write(5, ":1\r\n");
+  SECTION("below the floor") { write(6, ":2\r\n", 6); }
+  SECTION("by age") {
+    time_ms += WriteReceipts::kKeptMs + 1;
+    write(6, ":2\r\n");
+  }
+  SECTION("by size") {
+    for (uint64_t request = 6; request < 30; ++request) write(request, std::string(WriteReceipts::kReplyMax, 'x'));
+    CHECK(follower.bytes() <= WriteReceipts::kBytesMax);
+  }
+  SECTION("after a restart") { follower = WriteReceipts(index); }
+  CHECK(ask(5).finding == Finding::kCannotTell);
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "a former leader learns which of its entries have committed") {
+  const auto finding = [&](uint64_t entry) {
+    return follower.settle(NodeId{1}, {Term{3}, LogIndex{entry - 1}}).finding;
+  };
+  commit(propose());
+  term = Term{4};
+  commit(propose());
+  CHECK(finding(11) == Finding::kApplied);
+  CHECK(finding(12) == Finding::kNotApplied);
+  for (size_t more = 0; more < WriteReceipts::kTermsMax; ++more) {
+    ++term.value;
+    commit(propose());
+  }
+  CHECK(finding(11) == Finding::kCannotTell);
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "writes that change nothing take little memory in a range without entries") {
+  for (uint64_t request = 1; request < 100'000; ++request) leader.add_idle(kOrigin, request, "$-1\r\n", false);
+  CHECK(leader.open_bytes() < 70'000);
+}
+
+}  // namespace
+}  // namespace cairn::server
