@@ -16,7 +16,7 @@ from cluster import BINARY, ROOT, Node, Runner, expect, free_base, wait_for
 # Recipes that need a service manager or containers, or that other tests are about.
 ELSEWHERE = {"installing: As a service: systemd": "run_package.py", "installing: Containers": "run_containers.py",
              "configuration: Configuration": "run_configuration.py"}
-PAGES_WITHOUT_RECIPES = ("admin-api", "performance")
+PAGES_WITHOUT_RECIPES = ("admin-api", "console", "performance")
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
 
 
