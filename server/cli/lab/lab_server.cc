@@ -1,0 +1,169 @@
+#include "server/cli/lab/lab_server.h"
+
+#include <fmt/format.h>
+
+#include <sstream>
+
+#include "server/admin/openapi.h"
+#include "server/cli/lab/bench/run_file.h"
+#include "server/cli/lab/lab_views.h"
+#include "server/http/file_route.h"
+#include "server/http/http_guard.h"
+#include "server/http/http_server.h"
+#include "server/http/router.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr std::string_view kAnyObject = R"({"type": "object"})", kAnyArray = R"({"type": "array"})";
+
+Route lab_route(std::string_view method, std::string_view path, std::string_view id, std::string_view summary,
+                std::vector<Parameter> parameters, Handler run, std::string_view schema = kAnyObject) {
+  return {.method = method,
+          .path = path,
+          .id = id,
+          .summary = summary,
+          .runs_on = RunsOn::kAdminThread,
+          .parameters = std::move(parameters),
+          .body = {},
+          .answers = {{200, kJson, schema, summary}},
+          .run = std::move(run)};
+}
+
+void add_lab_files(RouteTable& table) {
+  constexpr std::string_view kScript = "text/javascript; charset=utf-8", kStyle = "text/css; charset=utf-8";
+  table.push_back(file_route("/", "getLab", "text/html; charset=utf-8", "cli/lab/page/lab.html"));
+  table.push_back(file_route("/lab.css", "getLabStyle", kStyle, "cli/lab/page/lab.css"));
+  table.push_back(file_route("/lab.js", "getLabScript", kScript, "cli/lab/page/lab.js"));
+  table.push_back(file_route("/console.css", "getConsoleStyle", kStyle, "admin/console/console.css"));
+  table.push_back(file_route("/protocols.css", "getProtocolsStyle", kStyle, "admin/console/protocols.css"));
+  table.push_back(file_route("/protocols.js", "getProtocolsScript", kScript, "admin/console/protocols.js"));
+  table.push_back(file_route("/favicon.svg", "getConsoleIcon", "image/svg+xml", "admin/console/icon.svg"));
+}
+
+AdminReply switch_reply(const Result<std::string>& effect, const LabServer::Say& say) {
+  if (effect) {
+    say(*effect);
+    return json_reply({{"effect", *effect}});
+  }
+  const ErrorCode code = effect.error().code;
+  const unsigned status = code == ErrorCode::kInvalidArgument ? 400 : code == ErrorCode::kNotFound ? 404 : 409;
+  return Problem{.status = status, .detail = effect.error().message}.reply();
+}
+
+void add_node_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
+  const auto add = [&](NodeSwitch what, std::string_view path, std::string_view id, std::string_view summary) {
+    const Parameter node{.name = "node", .kind = ParameterKind::kNumber, .help = "number of a node", .example = "1"};
+    table.push_back(
+        lab_route("POST", path, id, summary, {node}, [&rig, say, what](const CallPointer& call, const AdminDone& done) {
+          done(switch_reply(rig.switch_node(what, call->number("node").value_or(0)), say));
+        }));
+  };
+  add(NodeSwitch::kKill, "/v1/lab/nodes/{node}/kill", "killNode", "Ends a node without warning");
+  add(NodeSwitch::kPause, "/v1/lab/nodes/{node}/pause", "pauseNode", "Freezes a node");
+  add(NodeSwitch::kResume, "/v1/lab/nodes/{node}/resume", "resumeNode", "Lets a paused node go on");
+  add(NodeSwitch::kStart, "/v1/lab/nodes/{node}/start", "startNode", "Starts a dead node again");
+}
+
+void add_link_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
+  using Kind = LinkChange::Kind;
+  const auto add = [&](Kind kind, std::string_view path, std::string_view id, std::string_view summary) {
+    std::vector<Parameter> parameters = {{.name = "a", .help = "a node or a site", .example = "east"},
+                                         {.name = "b", .help = "the other side; default: all", .example = "west"}};
+    if (kind == Kind::kDelay) {
+      parameters.push_back({.name = "ms",
+                            .kind = ParameterKind::kNumber,
+                            .help = "delay in milliseconds, each way",
+                            .example = "50",
+                            .high = kLinkDelayMsMax,
+                            .required = true});
+    }
+    table.push_back(lab_route(
+        "POST", path, id, summary, parameters, [&rig, say, kind](const CallPointer& call, const AdminDone& done) {
+          const auto side = [&](const char* name) { return call->text(name) != nullptr ? *call->text(name) : ""; };
+          const auto delay_ms = static_cast<uint32_t>(call->number("ms").value_or(0));
+          done(switch_reply(rig.change_links({kind, side("a"), side("b"), delay_ms}), say));
+        }));
+  };
+  add(Kind::kCut, "/v1/lab/cut", "cutLinks", "Cuts the links between two sides");
+  add(Kind::kPart, "/v1/lab/part", "partSites", "Cuts the links between two sites");
+  add(Kind::kDelay, "/v1/lab/delay", "delayLinks", "Delays links; without sides, those between sites");
+  add(Kind::kHeal, "/v1/lab/heal", "healLinks", "Ends cuts and delays; without sides, all");
+}
+
+void newest_runs(const CallPointer& /*call*/, const AdminDone& done) {
+  nlohmann::json runs = nlohmann::json::array();
+  for (const std::string_view benchmark : {"protocols", "compaction"}) {
+    const std::string file = run_file_of(benchmark);
+    const Result<std::string> text = read_run_file(file);
+    if (text) runs.push_back({{"file", file}, {"text", *text}});
+    if (!text && text.error().code != ErrorCode::kNotFound)
+      runs.push_back({{"file", file}, {"problem", text.error().message}});
+  }
+  done(json_reply(runs));
+}
+
+RouteTable lab_routes(Rig& rig, NodeViews& views, const LabServer::Say& say) {
+  RouteTable table;
+  add_lab_files(table);
+  add_node_switches(table, rig, say);
+  add_link_switches(table, rig, say);
+  table.push_back(lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},
+                            [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(lab_switches(rig))); }));
+  const auto gather = [&views](const CallPointer&, const AdminDone& done) {
+    views.gather([done](const nlohmann::json& all) { done(json_reply(all)); });
+  };
+  table.push_back(lab_route("GET", "/v1/lab/views", "getViews", "What each node says of itself", {}, gather, kAnyArray));
+  table.push_back(
+      lab_route("GET", "/v1/lab/runs", "getRuns", "The newest runs of cairnd bench", {}, newest_runs, kAnyArray));
+  nlohmann::json document = openapi(table);
+  document["info"]["title"] = "Cairn lab";
+  document["info"]["description"] = "The switches of `cairnd demo --lab`.";
+  table.push_back(lab_route("GET", "/v1/openapi.json", "getOpenApi", "This API", {},
+                            [reply = json_reply(document)](const CallPointer&, const AdminDone& done) { done(reply); }));
+  return table;
+}
+
+GuardOptions lab_guard(const DemoFiles& files) {
+  GuardOptions options{.token = files.token(), .hosts = {}};
+  std::string names = files.hosts();
+  std::ranges::replace(names, ',', ' ');
+  std::istringstream words(names);
+  for (std::string name; words >> name;) options.hosts.push_back(name);
+  return options;
+}
+
+}  // namespace
+
+struct LabServer::Parts {
+  Parts(Rig& rig, const DemoFiles& files, const Say& say)
+      : views(rig),
+        guard(lab_guard(files)),
+        router(lab_routes(rig, views, say), rig.executor()),
+        server(rig.loop(), [this](AdminRequest request, AdminDone done) { handle(std::move(request), std::move(done)); }) {}
+
+  void handle(AdminRequest request, AdminDone done) const {
+    if (const auto refused = guard.refuse(request, router.open(request.target))) return done(refused->reply());
+    if (closed) return done(Problem{.status = 503, .detail = "the lab is ending"}.reply());
+    router.handle(std::move(request), std::move(done));
+  }
+
+  NodeViews views;
+  HttpGuard guard;
+  Router router;
+  HttpServer server;
+  bool closed = false;
+};
+
+LabServer::LabServer(Rig& rig, const DemoFiles& files, const Say& say)
+    : parts_(std::make_unique<Parts>(rig, files, say)) {}
+LabServer::~LabServer() = default;
+
+Result<void> LabServer::listen(const std::string& address) { return parts_->server.listen(address); }
+
+void LabServer::close() {
+  parts_->closed = true;
+  parts_->server.close();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,73 @@
+// The directory of a cluster on loopback: a configuration for each node, made anew or found again.
+#pragma once
+
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::server {
+
+inline constexpr unsigned kDemoPort = 6379;
+// Distances from the first client port. A node takes its cluster port 3000 above its own.
+inline constexpr unsigned kDemoPeerPorts = 1000, kDemoAdminPorts = 2000;
+inline constexpr unsigned kDemoLabPorts = 4000;  // the lab's page, and behind it where the relays find the nodes
+inline constexpr unsigned kLabNodesMax = 9;
+
+struct DemoOptions {
+  std::optional<unsigned> nodes;        // default 3
+  std::optional<unsigned> port;         // default kDemoPort
+  std::optional<std::string> sharding;  // default hash
+  std::vector<std::string> sites;       // the nodes take them in turn
+  std::string dir = "cairn-demo";
+  bool ephemeral = false;
+  bool lab = false;                                           // peer connections go through relays
+  std::vector<std::pair<std::string, std::string>> settings;  // into every node's file
+};
+
+struct DemoNode {
+  std::string file, log, data_dir, site;
+  std::string client, peer, admin;  // HOST:PORT
+  std::string behind_relay;         // where it listens in a lab, for its relay takes `peer`
+};
+
+std::string on_loopback(unsigned port);
+// The first port on which another process listens, of those that such a demo takes.
+std::optional<unsigned> taken_demo_port(unsigned first, unsigned nodes, bool lab);
+
+class DemoFiles {
+ public:
+  explicit DemoFiles(DemoOptions options) : options_(std::move(options)), dir_(std::filesystem::absolute(options_.dir)) {}
+  ~DemoFiles();  // removes an ephemeral directory
+  DemoFiles(const DemoFiles&) = delete;
+  DemoFiles& operator=(const DemoFiles&) = delete;
+
+  Result<void> prepare();  // kInUse: a port is taken; kInvalidArgument
+
+  const DemoOptions& options() const { return options_; }
+  const std::filesystem::path& dir() const { return dir_; }
+  bool resumed() const { return resumed_; }
+  unsigned port() const { return port_; }
+  const std::vector<DemoNode>& nodes() const { return nodes_; }
+  const std::string& token() const { return token_; }  // admin.token
+  const std::string& hosts() const { return hosts_; }  // admin.hosts
+
+ private:
+  std::filesystem::path file(unsigned i) const;
+  Result<void> resume();
+  Result<void> check_options() const;
+  Result<void> write_file(unsigned i) const;
+  Result<void> read_node(unsigned i);
+
+  DemoOptions options_;
+  std::filesystem::path dir_;
+  bool temporary_ = false, resumed_ = false;
+  unsigned count_ = 3, port_ = kDemoPort;
+  std::string sharding_ = "hash", token_, hosts_;
+  std::vector<DemoNode> nodes_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// One `cairnd start` as a child of this process.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::server {
+
+class NodeProcess {
+ public:
+  enum class State : uint8_t { kRunning, kPaused, kDead };
+
+  // `last_signal`: it gets this one if its parent is killed.
+  Result<void> start(std::vector<std::string> arguments, int last_signal);
+  void kill();
+  void pause();
+  void resume();
+  void terminate();  // asks it to end, also if it is paused
+  // Notices what has happened to it, whoever did it. True, once: it has ended.
+  bool look();
+  void wait_for_end();
+
+  State state() const { return state_; }
+  bool exists() const { return exists_; }  // a killed process does for a moment
+  pid_t pid() const { return pid_; }
+  int exit_code() const;       // 0 after a signal
+  std::string ending() const;  // "signal 9", "exit code 2"
+
+ private:
+  void signal(int number) const;
+
+  pid_t pid_ = 0;
+  int status_ = 0;  // as of waitpid()
+  State state_ = State::kDead;
+  bool exists_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// Stands at the peer address of one node, and passes on what other nodes send there: at once, late, or not at all.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/result.h"
+#include "server/cli/lab/rules/link_rules.h"
+
+namespace boost::asio {
+class io_context;
+}
+
+namespace cairn::server {
+
+// Thread safety: on the thread that runs `context`.
+//
+// A cut link is silent. After a second its connections end, as a node ends those whose packets get no answer.
+// Limits: 48 connections, and a DelayQueue for each direction of each.
+class PeerRelay {
+ public:
+  using LinkFrom = std::function<LabLink(uint64_t dialler)>;
+  PeerRelay(boost::asio::io_context& context, const Clock& clock, LinkFrom link_from);
+  ~PeerRelay();
+  PeerRelay(const PeerRelay&) = delete;
+  PeerRelay& operator=(const PeerRelay&) = delete;
+
+  Result<void> open(const std::string& address, const std::string& node_address);  // kInUse
+  // What was on its way is lost. The address refuses connections, as that of a dead node does.
+  void close();
+  void drop_from(uint64_t dialler);  // that node is dead, and what it had on its way is lost
+  void links_changed();
+
+  struct Door;
+
+ private:
+  std::shared_ptr<Door> door_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,37 @@
+// The bytes of one direction of a connection, on their way over a slow link. Pure.
+#pragma once
+
+#include <deque>
+#include <string>
+#include <string_view>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+// The delay is that of the moment at which bytes leave. So a change holds at once, and never changes their order.
+class DelayQueue {
+ public:
+  // Whoever fills the queue stops reading when it is full, so the sender waits as on a real link.
+  static constexpr size_t kBytesMax = size_t{4} << 20U;
+  static constexpr size_t kPieceOverhead = 64;
+
+  void push(Instant now, std::string_view bytes);
+  void end(Instant now) { ended_at_ = now; }  // the sender has closed; that travels like bytes
+  bool full() const { return bytes_ >= kBytesMax; }
+
+  std::string take(Instant now, Duration delay);    // all that is due
+  bool is_over(Instant now, Duration delay) const;  // all is taken, and the end is due
+  Instant next_due(Duration delay) const;           // kNever: nothing waits
+
+ private:
+  struct Piece {
+    Instant arrived = 0;
+    std::string bytes;
+  };
+  std::deque<Piece> pieces_;
+  size_t bytes_ = 0;
+  Instant ended_at_ = kNever;
+};
+
+}  // namespace cairn::server
