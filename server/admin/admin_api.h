@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
+#include "base/executor.h"
 #include "server/admin/live_sources.h"
 #include "server/admin/metrics_text.h"
 #include "server/http/http_guard.h"
 #include "server/http/http_server.h"
 #include "server/http/router.h"
 #include "server/observe/process_facts.h"
-#include "server/runtime/event_loop.h"
 #include "server/runtime/spare_memory.h"
 
 namespace cairn::config {
@@ -23,6 +23,7 @@ struct NodeConfig;
 namespace cairn::server {
 
 class ClientServer;
+class EventLoop;
 class NodeAdmin;
 class PeerTransport;
 struct CommandStats;
@@ -73,9 +74,12 @@ void add_health_routes(RouteTable& table, const AdminSources& sources);
 void add_cluster_routes(RouteTable& table, const AdminSources& sources);
 void add_keyspace_routes(RouteTable& table, const AdminSources& sources);
 void add_key_routes(RouteTable& table, const AdminSources& sources);
+void add_command_routes(RouteTable& table, const AdminSources& sources);
 void add_series_routes(RouteTable& table, const AdminSources& sources);
 void add_prometheus_routes(RouteTable& table, const AdminSources& sources);
 void add_range_routes(RouteTable& table, const AdminSources& sources);
+void add_event_routes(RouteTable& table, const AdminSources& sources);
+void add_ring_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
 void add_recovery_routes(RouteTable& table, const AdminSources& sources);
 void add_job_routes(RouteTable& table, const AdminSources& sources);
@@ -88,6 +92,9 @@ void add_console_routes(RouteTable& table);
 nlohmann::json keyspaces_json(const NodeAdmin& node);  // without the system's
 // Of an error that the leader of group 0 has answered (grants.h). `lists`: the routes that show what there is.
 AdminReply refusal_of(std::string_view reply, std::string_view lists);
+AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists);  // of any answer of that leader
+Parameter dry_run_parameter();
+bool is_dry_run(const RouteCall& call);
 
 // What the kernel says. It may take its time: not on the range loop.
 struct HostFacts {

@@ -23,15 +23,20 @@
 namespace cairn::server {
 
 class Health;
+class LentSessions;
 class Node;
 class PlannerDriver;
 class RangeReports;
 class Scrubs;
 class SeriesClients;
 class Survival;
+struct Advice;
 struct DirectoryChange;
 struct HealthSummary;
+struct Job;
 struct RangeFacts;
+struct RangeReport;
+struct ReplicaReport;
 struct Losses;
 struct RangeStatus;
 struct Request;
@@ -90,7 +95,8 @@ class NodeAdmin : NodePart {
   std::vector<PeerView> peers() const;  // this node too
   PeerReportFacts report_of(NodeId node) const;
   const RangeFacts* range_facts(RangeId range) const;  // null: no leader has told them
-  std::vector<std::string> hindrances(NodeId leaving) const;
+  std::vector<Job> jobs() const;                       // of the cluster, and the snapshots of this node
+  Advice advice() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
   KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;  // by the prefix rules
@@ -102,6 +108,8 @@ class NodeAdmin : NodePart {
   std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;  // as they look from here
   std::optional<uint64_t> digest(RangeId range) const;                     // of the rows of a convergent replica here
   std::vector<ShardFacts> shards() const;
+  std::optional<ReplicaReport> own_report(RangeId range) const;  // these two: see ReplicaReports
+  void gather_reports(RangeId range, std::function<void(RangeReport)> done);
   std::vector<SnapshotTransfer> transfers() const;
   storage::ScrubStatus scrub_status() const;
   Footprint footprint() const;
@@ -121,6 +129,8 @@ class NodeAdmin : NodePart {
   // Asks the leader of group 0; `done` gets its RESP reply (grants.h), after a grant once this node's directory shows
   // it. A dry run is answered from what this node knows.
   void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
+  // Takes one of jobs() back. `done` gets a reply as from request().
+  void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
   // What a request for a keyspace would change, or why it would be refused.
   Result<DirectoryChange> preview(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
@@ -130,6 +140,7 @@ class NodeAdmin : NodePart {
   using Elements = std::vector<std::optional<std::string_view>>;
   void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
   SeriesClients& series();
+  LentSessions& lent_sessions();
   bool has_password() const;  // for clients
   // See Survival.
   Result<Losses> losses(const std::set<NodeId>& lost) const;

@@ -1,0 +1,92 @@
+// cairnd recover: every survivor is asked before the first one is told.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/operator/waiting.h"
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+std::string recovery_view(const json& plan) {
+  const auto survivors = [](const json& nodes) { return nodes.empty() ? "none: it begins empty" : value_cell(nodes); };
+  const JsonView ranges = table_view(
+      {{"RANGE", "/range"},
+       {"KEYSPACE", "/keyspace"},
+       {"BOUNDS", "/bounds"},
+       {"SURVIVORS", "/survivors", survivors},
+       {"NEWEST WRITE HERE", "/applied_here_until_ms", [](const json& ms) { return ms == 0 ? "-" : time_cell(ms); }}});
+  return ranges(plan.at("ranges")) + "\n" + terminal_text(plan.at("effect").get<std::string>()) + "\n";
+}
+
+// Each has agreed to a dry run. One that was told in an earlier run is told again, which does no harm.
+Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const json& plan, const std::string& path) {
+  CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
+  std::vector<ClusterMember> survivors{ClusterMember{cluster.at("node").get<uint64_t>(), call.client}};
+  if (call.input.has("--only-here")) return survivors;
+  const auto unreached = [](const std::string& why) {
+    return Error{
+        ErrorCode::kUnavailable,
+        why + ". Nothing was changed. Where no machine reaches all survivors, run this on each with --only-here"};
+  };
+  for (const json& address : plan.at("repeat_at")) {
+    const AdminClient other = call.client.at(address.get<std::string>());
+    const Result<json> there = other.get("/v1/cluster");
+    if (!there) return unreached(there.error().message);
+    const auto id = there->at("node").get<uint64_t>();
+    if (there->at("id") != cluster.at("id") || std::ranges::count(survivors, id, &ClusterMember::id) > 0)
+      return unreached(
+          fmt::format("the admin address {} of a survivor leads to another node from here", other.address));
+    if (const Result<json> agreed = other.call("POST", path); !agreed)
+      return Error{agreed.error().code, fmt::format("node {}: {}", id, agreed.error().message)};
+    survivors.push_back({id, other});
+  }
+  return survivors;
+}
+
+Result<void> recover_cluster(const OperatorCall& call) {
+  const std::string path = call.with_query("/v1/recovery", {"--lost"});
+  CAIRN_TRY(json plan, call.client.call("POST", path));
+  CAIRN_TRY(const std::vector<ClusterMember> survivors, survivors_of(call, plan, path));
+  const bool dry_run = call.input.has("--dry-run");
+  if (dry_run || !call.input.has("--json")) call.show(plan, recovery_view);
+  if (dry_run) return {};
+  CAIRN_TRY_VOID(call.confirm(fmt::format("the nodes {} are given up for good, and acknowledged writes may be lost",
+                                          call.input.text("--lost"))));
+  for (const ClusterMember& survivor : survivors) {
+    if (const Result<json> told = survivor.client->call("POST", path + "&apply=true"); !told) {
+      return Error{told.error().code, fmt::format("the recovery is half done: run this command again. Node {}: {}",
+                                                  survivor.id, told.error().message)};
+    }
+    call.tell(fmt::format("node {} has given them up", survivor.id));
+  }
+  plan["dry_run"] = false;
+  if (call.input.has("--json")) call.show(plan, {});
+  if (call.input.has("--only-here") || call.input.has("--no-wait")) return {};
+  for (const ClusterMember& survivor : survivors) {
+    CAIRN_TRY_VOID(wait_for_jobs(call, *survivor.client, "the recovery",
+                                 [](const json& job) { return job.at("kind") == "recovery"; }));
+  }
+  call.tell("the cluster goes on. Add nodes with empty directories, so that the ranges get their copies back");
+  return {};
+}
+
+}  // namespace
+
+void add_recover_command(CliTable& table) {
+  table.push_back(
+      operator_command("recover", "go on without a majority that is lost for good; may lose writes",
+                       {{"--lost", "NODES", "ids of the nodes that never come back, as in 2,3", true},
+                        {"--only-here", "", "tell only the asked node; every survivor then needs the command"},
+                        kDryRunOption,
+                        kYesOption,
+                        kNoWaitOption,
+                        kTimeoutOption},
+                       recover_cluster));
+}
+
+}  // namespace cairn::server
