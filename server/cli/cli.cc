@@ -14,6 +14,7 @@
 #include "base/version.h"
 #include "config/node_config.h"
 #include "server/cli/command_pages.h"
+#include "server/cli/lab/bench/bench_commands.h"
 #include "server/cli/lab/lab_commands.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/service_environment.h"
@@ -202,6 +203,7 @@ CliTable all_commands() {
        .run = [](const CliInput& input) { return run_restore(input.text("--data-dir"), input.text("--name")); }});
   add_api_commands(table);
   add_lab_commands(table);
+  add_bench_commands(table);
   add_dump_commands(table);
   table.push_back({"version",
                    "print the version",

@@ -295,6 +295,15 @@ SimulatorResult CompactionSimulator::result() const {
           .live_bytes = live_bytes()};
 }
 
+SimulatorOptions simulator_options(StrategyKind kind, uint64_t keys, uint64_t memtable_rows, uint64_t row_bytes) {
+  SimulatorOptions options;
+  options.strategy = kind;
+  options.memtable_rows = memtable_rows;
+  options.row_bytes = options.put_bytes = row_bytes;
+  options.compaction = scaled({}, memtable_rows * row_bytes, std::max<uint64_t>(keys / 16, 1));
+  return options;
+}
+
 SimulatorResult simulate(const SimulatorOptions& options, Workload workload, uint64_t keys, uint64_t seed) {
   WorkloadSource source(workload, keys, seed);
   CompactionSimulator simulator(options);

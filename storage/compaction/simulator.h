@@ -66,6 +66,9 @@ struct SimulatorOptions {
 // `window_ms`, and tombstones that may lie for 32 of these.
 CompactionOptions scaled(const CompactionOptions& options, uint64_t memtable_bytes, uint64_t window_ms);
 
+// As an engine with default options would do it, in small. A time window is a sixteenth of `keys` writes.
+SimulatorOptions simulator_options(StrategyKind kind, uint64_t keys, uint64_t memtable_rows, uint64_t row_bytes);
+
 struct SimulatorResult {
   double write_amp = 0;       // bytes of flushes and compactions / bytes of the user
   double read_runs_mean = 0;  // sorted runs whose range holds a key

@@ -1,6 +1,6 @@
 # Measurements that print CSV; nothing of this is in the daemon.
 if(NOT CAIRN_FUZZ)
-  add_executable(cairn-bench main.cc compaction_model.cc engine.cc engine_before.cc engine_cairn.cc engine_cell.cc engine_kinds.cc engine_memory.cc
+  add_executable(cairn-bench main.cc compaction_tablets.cc engine.cc engine_before.cc engine_cairn.cc engine_cell.cc engine_kinds.cc engine_memory.cc
     engine_report.cc engine_statistics.cc engine_workloads.cc machine_gaps.cc series_codecs.cc strategy_switch.cc tablets.cc
     ${CMAKE_SOURCE_DIR}/server/runtime/background_pool.cc ${CMAKE_SOURCE_DIR}/server/runtime/cpu_pace.cc
     ${CMAKE_SOURCE_DIR}/server/runtime/polled_reads.cc

@@ -1,8 +1,4 @@
-#include <unistd.h>
-
 #include <cstdio>
-#include <cstdlib>
-#include <filesystem>
 #include <string>
 
 #include "test/bench/commands.h"
@@ -12,19 +8,6 @@ extern "C" {
 extern const char* malloc_conf;
 const char* malloc_conf = "thp:always,dirty_decay_ms:-1";
 }
-
-namespace {
-// It starts and kills nodes as the process tests do, so it is a script. This program lies in build/PRESET.
-int run_protocols(char** argv) {
-  const std::filesystem::path folder = std::filesystem::read_symlink("/proc/self/exe").parent_path();
-  std::string script = (folder / "../../test/bench/protocols.py").lexically_normal();
-  setenv("CAIRND", (folder / "cairnd").c_str(), 0);
-  argv[0] = script.data();
-  execv(script.c_str(), argv);
-  std::perror(script.c_str());
-  return 1;
-}
-}  // namespace
 
 int main(int argc, char** argv) {
   using namespace cairn::bench;
@@ -36,17 +19,15 @@ int main(int argc, char** argv) {
   if (command == "tablets") code = run_tablets(argc - 2, argv + 2);
   if (command == "switch") code = run_switch(argc - 2, argv + 2);
   if (command == "series") code = run_series(argc - 2, argv + 2);
-  if (command == "protocols") code = run_protocols(argv + 1);
   if (code == kUsage) {
     std::fputs(
-        "usage: cairn-bench compaction [--engine] [--k-over-m=64,512] [--workload=NAME] [--strategy=NAME]\n"
+        "usage: cairn-bench compaction [--k-over-m=64,512] [--workload=NAME] [--strategy=NAME]\n"
         "         [--memtable-rows=N]\n"
         "       cairn-bench engine [--workloads LIST] [--engines LIST] [--keys N] [--value-bytes N]\n"
         "         [--key-style decimal|binary] [--rounds N] [--strategy NAME] [--cache-mb N] [--memtable-mb N]\n"
         "         [--block-kb N] [--reads uring|threads] [--polled-reads on|off]\n"
         "         [--keep-data] [--dir D] [--before OLDER_CAIRN_BENCH]\n"
         "       cairn-bench growth [--items=10000] [--forms=4] [--only=SADD,XADD] [--all]\n"
-        "       cairn-bench protocols [--help]\n"
         "       cairn-bench series FILE...\n"
         "       cairn-bench switch [--data-mb=1024] [--value-bytes=400] [--puts-per-s=40000] [--memtable-mb=16] "
         "[--dir=D]\n"

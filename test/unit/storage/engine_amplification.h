@@ -8,17 +8,6 @@
 
 namespace cairn::storage {
 
-// As an engine with default options would do it, in small.
-inline SimulatorOptions simulator_options(StrategyKind kind, uint64_t keys, uint64_t memtable_rows,
-                                          uint64_t row_bytes) {
-  SimulatorOptions options;
-  options.strategy = kind;
-  options.memtable_rows = memtable_rows;
-  options.row_bytes = options.put_bytes = row_bytes;
-  options.compaction = scaled({}, memtable_rows * row_bytes, std::max<uint64_t>(keys / 16, 1));
-  return options;
-}
-
 struct EngineComparison {
   double write_engine = 0, write_simulator = 0;
   double space_engine = 0, space_simulator = 0;  // means; against what is really live

@@ -4,8 +4,8 @@
 
 namespace cairn::server {
 
-size_t ClientHistory::begin_write(Instant now) {
-  writes_.push_back({.began = now});
+size_t ClientHistory::begin_write(FaultSide side, Instant now) {
+  writes_.push_back({.began = now, .side = side});
   return writes_.size() - 1;
 }
 
@@ -17,23 +17,22 @@ std::vector<size_t> ClientHistory::acknowledged() const {
   return numbers;
 }
 
-uint64_t ClientHistory::taken_since(Instant since) const {
-  return static_cast<uint64_t>(std::ranges::count_if(
-      writes_, [&](const Write& write) { return write.began >= since && write.answered != kNever; }));
-}
-
-std::optional<Instant> ClientHistory::first_answer_since(Instant since) const {
-  Instant first = kNever;
+TakenWrites ClientHistory::taken(FaultSide side, Instant since, Instant until) const {
+  TakenWrites taken;
   for (const Write& write : writes_) {
-    if (write.began >= since) first = std::min(first, write.answered);
+    if (write.side != side || write.began < since || write.answered == kNever || write.answered > until) continue;
+    ++taken.count;
+    taken.first_after = std::min(taken.first_after.value_or(kNever), write.answered - since);
   }
-  return first == kNever ? std::nullopt : std::optional(first);
+  return taken;
 }
 
 HistoryCounts ClientHistory::counts() const {
-  HistoryCounts counts{.writes = taken_since(0), .reads = reads_.size()};
+  HistoryCounts counts{.reads = reads_.size()};
   for (const Write& write : writes_) {
-    if (write.answered != kNever && write.missing) ++counts.lost;
+    if (write.answered == kNever) continue;
+    ++counts.writes;
+    if (write.missing) ++counts.lost;
   }
   for (const Read& read : reads_) {
     const Write& write = writes_.at(read.write);

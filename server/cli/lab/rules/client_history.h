@@ -10,6 +10,9 @@
 
 namespace cairn::server {
 
+// Of a fault: a client talks to the node that it strikes, or to one that it spares.
+enum class FaultSide : uint8_t { kStruck, kSpared };
+
 struct HistoryCounts {
   uint64_t writes = 0;  // that were answered OK
   uint64_t reads = 0;   // that were answered
@@ -17,23 +20,28 @@ struct HistoryCounts {
   uint64_t stale = 0;   // of the reads: they missed a write that was answered before they began, and is not lost
 };
 
+// The writes that began within some time, and were answered OK within it.
+struct TakenWrites {
+  uint64_t count = 0;
+  std::optional<Duration> first_after;  // from the beginning of that time to the first answer
+};
+
 class ClientHistory {
  public:
-  size_t begin_write(Instant now);  // its number, from 0
+  size_t begin_write(FaultSide side, Instant now);  // its number, from 0
   void acknowledge(size_t write, Instant now) { writes_.at(write).answered = now; }
   void read(size_t write, Instant began, bool found) { reads_.push_back({write, began, found}); }
   // After all faults have ended, a read of all replicas has not found it.
   void miss_at_end(size_t write) { writes_.at(write).missing = true; }
 
   std::vector<size_t> acknowledged() const;
-  // Of the writes that began at `since` or later and were answered OK: their number; when the first answer came.
-  uint64_t taken_since(Instant since) const;
-  std::optional<Instant> first_answer_since(Instant since) const;
+  TakenWrites taken(FaultSide side, Instant since, Instant until) const;
   HistoryCounts counts() const;
 
  private:
   struct Write {
     Instant began = 0, answered = kNever;
+    FaultSide side = FaultSide::kStruck;
     bool missing = false;
   };
   struct Read {

@@ -1,6 +1,5 @@
-// `cairn-bench compaction`: amplification of every strategy under every load, from the simulator. With --engine the
-// same operations are given to a tablet on a file system in memory as well. The load `series` runs on tablets alone,
-// where Gorilla's way stands beside the strategies.
+// `cairn-bench compaction`: real tablets on a file system in memory, beside the model of `cairnd bench compaction`. The
+// load `series` runs on tablets alone, where Gorilla's way stands beside the strategies.
 #include <cstdio>
 #include <cstdlib>
 #include <string>
@@ -21,7 +20,6 @@ struct Arguments {
   std::vector<uint64_t> k_over_m;
   std::string workload, strategy;
   uint64_t memtable_rows = 128;
-  bool engine = false;  // the engine beside the model
 };
 
 bool parse(int argc, char** argv, Arguments& arguments) {
@@ -43,14 +41,11 @@ bool parse(int argc, char** argv, Arguments& arguments) {
     } else if (name == "--memtable-rows") {
       arguments.memtable_rows = std::strtoull(value.c_str(), nullptr, 10);
       if (arguments.memtable_rows < 16) return false;
-    } else if (text == "--engine") {
-      arguments.engine = true;
-    } else {
+    } else if (text != "--engine") {
       return false;
     }
   }
-  if (arguments.k_over_m.empty())
-    arguments.k_over_m = arguments.engine ? std::vector<uint64_t>{64} : std::vector<uint64_t>{64, 512};
+  if (arguments.k_over_m.empty()) arguments.k_over_m = {64};
   return true;
 }
 
@@ -63,21 +58,6 @@ void for_each(const Arguments& arguments, Line line) {
       for (const uint64_t k_over_m : arguments.k_over_m) line(workload, kind, k_over_m);
     }
   }
-}
-
-void model(const Arguments& arguments) {
-  std::puts(
-      "workload,strategy,k_over_m,write_amp,read_runs_mean,space_amp_mean,space_amp_peak,temp_bytes_peak,"
-      "obsolete_bytes_mean");
-  for_each(arguments, [&](Workload workload, StrategyKind kind, uint64_t k_over_m) {
-    const uint64_t keys = k_over_m * arguments.memtable_rows;
-    const SimulatorOptions options = simulator_options(kind, keys, arguments.memtable_rows, 128);
-    const SimulatorResult r = simulate(options, workload, keys);
-    std::printf("%s,%s,%llu,%.2f,%.2f,%.2f,%.2f,%llu,%.0f\n", to_string(workload).data(), to_string(kind).data(),
-                static_cast<unsigned long long>(k_over_m), r.write_amp, r.read_runs_mean, r.space_amp_mean,
-                r.space_amp_peak, static_cast<unsigned long long>(r.temp_bytes_peak), r.obsolete_bytes_mean);
-    std::fflush(stdout);
-  });
 }
 
 void model_and_engine(const Arguments& arguments) {
@@ -116,11 +96,7 @@ int run_compaction(int argc, char** argv) {
     series(arguments);
     return 0;
   }
-  if (arguments.engine) {
-    model_and_engine(arguments);
-  } else {
-    model(arguments);
-  }
+  model_and_engine(arguments);
   if (arguments.workload.empty()) {
     std::puts("");
     series(arguments);

@@ -1,0 +1,95 @@
+#include "server/cli/lab/bench/bench_arguments.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <functional>
+#include <ranges>
+#include <span>
+
+namespace cairn::server {
+namespace {
+
+// A lease lasts at most 400 ms, and must outlast two trips.
+constexpr uint32_t kBenchDelayMsMax = 100;
+
+template <class Number>
+Result<Number> bench_number(const CliInput& input, std::string_view option, Number usual, Number low, Number high) {
+  if (!input.has(option)) return usual;
+  const std::string text = input.text(option);
+  Number number{};
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size() && number >= low && number <= high) return number;
+  return Error{ErrorCode::kInvalidArgument,
+               fmt::format("{} takes a number from {} to {}, not '{}'", option, low, high, text)};
+}
+
+// Those of `all` that the option lists, in the order of `all`. Without the option: all.
+template <class Item, class NameOf>
+Result<std::vector<Item>> bench_choice(const CliInput& input, std::string_view option, std::span<const Item> all,
+                                       NameOf name_of) {
+  std::vector<Item> chosen(all.begin(), all.end());
+  const auto given = input.given.find(option);
+  if (given == input.given.end()) return chosen;
+  std::vector<std::string_view> known, words;
+  for (const Item& item : all) known.push_back(std::invoke(name_of, item));
+  for (const std::string& list : given->second) {
+    if (list.empty()) words.emplace_back();
+    for (const auto word : std::views::split(list, ',')) words.emplace_back(word);
+  }
+  for (const std::string_view word : words) {
+    if (std::ranges::count(known, word) > 0) continue;
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("{} takes some of {}, not '{}'", option, fmt::join(known, ","), word)};
+  }
+  std::erase_if(chosen, [&](const Item& item) { return std::ranges::count(words, std::invoke(name_of, item)) == 0; });
+  return chosen;
+}
+
+std::vector<CliArgument> with_output(std::vector<CliArgument> arguments) {
+  arguments.push_back({"--json", "", "print JSON, not tables"});
+  arguments.push_back({"--out", "FILE", "also write the JSON there, for the page /protocols of the console"});
+  return arguments;
+}
+
+}  // namespace
+
+std::vector<CliArgument> protocols_arguments() {
+  return with_output({{"--delay", "MS", "of the links between sites, each way (0)"},
+                      {"--only", "PART,...", "of speed, neighbours, kills and cuts (all)", false, true},
+                      {"--keyspaces", "NAME,...", "such as raft,raft-memory,quorum-r1-w1 (all eleven)", false, true},
+                      {"--seconds", "S", "of the load on one keyspace in one round (0.5)"},
+                      {"--rounds", "N", "speeds are medians of so many (5)"},
+                      {"--faults", "N", "so many kills, and so many cuts (3)"}});
+}
+
+Result<BenchPlan> protocols_plan(const CliInput& input) {
+  BenchPlan plan;
+  CAIRN_TRY(plan.parts, bench_choice<std::string_view>(input, "--only", kBenchParts, std::identity()));
+  CAIRN_TRY(plan.keyspaces, bench_choice<BenchKeyspace>(input, "--keyspaces", kBenchKeyspaces, &BenchKeyspace::name));
+  CAIRN_TRY(plan.delay_ms, bench_number<uint32_t>(input, "--delay", 0, 0, kBenchDelayMsMax));
+  CAIRN_TRY(const double seconds, bench_number<double>(input, "--seconds", 0.5, 0.05, 60));
+  plan.round = static_cast<Duration>(seconds * kSecond);
+  CAIRN_TRY(plan.rounds, bench_number<unsigned>(input, "--rounds", 5, 1, 1000));
+  CAIRN_TRY(plan.faults, bench_number<unsigned>(input, "--faults", 3, 1, 1000));
+  return plan;
+}
+
+std::vector<CliArgument> compaction_arguments() {
+  return with_output({{"--workloads", "NAME,...", "of uniform, zipf, insert, delete and ttl (all)", false, true},
+                      {"--strategies", "NAME,...", "of stcs, lcs, twcs and ics (all)", false, true},
+                      {"--memtables", "N", "the keys would fill so many (512)"}});
+}
+
+Result<CompactionBenchPlan> compaction_plan(const CliInput& input) {
+  const auto name_of = [](auto kind) { return storage::to_string(kind); };
+  CompactionBenchPlan plan;
+  CAIRN_TRY(plan.workloads, bench_choice<storage::Workload>(input, "--workloads", storage::kWorkloads, name_of));
+  CAIRN_TRY(plan.strategies,
+            bench_choice<storage::StrategyKind>(input, "--strategies", storage::kStrategyKinds, name_of));
+  CAIRN_TRY(plan.memtables, bench_number<uint64_t>(input, "--memtables", 512, 4, 4096));
+  return plan;
+}
+
+}  // namespace cairn::server

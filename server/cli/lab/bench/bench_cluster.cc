@@ -1,0 +1,173 @@
+#include "server/cli/lab/bench/bench_cluster.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <csignal>
+#include <nlohmann/json.hpp>
+#include <random>
+#include <set>
+
+#include "server/daemon/daemon.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr unsigned kBenchPortsFrom = 10000, kBenchPorts = 18000;  // below those that the kernel gives to clients
+constexpr unsigned kBenchStartsMax = 20;
+constexpr int kBenchCallSeconds = 10;
+
+// While it lives, signals that end a process wait.
+class HeldSignals {
+ public:
+  HeldSignals() {
+    sigset_t held;
+    ::sigemptyset(&held);
+    for (const int signal : {SIGINT, SIGTERM, SIGHUP}) ::sigaddset(&held, signal);
+    ::pthread_sigmask(SIG_BLOCK, &held, &before_);
+  }
+  ~HeldSignals() { ::pthread_sigmask(SIG_SETMASK, &before_, nullptr); }
+  HeldSignals(const HeldSignals&) = delete;
+  HeldSignals& operator=(const HeldSignals&) = delete;
+
+ private:
+  sigset_t before_{};
+};
+
+HttpCall bench_call(std::string method, std::string path, std::string body = {}) {
+  return {.address = {},
+          .method = std::move(method),
+          .path = std::move(path),
+          .body = std::move(body),
+          .timeout_s = kBenchCallSeconds};
+}
+
+}  // namespace
+
+Result<void> BenchCluster::start(const BenchLayout& layout) {
+  layout_ = layout;
+  Result<void> started = start_nodes();
+  for (unsigned i = 1; i < kBenchStartsMax && !started && started.error().code == ErrorCode::kInUse; ++i)
+    started = start_nodes();
+  CAIRN_TRY_VOID(started);
+  const RigNode& first = rig_->nodes().front();
+  CAIRN_TRY_VOID(poll([&] { return rig_->ask(first, bench_call("GET", "/readyz")).status == 200; }, "the cluster"));
+  for (const BenchKeyspace& keyspace : layout_.keyspaces) CAIRN_TRY_VOID(create(keyspace));
+  return restore();
+}
+
+// kInUse: other ports may do.
+Result<void> BenchCluster::start_nodes() {
+  DemoOptions options;
+  options.nodes = layout_.nodes;
+  options.port = kBenchPortsFrom + std::random_device()() % kBenchPorts;
+  options.sites = {"east", "west", "north"};
+  options.ephemeral = true;
+  options.lab = layout_.cuts || layout_.delay_ms > 0;  // relays take processor time
+  options.settings = {{"cluster.balance", "false"}, {"client.cluster_listen", "off"}};
+  rig_.reset();
+  {
+    const HeldSignals held;  // there is a directory before the rig takes the signals
+    files_ = std::make_unique<DemoFiles>(std::move(options));
+    CAIRN_TRY_VOID(files_->prepare());
+    rig_ = std::make_unique<Rig>(*files_);
+  }
+  CAIRN_TRY_VOID(rig_->start());
+  const RigNode* dead = rig_->first_dead();
+  if (dead == nullptr && !Rig::interrupted()) return {};
+  Error error = gave_up("the nodes");
+  if (dead != nullptr && dead->process.exit_code() == kExitInUse) error.code = ErrorCode::kInUse;
+  return error;
+}
+
+unsigned BenchCluster::number_of(std::string_view keyspace) const {
+  const auto found = std::ranges::find(layout_.keyspaces, keyspace, &BenchKeyspace::name);
+  return found == layout_.keyspaces.end() ? 0 : static_cast<unsigned>(found - layout_.keyspaces.begin()) + 1;
+}
+
+Result<void> BenchCluster::create(const BenchKeyspace& keyspace) {
+  nlohmann::json body = nlohmann::json::parse(keyspace.choices);
+  body.update({{"name", keyspace.name},
+               {"number", number_of(keyspace.name)},
+               {"replication_factor", 3},
+               {"rebalancing", "fixed"}});
+  const RigNode& node = rig_->nodes().front();
+  const auto exists = [&] {
+    const HttpAnswer answer = rig_->ask(node, bench_call("POST", "/v1/keyspaces", body.dump()));
+    last_answer_ = answer.body;
+    // An earlier call without an answer may have made it.
+    return answer.status == 201 ||
+           rig_->ask(node, bench_call("GET", fmt::format("/v1/keyspaces/{}", keyspace.name))).status == 200;
+  };
+  CAIRN_TRY_VOID(poll(exists, fmt::format("the keyspace {}", keyspace.name)));
+  last_answer_.clear();
+  return {};
+}
+
+Result<void> BenchCluster::restore() {
+  for (const RigNode& node : rig_->nodes()) {
+    if (node.process.state() == NodeProcess::State::kDead)
+      CAIRN_TRY_VOID(rig_->switch_node(NodeSwitch::kStart, node.number));
+  }
+  if (files_->options().lab) {
+    CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kHeal}));
+    CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kDelay, .delay_ms = layout_.delay_ms}));
+  }
+  return poll([this] { return is_at_rest(); }, "all ranges to be healthy and led by their owners");
+}
+
+bool BenchCluster::is_at_rest() {
+  const auto is_known = [this](const BenchKeyspace& keyspace) {
+    return std::ranges::count(ranges_, keyspace.name, &BenchRange::keyspace) > 0;
+  };
+  return std::ranges::all_of(rig_->nodes(), [&](const RigNode& node) {
+    ranges_ = bench_ranges(rig_->ask(node, bench_call("GET", "/v1/ranges?limit=1000")).body);
+    return std::ranges::all_of(layout_.keyspaces, is_known) && std::ranges::all_of(ranges_, &BenchRange::at_rest);
+  });
+}
+
+Result<BenchRange> BenchCluster::range_of(std::string_view keyspace, const RigNode& node) const {
+  for (const BenchRange& range : ranges_) {
+    std::set<std::string> sites;
+    for (const RigNode& one : rig_->nodes()) {
+      if (std::ranges::count(range.nodes, one.number) > 0) sites.insert(one.place.site);
+    }
+    if (range.keyspace == keyspace && range.owner == node.number && sites.size() == range.nodes.size()) return range;
+  }
+  return Error{ErrorCode::kUnavailable,
+               fmt::format("node {} owns no range of {} with a replica in each site", node.number, keyspace)};
+}
+
+Result<std::string> BenchCluster::metrics() {
+  std::string pages;
+  for (const RigNode& node : rig_->nodes()) {
+    const HttpAnswer answer = rig_->ask(node, bench_call("GET", "/metrics"));
+    if (answer.status != 200) return gave_up(fmt::format("the metrics of node {}", node.number));
+    pages += answer.body;
+  }
+  return pages;
+}
+
+Result<void> BenchCluster::wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit) {
+  if (rig_->run_until(condition, limit)) return {};
+  return gave_up(what);
+}
+
+// For questions that take time themselves, and while all nodes should run.
+Result<void> BenchCluster::poll(const std::function<bool()>& question, std::string_view what) {
+  const Instant end = rig_->now() + kBenchPatience;
+  while (!question()) {
+    if (rig_->now() > end || rig_->first_dead() != nullptr || !rig_->run_for(50 * kMillisecond)) return gave_up(what);
+  }
+  return {};
+}
+
+Error BenchCluster::gave_up(std::string_view what) const {
+  std::string text = fmt::format("waited in vain for {}", what);
+  if (const RigNode* dead = rig_->first_dead())
+    text += fmt::format("; node {} has ended with {}", dead->number, dead->process.ending());
+  if (!last_answer_.empty()) text += "; the last answer was " + last_answer_;
+  return {ErrorCode::kUnavailable, text};
+}
+
+}  // namespace cairn::server

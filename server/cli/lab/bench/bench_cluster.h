@@ -1,0 +1,58 @@
+// The cluster of one part of a benchmark: on free ports of loopback, in a temporary directory, in three sites.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "server/cli/lab/bench/bench_facts.h"
+#include "server/cli/lab/bench/bench_plan.h"
+#include "server/cli/lab/rig/rig.h"
+
+namespace cairn::server {
+
+// No wait of a benchmark is longer. It is so long for a busy machine.
+inline constexpr Duration kBenchPatience = 60 * kSecond;
+
+struct BenchLayout {
+  unsigned nodes = 3;  // the fourth is in the site of the first
+  bool cuts = false;   // links will be cut
+  uint32_t delay_ms = 0;
+  std::span<const BenchKeyspace> keyspaces;
+};
+
+// Its end kills the nodes and removes the directory. After SIGINT or SIGTERM every call soon fails.
+class BenchCluster {
+ public:
+  Result<void> start(const BenchLayout& layout);
+  // Ends all cuts and starts the dead nodes. Then it waits until all nodes find all ranges at rest.
+  Result<void> restore();
+  // `what`, such as "the first write", is for the error.
+  Result<void> wait_for(const std::function<bool()>& condition, std::string_view what,
+                        Duration limit = kBenchPatience);
+
+  Rig& rig() { return *rig_; }
+  unsigned number_of(std::string_view keyspace) const;  // for SELECT
+  // A range that `node` owns, and leads if it has a leader. Each of its replicas is in another site.
+  Result<BenchRange> range_of(std::string_view keyspace, const RigNode& node) const;
+  Result<std::string> metrics();  // the pages of all nodes
+
+ private:
+  Result<void> start_nodes();
+  Result<void> create(const BenchKeyspace& keyspace);
+  bool is_at_rest();
+  Result<void> poll(const std::function<bool()>& question, std::string_view what);
+  Error gave_up(std::string_view what) const;
+
+  BenchLayout layout_;
+  std::unique_ptr<DemoFiles> files_;
+  std::unique_ptr<Rig> rig_;
+  std::vector<BenchRange> ranges_;  // as restore() has found them
+  std::string last_answer_;
+};
+
+}  // namespace cairn::server

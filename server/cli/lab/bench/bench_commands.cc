@@ -1,0 +1,140 @@
+#include "server/cli/lab/bench/bench_commands.h"
+
+#include <fmt/format.h>
+#include <linux/magic.h>
+#include <sched.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "server/cli/lab/bench/bench_arguments.h"
+#include "server/cli/lab/bench/bench_report.h"
+#include "server/cli/lab/bench/fault_bench.h"
+#include "server/cli/lab/bench/speed_bench.h"
+#include "server/cli/lab/rig/rig.h"
+#include "server/cli/parts/terminal_text.h"
+#include "server/daemon/daemon.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr int kExitBenchInterrupted = 130;
+
+// On standard error, which may be gone.
+void tell_of_bench(const std::string& text) {
+  (void)std::fputs(("cairnd bench: " + terminal_text(text) + "\n").c_str(), stderr);
+}
+
+int refuse_bench(const Error& error) {
+  tell_of_bench(Rig::interrupted() ? "interrupted" : error.message);
+  return Rig::interrupted() ? kExitBenchInterrupted : exit_code_of(error);
+}
+
+// Before minutes of work. It leaves the file as it is.
+Result<void> check_out_file(const CliInput& input) {
+  if (!input.has("--out")) return {};
+  const std::filesystem::path file = input.text("--out");
+  const auto wrong = [&](std::string_view why) {
+    return Error{ErrorCode::kInvalidArgument, fmt::format("--out '{}': {}", file.string(), why)};
+  };
+  std::error_code ignored;
+  if (!file.has_filename() || std::filesystem::is_directory(file, ignored)) return wrong("name a file");
+  const std::filesystem::path needed = std::filesystem::exists(file, ignored) ? file : file.parent_path() / ".";
+  if (::access(needed.c_str(), W_OK) != 0) return wrong(std::strerror(errno));
+  return {};
+}
+
+int show_report(const CliInput& input, const BenchReport& report) {
+  bool saved = true;
+  if (input.has("--out")) {
+    std::ofstream file(input.text("--out"));
+    file << report.json;
+    file.close();
+    saved = !file.fail();
+    if (!saved) tell_of_bench(fmt::format("--out '{}': {}", input.text("--out"), std::strerror(errno)));
+  }
+  const bool printed = std::fputs((input.has("--json") ? report.json : report.text).c_str(), stdout) >= 0;
+  return saved && printed && std::fflush(stdout) == 0 ? kExitClean : kExitRunTime;
+}
+
+BenchMachine this_machine() {
+  cpu_set_t cores{};
+  ::sched_getaffinity(0, sizeof cores, &cores);
+  std::error_code ignored;
+  struct statfs files {};
+  ::statfs(std::filesystem::temp_directory_path(ignored).c_str(), &files);
+  return {.cores = static_cast<unsigned>(CPU_COUNT(&cores)), .in_memory = files.f_type == TMPFS_MAGIC};
+}
+
+// A closed terminal or pipe must not leave the directory of a cluster behind. The rig takes SIGINT and SIGTERM.
+void end_in_order() {
+  (void)std::signal(SIGPIPE, SIG_IGN);
+  const auto as_sigterm = [](int /*signal*/) { (void)std::raise(SIGTERM); };
+  if (std::signal(SIGHUP, as_sigterm) == SIG_IGN) (void)std::signal(SIGHUP, SIG_IGN);  // nohup
+}
+
+Result<BenchReport> bench_protocols(const CliInput& input) {
+  CAIRN_TRY(const BenchPlan plan, protocols_plan(input));
+  CAIRN_TRY_VOID(check_out_file(input));
+  const std::map<std::string_view, decltype(&measure_speed)> parts{
+      {"speed", measure_speed}, {"neighbours", measure_neighbours}, {"kills", measure_kills}, {"cuts", measure_cuts}};
+  end_in_order();
+  BenchScores scores;
+  for (size_t i = 0; i < plan.parts.size(); ++i) {
+    tell_of_bench(fmt::format("{} ({} of {})", plan.parts[i], i + 1, plan.parts.size()));
+    const Result<void> measured = parts.at(plan.parts[i])(plan, scores);
+    if (!measured) return with_context(measured.error(), plan.parts[i]);
+  }
+  return protocols_report(plan, this_machine(), scores);
+}
+
+Result<BenchReport> bench_compaction(const CliInput& input) {
+  constexpr uint64_t kMemtableRows = 128, kRowBytes = 128;
+  CAIRN_TRY(const CompactionBenchPlan plan, compaction_plan(input));
+  CAIRN_TRY_VOID(check_out_file(input));
+  const uint64_t keys = plan.memtables * kMemtableRows;
+  nlohmann::json rows = nlohmann::json::array();
+  for (const storage::Workload workload : plan.workloads) {
+    for (const storage::StrategyKind strategy : plan.strategies) {
+      const storage::SimulatorResult costs =
+          storage::simulate(storage::simulator_options(strategy, keys, kMemtableRows, kRowBytes), workload, keys);
+      rows.push_back({{"workload", to_string(workload)},
+                      {"name", to_string(strategy)},
+                      {"write", costs.write_amp},
+                      {"read", costs.read_runs_mean},
+                      {"space", costs.space_amp_mean},
+                      {"space_peak", costs.space_amp_peak},
+                      {"temporary", static_cast<double>(costs.temp_bytes_peak) / static_cast<double>(costs.live_bytes)}});
+    }
+  }
+  return compaction_report(
+      fmt::format("The engine's strategies on a model without I/O. The keys would fill {} memtables.", plan.memtables),
+      rows);
+}
+
+CliCommand bench_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
+                         Result<BenchReport> (*measure)(const CliInput&)) {
+  return {.name = name, .summary = summary, .arguments = std::move(arguments), .run = [measure](const CliInput& input) {
+            const Result<BenchReport> report = measure(input);
+            return report ? show_report(input, *report) : refuse_bench(report.error());
+          }};
+}
+
+}  // namespace
+
+void add_bench_commands(CliTable& table) {
+  table.push_back({.name = "bench", .summary = "compare the choices of a keyspace on this machine"});
+  table.push_back(bench_command("bench protocols",
+                                "measure speed, failover, lost writes and stale reads, on temporary clusters",
+                                protocols_arguments(), bench_protocols));
+  table.push_back(bench_command("bench compaction", "compute the write, read and space amplification of each strategy",
+                                compaction_arguments(), bench_compaction));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,23 @@
+// The result of a benchmark, for people and for programs. Pure.
+#pragma once
+
+#include <nlohmann/json_fwd.hpp>
+#include <string>
+
+#include "server/cli/lab/bench/bench_plan.h"
+
+namespace cairn::server {
+
+struct BenchReport {
+  std::string text, json;
+};
+
+struct BenchMachine {
+  unsigned cores = 0;
+  bool in_memory = false;  // the nodes' files are
+};
+
+BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine, const BenchScores& scores);
+BenchReport compaction_report(const std::string& setting, const nlohmann::json& rows);
+
+}  // namespace cairn::server

@@ -1,0 +1,157 @@
+#include "server/cli/lab/bench/fault_bench.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <deque>
+
+#include "server/cli/lab/bench/bench_cluster.h"
+#include "server/cli/lab/bench/witnesses.h"
+#include "server/cli/lab/rules/figure_table.h"
+
+namespace cairn::server {
+namespace {
+
+enum class BenchFault : uint8_t { kKill, kCut };
+
+// Before a fault and during it, the clients go on for a time and for a number of writes. So a slow machine makes both
+// longer, not emptier.
+constexpr Duration kBeforeFault = 600 * kMillisecond;  // a node votes for nobody in its first 400 ms
+constexpr Duration kFaultLasts = 1500 * kMillisecond;  // longer than a cut link keeps its connections
+constexpr uint64_t kWritesBeforeFault = 3, kWritesDuringFault = 10;
+
+// One fault, from the first write before it until the audit behind it.
+class FaultRound {
+ public:
+  FaultRound(BenchCluster& cluster, const BenchPlan& plan, BenchFault fault, unsigned number)
+      : cluster_(cluster), rig_(cluster.rig()), plan_(plan), fault_(fault), number_(number) {}
+
+  Result<void> run() {
+    CAIRN_TRY_VOID(connect());
+    const Instant began = rig_.now();
+    for (Witnesses& clients : witnesses_) clients.start();
+    CAIRN_TRY_VOID(pass(kBeforeFault));
+    CAIRN_TRY_VOID(wait_for_writes(FaultSide::kStruck, began, kWritesBeforeFault, "before the fault"));
+    CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, began, kWritesBeforeFault, "before the fault"));
+    CAIRN_TRY_VOID(strike());
+    for (Witnesses& clients : witnesses_) clients.add_writer();
+    CAIRN_TRY_VOID(pass(kFaultLasts));
+    CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, struck_at_, kWritesDuringFault, "after the fault"));
+    for (Witnesses& clients : witnesses_) clients.stop();
+    ended_at_ = rig_.now();
+    CAIRN_TRY_VOID(cluster_.restore());
+    CAIRN_TRY_VOID(wait_for_replies("the last replies"));
+    for (Witnesses& clients : witnesses_) clients.audit();
+    return wait_for_replies("a read of all replicas");
+  }
+
+  // `keyspace`: its place in the plan.
+  HistoryCounts counts(size_t keyspace) const { return witnesses_[keyspace].history().counts(); }
+  TakenWrites taken(size_t keyspace, FaultSide side) const {
+    return witnesses_[keyspace].history().taken(side, struck_at_, ended_at_);
+  }
+
+ private:
+  // Kills take the nodes in turn. Cuts strike the first site, which has two nodes.
+  const RigNode& node(unsigned distance) const {
+    return rig_.nodes()[((fault_ == BenchFault::kKill ? number_ : 0) + distance) % rig_.nodes().size()];
+  }
+
+  Result<void> connect() {
+    for (const BenchKeyspace& keyspace : plan_.keyspaces) {
+      CAIRN_TRY(const BenchRange range, cluster_.range_of(keyspace.name, node(0)));
+      witnesses_.emplace_back(rig_, Witnesses::Places{.struck = &node(0),
+                                                      .spared = &node(1),
+                                                      .keyspace = cluster_.number_of(keyspace.name),
+                                                      .prefix = fmt::format("{}{}:", hash_tag_in(range), number_)});
+    }
+    return wait_for([this] { return std::ranges::none_of(witnesses_, &Witnesses::connecting); }, "connections");
+  }
+
+  Result<void> strike() {
+    CAIRN_TRY_VOID(fault_ == BenchFault::kKill
+                       ? rig_.switch_node(NodeSwitch::kKill, node(0).number)
+                       : rig_.change_links({.kind = LinkChange::Kind::kPart, .a = node(0).place.site}));
+    struck_at_ = rig_.now();
+    return {};
+  }
+
+  Result<void> pass(Duration time) {
+    if (rig_.run_for(time)) return {};
+    return Error{ErrorCode::kUnavailable, "interrupted"};
+  }
+
+  Result<void> wait_for(const std::function<bool()>& condition, std::string_view what) {
+    std::string failure;
+    const auto is_over = [&] {
+      for (const Witnesses& clients : witnesses_) {
+        if (failure.empty()) failure = clients.failure();
+      }
+      return !failure.empty() || condition();
+    };
+    CAIRN_TRY_VOID(cluster_.wait_for(is_over, what));
+    if (failure.empty()) return {};
+    return Error{ErrorCode::kUnavailable, fmt::format("a client of node {}: {}", node(1).number, failure)};
+  }
+
+  Result<void> wait_for_writes(FaultSide side, Instant since, uint64_t count, std::string_view when) {
+    for (size_t i = 0; i < witnesses_.size(); ++i) {
+      if (plan_.keyspaces[i].needs_all && struck_at_ != kNever) continue;
+      CAIRN_TRY_VOID(wait_for([&] { return witnesses_[i].history().taken(side, since, kNever).count >= count; },
+                              fmt::format("writes to {} {}", plan_.keyspaces[i].name, when)));
+    }
+    return {};
+  }
+
+  Result<void> wait_for_replies(std::string_view what) {
+    return wait_for([this] { return std::ranges::none_of(witnesses_, &Witnesses::busy); }, what);
+  }
+
+  BenchCluster& cluster_;
+  Rig& rig_;
+  const BenchPlan& plan_;
+  BenchFault fault_;
+  unsigned number_;
+  std::deque<Witnesses> witnesses_;  // in the order of the plan
+  Instant struck_at_ = kNever, ended_at_ = kNever;
+};
+
+Result<void> measure_faults(const BenchPlan& plan, BenchFault fault, BenchScores& scores) {
+  const bool cuts = fault == BenchFault::kCut;
+  const std::string prefix = cuts ? "cut_" : "";
+  BenchCluster cluster;
+  CAIRN_TRY_VOID(
+      cluster.start({.nodes = cuts ? 4U : 3U, .cuts = cuts, .delay_ms = plan.delay_ms, .keyspaces = plan.keyspaces}));
+  std::map<std::string_view, std::vector<double>> first_writes;
+  for (unsigned number = 0; number < plan.faults; ++number) {
+    FaultRound round(cluster, plan, fault, number);
+    CAIRN_TRY_VOID(round.run());
+    for (size_t i = 0; i < plan.keyspaces.size(); ++i) {
+      const std::string_view name = plan.keyspaces[i].name;
+      const auto add = [&](const char* field, uint64_t count) {
+        scores[name][prefix + field] += static_cast<double>(count);
+      };
+      const HistoryCounts counts = round.counts(i);
+      add("writes", counts.writes);
+      add("lost", counts.lost);
+      add("reads", counts.reads);
+      add("stale", counts.stale);
+      if (cuts) add("off_writes", round.taken(i, FaultSide::kStruck).count);
+      if (const auto first = round.taken(i, FaultSide::kSpared).first_after) first_writes[name].push_back(in_ms(*first));
+    }
+  }
+  for (const auto& [name, times] : first_writes) scores[name][prefix + "first_write_ms"] = quantile_of(times, 0.5);
+  return {};
+}
+
+}  // namespace
+
+Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores) {
+  return measure_faults(plan, BenchFault::kKill, scores);
+}
+
+Result<void> measure_cuts(const BenchPlan& plan, BenchScores& scores) {
+  return measure_faults(plan, BenchFault::kCut, scores);
+}
+
+}  // namespace cairn::server

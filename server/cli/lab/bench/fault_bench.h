@@ -1,0 +1,15 @@
+// The parts of `cairnd bench protocols` with faults. All keyspaces take reads and writes at once, each in a range that
+// the struck node leads or owns. Times are medians of the faults, and counts are sums.
+#pragma once
+
+#include "base/result.h"
+#include "server/cli/lab/bench/bench_plan.h"
+
+namespace cairn::server {
+
+// kill -9 of one of three nodes after the other. What it has on a delayed link is lost with it.
+Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores);
+// A site loses its links to the two others. It has a second node, which can stand in for a replica.
+Result<void> measure_cuts(const BenchPlan& plan, BenchScores& scores);
+
+}  // namespace cairn::server

@@ -1,0 +1,106 @@
+#include "server/cli/lab/bench/speed_bench.h"
+
+#include <algorithm>
+
+#include "server/cli/lab/bench/set_load.h"
+#include "server/cli/lab/rules/figure_table.h"
+
+namespace cairn::server {
+namespace {
+
+using RoundScores = std::map<std::string_view, std::map<std::string, std::vector<double>>>;  // by keyspace and field
+
+// Each round has another order, because a keyspace leaves flushes and compactions to the one behind it.
+std::vector<BenchKeyspace> in_turn(std::vector<BenchKeyspace> keyspaces, unsigned round) {
+  SeededRandom random(round);
+  for (size_t i = keyspaces.size(); i > 1; --i) std::swap(keyspaces[i - 1], keyspaces[random.below(i)]);
+  return keyspaces;
+}
+
+double median_ratio(const std::vector<double>& own, const std::vector<double>& baseline) {
+  std::vector<double> ratios(own.size());
+  std::ranges::transform(own, baseline, ratios.begin(), std::divides());
+  return quantile_of(std::move(ratios), 0.5);
+}
+
+Result<SetFigures> highest_load(BenchCluster& cluster, std::string_view keyspace, Duration time, uint64_t seed) {
+  SetLoad load(cluster, keyspace, seed);
+  CAIRN_TRY_VOID(load.connect());
+  load.start(time);
+  return load.finish();
+}
+
+Result<KeyspaceScores> speed_round(BenchCluster& cluster, const BenchKeyspace& keyspace, Duration time, uint64_t seed) {
+  CAIRN_TRY(const std::string before, cluster.metrics());
+  CAIRN_TRY(const SetFigures figures, highest_load(cluster, keyspace.name, time, seed));
+  CAIRN_TRY(const std::string after, cluster.metrics());
+  const auto per_set = [&](std::string_view metric) {
+    return (metric_total(after, metric) - metric_total(before, metric)) / figures.sets;
+  };
+  const double commits = keyspace.commits_first ? per_set("cairn_log_writes_acked_total") : 0;
+  return KeyspaceScores{
+      {"sets_per_s", figures.per_second},
+      {"p50_ms", figures.p50_ms},
+      {"p99_ms", figures.p99_ms},
+      {"errors", figures.errors},
+      {"messages", per_set("cairn_peer_frames_total")},
+      {"round_trips", per_set("cairn_resp_forwarded_total") + per_set("cairn_convergent_rounds_total") + commits},
+      {"syncs", per_set("cairn_log_syncs_total")}};
+}
+
+Result<double> p99_beside(BenchCluster& cluster, std::string_view keyspace, Duration time, double rate, uint64_t seed) {
+  SetLoad watched(cluster, "default", seed), neighbour(cluster, keyspace, seed + 1);
+  CAIRN_TRY_VOID(watched.connect());
+  CAIRN_TRY_VOID(neighbour.connect());
+  neighbour.start(time, rate);
+  watched.start(time, rate);
+  CAIRN_TRY(const SetFigures figures, watched.finish());
+  CAIRN_TRY_VOID(neighbour.finish());
+  return figures.p99_ms;
+}
+
+}  // namespace
+
+Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores) {
+  BenchCluster cluster;
+  CAIRN_TRY_VOID(cluster.start({.delay_ms = plan.delay_ms, .keyspaces = plan.keyspaces}));
+  RoundScores rounds;
+  for (unsigned round = 0; round < plan.rounds; ++round) {
+    for (const BenchKeyspace& keyspace : in_turn(plan.keyspaces, round)) {
+      CAIRN_TRY(const KeyspaceScores measured, speed_round(cluster, keyspace, plan.round, round));
+      for (const auto& [field, value] : measured) rounds[keyspace.name][field].push_back(value);
+    }
+  }
+  const auto baseline = rounds.find(kBenchBaseline.name);
+  for (const auto& [name, fields] : rounds) {
+    KeyspaceScores& own = scores[name];
+    for (const auto& [field, values] : fields) {
+      if (field != "errors") own[field] = quantile_of(values, 0.5);
+    }
+    for (const double errors : fields.at("errors")) {
+      if (errors > 0) own["errors"] += errors;
+    }
+    if (baseline != rounds.end()) own["to_raft"] = median_ratio(fields.at("sets_per_s"), baseline->second["sets_per_s"]);
+  }
+  return {};
+}
+
+Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores) {
+  std::vector<BenchKeyspace> keyspaces = plan.keyspaces;
+  if (std::ranges::count(keyspaces, kBenchBaseline.name, &BenchKeyspace::name) == 0) keyspaces.push_back(kBenchBaseline);
+  BenchCluster cluster;
+  CAIRN_TRY_VOID(cluster.start({.delay_ms = plan.delay_ms, .keyspaces = keyspaces}));
+  CAIRN_TRY(const SetFigures highest, highest_load(cluster, kBenchBaseline.name, plan.round, 0));
+  std::map<std::string_view, std::vector<double>> p99s;
+  for (unsigned round = 0; round < plan.rounds; ++round) {
+    for (const BenchKeyspace& keyspace : in_turn(keyspaces, round)) {
+      CAIRN_TRY(const double p99, p99_beside(cluster, keyspace.name, plan.round, highest.per_second / 10, round));
+      p99s[keyspace.name].push_back(p99);
+    }
+  }
+  for (const BenchKeyspace& keyspace : plan.keyspaces)
+    scores[keyspace.name]["raft_p99_beside"] = median_ratio(p99s[keyspace.name], p99s[kBenchBaseline.name]);
+  return {};
+}
+
+}  // namespace cairn::server
