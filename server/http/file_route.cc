@@ -15,10 +15,18 @@ constexpr const char* kPagePolicy =
 
 }  // namespace
 
+AdminReply file_reply(const RouteCall& call, std::string_view type, std::string_view content) {
+  const std::string tag = fmt::format("\"{:08x}\"", crc32c(content));
+  const std::string* known = call.request.header("if-none-match");
+  AdminReply reply{200, std::string(type), std::string(content)};
+  if (known != nullptr && *known == tag) reply = {304, "", ""};
+  reply.headers = {{"ETag", tag}, {"Cache-Control", "no-cache"}, {"Content-Security-Policy", kPagePolicy}};
+  return reply;
+}
+
 Route file_route(std::string_view path, std::string_view id, std::string_view type, std::string_view file,
                  std::string_view schema) {
   const std::string_view content = embedded_file(file);
-  const std::string tag = fmt::format("\"{:08x}\"", crc32c(content));
   return {.method = "GET",
           .path = path,
           .id = id,
@@ -28,13 +36,8 @@ Route file_route(std::string_view path, std::string_view id, std::string_view ty
           .parameters = {},
           .body = {},
           .answers = {{200, type, schema, "The file"}, {304, "", "", "The copy named by If-None-Match is the same"}},
-          .run = [type, content, tag](const CallPointer& call, const AdminDone& done) {
-            const std::string* known = call->request.header("if-none-match");
-            const bool same = known != nullptr && *known == tag;
-            AdminReply reply{200, std::string(type), std::string(content)};
-            if (same) reply = {304, "", ""};
-            reply.headers = {{"ETag", tag}, {"Cache-Control", "no-cache"}, {"Content-Security-Policy", kPagePolicy}};
-            done(std::move(reply));
+          .run = [type, content](const CallPointer& call, const AdminDone& done) {
+            done(file_reply(*call, type, content));
           }};
 }
 

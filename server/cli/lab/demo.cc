@@ -21,7 +21,7 @@ void say(const std::string& line) {
 
 int refuse_demo(const Error& error) {
   std::fprintf(stderr, "cairnd demo: %s\n", error.message.c_str());
-  return exit_code_of(error);
+  return rig_exit_code(error);
 }
 
 void introduce_node(const RigNode& node) {

@@ -5,7 +5,10 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "server/cli/lab/rig/rig.h"
+#include "server/cli/lab/rig/demo_files.h"
+#include "server/cli/lab/rules/link_rules.h"
+#include "server/cli/operator/operator_call.h"
+#include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
@@ -13,92 +16,140 @@ namespace {
 
 using nlohmann::json;
 
-// Whatever listens on that port must not steer the terminal.
-std::string lab_text(const json& value) {
-  std::string text = value.is_string() ? value.get<std::string>() : value.dump();
-  std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
-  return text;
-}
-
-Error no_lab(const LabClientOptions& options) {
+Error no_lab(const OperatorCall& call) {
   return {ErrorCode::kUnavailable,
           fmt::format("no lab answers at {}: start one with `cairnd demo --lab`, or give the --port of your demo",
-                      on_loopback(options.port + kDemoLabPorts))};
+                      call.client.address)};
 }
 
-Result<json> call_lab(const LabClientOptions& options, const std::string& method, const std::string& path) {
-  const HttpAnswer answer = http_call({.address = on_loopback(options.port + kDemoLabPorts),
-                                       .method = method,
-                                       .path = path,
-                                       .token = options.token,
-                                       .timeout_s = 10});
+Result<json> call_lab(const OperatorCall& call, const std::string& method, const std::string& path) {
+  const AdminClient& lab = call.client;
+  const HttpAnswer answer = http_call({lab.address, method, path, lab.token, {}, lab.timeout_s});
   json body = json::parse(answer.body, nullptr, false);
-  if (body.is_discarded()) return no_lab(options);
+  if (body.is_discarded()) return no_lab(call);
   if (answer.status == 200) return body;
-  if (answer.status == 401)
-    return Error{ErrorCode::kInvalidArgument, "give the demo's admin.token by --token or CAIRN_ADMIN__TOKEN"};
+  if (answer.status == 401) {
+    return Error{ErrorCode::kInvalidArgument,
+                 "the lab needs the admin.token of its demo: name it with CAIRN_ADMIN__TOKEN or --token-file"};
+  }
   const bool mistyped = answer.status == 400 || answer.status == 404;
-  return Error{mistyped ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable, lab_text(body.at("detail"))};
+  return Error{mistyped ? ErrorCode::kInvalidArgument : ErrorCode::kUnavailable, body.at("detail").get<std::string>()};
 }
 
-std::string lab_node_line(const json& node, const json& views, size_t site_width) {
+std::vector<std::string> lab_node_row(const json& node, const json& views) {
   const auto view = std::ranges::find_if(views, [&](const json& one) { return one.at("node") == node.at("id"); });
+  const auto text = [](const json& value) { return value.get<std::string>(); };
   std::string leads = "-", says = node.at("state") == "running" ? "no answer" : "-";
   if (view != views.end()) {
-    leads = lab_text(view->at("leads"));
-    says = lab_text(view->at("status"));
-    if (view->at("message") != "") says += ": " + lab_text(view->at("message"));
+    leads = view->at("leads").dump();
+    says = text(view->at("status"));
+    if (const std::string message = text(view->at("message")); !message.empty()) says += ": " + message;
   }
-  const std::string site = node.at("site") == "" ? "-" : lab_text(node.at("site"));
-  return fmt::format("{:<4}  {:<{}}  {:<7}  {:<15}  {:>5}  {}\n", lab_text(node.at("id")), site, site_width,
-                     lab_text(node.at("state")), lab_text(node.at("client_addr")), leads, says);
+  const std::string site = text(node.at("site"));
+  return {node.at("id").dump(), site.empty() ? "-" : site, text(node.at("state")), text(node.at("client_addr")), leads,
+          says};
 }
 
-std::string lab_status_page(const json& lab) {
-  size_t width = 4;
-  for (const json& node : lab.at("nodes")) width = std::max(width, lab_text(node.at("site")).size());
-  std::string page = fmt::format("node  {:<{}}  state    clients          leads  says\n", "site", width), links;
-  for (const json& node : lab.at("nodes")) page += lab_node_line(node, lab.at("views"), width);
+std::string lab_status_view(const json& lab) {
+  TextRows nodes{{"NODE", "SITE", "STATE", "CLIENTS", "LEADS", "SAYS"}};
+  for (const json& node : lab.at("nodes")) nodes.push_back(lab_node_row(node, lab.at("views")));
+  std::string links;
   for (const json& link : lab.at("links")) {
     std::vector<std::string> faults;
-    if (link.at("cut") == true) faults.emplace_back("cut");
-    if (link.at("delay_ms") != 0) faults.push_back(lab_text(link.at("delay_ms")) + " ms each way");
+    if (link.at("cut").get<bool>()) faults.emplace_back("cut");
+    if (const auto ms = link.at("delay_ms").get<uint64_t>(); ms != 0) faults.push_back(fmt::format("{} ms each way", ms));
     if (faults.empty()) continue;
-    links += fmt::format("link {}-{}: {}\n", lab_text(link.at("a")), lab_text(link.at("b")), fmt::join(faults, ", "));
+    links += fmt::format("link {}-{}: {}\n", link.at("a").get<uint64_t>(), link.at("b").get<uint64_t>(),
+                         fmt::join(faults, ", "));
   }
-  return page + (links.empty() ? "no link is cut or delayed\n" : links);
+  return aligned_text(std::move(nodes)) + (links.empty() ? "no link is cut or delayed\n" : links);
 }
 
-int print_lab_answer(const LabClientOptions& options, const std::function<Result<std::string>()>& ask) {
-  Result<std::string> text = no_lab(options);
+Result<void> show_lab_status(const OperatorCall& call) {
+  CAIRN_TRY(json views, call_lab(call, "GET", "/v1/lab/views"));  // first, for it may take a second
+  CAIRN_TRY(json lab, call_lab(call, "GET", "/v1/lab"));
+  lab["views"] = std::move(views);
+  call.show(lab, lab_status_view);
+  return {};
+}
+
+Result<void> throw_lab_switch(const OperatorCall& call, const std::string& path) {
+  CAIRN_TRY(const json answer, call_lab(call, "POST", path));
+  call.show(answer, [](const json& done) { return terminal_text(done.at("effect").get<std::string>()) + "\n"; });
+  return {};
+}
+
+Result<void> ask_lab(const std::vector<CliArgument>& arguments, const CliInput& input, const OperatorRun& run) {
+  CAIRN_TRY_VOID(check_numbers(arguments, input));
+  OperatorCall call{input, {}};
+  const uint64_t port = input.has("--port") ? call.number("--port") : kDemoPort;
+  if (port == 0 || port + kDemoLabPorts > UINT16_MAX) {
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("--port takes the first client port of the demo, not '{}'", input.text("--port"))};
+  }
+  CAIRN_TRY(call.client, AdminClient::of(on_loopback(static_cast<unsigned>(port) + kDemoLabPorts), input));
   try {
-    text = ask();
+    return run(call);
   } catch (const json::exception&) {
-    text = no_lab(options);  // but something else that speaks JSON
+    return no_lab(call);  // but something else that speaks JSON
   }
-  if (!text) {
-    fmt::print(stderr, "cairnd lab: {}\n", text.error().message);
-    return exit_code_of(text.error());
-  }
-  fmt::print("{}", *text);
-  return kExitClean;
+}
+
+CliCommand lab_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
+                       OperatorRun run) {
+  arguments.insert(arguments.end(), {{"--port", "PORT", "the --port of the demo (6379)"},
+                                     {"--token-file", "FILE", "its first line is the admin.token of the demo"},
+                                     {"--json", "", "print JSON, for programs"}});
+  return {.name = name,
+          .summary = summary,
+          .arguments = arguments,
+          .run = [arguments, run = std::move(run)](const CliInput& input) {
+            const Result<void> done = ask_lab(arguments, input, run);
+            return done ? kExitClean : exit_code_of(done.error());
+          }};
+}
+
+std::string_view lab_verb(std::string_view name) { return name.substr(name.find(' ') + 1); }
+
+CliCommand lab_node_command(std::string_view name, std::string_view summary) {
+  return lab_command(name, summary, {{"node", "NODE", "its id", true}}, [name](const OperatorCall& call) {
+    return throw_lab_switch(call, fmt::format("/v1/lab/nodes/{}/{}", call.number("node"), lab_verb(name)));
+  });
+}
+
+CliCommand lab_link_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments) {
+  return lab_command(name, summary, std::move(arguments), [name](const OperatorCall& call) -> Result<void> {
+    if (call.number("ms") > kLinkDelayMsMax)
+      return Error{ErrorCode::kInvalidArgument, fmt::format("a delay is at most {} ms", kLinkDelayMsMax)};
+    // An unset variable of a script must not turn one link into all.
+    if (call.input.text("a", "all").empty() || call.input.text("b", "all").empty())
+      return Error{ErrorCode::kInvalidArgument, "a side is empty: name a node or a site"};
+    return throw_lab_switch(call, call.with_query(fmt::format("/v1/lab/{}", lab_verb(name)), {"a", "b", "ms"}));
+  });
 }
 
 }  // namespace
 
-int throw_lab_switch(const LabClientOptions& options, const std::string& path) {
-  return print_lab_answer(options, [&]() -> Result<std::string> {
-    CAIRN_TRY(const json answer, call_lab(options, "POST", path));
-    return (options.json ? answer.dump() : lab_text(answer.at("effect"))) + "\n";
-  });
-}
-
-int show_lab_status(const LabClientOptions& options) {
-  return print_lab_answer(options, [&]() -> Result<std::string> {
-    CAIRN_TRY(json lab, call_lab(options, "GET", "/v1/lab"));
-    CAIRN_TRY(lab["views"], call_lab(options, "GET", "/v1/lab/views"));
-    return options.json ? lab.dump() + "\n" : lab_status_page(lab);
-  });
+void add_lab_switch_commands(CliTable& table) {
+  const CliArgument other{"b", "SIDE", "the other node or site; default: all others"};
+  table.insert(
+      table.end(),
+      {{.name = "lab", .summary = "disturb the nodes and links of `cairnd demo --lab`"},
+       lab_command("lab status", "show the nodes, what each says, and the disturbed links", {}, show_lab_status),
+       lab_node_command("lab kill", "end a node without warning"),
+       lab_node_command("lab pause", "freeze a node; its connections stay open"),
+       lab_node_command("lab resume", "let a paused node go on"),
+       lab_node_command("lab start", "start a dead node again"),
+       lab_link_command("lab cut", "cut the links between two nodes or sites",
+                        {{"a", "SIDE", "a node or a site", true}, other}),
+       lab_link_command("lab delay", "delay links, in each direction",
+                        {{"ms", "N", "milliseconds; 0 ends the delay", true},
+                         {"a", "SIDE", "a node or a site; default: the links between sites"},
+                         other}),
+       lab_link_command("lab part", "cut all links between two sites",
+                        {{"a", "SITE", "a site", true}, {"b", "SITE", "the other site; default: all others"}}),
+       lab_link_command("lab heal", "end cuts and delays",
+                        {{"a", "SIDE", "a node or a site; default: all links"}, other})});
 }
 
 }  // namespace cairn::server

@@ -1,18 +1,11 @@
 // `cairnd lab ...`: asks the lab of a running demo.
 #pragma once
 
-#include <string>
+#include "server/cli/parts/command.h"
 
 namespace cairn::server {
 
-struct LabClientOptions {
-  unsigned port = 0;  // the demo's --port
-  std::string token;
-  bool json = false;
-};
-
-// These print the answer, and give the exit code.
-int throw_lab_switch(const LabClientOptions& options, const std::string& path);
-int show_lab_status(const LabClientOptions& options);
+// Exit code 2: the command line or the token is wrong. 1: no lab answers, or the node is not in a state for that.
+void add_lab_switch_commands(CliTable& table);
 
 }  // namespace cairn::server

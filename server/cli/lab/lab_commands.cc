@@ -4,8 +4,10 @@
 
 #include <charconv>
 #include <cstdio>
+#include <ranges>
 
 #include "server/cli/lab/demo.h"
+#include "server/cli/lab/lab_client.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
@@ -28,6 +30,10 @@ int start_demo(const CliInput& input) {
   if (input.has("--sharding")) options.sharding = input.text("--sharding");
   options.dir = input.text("--dir", options.dir);
   options.ephemeral = input.has("--ephemeral");
+  options.lab = input.has("--lab");
+  const std::string sites = input.text("--sites");
+  for (const auto site : std::views::split(sites, ',')) options.sites.emplace_back(std::string_view(site));
+  if (input.has("--sites") && sites.empty()) options.sites.emplace_back();  // which is no name
   options.settings = input.settings;
   return run_demo(options);
 }
@@ -41,9 +47,12 @@ void add_lab_commands(CliTable& table) {
                                  {"--port", "PORT", "first client port (6379)"},
                                  {"--sharding", "KIND", "hash or whole (hash)"},
                                  {"--dir", "DIR", "where the nodes live (./cairn-demo)"},
-                                 {"--ephemeral", "", "in a temporary directory, removed at the end"}},
+                                 {"--ephemeral", "", "in a temporary directory, removed at the end"},
+                                 {"--lab", "", "with switches for nodes and links: a page, and `cairnd lab`"},
+                                 {"--sites", "NAME,...", "zones that the nodes take in turn (lab: east,west,north)"}},
                    .takes_settings = true,
                    .run = start_demo});
+  add_lab_switch_commands(table);
 }
 
 }  // namespace cairn::server

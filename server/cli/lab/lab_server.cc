@@ -5,7 +5,6 @@
 #include <sstream>
 
 #include "server/admin/openapi.h"
-#include "server/cli/lab/bench/run_file.h"
 #include "server/cli/lab/lab_views.h"
 #include "server/http/file_route.h"
 #include "server/http/http_guard.h"
@@ -36,8 +35,10 @@ void add_lab_files(RouteTable& table) {
   table.push_back(file_route("/lab.css", "getLabStyle", kStyle, "cli/lab/page/lab.css"));
   table.push_back(file_route("/lab.js", "getLabScript", kScript, "cli/lab/page/lab.js"));
   table.push_back(file_route("/console.css", "getConsoleStyle", kStyle, "admin/console/console.css"));
-  table.push_back(file_route("/protocols.css", "getProtocolsStyle", kStyle, "admin/console/protocols.css"));
-  table.push_back(file_route("/protocols.js", "getProtocolsScript", kScript, "admin/console/protocols.js"));
+  table.push_back(file_route("/drawing.js", "getLabDrawing", kScript, "cli/lab/page/drawing.js"));
+  table.push_back(file_route("/console/api.js", "getConsoleApi", kScript, "admin/console/api.js"));
+  table.push_back(file_route("/console/page.js", "getConsoleParts", kScript, "admin/console/page.js"));
+  table.push_back(file_route("/console/text.js", "getConsoleText", kScript, "admin/console/text.js"));
   table.push_back(file_route("/favicon.svg", "getConsoleIcon", "image/svg+xml", "admin/console/icon.svg"));
 }
 
@@ -91,18 +92,6 @@ void add_link_switches(RouteTable& table, Rig& rig, const LabServer::Say& say) {
   add(Kind::kHeal, "/v1/lab/heal", "healLinks", "Ends cuts and delays; without sides, all");
 }
 
-void newest_runs(const CallPointer& /*call*/, const AdminDone& done) {
-  nlohmann::json runs = nlohmann::json::array();
-  for (const std::string_view benchmark : {"protocols", "compaction"}) {
-    const std::string file = run_file_of(benchmark);
-    const Result<std::string> text = read_run_file(file);
-    if (text) runs.push_back({{"file", file}, {"text", *text}});
-    if (!text && text.error().code != ErrorCode::kNotFound)
-      runs.push_back({{"file", file}, {"problem", text.error().message}});
-  }
-  done(json_reply(runs));
-}
-
 RouteTable lab_routes(Rig& rig, NodeViews& views, const LabServer::Say& say) {
   RouteTable table;
   add_lab_files(table);
@@ -114,8 +103,6 @@ RouteTable lab_routes(Rig& rig, NodeViews& views, const LabServer::Say& say) {
     views.gather([done](const nlohmann::json& all) { done(json_reply(all)); });
   };
   table.push_back(lab_route("GET", "/v1/lab/views", "getViews", "What each node says of itself", {}, gather, kAnyArray));
-  table.push_back(
-      lab_route("GET", "/v1/lab/runs", "getRuns", "The newest runs of cairnd bench", {}, newest_runs, kAnyArray));
   nlohmann::json document = openapi(table);
   document["info"]["title"] = "Cairn lab";
   document["info"]["description"] = "The switches of `cairnd demo --lab`.";

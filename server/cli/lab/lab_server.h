@@ -13,7 +13,7 @@ namespace cairn::server {
 class LabServer {
  public:
   using Say = std::function<void(const std::string&)>;  // gets what each switch has done
-  LabServer(Rig& rig, const DemoFiles& files, Say say);
+  LabServer(Rig& rig, const DemoFiles& files, const Say& say);
   ~LabServer();
   LabServer(const LabServer&) = delete;
   LabServer& operator=(const LabServer&) = delete;

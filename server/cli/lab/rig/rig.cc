@@ -33,7 +33,7 @@ uint64_t joined_as(const DemoNode& node) {
 
 }  // namespace
 
-int exit_code_of(const Error& error) {
+int rig_exit_code(const Error& error) {
   if (error.code == ErrorCode::kInUse) return kExitInUse;
   return error.code == ErrorCode::kInvalidArgument ? kExitConfiguration : kExitRunTime;
 }

@@ -25,7 +25,7 @@ struct RigNode {
 
 enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
 
-int exit_code_of(const Error& error);
+int rig_exit_code(const Error& error);
 
 // Thread safety: none. Its loop, and so the relays, run only inside run_until().
 class Rig {
