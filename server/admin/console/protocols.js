@@ -1,54 +1,118 @@
 "use strict";
-// Shows what `cairn-bench protocols --json` has written: the figures in this binary, or those of a file.
+// Shows what `cairnd bench` has written: the figures in this binary, or those of a file.
 
 const $ = (id) => document.getElementById(id);
-// Field, heading, and digits behind the point.
-const COLUMNS = [
-  ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
-  ["messages", "Messages", 2], ["round_trips", "Round trips", 2], ["syncs", "Syncs", 3],
-  ["first_write_ms", "First write ms", 0], ["lost", "Lost", 0], ["stale", "Stale", 0],
+const FILE_BYTES_MAX = 1 << 20, ROWS_MAX = 200, NAME_MAX = 64, SETTING_MAX = 500;
+// As in server/cli/lab/bench/bench_report.cc. A figure is its field, its heading, and the digits behind the point.
+const KEYSPACE = [["name", "Keyspace"]];
+const TABLES = [
+  {
+    of: "protocols", title: "Without faults", names: KEYSPACE, bar: "sets_per_s",
+    note: "Messages, round trips and syncs are those of all nodes, per SET.",
+    figures: [
+      ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
+      ["messages", "Messages", 2], ["round_trips", "Round trips", 2], ["syncs", "Syncs", 3],
+      ["raft_p99_beside", "Raft's p99 beside it", 2], ["errors", "Errors", 0],
+    ],
+  },
+  {
+    of: "protocols", title: "A node is killed", names: KEYSPACE,
+    note: "A lost write was answered OK and is gone. A stale read missed a write that was answered before it, and that is not lost.",
+    figures: [["first_write_ms", "First write ms", 0], ["writes", "Writes", 0], ["lost", "Lost", 0], ["reads", "Reads", 0], ["stale", "Stale", 0]],
+  },
+  {
+    of: "protocols", title: "A site is cut off", names: KEYSPACE,
+    note: "The first write is one in another site. “While cut off” counts the writes that the site itself still took.",
+    figures: [
+      ["cut_first_write_ms", "First write ms", 0], ["cut_writes", "Writes", 0], ["cut_off_writes", "While cut off", 0],
+      ["cut_lost", "Lost", 0], ["cut_reads", "Reads", 0], ["cut_stale", "Stale", 0],
+    ],
+  },
+  {
+    of: "compaction", title: "Compaction", names: [["workload", "Load"], ["name", "Strategy"]], bar: "write",
+    note: "Bytes written per byte of the clients, runs that a read searches, and bytes kept per live byte.",
+    figures: [["write", "Write", 2], ["read", "Runs per key", 2], ["space", "Space, mean", 2], ["space_peak", "Space, peak", 2], ["temporary", "Temporary", 2]],
+  },
 ];
+const HARMS = new Set(["errors", "lost", "stale", "cut_lost", "cut_stale"]);
 
-function cell(tag, text, className = "") {
-  return Object.assign(document.createElement(tag), { textContent: text, className });
+function element(tag, className, ...children) {
+  const made = Object.assign(document.createElement(tag), { className });
+  made.append(...children);
+  return made;
 }
 
-function rowOf(figures, most) {
-  const row = document.createElement("tr"), bar = cell("td", "");
-  const meter = Object.assign(document.createElement("meter"), { max: most, value: figures.sets_per_s });
-  meter.setAttribute("aria-label", "Throughput of " + figures.name);
-  bar.append(meter);
-  row.append(cell("td", figures.name), bar, ...COLUMNS.map(([field, , digits]) => {
-    const value = figures[field], options = { minimumFractionDigits: digits, maximumFractionDigits: digits };
-    return cell("td", typeof value === "number" ? value.toLocaleString("en", options) : "–", "num");
-  }));
-  return row;
+function cell(heading, className, content) {
+  const made = element("td", className, content);
+  made.dataset.name = heading;
+  return made;
+}
+
+const shortened = (text, length) => (typeof text !== "string" ? "" : text.length > length ? text.slice(0, length) + "…" : text);
+
+function figureCell(row, [field, heading, digits]) {
+  const value = row[field], options = { minimumFractionDigits: digits, maximumFractionDigits: digits };
+  if (!Number.isFinite(value)) return cell(heading, "num", "–");
+  return cell(heading, HARMS.has(field) && value > 0 ? "num harm" : "num", value.toLocaleString("en", options));
+}
+
+function barCell(row, rows, [field, heading]) {
+  const size = (one) => (Number.isFinite(one[field]) ? one[field] : 0);
+  const meter = Object.assign(element("meter", ""), { max: Math.max(1, ...rows.map(size)), value: size(row) });
+  meter.setAttribute("aria-label", heading);
+  return cell("", "wide", meter);
+}
+
+// None if the run has no figure of that table.
+function cardsOf(run, table) {
+  const rows = run[table.of] ?? [];
+  if (!Array.isArray(rows) || !rows.every((row) => typeof row?.name === "string")) throw new Error(`“${table.of}” is no list of rows with names`);
+  if (rows.length > ROWS_MAX) throw new Error(`it has more than ${ROWS_MAX} rows`);
+  const figures = table.figures.filter(([field]) => rows.some((row) => Number.isFinite(row[field])));
+  if (!figures.length) return [];
+  const bars = figures.filter(([field]) => field === table.bar);
+  const head = element("tr", "", ...table.names.map(([, heading]) => element("th", "", heading)), ...bars.map(() => element("th", "")),
+    ...figures.map(([, heading]) => element("th", "num", heading)));
+  const lines = rows.map((row) => element("tr", "", ...table.names.map(([field, heading]) => cell(heading, "", shortened(row[field], NAME_MAX))),
+    ...bars.map((figure) => barCell(row, rows, figure)), ...figures.map((figure) => figureCell(row, figure))));
+  return [element("section", "card bench", element("div", "head", element("h2", "", table.title)), element("p", "", table.note),
+    element("div", "scroll", element("table", "stacks", element("thead", "", head), element("tbody", "", ...lines))))];
+}
+
+function parsed(text) {
+  try {
+    return JSON.parse(text) ?? {};
+  } catch {
+    throw new Error("it is not JSON; cairnd bench writes that with --out FILE");
+  }
 }
 
 function show(text, origin) {
-  const run = JSON.parse(text), rows = run.protocols;
-  if (!Array.isArray(rows) || !rows.every((r) => r && Number.isFinite(r.sets_per_s))) throw new Error("it has no figures of protocols");
-  const most = Math.max(1, ...rows.map((r) => r.sets_per_s));
-  $("figures").tHead.rows[0].replaceChildren(cell("th", "Keyspace"), cell("th", ""), ...COLUMNS.map(([, name]) => cell("th", name, "num")));
-  $("figures").tBodies[0].replaceChildren(...rows.map((r) => rowOf(r, most)));
+  const run = parsed(text), cards = TABLES.flatMap((table) => cardsOf(run, table));
+  if (!cards.length) throw new Error("it has no figures of cairnd bench");
+  $("figures").replaceChildren(...cards);
   $("origin").textContent = origin;
-  $("setting").textContent = run.setting || "";
+  $("setting").textContent = shortened(run.setting, SETTING_MAX);
   $("wrong").hidden = true;
 }
 
 function complain(what) {
-  return (error) => Object.assign($("wrong"), { hidden: false, textContent: `${what} cannot be shown: ${error.message}` });
+  return (error) => Object.assign($("wrong"), { hidden: false, textContent: `${what} cannot be shown: ${error.message}.` });
 }
 
 // A shell of Windows saves redirected output as UTF-16.
 async function textOf(file) {
+  if (file.size > FILE_BYTES_MAX) throw new Error("it is larger than 1 MiB, and a run has a few KiB");
   const bytes = new Uint8Array(await file.arrayBuffer());
   return new TextDecoder({ 0xff: "utf-16le", 0xfe: "utf-16be" }[bytes[0]] || "utf-8").decode(bytes);
 }
 
+const ownFigures = fetch("/protocols.json").then((reply) => reply.text())
+  .then((text) => show(text, "measured with this version, not on this cluster")).catch(complain("/protocols.json"));
+
 $("file").addEventListener("change", (event) => {
   const [file] = event.target.files;
-  if (file) textOf(file).then((text) => show(text, "from " + file.name)).catch(complain(file.name));
+  if (file) ownFigures.then(() => textOf(file)).then((text) => show(text, "from " + file.name)).catch(complain(file.name));
 });
-fetch("/protocols.json").then((reply) => reply.text())
-  .then((text) => show(text, "measured with this version, not on this cluster")).catch(complain("/protocols.json"));
+// The next run may have the same name, and must count as a change.
+$("file").addEventListener("click", (event) => (event.target.value = ""));

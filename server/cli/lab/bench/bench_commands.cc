@@ -33,7 +33,7 @@ void tell_of_bench(const std::string& text) {
 
 int refuse_bench(const Error& error) {
   tell_of_bench(Rig::interrupted() ? "interrupted" : error.message);
-  return Rig::interrupted() ? kExitBenchInterrupted : exit_code_of(error);
+  return Rig::interrupted() ? kExitBenchInterrupted : rig_exit_code(error);
 }
 
 // Before minutes of work. It leaves the file as it is.
