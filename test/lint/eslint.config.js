@@ -5,6 +5,6 @@ const globals = require("globals");
 module.exports = [
   js.configs.recommended,
   { files: ["server/**"], languageOptions: { sourceType: "script", globals: globals.browser } },
-  { files: ["server/admin/console/**"], languageOptions: { sourceType: "module" } },
+  { files: ["server/admin/console/**", "server/cli/lab/page/**"], languageOptions: { sourceType: "module" } },
   { files: ["test/**"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
 ];

@@ -1,6 +1,7 @@
 #include "server/cli/lab/lab_views.h"
 
-#include <fmt/format.h>
+#include <array>
+#include <utility>
 
 namespace cairn::server {
 namespace {
@@ -8,26 +9,30 @@ namespace {
 using nlohmann::json;
 
 json switched_node(const RigNode& node) {
-  constexpr const char* kStates[] = {"running", "paused", "dead"};
+  constexpr std::array kStates = {"running", "paused", "dead"};
   const bool dead = node.process.state() == NodeProcess::State::kDead;
   return {{"id", node.number},
           {"site", node.place.site},
-          {"state", kStates[static_cast<size_t>(node.process.state())]},
+          {"state", kStates.at(static_cast<size_t>(node.process.state()))},
           {"pid", dead ? json() : json(node.process.pid())},
           {"ended", dead ? json(node.process.ending()) : json()},
           {"client_addr", node.place.client},
           {"admin_addr", node.place.admin}};
 }
 
-void take_cluster(const json& cluster, json& view) {
-  view["leads"] = cluster.at("ranges").at("led_here");
-  view["message"] = cluster.at("messages").empty() ? json("") : cluster.at("messages").at(0).at("text");
-  view["status"] = cluster.at("status");
-}
-
-void take_led_ranges(const json& ranges, json& view) {
-  view["ranges"] = json::array();
-  for (const json& range : ranges) view["ranges"].push_back({{"id", range.at("id")}, {"keyspace", range.at("keyspace")}});
+// Null: it has not answered, or has died in the middle of its answer.
+json view_in(const HttpAnswer& answer, uint64_t node) {
+  if (answer.status != 200) return {};
+  try {
+    const json cluster = json::parse(answer.body);
+    const json& messages = cluster.at("messages");
+    return {{"node", node},
+            {"status", cluster.at("status")},
+            {"message", messages.empty() ? json("") : messages.at(0).at("text")},
+            {"leads", cluster.at("ranges").at("led_here")}};
+  } catch (const json::exception&) {
+    return {};
+  }
 }
 
 }  // namespace
@@ -51,32 +56,21 @@ void NodeViews::gather(Done done) {
   open_ = 1;
   for (const RigNode& node : rig_.nodes()) {
     if (node.process.state() != NodeProcess::State::kRunning) continue;
-    ask(node, "/v1/cluster", take_cluster);
-    ask(node, fmt::format("/v1/ranges?leader={}", node.number), take_led_ranges);  // may be slow behind a cut
+    ++open_;
+    rig_.ask(node, {.address = {}, .path = "/v1/cluster", .timeout_s = 1},
+             [this, number = node.number](const HttpAnswer& answer) {
+               views_[number] = view_in(answer, number);
+               answered();
+             });
   }
   answered();
-}
-
-void NodeViews::ask(const RigNode& node, const std::string& path, void (*take)(const json&, json&)) {
-  ++open_;
-  rig_.ask(node, {.address = {}, .path = path, .timeout_s = 1},
-           [this, take, number = node.number](const HttpAnswer& answer) {
-             try {
-               if (answer.status == 200) take(json::parse(answer.body), views_[number]);
-             } catch (const json::exception&) {
-               views_.erase(number);  // it has died in the middle of its answer
-             }
-             answered();
-           });
 }
 
 void NodeViews::answered() {
   if (--open_ > 0) return;
   json all = json::array();
   for (auto& [number, view] : std::exchange(views_, {})) {
-    if (!view.contains("status")) continue;
-    view["node"] = number;
-    all.push_back(std::move(view));
+    if (!view.is_null()) all.push_back(std::move(view));
   }
   for (const Done& done : std::exchange(waiting_, {})) done(all);
 }

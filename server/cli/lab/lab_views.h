@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <vector>
 
@@ -17,11 +18,10 @@ class NodeViews {
  public:
   using Done = std::function<void(const nlohmann::json&)>;
   explicit NodeViews(Rig& rig) : rig_(rig) {}
-  // An array with {"node", "status", "message", "leads", "ranges"} for each node that answers within a second.
+  // An array with {"node", "status", "message", "leads"} for each node that answers within a second.
   void gather(Done done);
 
  private:
-  void ask(const RigNode& node, const std::string& path, void (*take)(const nlohmann::json&, nlohmann::json&));
   void answered();
 
   Rig& rig_;
