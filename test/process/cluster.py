@@ -50,13 +50,13 @@ def wait_for(condition, what, limit=20.0, pause=0.01):
         time.sleep(pause)
 
 
-def free_base(count=1):
-    """A port P with P..P+count-1, and the same at +1000, +2000 and +3000, free on loopback."""
+def free_base(count=1, lab=False):
+    """A port P with P..P+count-1, and the same at +1000, +2000 and +3000, free on loopback; for a lab at +4000 too."""
     for attempt in range(200):
         base = 10000 + (os.getpid() * 37 + attempt * 101 + time.monotonic_ns() // 1000) % 18000
         held = []
         try:
-            for offset in (0, 1000, 2000, 3000):
+            for offset in range(0, 5000 if lab else 4000, 1000):
                 for i in range(count):
                     s = socket.socket()
                     held.append(s)
