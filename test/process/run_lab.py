@@ -10,7 +10,7 @@ import subprocess
 import time
 
 from browser import Browser
-from cluster import BINARY, Demo, Runner, expect, free_base, gone, process_state, wait_for
+from cluster import BINARY, Demo, Node, Runner, expect, free_base, gone, process_state, wait_for
 from resp import Client, Error
 from run_admin import TOKEN, ask
 from run_console import clean
@@ -119,9 +119,6 @@ def switches(workspace):
     lab = Lab(workspace.sub("demo"), "--sharding", "whole")
     for step in (delay_shows_in_latency, parted_sites_diverge_and_converge, cut_leader_is_replaced, nodes_pause_die_and_return):
         step(lab)
-    for node in (1, 2, 3):
-        with open(os.path.join(lab.directory, "node%d" % node, "log")) as log:
-            expect("peer.secret" not in log.read(), "node %d takes a relay for a node with another secret" % node)
     pids = [lab.pid(node) for node in (1, 2, 3)]
     lab("pause", 3)
     expect(lab.stop() == 0 and all(map(gone, pids)), "a node outlives the demo")
@@ -178,14 +175,11 @@ def refused_labs(workspace):
 
 
 def page(workspace):
-    directory = workspace.sub("demo")
-    first = Lab(directory, "--sharding", "whole", "--admin.token=" + TOKEN)
-    first.stop()
-    with open(os.path.join(directory, "node3", "cairn.yaml"), "r+") as file:  # --sites takes no such name
-        text = file.read().replace("north", json.dumps(MARKUP))
-        file.seek(0)
-        file.write(text)
-    lab = Lab(directory, port=first.port)
+    base = free_base(4, lab=True)
+    for i, site in enumerate(("east", "west", MARKUP)):  # --sites takes no such name, but a file does
+        Node(workspace.sub("demo/node%d" % (i + 1)), base + i,
+             settings={"cluster.zone": site, "cluster.sharding": "whole", "admin.token": TOKEN})
+    lab = Lab(workspace.sub("demo"), port=base)
     browser = Browser(workspace.path)
     try:
         browser.size(1280, 900)

@@ -7,13 +7,14 @@ import subprocess
 
 from cluster import BINARY, ROOT, Demo, Failure, Runner, expect, free_base, wait_for
 
-CHANGES = re.compile(r"-X POST|--json|\bkill\b|redis-benchmark|\b(set|lpush|sadd|mkdir|sed)\b")
+CHANGES = re.compile(r"-X POST|--json|\bkill\b|redis-benchmark|\b(set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
+LAB = "## Disturb the network"  # from here on the reader has another cluster
 
 
-def steps():
+def steps(lab):
     """Each command, with the lines that it must print."""
     with open(os.path.join(ROOT, "docs", "using", "tutorial.md")) as f:
-        blocks = re.findall(r"^```console\n(.*?)^```$", f.read(), re.M | re.S)
+        blocks = re.findall(r"^```console\n(.*?)^```$", f.read().split(LAB)[lab], re.M | re.S)
     return [step.splitlines() for block in blocks for step in re.split(r"^\$ ", block, flags=re.M)[1:]]
 
 
@@ -39,15 +40,17 @@ def run_step(command, wanted, directory):
         raise Failure("%s printed %r, not %r" % (command, output[0][-600:], wanted)) from None
 
 
-def tutorial(workspace):
+def tutorial(workspace, lab=False):
     os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
-    base = free_base(4)
-    Demo(workspace.sub("cairn-demo"), port=base).wait_ready()
-    all_steps, jobs = steps(), []
-    expect(len(all_steps) > 30, "the tutorial has only %d commands" % len(all_steps))
+    base = free_base(4, lab)
+    Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base).wait_ready()
+    all_steps, jobs = steps(lab), []
+    expect(len(all_steps) > (10 if lab else 30), "the tutorial has only %d commands" % len(all_steps))
     try:
         for command, *wanted in all_steps:
             command = re.sub(r"\b[678]3(79|8[012])\b", lambda port: str(int(port.group()) - 6379 + base), command)
+            if "cairnd lab " in command:
+                command += " --port %d" % base
             if command.endswith("&"):
                 jobs.append(subprocess.Popen(["bash", "-c", "exec " + command[:-1]], cwd=workspace.path,
                                              stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
@@ -65,6 +68,7 @@ def tutorial(workspace):
 def main():
     runner = Runner(__doc__)
     runner.check("tutorial", tutorial)
+    runner.check("tutorial_lab", lambda workspace: tutorial(workspace, lab=True))
     runner.finish()
 
 

@@ -46,7 +46,11 @@ std::vector<std::string> lab_node_row(const json& node, const json& views) {
     if (const std::string message = text(view->at("message")); !message.empty()) says += ": " + message;
   }
   const std::string site = text(node.at("site"));
-  return {node.at("id").dump(), site.empty() ? "-" : site, text(node.at("state")), text(node.at("client_addr")), leads,
+  return {node.at("id").dump(),
+          site.empty() ? "-" : site,
+          text(node.at("state")),
+          text(node.at("client_addr")),
+          leads,
           says};
 }
 
@@ -57,7 +61,8 @@ std::string lab_status_view(const json& lab) {
   for (const json& link : lab.at("links")) {
     std::vector<std::string> faults;
     if (link.at("cut").get<bool>()) faults.emplace_back("cut");
-    if (const auto ms = link.at("delay_ms").get<uint64_t>(); ms != 0) faults.push_back(fmt::format("{} ms each way", ms));
+    if (const auto ms = link.at("delay_ms").get<uint64_t>(); ms != 0)
+      faults.push_back(fmt::format("{} ms each way", ms));
     if (faults.empty()) continue;
     links += fmt::format("link {}-{}: {}\n", link.at("a").get<uint64_t>(), link.at("b").get<uint64_t>(),
                          fmt::join(faults, ", "));

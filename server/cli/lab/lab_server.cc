@@ -97,17 +97,20 @@ RouteTable lab_routes(Rig& rig, NodeViews& views, const LabServer::Say& say) {
   add_lab_files(table);
   add_node_switches(table, rig, say);
   add_link_switches(table, rig, say);
-  table.push_back(lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},
-                            [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(lab_switches(rig))); }));
+  table.push_back(
+      lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},
+                [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(lab_switches(rig))); }));
   const auto gather = [&views](const CallPointer&, const AdminDone& done) {
     views.gather([done](const nlohmann::json& all) { done(json_reply(all)); });
   };
-  table.push_back(lab_route("GET", "/v1/lab/views", "getViews", "What each node says of itself", {}, gather, kAnyArray));
+  table.push_back(
+      lab_route("GET", "/v1/lab/views", "getViews", "What each node says of itself", {}, gather, kAnyArray));
   nlohmann::json document = openapi(table);
   document["info"]["title"] = "Cairn lab";
   document["info"]["description"] = "The switches of `cairnd demo --lab`.";
-  table.push_back(lab_route("GET", "/v1/openapi.json", "getOpenApi", "This API", {},
-                            [reply = json_reply(document)](const CallPointer&, const AdminDone& done) { done(reply); }));
+  table.push_back(
+      lab_route("GET", "/v1/openapi.json", "getOpenApi", "This API", {},
+                [reply = json_reply(document)](const CallPointer&, const AdminDone& done) { done(reply); }));
   return table;
 }
 
@@ -127,7 +130,8 @@ struct LabServer::Parts {
       : views(rig),
         guard(lab_guard(files)),
         router(lab_routes(rig, views, say), rig.executor()),
-        server(rig.loop(), [this](AdminRequest request, AdminDone done) { handle(std::move(request), std::move(done)); }) {}
+        server(rig.loop(),
+               [this](AdminRequest request, AdminDone done) { handle(std::move(request), std::move(done)); }) {}
 
   void handle(AdminRequest request, AdminDone done) const {
     if (const auto refused = guard.refuse(request, router.open(request.target))) return done(refused->reply());

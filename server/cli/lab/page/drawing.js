@@ -9,7 +9,8 @@ const SITE_LETTERS = 12;
 export const isDisturbed = (link) => link.cut || link.delay_ms > 0;
 
 function places(nodes) {
-  const ordered = nodes.toSorted((one, other) => one.site.localeCompare(other.site) || one.id - other.id);
+  const sites = nodes.map((node) => node.site);
+  const ordered = nodes.toSorted((one, other) => sites.indexOf(one.site) - sites.indexOf(other.site));
   const first = nodes.length === 2 ? Math.PI : -Math.PI / 2,
     radius = nodes.length === 1 ? 0 : RADIUS,
     lower = nodes.length === 3 ? RADIUS / 4 : 0; // a triangle does not reach the bottom of its circle

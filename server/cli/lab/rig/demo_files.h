@@ -40,7 +40,8 @@ std::optional<unsigned> taken_demo_port(unsigned first, unsigned nodes, bool lab
 
 class DemoFiles {
  public:
-  explicit DemoFiles(DemoOptions options) : options_(std::move(options)), dir_(std::filesystem::absolute(options_.dir)) {}
+  explicit DemoFiles(DemoOptions options)
+      : options_(std::move(options)), dir_(std::filesystem::absolute(options_.dir)) {}
   ~DemoFiles();  // removes an ephemeral directory
   DemoFiles(const DemoFiles&) = delete;
   DemoFiles& operator=(const DemoFiles&) = delete;

@@ -67,7 +67,7 @@ class Passage : public std::enable_shared_from_this<Passage> {
     Instant wakes_at = kNever;
     DelayQueue queue;
     std::array<char, 32768> space{};
-    std::string sending;  // empty: no write is under way
+    std::string sending;     // empty: no write is under way
     bool held_back = false;  // the queue is full, so nothing is read
   };
 

@@ -113,7 +113,8 @@ Result<void> Rig::spawn(RigNode& node) {
     arguments.insert(arguments.end(), {"--join", nodes_[0].place.peer});
   }
   if (!node.relay) return node.process.start(arguments, SIGTERM);
-  arguments.insert(arguments.end(), {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
+  arguments.insert(arguments.end(),
+                   {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
   CAIRN_TRY_VOID(node.relay->open(node.place.peer, node.place.behind_relay));
   return node.process.start(arguments, SIGKILL);  // which ends a paused one too
 }
