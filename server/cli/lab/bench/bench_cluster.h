@@ -32,8 +32,7 @@ class BenchCluster {
   // Ends all cuts and starts the dead nodes. Then it waits until all nodes find all ranges at rest.
   Result<void> restore();
   // `what`, such as "the first write", is for the error.
-  Result<void> wait_for(const std::function<bool()>& condition, std::string_view what,
-                        Duration limit = kBenchPatience);
+  Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);
 
   Rig& rig() { return *rig_; }
   unsigned number_of(std::string_view keyspace) const;  // for SELECT

@@ -104,13 +104,14 @@ Result<BenchReport> bench_compaction(const CliInput& input) {
     for (const storage::StrategyKind strategy : plan.strategies) {
       const storage::SimulatorResult costs =
           storage::simulate(storage::simulator_options(strategy, keys, kMemtableRows, kRowBytes), workload, keys);
-      rows.push_back({{"workload", to_string(workload)},
-                      {"name", to_string(strategy)},
-                      {"write", costs.write_amp},
-                      {"read", costs.read_runs_mean},
-                      {"space", costs.space_amp_mean},
-                      {"space_peak", costs.space_amp_peak},
-                      {"temporary", static_cast<double>(costs.temp_bytes_peak) / static_cast<double>(costs.live_bytes)}});
+      rows.push_back(
+          {{"workload", to_string(workload)},
+           {"name", to_string(strategy)},
+           {"write", costs.write_amp},
+           {"read", costs.read_runs_mean},
+           {"space", costs.space_amp_mean},
+           {"space_peak", costs.space_amp_peak},
+           {"temporary", static_cast<double>(costs.temp_bytes_peak) / static_cast<double>(costs.live_bytes)}});
     }
   }
   return compaction_report(

@@ -137,7 +137,8 @@ Result<void> measure_faults(const BenchPlan& plan, BenchFault fault, BenchScores
       add("reads", counts.reads);
       add("stale", counts.stale);
       if (cuts) add("off_writes", round.taken(i, FaultSide::kStruck).count);
-      if (const auto first = round.taken(i, FaultSide::kSpared).first_after) first_writes[name].push_back(in_ms(*first));
+      if (const auto first = round.taken(i, FaultSide::kSpared).first_after)
+        first_writes[name].push_back(in_ms(*first));
     }
   }
   for (const auto& [name, times] : first_writes) scores[name][prefix + "first_write_ms"] = quantile_of(times, 0.5);

@@ -81,7 +81,8 @@ Result<SetFigures> SetLoad::finish() {
                      .p99_ms = quantile_of(times_ms_, 0.99)};
   // Each client has its own time: behind slow links the last replies come long after the end.
   for (const Client& client : clients_) {
-    if (client.sets > 0) figures.per_second += 1000 * static_cast<double>(client.sets) / in_ms(client.last_reply - began_);
+    if (client.sets > 0)
+      figures.per_second += 1000 * static_cast<double>(client.sets) / in_ms(client.last_reply - began_);
   }
   return figures;
 }

@@ -80,14 +80,16 @@ Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores) {
     for (const double errors : fields.at("errors")) {
       if (errors > 0) own["errors"] += errors;
     }
-    if (baseline != rounds.end()) own["to_raft"] = median_ratio(fields.at("sets_per_s"), baseline->second["sets_per_s"]);
+    if (baseline != rounds.end())
+      own["to_raft"] = median_ratio(fields.at("sets_per_s"), baseline->second["sets_per_s"]);
   }
   return {};
 }
 
 Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores) {
   std::vector<BenchKeyspace> keyspaces = plan.keyspaces;
-  if (std::ranges::count(keyspaces, kBenchBaseline.name, &BenchKeyspace::name) == 0) keyspaces.push_back(kBenchBaseline);
+  if (std::ranges::count(keyspaces, kBenchBaseline.name, &BenchKeyspace::name) == 0)
+    keyspaces.push_back(kBenchBaseline);
   BenchCluster cluster;
   CAIRN_TRY_VOID(cluster.start({.delay_ms = plan.delay_ms, .keyspaces = keyspaces}));
   CAIRN_TRY(const SetFigures highest, highest_load(cluster, kBenchBaseline.name, plan.round, 0));

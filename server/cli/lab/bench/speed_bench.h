@@ -1,4 +1,5 @@
-// The parts of `cairnd bench protocols` without faults. The keyspaces take turns, and each figure is a median of rounds.
+// The parts of `cairnd bench protocols` without faults. The keyspaces take turns, and each figure is a median of
+// rounds.
 #pragma once
 
 #include "base/result.h"
