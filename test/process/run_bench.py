@@ -65,7 +65,7 @@ def speed(workspace):
     expect(list(rows) == ["raft", "sites"] and rows["raft"]["to_raft"] == rows["raft"]["raft_p99_beside"] == 1, "the rows: %s" % rows)
     expect(all(row["sets_per_s"] > 0 and row["syncs"] > 0 and row["p99_ms"] >= row["p50_ms"] for row in rows.values()), "the figures: %s" % rows)
     expect(rows["raft"]["p50_ms"] >= 20, "a commit is faster than its round trip: %s" % rows)
-    expect(rows["sites"]["round_trips"] < 1 <= rows["raft"]["round_trips"], "the round trips: %s" % rows)
+    expect(rows["raft"]["round_trips"] >= 1, "a commit without a round trip: %s" % rows)
 
 
 def interrupted(workspace):

@@ -105,10 +105,6 @@ Result<void> BenchCluster::create(const BenchKeyspace& keyspace) {
 }
 
 Result<void> BenchCluster::restore() {
-  for (const RigNode& node : rig_->nodes()) {
-    if (node.process.state() == NodeProcess::State::kDead)
-      CAIRN_TRY_VOID(rig_->switch_node(NodeSwitch::kStart, node.number));
-  }
   if (files_->options().lab) {
     CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kHeal}));
     CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kDelay, .delay_ms = layout_.delay_ms}));

@@ -29,7 +29,7 @@ struct BenchLayout {
 class BenchCluster {
  public:
   Result<void> start(const BenchLayout& layout);
-  // Ends all cuts and starts the dead nodes. Then it waits until all nodes find all ranges at rest.
+  // Ends all cuts, and waits until all nodes find all ranges at rest.
   Result<void> restore();
   // `what`, such as "the first write", is for the error.
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);

@@ -39,6 +39,7 @@ class FaultRound {
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, struck_at_, kWritesDuringFault, "after the fault"));
     for (Witnesses& clients : witnesses_) clients.stop();
     ended_at_ = rig_.now();
+    if (fault_ == BenchFault::kKill) CAIRN_TRY_VOID(rig_.switch_node(NodeSwitch::kStart, node(0).number));
     CAIRN_TRY_VOID(cluster_.restore());
     CAIRN_TRY_VOID(wait_for_replies("the last replies"));
     for (Witnesses& clients : witnesses_) clients.audit();
