@@ -1,0 +1,78 @@
+#include "server/cli/lab/lab_views.h"
+
+#include <array>
+#include <utility>
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+json switched_node(const RigNode& node) {
+  constexpr std::array kStates = {"running", "paused", "dead"};
+  const bool dead = node.process.state() == NodeProcess::State::kDead;
+  return {{"id", node.number},
+          {"site", node.place.site},
+          {"state", kStates.at(static_cast<size_t>(node.process.state()))},
+          {"pid", dead ? json() : json(node.process.pid())},
+          {"ended", dead ? json(node.process.ending()) : json()},
+          {"client_addr", node.place.client},
+          {"admin_addr", node.place.admin}};
+}
+
+// Null: it has not answered, or has died in the middle of its answer.
+json view_in(const HttpAnswer& answer, uint64_t node) {
+  if (answer.status != 200) return {};
+  try {
+    const json cluster = json::parse(answer.body);
+    const json& messages = cluster.at("messages");
+    return {{"node", node},
+            {"status", cluster.at("status")},
+            {"message", messages.empty() ? json("") : messages.at(0).at("text")},
+            {"leads", cluster.at("ranges").at("led_here")}};
+  } catch (const json::exception&) {
+    return {};
+  }
+}
+
+}  // namespace
+
+json lab_switches(const Rig& rig) {
+  json nodes = json::array(), links = json::array();
+  for (const RigNode& node : rig.nodes()) {
+    nodes.push_back(switched_node(node));
+    for (const RigNode& other : rig.nodes()) {
+      if (other.number <= node.number) continue;
+      const LabLink link = rig.links().between(node.number, other.number);
+      links.push_back({{"a", node.number}, {"b", other.number}, {"cut", link.cut}, {"delay_ms", link.delay_ms}});
+    }
+  }
+  return {{"nodes", nodes}, {"links", links}};
+}
+
+void NodeViews::gather(Done done) {
+  waiting_.push_back(std::move(done));
+  if (open_ > 0) return;
+  open_ = 1;
+  for (const RigNode& node : rig_.nodes()) {
+    if (node.process.state() != NodeProcess::State::kRunning) continue;
+    ++open_;
+    rig_.ask(node, {.address = {}, .path = "/v1/cluster", .timeout_s = 1},
+             [this, number = node.number](const HttpAnswer& answer) {
+               views_[number] = view_in(answer, number);
+               answered();
+             });
+  }
+  answered();
+}
+
+void NodeViews::answered() {
+  if (--open_ > 0) return;
+  json all = json::array();
+  for (auto& [number, view] : std::exchange(views_, {})) {
+    if (!view.is_null()) all.push_back(std::move(view));
+  }
+  for (const Done& done : std::exchange(waiting_, {})) done(all);
+}
+
+}  // namespace cairn::server
