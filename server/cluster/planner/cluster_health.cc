@@ -80,9 +80,27 @@ class Summary {
     }
   }
 
+  // A node that hears one which this node does not hear. Null: there is none.
+  const ViewedNode* witness_of(NodeId id) const {
+    const ViewedNode* silent = find(id);
+    if (silent == nullptr || reachable(id) || silent->stands_still) return nullptr;
+    const auto heard = [&](const Copy& copy) { return copy.node == id && copy.state != CopyState::kUnreachable; };
+    for (const ViewedNode& node : view_.nodes) {
+      if (node.id == view_.self || !node.reachable || !reports(node)) continue;
+      if (node.reported_at < silent->changed_at + kHeardElsewhere) continue;
+      for (const HealthReport::Group& group : node.report->led) {
+        if (std::ranges::any_of(group.copies, heard)) return &node;
+      }
+    }
+    return nullptr;
+  }
+
   bool is_led(const HealthView::Range& range, const Claim& claim) const {
     if (claim.leader != nullptr || view_.now < view_.settled_at) return true;
-    if (range.leader.value != 0) return reachable(range.leader);
+    if (range.leader.value != 0 && reachable(range.leader)) return true;
+    // It may lead behind a cut link. Those who hear it know, and they pass commands on.
+    if (std::ranges::any_of(range.members, [&](NodeId member) { return witness_of(member) != nullptr; })) return true;
+    if (range.leader.value != 0) return false;
     const ViewedNode* hint = find(range.hint);
     return hint != nullptr && reachable(hint->id) && !reports(*hint);  // of a build that sends no reports
   }
@@ -204,6 +222,10 @@ class Summary {
     for (size_t i = 0; i < silent.size() && i < kNamesMax; ++i) addresses.emplace_back(silent[i]->peer_address);
     std::string hint = fmt::format("Start {} again, or look at the network and at peer.advertise: this node calls {}.",
                                    silent.size() == 1 ? "it" : "them", fmt::join(addresses, ", "));
+    if (const ViewedNode* witness = silent.size() == 1 ? witness_of(silent.front()->id) : nullptr) {
+      return fmt::format("It runs: {} hears it, and passes commands on. Look at the network between this node and {}.",
+                         name_of(*witness), addresses.front());
+    }
     const auto staying = std::ranges::find(silent, false, &ViewedNode::leaves);
     if (stranded_ > 0 || staying == silent.end()) return hint;
     const size_t left = nodes_that([&](const ViewedNode& node) { return !node.leaves && reachable(node.id); }).size();

@@ -244,6 +244,17 @@ TEST_CASE("a leader that hears a node is believed where this node does not") {
   CHECK(c.look().short_of_copies == 7);
 }
 
+TEST_CASE("a cut link is no outage while another node hears both ends") {
+  ReportedCluster c;
+  c.lose(3, 10 * kSecond);
+  const HealthSummary summary = c.look();
+  CHECK(summary.leaderless == 0);
+  CHECK_FALSE(summary.failing());
+  CHECK_THAT(find(summary, "node_unreachable")->hint, Catch::StartsWith("It runs: node 2 (n2:6379) hears it"));
+  c.set_copies({{{1}, kWhole}, {{2}, kWhole}, {{3}, CopyState::kUnreachable}});
+  CHECK(c.look().leaderless == 2);
+}
+
 TEST_CASE("copies of a node that has just come back do not count until their leaders have looked at them") {
   ReportedCluster c;
   HealthView::Node& third = c.view.nodes[2];
