@@ -25,11 +25,11 @@ class BatchCommands {
  public:
   // Counts from 1.
   uint32_t add(const CommandCall& call) {
-    if (OwnedCommand::shares(call)) {
-      entries_.push_back({call.spec, call.place, call.proto, true, long_.size()});
+    const bool shared = OwnedCommand::shares(call);
+    entries_.emplace_back(call.spec, call.place, call.proto, shared, shared ? long_.size() : bytes_.size());
+    if (shared) {
       long_.emplace_back(call);
     } else {
-      entries_.push_back({call.spec, call.place, call.proto, false, bytes_.size()});
       put_varint(bytes_, call.argv.size());
       for (const std::string_view argument : call.argv) put_bytes(bytes_, argument);
     }
