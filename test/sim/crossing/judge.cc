@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/call/outcome.h"
 #include "server/replica/replica.h"
 #include "test/sim/crossing/contents.h"
 #include "test/sim/crossing/refusals.h"
@@ -40,6 +41,9 @@ bool Judge::is_failure(const Commands& unit, const Reply& reply) {
   const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };
   if (trial_.is(kMeanwhile, "keyspace deletion") && !down && std::ranges::any_of(unit, flushes_all))
     return failed_ = true;
+  const bool lacks_copies = reply.text.starts_with(server::kShortOfDurability.substr(1));
+  if (allowance_.only_if_cut && reply.type != Reply::kLost && !lacks_copies)
+    throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(reply)));
   const bool overtaken = reply.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
     throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(reply)));

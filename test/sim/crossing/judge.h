@@ -18,6 +18,7 @@ struct Line {
 // What a trial may see, by what it demands and by what happens meanwhile.
 struct Allowance {
   bool doubt = false;        // a write has an unknown outcome
+  bool only_if_cut = false;  // that is so only for a client whose own connection broke
   bool downtime = false;     // CLUSTERDOWN
   bool stale_reads = false;  // reads show anything
   bool other_keys = false;   // commands on all keys show more keys than the plain cluster has, or fewer

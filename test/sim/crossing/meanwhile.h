@@ -32,6 +32,7 @@ struct Meanwhile {
     kReshapes = 2,   // leaders and replicas change
     kAddsKeys = 4,   // to the keyspace of the commands, until it is finished; their names have kEventKey
     kLacksCopy = 8,  // a replica of Scene::key is down all the time
+    kOneLoss = 16,   // with kKills: all who go on know what became of each write, so no error leaves that open
   };
   std::string_view name;
   // It may wait. None: the event cannot take place now.

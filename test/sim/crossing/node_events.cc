@@ -172,6 +172,22 @@ std::optional<Happening> restart_nodes(const Scene& scene) {
                    [started] { return *started; }};
 }
 
+// It starts again when another node leads.
+std::optional<Happening> kill_leader(const Scene& scene) {
+  Cluster& cluster = scene.stage.subject();
+  SimMachine* victim = cluster.leader_of(row_of(scene).id);
+  if (victim == nullptr || victim == scene.door || scene.may_lose_writes) return std::nullopt;
+  const auto started = std::make_shared<bool>(false);
+  return Happening{[&cluster, victim, started, power = scene.stage.random().chance(0.5)] {
+                     victim->kill(power);
+                     cluster.world().after(kSecond, [victim, started] {
+                       victim->start();
+                       *started = true;
+                     });
+                   },
+                   [started] { return *started; }};
+}
+
 std::optional<Happening> stop_replica(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
   const RangeId range = row_of(scene).id;

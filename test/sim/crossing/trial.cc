@@ -73,6 +73,7 @@ Allowance Trial::allowance() const {
   const bool maps_databases = choices_.is(kPlace, "database") && choices_.is(kRows, "none");
   return {
       .doubt = kills || loads,
+      .only_if_cut = meanwhile_->has(Meanwhile::kOneLoss) && !loads && !stage_.convergent(),
       .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
