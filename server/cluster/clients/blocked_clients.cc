@@ -25,7 +25,7 @@ void BlockedClients::add(const ClientId& client, const CommandCall& call, const 
   blocked.ticket = {.client = client,
                     .command = last_attempt_ + 1,
                     .arrival_us = last_arrival_us_,
-                    .unserved_to = last_applied(range).index.value};
+                    .unserved_to = committed(range).value};
   blocked.words.assign(call.argv.begin(), call.argv.end());
   blocked.call = {&kAttemptCommand, {}, call.place, call.proto, call.target};
   blocked.key = ordering_key(call);
@@ -41,12 +41,16 @@ storage::AppliedPosition BlockedClients::last_applied(RangeId range) const {
   return {replica->applied(), replica->tablet().applied().term};
 }
 
+LogIndex BlockedClients::committed(RangeId range) const {
+  return std::max(last_applied(range).index, range_router_.known_log(range).value_or(KnownLog{}).commit);
+}
+
 // `blocked` may be gone afterwards.
 void BlockedClients::send(Blocked& blocked) {
   if (const RangeId now = range_router_.range_at(blocked.call.place, blocked.key);
       now != blocked.range && now.value != 0 && blocked.under_way == 0) {
     blocked.range = now;  // it has no receipts of the range that it came from
-    blocked.ticket.unserved_to = blocked.unsure ? 0 : last_applied(now).index.value;
+    blocked.ticket.unserved_to = blocked.unsure ? 0 : committed(now).value;
   }
   Ticket ticket = blocked.ticket;
   ticket.attempt = ++last_attempt_;

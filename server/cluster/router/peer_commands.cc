@@ -11,8 +11,7 @@ namespace {
 constexpr uint64_t kReplyQueueMax = 32u << 20;
 constexpr Duration kReplyQueueLook = kMillisecond;
 constexpr Duration kLongReplyLook = kMillisecond;
-// A replica that has started since the commit that an origin knows cannot tell it what became of its writes.
-constexpr uint64_t kKnownLogLagMax = 32;
+constexpr size_t kToldMax = 10'000;
 // A peer that cannot read pieces drops the connection at a longer frame, and asks again.
 constexpr size_t kWholeReplyMax = kFrameBytesMax - 1024;
 constexpr std::string_view kReplyTooLongForPeer =
@@ -79,16 +78,24 @@ void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& byte
   Replica* replica = ranges_.find(frame->range);
   const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
   const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
-  const bool barred =
-      frame->terms && replica != nullptr && replica->leads() && !admits(*replica, target, *frame->terms);
+  const bool leads = replica != nullptr && replica->leads();
+  if (leads && frame->terms) tell_log(*replica, from.node, &*frame->terms);
+  if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kOnceLevel) tell_log(*replica, from.node);
+  const bool barred = leads && frame->terms && !replica->admits(target, frame->terms->term, frame->terms->floor);
   range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred);
 }
 
-bool PeerCommands::admits(Replica& leader, const ReplyTarget& target, const ForwardFrame::Terms& terms) {
+// A replica that has started behind the commit that an origin knows cannot tell it what became of its writes. An
+// origin without a replica learns of commits only here.
+void PeerCommands::tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known) {
   const consensus::ReplicatedLog& core = leader.core();
-  if (terms.term != core.term() || core.commit_index().value > terms.commit.value + kKnownLogLagMax)
-    send_reply(target.node, KnownLogFrame{leader.range(), core.term(), core.commit_index()}.encode());
-  return leader.admits(target, terms.term, terms.floor);
+  const LogIndex commit = core.commit_index();
+  if (known == nullptr || known->term == core.term()) {
+    if ((known != nullptr && known->commit >= commit) || core.configuration().find(origin) != nullptr) return;
+    if (told_.size() >= kToldMax) told_.clear();
+    if (std::exchange(told_[{origin, leader.range()}], commit) == commit) return;
+  }
+  send_reply(origin, KnownLogFrame{leader.range(), core.term(), commit}.encode());
 }
 
 void PeerCommands::answer(const ReplyTarget& target, std::string_view reply) {

@@ -28,7 +28,7 @@ class PeerCommands : ShardPart {
 
  private:
   void run_forward(const PeerIdentity& from, const SharedBytes& bytes);
-  bool admits(Replica& leader, const ReplyTarget& target, const ForwardFrame::Terms& terms);
+  void tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
   void send_reply(NodeId to, std::string frame);
   void send_long_replies();
 
@@ -38,6 +38,7 @@ class PeerCommands : ShardPart {
   RefusedStreams refused_;
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;  // their replies would pile up
   LongReplies long_replies_;
+  std::map<std::pair<NodeId, RangeId>, LogIndex> told_;  // by tell_log()
   bool deferred_armed_ = false, long_replies_armed_ = false;
 };
 

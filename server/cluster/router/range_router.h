@@ -33,6 +33,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
   void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply);  // see ReplicaHost
+  std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
   ReplyAddress callback(ReplyDone done);
@@ -70,7 +71,6 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
   void learn_leader(RangeId range, NodeId leader) override;
-  std::optional<KnownLog> known_log(RangeId range) override;
   void inquire(Inquiry inquiry) override { inquiries_.begin(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 

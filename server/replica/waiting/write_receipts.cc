@@ -112,6 +112,7 @@ bool WriteReceipts::is_pending(NodeId origin, uint64_t request) const {
 }
 
 WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const Doubt& doubt) {
+  if (doubt.term.value == 0) return {Finding::kNotApplied};  // no leader has that term
   const bool complete = doubt.after >= missed_to_;
   if (doubt.request == 0) {
     // An entry counts only behind all that its leader had proposed before it.

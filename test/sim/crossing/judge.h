@@ -19,6 +19,7 @@ struct Line {
 struct Allowance {
   bool doubt = false;        // a write has an unknown outcome
   bool only_if_cut = false;  // that is so only for a client whose own connection broke
+  bool needs_all = false;    // or for a write that did not get all its copies
   bool downtime = false;     // CLUSTERDOWN
   bool stale_reads = false;  // reads show anything
   bool other_keys = false;   // commands on all keys show more keys than the plain cluster has, or fewer

@@ -177,6 +177,12 @@ std::optional<Happening> kill_leader(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
   SimMachine* victim = cluster.leader_of(row_of(scene).id);
   if (victim == nullptr || victim == scene.door || scene.may_lose_writes) return std::nullopt;
+  // A door without a replica learns by writes and by renewed attempts how far a log is. Before that, a restart in an
+  // earlier trial counts as a second failure.
+  if (scene.door->running() && cluster.replica(*scene.door, row_of(scene).id) == nullptr) {
+    scene.stage.connect(*scene.door, scene.stage.number())->ask({"RENAMENX", scene.key, scene.key});
+    cluster.run_for(300 * kMillisecond);
+  }
   const auto started = std::make_shared<bool>(false);
   return Happening{[&cluster, victim, started, power = scene.stage.random().chance(0.5)] {
                      victim->kill(power);

@@ -74,6 +74,7 @@ Allowance Trial::allowance() const {
   return {
       .doubt = kills || loads,
       .only_if_cut = meanwhile_->has(Meanwhile::kOneLoss) && !loads && !stage_.convergent(),
+      .needs_all = all,
       .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
