@@ -21,27 +21,27 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} ranges on {{ $labels.instance }} know no leader: commands on their keys wait, then fail"
-          action: "A majority of their replicas is not reachable: /v1/ranges?state=leaderless names the nodes."
+          action: "A majority of their replicas is not reachable: `cairnd range list --state leaderless` names the nodes."
       - alert: CairnReplicaDamaged
         expr: cairn_ranges{state="damaged"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and have stopped serving"
-          action: "It mends itself from its leader if only its files are damaged; look at the disk. /v1/ranges?state=damaged on that node says what and where."
+          action: "It mends itself from its leader if only its files are damaged; look at the disk. `cairnd storage levels` on that node says what and where."
       - alert: CairnUnderReplicated
         expr: cairn_ranges{state="under_replicated"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} ranges led by {{ $labels.instance }} have lacked a whole copy for ten minutes"
-          action: "GET /v1/cluster says why and on which node. The next failure may stop these ranges."
+          action: "`cairnd status` says why and on which node. The next failure may stop these ranges."
       - alert: CairnRangesReadOnly
         expr: cairn_cluster_ranges{state="refusing_writes"} > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} ranges take no writes, says {{ $labels.instance }}: too few of their copies can be reached and have disk space"
-          action: "GET /v1/cluster names the nodes to start and the disks to make room on."
+          action: "`cairnd status` names the nodes to start and the disks to make room on."
       - alert: CairnNextFailureStopsWrites
         expr: cairn_cluster_ranges{state="at_risk"} > 0 and on (instance) sum by (instance) (cairn_nodes) >= 3
         for: 10m
@@ -95,7 +95,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} is {{ $value }} entries behind {{ $labels.instance }}"
-          action: "Its disk or network is too slow, or it is receiving a snapshot: /v1/jobs on the leader."
+          action: "Its disk or network is too slow, or it is receiving a snapshot: `cairnd job list` on the leader."
       - alert: CairnLeadersMove
         expr: rate(cairn_consensus_leader_changes_total[10m]) * 600 > 50
         for: 10m
@@ -135,14 +135,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} replicas on {{ $labels.instance }} are {{ $labels.condition }}"
-          action: "GET /v1/storage/levels there says why: mostly a full or failing disk. It is tried again at least once a minute."
+          action: "`cairnd storage levels` there says why: mostly a full or failing disk. It is tried again at least once a minute."
       - alert: CairnCompactionsLag
         expr: cairn_lsm_overlap_depth_max > 40 or cairn_lsm_pending_compaction_bytes > 2 * cairn_lsm_sstable_bytes
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Compactions on {{ $labels.instance }} do not keep up with its writes"
-          action: "Reads get slower and the disk fuller: GET /v1/storage/levels there shows where. Spread the writes, or choose a strategy that writes less."
+          action: "Reads get slower and the disk fuller: `cairnd storage levels` there shows where. Spread the writes, or choose a strategy that writes less."
       - alert: CairnDiskFilling
         expr: cairn_disk_free_bytes / cairn_disk_size_bytes < 0.15
         for: 10m
@@ -162,7 +162,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The range loop of {{ $labels.instance }} is {{ $value | humanizePercentage }} busy"
-          action: "It is at its limit: /v1/node/profile shows with what. Spread the clients over all nodes."
+          action: "It is at its limit: `cairnd node profile` shows with what. Spread the clients over all nodes."
       - alert: CairnAdminRefused
         expr: increase(cairn_admin_refused_total[10m]) > 20
         labels: {severity: warning}

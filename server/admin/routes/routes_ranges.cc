@@ -117,6 +117,10 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     const auto digest = node.digest(id);
     out["local"]["digest"] = digest ? json(fmt::format("{:016x}", *digest)) : json(nullptr);
   }
+  if (status.consensus.configuration.voters.empty() && descriptor != node.directory().ranges().end()) {
+    for (const auto& [member, replica] : descriptor->second.members)
+      status.consensus.configuration.voters.push_back({member, replica});
+  }
   out["leader"] = nullptr;
   if (confirmed) {
     status = *confirmed;

@@ -124,8 +124,10 @@ class Adviser {
            "cluster.settle_time where an operator has put it.");
     }
     for (const auto& [zone, ranges] : forced) {
+      const bool only_system = ranges.size() == 1 && ranges.front().value == 0;
       note("zone_majority", loss_text(zone, ranges),
-           "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
+           only_system ? "Range 0 holds no keys: only changes to the cluster would wait. Its voters cannot be moved."
+                       : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
     }
   }
 

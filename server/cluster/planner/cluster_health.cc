@@ -167,6 +167,7 @@ class Summary {
     if (range.id.value != 0) most_copies_ = std::max(most_copies_, std::min(copies.size(), wanted));
     if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
+      system_leaderless_ = system_leaderless_ || range.id.value == 0;
     } else if (whole.size() + weak < needed.to_write) {
       ++out_.refusing;
     } else if (whole.size() <= std::max(needed.to_write, needed.to_elect)) {
@@ -244,7 +245,12 @@ class Summary {
     if (view_.nodes.empty()) hint = "Start a majority of the nodes.";  // it has not read its rows
     if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
     if (out_.leaderless > 0) {
-      tell("no_leader", fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
+      const bool only_system = system_leaderless_ && out_.leaderless == 1 && out_.ranges > 1;
+      tell("no_leader",
+           only_system ? "range 0 has no leader: keys are served, but nothing in the cluster can be changed"
+           : view_.nodes.empty()
+               ? "this node does not know the ranges yet: commands fail"
+               : fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
            hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
     }
     if (out_.refusing > 0) {
@@ -369,6 +375,7 @@ class Summary {
   size_t most_wanted_ = 0;     // of one of the following
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
   size_t stranded_ = 0;        // ranges of which too few copies answer for a change of their nodes
+  bool system_leaderless_ = false;
   size_t most_copies_ = 0;     // that a range of the users has and keeps
   HealthSummary out_;
 };
