@@ -114,6 +114,7 @@ export function showCommands() {
   offerKeyspaces(
     $("command-keyspace"),
     state.keyspaces.filter((k) => k.number !== null).map((k) => k.name),
+    true,
   );
 }
 

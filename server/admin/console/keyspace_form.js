@@ -96,8 +96,25 @@ function request() {
   return body;
 }
 
+// Empty: the change can lose nothing.
+function risksOf(body, keyspace) {
+  const risks = [];
+  if (body.replication_factor < keyspace.replication_factor)
+    risks.push(`Only ${body.replication_factor} of its ${keyspace.replication_factor} copies stay.`);
+  if (body.retention) risks.push(`All that is older than ${body.retention} is dropped (m means minutes).`);
+  if (["own-disk", "memory"].some((mode) => JSON.stringify(body.durability ?? "").includes(mode)))
+    risks.push("A failover can lose acknowledged writes.");
+  return risks.join(" ");
+}
+
 async function save(keyspace) {
   const body = request();
+  const risks = keyspace ? risksOf(body, keyspace) : "";
+  const question = `${risks} Choose Change again to go on.`;
+  if (risks && $("keyspace-wrong").textContent !== question) {
+    $("keyspace-wrong").textContent = question;
+    return;
+  }
   $("keyspace-yes").disabled = true;
   try {
     if (!keyspace) await ask("/v1/keyspaces", "POST", body);

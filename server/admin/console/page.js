@@ -50,8 +50,10 @@ export function fillTable(id, rows) {
   $(id).tBodies[0].replaceChildren(...rows);
 }
 
-export function offerKeyspaces(choice, names) {
+// With `keep`, a choice stays though its keyspace is gone: commands must not go to another one.
+export function offerKeyspaces(choice, existing, keep = false) {
   const chosen = choice.value;
+  const names = keep && chosen !== "" && !existing.includes(chosen) ? [...existing, chosen] : existing;
   choice.hidden = names.length < 2;
   if (names.join() === [...choice.options].map((o) => o.value).join()) return;
   choice.replaceChildren(...names.map((name) => make("option", "", name)));

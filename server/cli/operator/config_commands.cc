@@ -32,7 +32,6 @@ Result<void> get_live_keys(const OperatorCall& call) {
 Result<json> live_changes(const CliInput& input) {
   json changes = json::object();
   config::LoadRequest trial{.file = {}, .flags = {{"data_dir", "/"}, {"insecure", "true"}}, .environment = {}};
-  bool secret = false;
   for (const std::string& word : input.given.at("setting")) {
     const size_t equals = word.find('=');
     if (equals == std::string::npos) return Error{ErrorCode::kInvalidArgument, "write each setting as KEY=VALUE"};
@@ -42,12 +41,12 @@ Result<json> live_changes(const CliInput& input) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{} cannot change in a running node. Change the file, and restart the node", name)};
     }
-    secret = secret || (key != nullptr && key->kind == config::KeyKind::kSecret);
-    trial.flags.emplace_back(name, word.substr(equals + 1));
+    // Secrets are right or wrong only beside the node's others.
+    if (key == nullptr || key->kind != config::KeyKind::kSecret)
+      trial.flags.emplace_back(name, word.substr(equals + 1));
     changes[name] = word.substr(equals + 1);
   }
-  // Secrets are right or wrong only beside the node's others.
-  if (const auto loaded = config::load(trial); !loaded && !secret)
+  if (const auto loaded = config::load(trial); !loaded)
     return Error{ErrorCode::kInvalidArgument, loaded.error().message};
   return changes;
 }
@@ -65,9 +64,10 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
   json list = json::array();
   for (const auto& change : changes.items()) {
     CAIRN_TRY(const json key, node.get("/v1/config/" + url_text(change.key())));
+    const json hidden = change.value() == "" ? "(none)" : "(new)";
     list.push_back({{"key", change.key()},
                     {"before", setting_cell(key)},
-                    {"after", key.at("kind") == "secret" ? json("(new)") : change.value()}});
+                    {"after", key.at("kind") == "secret" ? hidden : change.value()}});
   }
   return list;
 }
@@ -75,6 +75,12 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
 Result<void> set_live_keys(const OperatorCall& call) {
   CAIRN_TRY(const json changes, live_changes(call.input));
   const bool dry_run = call.input.has("--dry-run");
+  for (const auto& item : changes.items()) {
+    const config::KeySpec* key = config::find_key(item.key());
+    const bool removes_secret = key != nullptr && key->kind == config::KeyKind::kSecret && item.value() == "";
+    if (removes_secret && !dry_run && !item.key().ends_with("_second"))
+      CAIRN_TRY_VOID(call.confirm(fmt::format("this removes the secret {}", item.key())));
+  }
   const auto change = [&](const AdminClient& node) {
     return dry_run ? preview_changes(node, changes) : node.call("PATCH", "/v1/config", changes);
   };
@@ -92,7 +98,8 @@ void add_live_config_commands(CliTable& table) {
   table.push_back(operator_command("config set", "change keys on all running nodes",
                                    {{"setting", "KEY=VALUE", "such as log.level=debug", true, true},
                                     {"--node", "NODE|all", "only on that node; default: all"},
-                                    kDryRunOption},
+                                    kDryRunOption,
+                                    kYesOption},
                                    set_live_keys));
 }
 

@@ -35,8 +35,16 @@ Result<void> await_job(const OperatorCall& call) {
     CAIRN_TRY(const AdminClient watcher, other_than(node, leaving));
     CAIRN_TRY_VOID(wait_for_decommission(call, watcher, leaving));
   } else if (!call.input.has("job") || id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
-    CAIRN_TRY_VOID(wait_for_jobs(call, node, id.empty() ? "a job" : id,
-                                 [&](const json& job) { return id.empty() || job.at("id") == id; }));
+    bool seen = false;
+    CAIRN_TRY_VOID(wait_for_jobs(call, node, id.empty() ? "a job" : id, [&](const json& job) {
+      const bool wanted = id.empty() || job.at("id") == id;
+      seen = seen || wanted;
+      return wanted;
+    }));
+    if (!seen && !id.empty()) {
+      return Error{ErrorCode::kUnavailable,
+                   fmt::format("no job '{}' is under way: it has ended before, or there was none", id)};
+    }
   } else {
     return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no id of a job. `cairnd job list` lists them", id)};
   }

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
@@ -105,6 +106,17 @@ Result<void> create_a_keyspace(const OperatorCall& call) {
   return send_keyspace(call, "POST", "/v1/keyspaces", body);
 }
 
+// Of a time such as 30d. 0: the node will judge it.
+uint64_t retention_ms(const json& retention) {
+  static const std::map<std::string_view, uint64_t> kUnits{
+      {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", 86'400'000}};
+  if (retention.is_null()) return UINT64_MAX;
+  const std::string text = value_cell(retention);
+  uint32_t number = 0;
+  const auto unit = kUnits.find(std::from_chars(text.data(), text.data() + text.size(), number).ptr);
+  return unit == kUnits.end() ? 0 : number * unit->second;
+}
+
 // Empty: the change destroys nothing.
 std::string loss_by(const json& change, const json& keyspace) {
   std::vector<std::string> losses;
@@ -112,9 +124,12 @@ std::string loss_by(const json& change, const json& keyspace) {
   if (change.value("replication_factor", copies) < copies)
     losses.push_back(
         fmt::format("keeps only {} of its {} copies", change.at("replication_factor").dump(), copies.dump()));
-  if (change.contains("retention") && !keyspace.at("retention").is_null() &&
-      change.at("retention") != keyspace.at("retention"))
+  const uint64_t kept_ms = retention_ms(keyspace.at("retention"));
+  if (change.contains("retention") && (kept_ms == 0 || retention_ms(change.at("retention")) < kept_ms))
     losses.push_back(fmt::format("drops all that is older than {}", value_cell(change.at("retention"))));
+  const std::string durability = change.value("durability", json()).dump();
+  if (durability.contains("own-disk") || durability.contains("memory"))
+    losses.emplace_back("can lose acknowledged writes in a failover");
   return losses.empty() ? ""
                         : fmt::format("keyspace {} {}", value_cell(keyspace.at("name")), fmt::join(losses, ", and "));
 }
@@ -131,8 +146,14 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
       }
     }
   }
-  if (const std::string loss = loss_by(body, present); !loss.empty() && !call.input.has("--dry-run"))
-    CAIRN_TRY_VOID(call.confirm(loss));
+  if (const std::string loss = loss_by(body, present); !loss.empty()) {
+    CAIRN_TRY_VOID(call.client.call("PATCH", keyspace_path(call) + "?dry_run=true", body));  // a slip is named first
+    if (call.input.has("--dry-run")) {
+      call.tell(loss);
+    } else {
+      CAIRN_TRY_VOID(call.confirm(loss));
+    }
+  }
   return send_keyspace(call, "PATCH", keyspace_path(call), body);
 }
 

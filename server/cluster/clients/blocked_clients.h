@@ -49,7 +49,7 @@ class BlockedClients : ShardPart {
   };
 
   storage::AppliedPosition last_applied(RangeId range) const;  // by the replica here; 0 without one
-  LogIndex committed(RangeId range) const;  // as far as this node knows
+  LogIndex committed(RangeId range) const;                     // as far as this node knows
   void send(Blocked& blocked);
   void answered(uint64_t session, uint64_t command, std::string_view reply);
   void take_note(Blocked& blocked, std::string_view reply);

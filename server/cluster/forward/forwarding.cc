@@ -297,8 +297,9 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   if (item == nullptr) return;
   if (frame.status == ForwardReplyFrame::Status::kReply) {
     if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(key, stream, *item, frame.reply);
-    if (!item->asking) inquire(stream, *item, {item->log->term, item->log->commit, item->request});
-    return;
+    if (item->asking) return;
+    item->deadline = std::max(item->deadline, loop_.now() + wait_for_leader_ / 2);  // it may have been running for long
+    return inquire(stream, *item, {item->log->term, item->log->commit, item->request});
   }
   metrics_.refused.add_owned();
   take_back(stream, *item);

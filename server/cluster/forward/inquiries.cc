@@ -1,5 +1,6 @@
 #include "server/cluster/forward/inquiries.h"
 
+#include <algorithm>
 #include <array>
 
 #include "server/call/internal_commands.h"
@@ -8,6 +9,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kAskAgainAfter = 5 * kMillisecond;
+constexpr Duration kPatienceWhileItRuns = 2 * kSecond;
 
 bool says(const ReplyHead& head, Finding finding) {
   return head.type == ':' && head.number == static_cast<int64_t>(finding);
@@ -32,7 +34,12 @@ void Inquiries::answered(const Shared& inquiry, std::string_view reply) {
   const ReplyHead head = take_head(reply);
   if (head.type == '$') return inquiry->done(Finding::kApplied, head.text);
   if (says(head, Finding::kNotApplied)) return inquiry->done(Finding::kNotApplied, {});
-  if (says(head, Finding::kNotYet) || outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied)
+  if (says(head, Finding::kNotYet)) {  // Forwarding limits the time that the write itself may take
+    Inquiry longer = *inquiry;
+    longer.deadline = std::max(longer.deadline, loop_.now() + kPatienceWhileItRuns);
+    return void(loop_.run_after(kAskAgainAfter, [this, next = std::make_shared<const Inquiry>(longer)] { ask(next); }));
+  }
+  if (outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied)
     return void(loop_.run_after(kAskAgainAfter, [this, inquiry] { ask(inquiry); }));
   inquiry->done(Finding::kCannotTell, {});
 }

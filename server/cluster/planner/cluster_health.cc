@@ -247,10 +247,9 @@ class Summary {
     if (out_.leaderless > 0) {
       const bool only_system = system_leaderless_ && out_.leaderless == 1 && out_.ranges > 1;
       tell("no_leader",
-           only_system ? "range 0 has no leader: keys are served, but nothing in the cluster can be changed"
-           : view_.nodes.empty()
-               ? "this node does not know the ranges yet: commands fail"
-               : fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
+           only_system           ? "range 0 has no leader: keys are served, but nothing in the cluster can be changed"
+           : view_.nodes.empty() ? "this node does not know the ranges yet: commands fail"
+                                 : fmt::format("{} no leader: commands on their keys fail", of_ranges(out_.leaderless)),
            hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
     }
     if (out_.refusing > 0) {
