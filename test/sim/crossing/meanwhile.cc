@@ -19,7 +19,7 @@ constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"flush", &flush_memtables},
     {"compaction", &compact_tables},
     {"restart", &restart_nodes, Meanwhile::kKills | Meanwhile::kReshapes},
-    {"leader dies", &kill_leader, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOneLoss, 2},
+    {"other node dies", &kill_other_node, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOneLoss, 3},
     {"replica down", &stop_replica, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kLacksCopy},
     {"clock step", &step_clock, Meanwhile::kAddsKeys},
     {"FLUSHDB", &flush_neighbour},

@@ -172,11 +172,12 @@ std::optional<Happening> restart_nodes(const Scene& scene) {
                    [started] { return *started; }};
 }
 
-// It starts again when another node leads.
-std::optional<Happening> kill_leader(const Scene& scene) {
+// The leader, unless it is the door or may take writes with it. It starts again when another node leads.
+std::optional<Happening> kill_other_node(const Scene& scene) {
   Cluster& cluster = scene.stage.subject();
   SimMachine* victim = cluster.leader_of(row_of(scene).id);
-  if (victim == nullptr || victim == scene.door || scene.may_lose_writes) return std::nullopt;
+  if (victim == nullptr || victim == scene.door || scene.may_lose_writes) victim = dispensable_machine(scene);
+  if (victim == nullptr || victim == scene.door) return std::nullopt;
   // A door without a replica learns by writes and by renewed attempts how far a log is. Before that, a restart in an
   // earlier trial counts as a second failure.
   if (scene.door->running() && cluster.replica(*scene.door, row_of(scene).id) == nullptr) {

@@ -12,7 +12,7 @@ std::optional<Happening> transfer_leadership(const Scene& scene);
 std::optional<Happening> flush_memtables(const Scene& scene);
 std::optional<Happening> compact_tables(const Scene& scene);
 std::optional<Happening> restart_nodes(const Scene& scene);
-std::optional<Happening> kill_leader(const Scene& scene);
+std::optional<Happening> kill_other_node(const Scene& scene);
 std::optional<Happening> stop_replica(const Scene& scene);
 std::optional<Happening> delete_keyspace(const Scene& scene);
 
