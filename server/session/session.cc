@@ -183,7 +183,6 @@ bool Session::step() {
   const RequestParser::Step step = parser_.next(input_.view());
   command_bytes_ = step.consumed;
   if (step.status == ParseStatus::kCommand) {
-    look_ahead_.before(input_.view(), step.consumed, sender_.places(), sink_);
     if (!admit(parser_.argv())) return false;
     if (scatter_.under_way()) return true;
   } else if (step.status == ParseStatus::kTooLarge) {
@@ -204,7 +203,6 @@ bool Session::step() {
 
 void Session::consume_command() {
   input_.consume(command_bytes_);
-  look_ahead_.consumed(command_bytes_);
   parser_.done();
   output_.set_aside();
 }

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "server/session/parts/large_commands.h"
-#include "server/session/parts/look_ahead.h"
 #include "server/session/parts/output_buffer.h"
 #include "server/session/scatter.h"
 #include "server/session/session_transaction.h"
@@ -170,7 +169,6 @@ class Session {
   ClientState client_;
   RequestParser parser_;
   InputBuffer input_;
-  LookAhead look_ahead_;
   OutputBuffer output_;
   Accounts accounts_;
   ReplyQueue replies_;
