@@ -61,6 +61,11 @@ struct ReportedCluster {
     for (auto& range : view.ranges) {
       if (range.leader == node.id) range.leader = {};
     }
+    for (auto& [other, report] : reports) {
+      for (HealthReport::Copy& copy : report.led.front().copies) {
+        if (copy.node == node.id && other != node.id) copy.state = CopyState::kUnreachable;
+      }
+    }
   }
   HealthSummary look() {
     for (auto& node : view.nodes) {
@@ -247,6 +252,7 @@ TEST_CASE("a leader that hears a node is believed where this node does not") {
 TEST_CASE("a cut link is no outage while another node hears both ends") {
   ReportedCluster c;
   c.lose(3, 10 * kSecond);
+  c.reports[{2}].led.front().copies = c.copies();
   const HealthSummary summary = c.look();
   CHECK(summary.leaderless == 0);
   CHECK_FALSE(summary.failing());
