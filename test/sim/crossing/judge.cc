@@ -44,7 +44,9 @@ bool Judge::is_failure(const Commands& unit, const Reply& reply) {
   // The next leader waits for the copy of the dead one, which may lead again before it has it.
   const bool lacks_copies = reply.text.starts_with(server::kShortOfDurability.substr(1)) ||
                             (allowance_.needs_all && reply.text.contains("before it was confirmed"));
-  if (allowance_.only_if_cut && reply.type != Reply::kLost && !lacks_copies)
+  // docs/internals/decisions/blocking.md promises less: those receipts may not reach back to the start of the wait.
+  const bool blocks = unit.size() == 1 && (unit.front().spec().flags & server::kBlocking) != 0;
+  if (allowance_.only_if_cut && reply.type != Reply::kLost && !lacks_copies && !blocks)
     throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(reply)));
   const bool overtaken = reply.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
