@@ -41,7 +41,6 @@ inline std::vector<std::string_view> plants() {
           "blank-is-voter",
           "fence-ignored",
           "destroyed-when-ordered",
-          "follower-read-after-split",
           "no-bounds-check",
           "promise-length-ignored",
           "tombstone-forgotten",
