@@ -375,7 +375,7 @@ class Summary {
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
   size_t stranded_ = 0;        // ranges of which too few copies answer for a change of their nodes
   bool system_leaderless_ = false;
-  size_t most_copies_ = 0;     // that a range of the users has and keeps
+  size_t most_copies_ = 0;  // that a range of the users has and keeps
   HealthSummary out_;
 };
 

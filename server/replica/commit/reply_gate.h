@@ -131,7 +131,7 @@ class ReplyGate {
 
   // Each batch goes through these in turn.
   void proposed(uint64_t batch, LogIndex index, Instant now, Term term);  // `term`: see Batch
-  void committed(Instant now);  // the oldest proposed one
+  void committed(Instant now);                                            // the oldest proposed one
   void applied(uint64_t batch);
 
   uint64_t done_round() const { return done_round_; }
