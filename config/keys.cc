@@ -26,6 +26,9 @@ std::string_view redirect_name(RedirectMode mode) { return kRedirectNames[static
 bool parse_whole(std::string_view sharding) { return sharding == "whole"; }
 std::string_view sharding_name(bool whole) { return whole ? "whole" : "hash"; }
 
+bool parse_parts(std::string_view way) { return way == "parts"; }
+std::string_view cross_range_name(bool parts) { return parts ? "parts" : "atomic"; }
+
 constexpr Duration kSlowlogOff = 24 * 3600 * kSecond;
 void set_slowlog_time(C& c, Duration time) { c.sessions.slowlog_slower_than = time == kSlowlogOff ? kNever : time; }
 Duration slowlog_time(const C& c) { return std::min<Duration>(c.sessions.slowlog_slower_than, kSlowlogOff); }
@@ -84,6 +87,9 @@ constexpr KeySpec kKeys[] = {
     {"cluster.balance", KeyKind::kBool, "true | false",
      "lets ranges split, merge and spread by themselves; lost copies are made again in any case", NUMBER(node.balance),
      0, 1, kReload},
+    {"cluster.cross_range", KeyKind::kChoice, "atomic | parts",
+     "keys of several slots in one command; parts: MGET and DEL are not atomic, and other commands get CROSSSLOT",
+     CHOICE(sessions.cross_range_parts, parse_parts, cross_range_name), 0, 0, kReload},
     {"cluster.follower_reads", KeyKind::kChoice, "linearizable | bounded",
      "what followers answer to connections that sent READONLY; bounded: at most cluster.follower_staleness old",
      TEXT(cluster_follower_reads)},

@@ -34,6 +34,9 @@ struct ReplySlot {
   Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
 };
 
+// As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.
+inline constexpr uint16_t kAcrossRanges = 0xFFFF;
+
 // Why a blocking command ends without what it waits for.
 enum class Unblock : uint8_t { kTimeout, kError, kClosed };
 
@@ -103,6 +106,7 @@ class CommandSink {
   // The keys of a multi-key command may be in any slots and run as one command (`sharding: whole`).
   virtual bool whole() const = 0;
   virtual uint32_t level() const { return kBuildLevel; }  // of the cluster
+  virtual bool runs_across_ranges() const { return false; }  // execute() takes kAcrossRanges
   virtual RedirectMode redirect_mode() const = 0;
   // Advertised owner of a place; `moved_to` = "host:port". True if that is this node.
   virtual bool advertised_here(KeyPlace place, std::string* moved_to) const = 0;

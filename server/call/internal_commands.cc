@@ -6,6 +6,7 @@
 #include "base/codec.h"
 #include "server/call/internal_commands.h"
 #include "server/call/row_steps.h"
+#include "server/call/transaction_steps.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/ordered_page.h"
@@ -95,7 +96,18 @@ const CommandSpec* find_any_command(std::string_view name) {
                                             &series::kKeyPageCommand,
                                             &series::kSamplePageCommand,
                                             &series::kDeliveryCommand,
-                                            &series::kPlotCommand};
+                                            &series::kPlotCommand,
+                                            &kLockStep,
+                                            &kTryStep,
+                                            &kRowsStep,
+                                            &kReleaseStep,
+                                            &kRenewStep,
+                                            &kShareStep,
+                                            &kShareDeletingStep,
+                                            &kResolveStep,
+                                            &kAskAnchorStep,
+                                            &kForgetStep,
+                                            &kListenStep};
   if (!is_internal(name)) return find_command(name);
   const auto* const found = std::ranges::find(kBetweenNodes, name, &CommandSpec::name);
   return found != kBetweenNodes.end() ? *found : find_queued_command(name);

@@ -118,6 +118,7 @@ enum CommandFlag : uint64_t {
   kFollowsRules = 1ull << 32,          // It may use the other key of a rule, which it does not name.
   kFollowsRulesIfLatest = 1ull << 33,  // The same with the word LATEST.
   kTakesSamples = 1ull << 34,          // A time and a value follow each key, and each has an answer of its own.
+  kOfTransaction = 1ull << 35,         // It is a step of a transaction across ranges.
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.

@@ -27,12 +27,16 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   if (rows.range->whole || !rows.range->fenced.empty()) {
     if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
   }
-  return spec.evaluate(ctx, argv);
+  const size_t start = reply.size();
+  const EvalStatus status = spec.evaluate(ctx, argv);
+  if (status == EvalStatus::kRefused && std::string_view(reply.buffer()).substr(start).starts_with(kLeavesSlot)) {
+    put_u32(reply.buffer(), place.keyspace.value);
+    append_words(reply.buffer(), argv);
+  }
+  return status;
 }
 
 namespace {
-constexpr std::string_view kFenced =
-    "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";
 // The keys of a rule could not leave database 0, and those of the other database with its prefix could not be reached.
 constexpr std::string_view kSwapBesideRule =
     "ERR database 0 cannot be swapped while a prefix rule gives some of its keys to another keyspace";

@@ -34,11 +34,11 @@ std::string_view mark_row(std::string_view key_prefix) {
 }  // namespace
 
 void mark_key(EvalContext& ctx, std::string_view key_prefix) {
-  if (ctx.rows.has_marks()) ctx.rows.put(mark_row(key_prefix), {});
+  if (ctx.rows.has_marks(key_prefix)) ctx.rows.put(mark_row(key_prefix), {});
 }
 
 bool KeyAccess::unmarked() {
-  return ctx_.rows.has_marks() && ctx_.rows.get(mark_row(key_prefix())).state == RowState::kAbsent;
+  return ctx_.rows.has_marks(key_prefix()) && ctx_.rows.get(mark_row(key_prefix())).state == RowState::kAbsent;
 }
 
 std::string& value_scratch() { return cleared(scratch().value); }
@@ -245,7 +245,7 @@ std::string_view KeyAccess::rows_prefix() {
 void KeyAccess::drop_rows() {
   if (!found_ || !meta_.has_more_rows()) return;
   ctx_.rows.remove_prefix(rows_prefix());
-  if (ctx_.rows.has_marks()) ctx_.rows.remove(mark_row(key_prefix()));
+  if (ctx_.rows.has_marks(key_prefix())) ctx_.rows.remove(mark_row(key_prefix()));
   if (meta_.first_due.ms != 0)
     ctx_.rows.remove_prefix(sharding::version_prefix(key_prefix(), sharding::RowKind::kCollection, meta_.version));
   if (meta_.encoding == Encoding::kSeries)

@@ -1,6 +1,7 @@
 #include "server/replica/applier.h"
 
 #include "base/plant.h"
+#include "server/call/transaction_steps.h"
 #include "server/replica/leadership.h"
 #include "storage/tablet/tablet.h"
 
@@ -94,6 +95,7 @@ bool Applier::apply_part(const consensus::Entry& entry, size_t& operations_left)
   }
   OpenChunks& chunks = replica_.open_chunks;
   if (part.size() >= replica_.options.chunk_bytes || !chunks.prefixes().empty()) chunks.applied(part);
+  replica_.intents.applied(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
   operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);  // about
   parts_applied_ = last ? 0 : parts_applied_ + count;
@@ -149,6 +151,30 @@ bool Applier::may_follow() const {
          !replica_.core().damaged();
 }
 
+const Intents* Applier::intents() {
+  Intents& intents = replica_.intents;
+  if (intents.known()) return &intents;
+  if (intents.loading() || changes_tablet()) return nullptr;
+  const uint64_t load = intents.begin_load();
+  const storage::RowPage page{.prefix = std::string(kTransactionRows), .start_after = {}};
+  PageRows rows;
+  const auto collect = [&](std::string_view key, std::string_view value) {
+    rows.emplace_back(key, value);
+    return true;
+  };
+  const bool has_none = replica_.range.value == 0 || replica_.shape.whole || replica_.convergent();
+  if (has_none || replica_.tablet.scan(page, collect)) {
+    intents.end_load(load, has_none ? PageRows() : rows);
+    return &intents;
+  }
+  replica_.tablet.fetch({{}, {page}, nullptr}, replica_.life.guard([this, load](Result<storage::FetchResult> result) {
+    if (!result) return replica_.intents.known() ? void() : replica_.intents.forget();
+    replica_.intents.end_load(load, result->prefixes.front());
+    if (leadership_) replica_.host.status_changed(replica_.self);
+  }));
+  return nullptr;
+}
+
 bool Applier::may_install(const storage::AppliedPosition& position) const {
   if (changes_tablet() || replica_.core().role() == consensus::Role::kLeader) return false;
   const LogIndex commit = replica_.core().commit_index();
@@ -161,6 +187,7 @@ void Applier::end_install(bool ok, const storage::AppliedPosition& position, con
   if (!ok) return;
   parts_applied_ = part_place_ = 0;
   replica_.open_chunks.clear();
+  replica_.intents.forget();
   skipped_ = false;
   follow_state();
   replica_.receipts.missed_up_to(position.index);

@@ -24,6 +24,7 @@ class Applier {
   // What the tablet holds is a prefix of what is committed, and whole: it may be shown to whoever knows that it is new
   // enough.
   bool may_follow() const;
+  const Intents* intents();  // null: they are being read from the disk
 
   // Snapshot installation: between begin and end the core hears nothing.
   bool may_install(const storage::AppliedPosition& position) const;

@@ -35,12 +35,14 @@ constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the comma
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
     : replica_(replica),
       leadership_(leadership),
-      evaluator_(replica.tablet, replica.shape, replica.options, replica.loop,
-                 {leadership.term(), ++replica.leaderships, replica.audience.get(),
-                  replica.convergent() ? &replica.host.row_steps() : nullptr,
-                  [this](std::string_view key) { return queues_.may_use(evaluating_, key); }, replica.script_us,
-                  replica.evaluations}),
-      batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }) {}
+      evaluator_(
+          replica.tablet, replica.shape, replica.options, replica.loop,
+          {leadership.term(), ++replica.leaderships, replica.audience.get(),
+           replica.convergent() ? &replica.host.row_steps() : nullptr,
+           [this](std::string_view key) { return queues_.may_use(evaluating_, key) && !participant_.locks(key); },
+           replica.script_us, replica.evaluations}),
+      batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
+      participant_(replica, *this, queues_, leadership.term()) {}
 
 void CommandRunner::end(ReplyGate::Leftovers& left) {
   replica_.receipts.forget_pending();
@@ -53,6 +55,7 @@ void CommandRunner::end(ReplyGate::Leftovers& left) {
     if (!waiting.proposed) left.again.push_back({waiting.order, std::move(waiting.command)});
   }
   for (auto& [order, command] : std::exchange(counting_, {})) left.again.push_back({order, std::move(command)});
+  participant_.end(left);
 }
 
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
@@ -63,7 +66,8 @@ bool CommandRunner::log_is_full() const {
 }
 
 bool CommandRunner::idle() const {
-  return queues_.all().empty() && staged_rows_.swept() && replica_.tablet.row_sum().expiring == 0;
+  return queues_.all().empty() && staged_rows_.swept() && participant_.idle() &&
+         replica_.tablet.row_sum().expiring == 0;
 }
 
 Replica::Backlog CommandRunner::backlog() const {
@@ -86,6 +90,7 @@ void CommandRunner::go_on() {
       replica_.host.has_memory_for_large())
     resume_held();
   staged_rows_.serve();
+  participant_.serve();
   leadership_.blocking().serve(*this);
 }
 
@@ -97,6 +102,7 @@ WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& repl
     return nullptr;
   }
   waiting->order = batches_.next_order();
+  waiting->arrived = replica_.loop.now();
   waiting->data_epoch = evaluator_.epochs().last();
   waiting->databases = only_database(call.place.database);
   return waiting;
@@ -123,7 +129,10 @@ bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
 
 // False: other commands have the keys, or had them. The script runs again when it is its turn.
 bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys) {
-  if (CAIRN_PLANTED("script-ignores-queues") || queues_.claim(waiting, keys)) return true;
+  if (CAIRN_PLANTED("script-ignores-queues")) return true;
+  const bool locked = std::ranges::any_of(keys, [&](const std::string& key) { return participant_.locks(key); });
+  if (queues_.claim(waiting, keys) && !locked) return true;
+  if (locked) waiting.data_epoch = 0;
   start_again_later(waiting);
   return false;
 }
@@ -237,6 +246,11 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (broken_off) staged_rows_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
+  if (participant_.holds_back(call, &waiting)) return participant_.hold(waiting);
+  if (counts_keys(call)) {
+    count_keys(call);
+    return ended() ? void() : finish(waiting);
+  }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
   // One whose long strings are written already only has to name them.
   const bool hold_back = waiting.state.chunked.empty() ? must_hold(call) : !replica_.host.admits_writes(replica_.self);

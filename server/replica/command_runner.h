@@ -3,6 +3,7 @@
 
 #include "server/replica/commit/batches.h"
 #include "server/replica/long_commands.h"
+#include "server/replica/participant.h"
 #include "server/replica/replica.h"
 #include "server/replica/staged_rows.h"
 
@@ -18,6 +19,7 @@ class CommandRunner {
   Evaluator& evaluator() { return evaluator_; }
   LongCommands& long_commands() { return long_commands_; }
   StagedRows& staged_rows() { return staged_rows_; }
+  Participant& participant() { return participant_; }
 
   // Replica describes these.
   bool execute(const CommandCall& call, RespWriter& reply);
@@ -68,6 +70,7 @@ class CommandRunner {
   std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool tell_outcome(const CommandCall& call, RespWriter& reply);
+  static bool counts_keys(const CommandCall& call);
   void count_keys(const CommandCall& call);
   void turn_time_back();
   void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);
@@ -91,6 +94,7 @@ class CommandRunner {
   CommandQueues queues_{replica_.options, replica_.metrics.waiting_bytes};
   LongCommands long_commands_{replica_, *this, batches_, queues_};
   StagedRows staged_rows_{replica_, *this, queues_, life_};
+  Participant participant_;
   bool begun_ = false;
   const WaitingCommand* evaluating_ = nullptr;  // null also for a command that has not had to wait
   std::map<uint64_t, OwnedCommand> counting_;   // those that wait for the number of keys, by their order

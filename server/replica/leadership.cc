@@ -22,10 +22,12 @@ Leadership::Leadership(ReplicaState& replica, Applier& applier, const AckGate& r
       term_(replica.core().term()),
       gate_(replica, rule),
       blocking_(replica, term_),
-      runner_(std::make_unique<CommandRunner>(replica, *this)) {}
+      runner_(std::make_unique<CommandRunner>(replica, *this)) {
+  (void)applier_.intents();
+}
 
 bool Leadership::directs() const {
-  return !runner_->ended() && replica_.core().may_propose() && !applier_.installing() &&
+  return !runner_->ended() && replica_.core().may_propose() && !applier_.installing() && replica_.intents.known() &&
          replica_.tablet.applied().index >= leads_from_;
 }
 
@@ -50,6 +52,8 @@ void Leadership::end_turn(bool gather) {
 
 void Leadership::tick() {
   given_up_.clear();
+  (void)applier_.intents();
+  runner_->participant().tick();
   if (gate_.watchful() && (gate_.holds_writes() || transfer_)) {
     gate_.expire();
     replica_.touch();
@@ -120,6 +124,8 @@ void Leadership::prepare_split() {
 // Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
 void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!runner_->staged_rows().load()) return;
+  runner_->begin_turn();
+  if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();
   if (batches().newest() != 0 || !directs()) return;

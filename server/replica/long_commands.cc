@@ -241,8 +241,7 @@ void LongCommands::watch_scripts() {
                                {{.kind = Notice::Kind::kLogLine, .data = text, .number = kWarningLevel}});
   }
   if (now < kScriptTimeMax) return;
-  end_scripts(now - kScriptTimeMax,
-              "-ERR the script has run for more than 60 s and was ended; nothing was changed\r\n");
+  end_scripts(now - kScriptTimeMax, kScriptTimedOut);
 }
 
 }  // namespace cairn::server

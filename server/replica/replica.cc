@@ -74,8 +74,12 @@ bool Replica::expire_due(size_t keys_max) { return leadership_ && leadership_->r
 bool Replica::stalled(Duration limit) { return leadership_ && leadership_->batches().stalled(limit); }
 
 void Replica::dismiss_waiters(NodeId node) {
-  if (leadership_) leadership_->blocking().dismiss(node);
+  if (!leadership_) return;
+  leadership_->blocking().dismiss(node);
+  leadership_->runner().participant().drop_origin(node);
 }
+
+Participant* Replica::participant() { return leads() ? &leadership_->runner().participant() : nullptr; }
 
 void Replica::resume_held() {
   if (leadership_) leadership_->runner().resume_held();

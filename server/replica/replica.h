@@ -14,6 +14,8 @@
 
 namespace cairn::server {
 
+class Participant;
+
 inline constexpr std::string_view kBusy = "BUSY too many commands wait for the disk";
 
 // Thread safety: on the range loop.
@@ -81,7 +83,8 @@ class Replica final : private LogDriverOwner {
   // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
   // has.
   bool expire_due(size_t keys_max);
-  void dismiss_waiters(NodeId node);  // the blocked clients of a node that is lost
+  Participant* participant();         // in transactions across ranges; null: it does not lead
+  void dismiss_waiters(NodeId node);  // the blocked clients and the transactions of a node that is lost
   void tick();                        // ends waits that were not renewed, and scripts that have run for too long
   // Runs the writes that waited for memory. Cheap if there are none.
   void resume_held();

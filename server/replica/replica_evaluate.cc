@@ -16,7 +16,6 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kExpiredBeforeCount = 1000;  // keys that are due and shall not count
-constexpr std::string_view kScriptKilled = "-ERR Script killed by user with SCRIPT KILL; nothing was changed\r\n";
 }  // namespace
 
 void CommandRunner::begin_turn() {
@@ -32,9 +31,11 @@ void CommandRunner::begin_turn() {
     if (replica_.range.value != 0)
       replica_.host.send_notices(replica_.range, {}, {{.kind = Notice::Kind::kAllChanged}});
     if (replica_.convergent()) replica_.host.row_steps().begins(replica_.self);
+    participant_.begin();
   }
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
-  if (evaluator_.version_counter() == 0 && queues_.all().empty() && replica_.host.level() >= kCollectionsLevel)
+  if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&
+      replica_.host.level() >= kCollectionsLevel)
     evaluator_.reserve_versions(kMarkedVersions);
 }
 
@@ -43,9 +44,13 @@ storage::WriteBatch& CommandRunner::open_batch() {
   return evaluator_.open_batch();
 }
 
+bool CommandRunner::counts_keys(const CommandCall& call) {
+  return call.spec == &kCountKeysCommand || call.spec == &kCountGenerationCommand;
+}
+
 // Commands of the nodes themselves. None: it is evaluated like those of clients.
 std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWriter& reply) {
-  const bool counts = call.spec == &kCountKeysCommand || call.spec == &kCountGenerationCommand;
+  const bool counts = counts_keys(call);
   if (counts || call.spec == &kFlushGenerationCommand || call.spec->place == CommandPlace::kEverywhere) {
     int64_t generation = 1;
     if (is_internal(call.spec->name) && call.argv.size() > 1) (void)parse_integer(call.argv[1], generation);
@@ -56,7 +61,7 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
   }
   const bool only_database =
       call.spec == &kCountDatabaseCommand && call.place.database == 0 && evaluator_.certainly_lacks(kDatabasesRow);
-  if (counts || only_database) {
+  if ((counts && !participant_.holds_back(call, nullptr)) || only_database) {
     count_keys(call);
     return false;
   }
@@ -77,7 +82,8 @@ std::optional<bool> CommandRunner::execute_inner(const CommandCall& call, RespWr
     return report(ReadIndex{index, batches_.turn_ms()}.encode());
   }
   if (call.spec == &kKillScriptsCommand) {
-    reply.integer(static_cast<int64_t>(long_commands_.end_scripts(kNever, kScriptKilled)));
+    reply.integer(
+        static_cast<int64_t>(long_commands_.end_scripts(kNever, kScriptKilled) + participant_.kill_scripts()));
     return true;
   }
   if (call.spec == &kPublishCommand && !replica_.host.takes_messages()) {
@@ -121,7 +127,8 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   const bool behind = (call.spec->flags & kWrite) != 0 && (queues_.held(WaitsFor::kLog) > 0 || log_is_full());
   const bool hold_back = !behind && must_hold(call);
   const bool detached = long_commands_.takes(call);
-  if (!behind && !hold_back && !detached && !queues_.conflicts(call)) {
+  const bool locked = participant_.holds_back(call, nullptr);
+  if (!behind && !hold_back && !detached && !locked && !queues_.conflicts(call)) {
     const bool replied = evaluate(call, reply, nullptr);
     if (!replied) leadership_.blocking().serve(*this);
     return replied;
@@ -134,7 +141,7 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   } else if (hold_back) {
     queues_.hold(*waiting, WaitsFor::kMemory);
     replica_.metrics.writes_held.add_owned();
-  } else if (detached) {
+  } else if (detached || locked) {
     start_again(*waiting);
   }
   return false;
@@ -142,6 +149,7 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
 
 bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
   begin_turn();
+  if (queues_.conflicts(call) || participant_.holds_back(call, nullptr)) return false;
   const size_t reply_start = reply.size();
   const Evaluation result = evaluator_.read(call, reply, batches_.turn_ms());
   // As in Batches::settle_read(): the clock is asked after the rows.
@@ -149,6 +157,7 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
       replica_.core().may_serve(replica_.loop.now())) {
     replica_.metrics.evaluations.add_owned();
     replica_.metrics.reads_by_lease.add_owned();
+    replica_.metrics.lookups.add(result.lookups);
     return true;
   }
   reply.rollback(reply_start);
@@ -157,6 +166,7 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
 
 bool CommandRunner::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   if (is_attempt(*call.spec)) return leadership_.blocking().evaluate(*this, call, reply, waiting);
+  if (is_transaction_step(*call.spec)) return participant_.evaluate(call, reply, waiting);
   const size_t reply_start = reply.size();
   return conclude(call, reply, reply_start, run_evaluator(call, reply, waiting), waiting);
 }
@@ -176,6 +186,7 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
 void CommandRunner::note_effects(const CommandCall& call, std::string_view operations, Notices notices) {
   if (Waiters& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
   if (long_commands_.script_count() > 0) long_commands_.note_effects(operations);
+  if (!participant_.idle()) participant_.note_effects(call, operations);
   batches_.announce(call, operations, std::move(notices));
 }
 

@@ -26,6 +26,7 @@
 #include "server/session/parts/input_buffer.h"
 #include "server/session/parts/latency.h"
 #include "server/session/parts/script_cache.h"
+#include "server/session/parts/script_reach.h"
 #include "server/session/parts/slow_log.h"
 
 namespace cairn::server {
@@ -76,6 +77,7 @@ class SessionHub {
   ClusterClients cluster_clients;
   Listeners listeners{*this};
   ScriptCache scripts;
+  ScriptReach script_reach;
   KeyspaceChoices keyspaces;  // as the directory has them
   KeyspaceTimes keyspace_times;
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none

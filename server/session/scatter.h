@@ -1,4 +1,4 @@
-// A command whose keys are in several slots becomes one command for each slot.
+// MGET and its kin: where they cannot be one transaction, they become one command for each slot.
 #pragma once
 
 #include "server/session/sender.h"
@@ -20,12 +20,14 @@ class Scatter {
   Argv keys_of(const CommandSpec& spec, Argv argv);
   bool order_by_slot(Argv keys);  // false: one command takes them all
   bool order_by_place(Argv keys);
+  std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
 
   CommandSender& sender_;
   CommandSink& sink_;
   ReplyQueue& replies_;
   Accounts& accounts_;
   const CommandSpec* spec_ = nullptr;
+  std::optional<KeyPlace> held_;  // of a transaction that waits for earlier replies
   const char* input_ = nullptr;  // where the input was at the beginning
   uint64_t parent_ = 0;
   uint32_t part_ = 0;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/call/outcome.h"
+#include "server/commands/databases.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
 #include "server/session/own_commands.h"
@@ -10,6 +11,14 @@
 namespace cairn::server {
 
 bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
+  const bool leaves = bytes.starts_with(kLeavesSlot);
+  if (leaves) take_back_script(sequence, bytes);
+  const bool complete = leaves || deliver_in_place(sequence, bytes, at);
+  if (!leaving_.empty()) send_scripts_across();
+  return complete;
+}
+
+bool CommandSender::deliver_in_place(uint64_t sequence, std::string_view bytes, Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = client_.killed = true;  // its owner closes it
     if (hub_.output_ready) hub_.output_ready(client_.id);
@@ -68,6 +77,7 @@ void CommandSender::answer_own(const Invocation& command) {
 }
 
 bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
+  if (place.slot == kAcrossRanges) return false;
   const RedirectMode mode = sink_.redirect_mode();
   const bool plain =
       mode == RedirectMode::kAuto && !client_.cluster_port && !client_.cluster_client && hub_.cluster_clients.empty();
@@ -104,22 +114,28 @@ void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t seq
 
 void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence,
                               const Account& account) {
-  if (spec.flags & kWrite) written_.add(place);
+  if (spec.flags & kWrite) note_written(place);
   if (hub_.listeners.tracking.connections() != 0) track_reads(spec, argv, sequence);
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
   Instant served_at = 0;
-  if (!sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply)) {
+  const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply);
+  const bool leaves =
+      replied && (spec.flags & kRunsScripts) != 0 && std::string_view(target).substr(start).starts_with(kLeavesSlot);
+  if (!replied || leaves) {
+    if (leaves) take_back_script(sequence, std::string_view(target).substr(start));
     // Nothing half-written may stay. (If the reply was delivered inside the call the slot is gone, and
     // `target` too.)
     if (replies_.is_open(sequence)) {
       target.resize(start);
       if (account.spec != nullptr) {
-        accounts_.answered_later(account, replies_.trace(sequence),
-                                 (spec.flags & kWrite) != 0 && sink_.leads_here(place));
+        accounts_.answered_later(
+            account, replies_.trace(sequence),
+            (spec.flags & kWrite) != 0 && !leaves && place.slot != kAcrossRanges && sink_.leads_here(place));
       }
     }
+    if (leaves) send_scripts_across();
     return;
   }
   if (account.spec != nullptr) accounts_.answered(account, std::string_view(target).substr(start), served_at);
@@ -140,7 +156,7 @@ void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace 
                                    Barrier::Rewrite rewrite) {
   const uint64_t sequence = open(*account.spec, argv, place.keyspace);
   barrier_ = {.kind = Barrier::Kind::kRewritten, .sequence = sequence, .rewrite = std::move(rewrite)};
-  written_.add(place);
+  note_written(place);
   track_reads(spec, argv, sequence);
   std::string bytes;
   RespWriter reply(bytes, client_.proto);
@@ -154,7 +170,8 @@ void CommandSender::send_to_range(const Invocation& command) {
   const Argv argv = command.argv;
   const auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
-  if (redirected(spec, *place) || (reads_by_pattern(spec) && !run_alone(spec, argv))) return;
+  const bool alone = reads_by_pattern(spec) || place->slot == kAcrossRanges;
+  if (redirected(spec, *place) || (alone && !run_alone(spec, argv))) return;
   send(spec, argv, *place, {command});
 }
 

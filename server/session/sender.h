@@ -47,6 +47,10 @@ class CommandSender {
   // CAIRN.WITH has chosen this for the command that runs.
   std::optional<Consistency> with() const { return with_; }
   void set_with(std::optional<Consistency> consistency) { with_ = consistency; }
+  bool reads_on_followers() const {
+    const Consistency level = with_.value_or(client_.reads);
+    return level == Consistency::kDefault ? client_.read_only : level >= Consistency::kOne;
+  }
   bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);  // false: no reply has become complete
 
   // A command takes one of these ways.
@@ -77,6 +81,12 @@ class CommandSender {
   void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
   std::optional<std::string> send_script_on(std::vector<std::string>& script, KeyPlace place, uint64_t sequence,
                                             std::string_view reply);
+  bool deliver_in_place(uint64_t sequence, std::string_view bytes, Instant at);
+  void note_written(KeyPlace place) {
+    place.slot == kAcrossRanges ? written_.add_all(place.keyspace) : written_.add(place);
+  }
+  void take_back_script(uint64_t sequence, std::string_view reply);
+  void send_scripts_across();
 
   const Session& session_;
   ClientState& client_;
@@ -88,6 +98,7 @@ class CommandSender {
   Barrier barrier_;
   std::optional<Consistency> with_;
   WrittenSlots written_;
+  std::map<uint64_t, std::string> leaving_;  // by sequence: what follows kLeavesSlot, until earlier replies have come
   std::string moved_to_;  // scratch
 };
 

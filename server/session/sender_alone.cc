@@ -52,7 +52,7 @@ void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
       request.answer(request.certain, reply);
     }
   } else {
-    written_.add(*place);
+    note_written(*place);
     sink_.execute(spec, argv, *place, slot_for(spec, sequence), client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);

@@ -1,6 +1,8 @@
 // EVAL and its kin, and PUBLISH: the session turns them into the commands that travel to a leader.
 #include <charconv>
 
+#include "server/call/internal_commands.h"
+#include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
@@ -58,6 +60,7 @@ Result<const CommandSpec*> resolve_script(SessionHub& hub, const KeyPlaces& plac
 
   if (only_reads || no_writes) options |= ScriptCall::kOnlyReads;
   if (whole) options |= ScriptCall::kAnySlot;
+  if (places.joins_ranges(keyspace)) options |= ScriptCall::kMayLeave;
   const bool confined = keyspace != selected.keyspace;
   if (confined) options |= ScriptCall::kConfined;
   const CommandSpec* carrier = (options & ScriptCall::kOnlyReads) != 0 ? &kScriptReadingCommand
@@ -91,18 +94,54 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   if (!carrier) return answer_error(carrier.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
-  if (!unplaced) return send(**carrier, words, *place, account);
-  auto rewrite = [this, script = std::vector<std::string>(words.begin(), words.end()), place = *place](
-                     uint64_t sequence, std::string_view reply) mutable {
+  using Reach = ScriptReach::Kind;
+  const auto call = places_.joins_ranges(place->keyspace) ? ScriptCall::parse(words) : std::nullopt;
+  const uint64_t identity = call ? call->identity() : 0;
+  const Reach reach = place->slot == kAcrossRanges ? Reach::kAnySlot
+                      : call                       ? hub_.script_reach.of(identity)
+                                                   : Reach::kOwnSlot;
+  if (reach != Reach::kOwnSlot && !run_alone(spec, argv)) return;
+  if (reach == Reach::kAnySlot) return send(**carrier, words, {place->keyspace, kAcrossRanges}, account);
+  if (!unplaced && reach == Reach::kOwnSlot) return send(**carrier, words, *place, account);
+  auto rewrite = [this, script = std::vector<std::string>(words.begin(), unplaced ? words.end() : words.begin()),
+                  place = *place, identity](uint64_t sequence, std::string_view reply) mutable {
+    if (!reply.starts_with('-')) hub_.script_reach.stayed(identity);
     return send_script_on(script, place, sequence, reply);
   };
   send_rewritten(**carrier, words, *place, account, std::move(rewrite));
 }
 
+// The script has changed nothing. No further command begins before it has run as a transaction.
+void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) {
+  if (!replies_.is_open(sequence)) return;
+  Decoder in(reply.substr(kLeavesSlot.size()));
+  hub_.script_reach.left(in.u64());
+  leaving_[sequence] = in.rest();
+  if (barrier_.kind < Barrier::Kind::kHeld) barrier_.kind = Barrier::Kind::kAlone;
+}
+
+void CommandSender::send_scripts_across() {
+  const auto script = leaving_.extract(replies_.oldest());
+  if (!script) return;
+  Decoder in(script.mapped());
+  const KeyPlace place{KeyspaceId{in.u32()}, kAcrossRanges};
+  std::vector<std::string_view> words;
+  const CommandSpec* spec = read_words(in.rest(), words) && !words.empty() ? find_any_command(words[0]) : nullptr;
+  std::string bytes;
+  RespWriter reply(bytes, client_.proto);
+  if (spec == nullptr) {
+    reply.error("ERR internal error: the script could not be read");
+  } else {
+    note_written(place);
+    if (!sink_.execute(*spec, words, place, slot_for(*spec, script.key()), client_.proto, reply)) return;
+  }
+  deliver(script.key(), bytes);
+}
+
 // A script without keys may name the slot of the first one that it uses, and is sent there.
 std::optional<std::string> CommandSender::send_script_on(std::vector<std::string>& script, KeyPlace place,
                                                          uint64_t sequence, std::string_view reply) {
-  if (!reply.starts_with(kRunsInSlot)) return std::string(reply);
+  if (!reply.starts_with(kRunsInSlot) || script.empty()) return std::string(reply);
   std::from_chars(reply.begin() + kRunsInSlot.size(), reply.end(), place.slot);
   place.slot %= sharding::kSlots;
   script[1][0] = static_cast<char>(script[1][0] & ~ScriptCall::kUnplaced);

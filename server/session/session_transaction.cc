@@ -83,12 +83,19 @@ void TransactionCommands::answer_status(std::string_view text) {
 std::optional<KeyPlace> TransactionCommands::join(const CommandSpec& spec, Argv argv) {
   const auto keys = sender_.places().of_keys(spec, argv);
   const std::optional<KeyPlace> earlier = client_.transaction.place();
-  if (!keys || !sender_.places().together(earlier.value_or(*keys), *keys) ||
-      (earlier && is_ordered(keys->keyspace) && client_.transaction.key() != first_key(spec, argv))) {
-    sender_.answer_error(sender_.places().apart_error(spec, argv));
+  const KeyPlaces& places = sender_.places();
+  const bool apart = keys && earlier &&
+                     (!places.together(*earlier, *keys) ||
+                      (is_ordered(keys->keyspace) && client_.transaction.key() != first_key(spec, argv)));
+  if (!keys || (apart && (earlier->keyspace != keys->keyspace || !places.joins_ranges(keys->keyspace)))) {
+    sender_.answer_error(places.apart_error(spec, argv));
     return std::nullopt;
   }
-  return sender_.redirected(spec, *keys) ? std::nullopt : keys;
+  if (sender_.redirected(spec, *keys)) return std::nullopt;
+  // A leader sees the locks on the keys of a pattern only for a SORT of its own.
+  if (apart || (!pattern_heads(spec, argv).empty() && places.joins_ranges(keys->keyspace)))
+    client_.transaction.use_place({keys->keyspace, kAcrossRanges}, {});
+  return keys;
 }
 
 // True: the leader of the databases runs it, in its place among the commands of the transaction.
@@ -152,7 +159,7 @@ void TransactionCommands::watch(const CommandSpec& spec, Argv argv) {
     return sender_.answer_error(kTooManyWatched);
   }
   const auto place = too_much(argv) ? std::nullopt : join(kWatchCommand, argv);
-  if (!place) return;
+  if (!place || (place->slot == kAcrossRanges && !sender_.run_alone(spec, argv))) return;
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = kWatchCommand.name;
   auto take = [this, keys = std::vector<std::string>(argv.begin() + 1, argv.end()), place](std::string_view marks) {
@@ -165,10 +172,13 @@ void TransactionCommands::watch(const CommandSpec& spec, Argv argv) {
 
 void TransactionCommands::exec(const CommandSpec& spec) {
   if (!client_.transaction.open()) return sender_.answer_error("ERR EXEC without MULTI");
-  const auto on_any_key = [](const QueuedCommand& command) {
-    return reads_by_pattern(*command.spec) || (command.of_databases && !command.own());
+  const KeyPlace first = client_.transaction.place().value_or(sender_.places().of({}));
+  const auto on_any_key = [&](const QueuedCommand& command) {
+    return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
+           (command.spec->place == CommandPlace::kScript && sender_.places().joins_ranges(first.keyspace));
   };
-  if (std::ranges::any_of(client_.transaction.commands(), on_any_key) && !sender_.run_alone(spec, {})) return;
+  const bool alone = first.slot == kAcrossRanges || std::ranges::any_of(client_.transaction.commands(), on_any_key);
+  if (alone && !sender_.run_alone(spec, {})) return;
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;

@@ -104,7 +104,7 @@ class MemoryRows final : public server::RowView {
   server::ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                      std::string_view tail) override {
     const std::string text = std::string(head) + std::string(tail);
-    const uint64_t version = next_version();
+    const uint64_t version = next_version({});
     for (uint32_t i = 0; size_t{i} * chunk_bytes < text.size(); ++i) {
       std::string key;
       if (owner == 0) {
@@ -160,8 +160,8 @@ class MemoryRows final : public server::RowView {
     }
   }
   void clear_all() override { remove_prefix({}); }
-  uint64_t next_version() override { return ++version_; }
-  uint64_t next_owner(std::string_view) override { return next_version(); }
+  uint64_t next_version(std::string_view) override { return ++version_; }
+  uint64_t next_owner(std::string_view) override { return next_version({}); }
   uint64_t now_ms() const override { return now; }
   uint64_t random() override { return random_.next(); }
 

@@ -34,12 +34,13 @@ CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
 }  // namespace
 
 CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
-                             SharedRows& shared_rows, SessionHub& hub)
+                             SharedRows& shared_rows, Transactions& transactions, SessionHub& hub)
     : ShardPart(part),
       host_(host),
       ranges_(ranges),
       range_router_(range_router),
       shared_rows_(shared_rows),
+      transactions_(transactions),
       hub_(hub),
       large_commands_(node_.options.large_commands_bytes, [this](uint64_t session, size_t bytes) {
         Session* found = hub_.find(session);
@@ -59,6 +60,7 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
 
 bool CommandRouter::whole() const { return node_.directory.whole(); }
 uint32_t CommandRouter::level() const { return node_.level(); }
+bool CommandRouter::runs_across_ranges() const { return level() >= kTogetherLevel && !hub_.settings.cross_range_parts; }
 RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
 bool CommandRouter::has_replica(KeyPlace place) const { return ranges_.at(place) != nullptr; }
@@ -121,6 +123,11 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
       return true;
     }
   }
+  if (place.slot == kAcrossRanges) {
+    const auto wait = wait_of(spec, argv);
+    if (wait) blocked_across_.add(call, *wait);
+    return !wait && transactions_.execute(call, reply);
+  }
   if (consensus::is_convergent(place.keyspace)) return range_router_.execute_convergent(call, reply);
   if (range_router_.forwarding().unrouted(where.session)) {
     range_router_.follower_reads().passed_by(where.session, {});
@@ -162,7 +169,8 @@ bool CommandRouter::block(const CommandCall& call, RangeId range) {
 }
 
 bool CommandRouter::unblock(uint64_t session, Unblock reason) {
-  return blocked_.unblock(session, reason) || copy_waits_.unblock(session, reason);
+  return blocked_.unblock(session, reason) || blocked_across_.unblock(session, reason) ||
+         copy_waits_.unblock(session, reason);
 }
 
 bool CommandRouter::answers_early(const WrittenSlots& written) const {

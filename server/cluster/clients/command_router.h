@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/cluster/clients/blocked_across.h"
 #include "server/cluster/clients/blocked_clients.h"
 #include "server/cluster/clients/copy_waits.h"
 #include "server/cluster/clients/series_clients.h"
@@ -24,7 +25,7 @@ struct Request;
 class CommandRouter final : ShardPart, public CommandSink {
  public:
   CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ranges, RangeRouter& range_router,
-                SharedRows& shared_rows, SessionHub& hub);
+                SharedRows& shared_rows, Transactions& transactions, SessionHub& hub);
 
   // Connections of this node. The session outlives its registration.
   void add_session(Session& session) { hub_.add(session); }
@@ -50,6 +51,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   bool await_copies(const CopyRequest& request, const WrittenSlots& written, ReplySlot where) override;
   bool whole() const override;
   uint32_t level() const override;
+  bool runs_across_ranges() const override;
   RedirectMode redirect_mode() const override;
   bool advertised_here(KeyPlace place, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
@@ -86,8 +88,10 @@ class CommandRouter final : ShardPart, public CommandSink {
   Ranges& ranges_;
   RangeRouter& range_router_;
   SharedRows& shared_rows_;
+  Transactions& transactions_;
   SessionHub& hub_;
   BlockedClients blocked_{*this, ranges_, range_router_};
+  BlockedAcross blocked_across_{*this, range_router_, transactions_};
   CopyWaits copy_waits_{loop_, range_router_};
   SeriesClients series_{*this, ranges_, range_router_, hub_};
   LargeCommands large_commands_;

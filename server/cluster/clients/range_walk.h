@@ -14,7 +14,6 @@ namespace cairn::server {
 
 inline constexpr Duration kRangesChangePause = 5 * kMillisecond;  // before a changed range is asked again
 inline constexpr Duration kRangesChangeMax = 5 * kSecond;         // for one page
-inline constexpr RangeId kAnyRange{~uint64_t{0}};                 // for a command that finds its range by its slot
 
 // A walk lives until its reply is given, or nobody wants it any more. Thread safety: on the range loop.
 class RangeWalk : public std::enable_shared_from_this<RangeWalk> {

@@ -178,7 +178,12 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
 std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const CommandCall& call, const ReadIndex& index,
                                                   const FetchedRows* fetched, RespWriter& reply,
                                                   storage::FetchRequest& missing) {
-  FollowerView view(replica.tablet(), replica.shape(), fetched, index.time_ms, [this] { return loop_.random(); });
+  const Intents* intents = replica.applier().intents();
+  if (intents == nullptr) return std::nullopt;
+  const Intents none(replica.keyspace());
+  if (CAIRN_PLANTED("follower-ignores-intent")) intents = &none;
+  FollowerView view(replica.tablet(), replica.shape(), *intents, fetched, index.time_ms,
+                    [this] { return loop_.random(); });
   view.set_retention(replica.retention());
   const size_t start = reply.size();
   KeyLookups lookups;

@@ -14,6 +14,8 @@ namespace cairn::server {
 
 class Convergent;
 
+inline constexpr RangeId kAnyRange{~uint64_t{0}};  // for a command that finds its range by its slot
+
 class RangeRouter final : ShardPart, private ForwardingHost {
  public:
   // It takes up a command of a client that has waited for its range. See ForwardingHost::resume().

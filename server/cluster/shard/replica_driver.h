@@ -44,6 +44,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   // ReplicaHost
   const Loop& loop() const override { return loop_; }
   uint32_t level() const override { return node_.level(); }
+  Duration wait_for_leader() const override { return node_.options.wait_for_leader; }
   storage::SharedLog& log() override { return storage_.log(); }
   const consensus::LivenessView& liveness() const override { return node_; }
   void touch(Replica& replica) override;

@@ -52,6 +52,7 @@ void Shard::tick(Instant now) {
   snapshots_.tick(now);
   range_router_.tick();
   router_.tick(now);
+  transactions_.tick();
   convergent_.tick(now);
   messaging_.tick(now);
   purge_.tick(log().pinning_groups(node_.options.log_budget_bytes));
@@ -66,6 +67,7 @@ void Shard::tick(Instant now) {
 
 void Shard::stop() {
   convergent_.stop();
+  transactions_.stop();
   for (const auto& [range, replica] : ranges_.all()) replica->abandon();
   router_.stop();
   range_router_.fail_all();

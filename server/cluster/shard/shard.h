@@ -112,7 +112,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   LogPurge purge_{ranges_};
   SessionHub hub_{node_.options.parameters};
   RangeRouter range_router_;
-  CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, hub_};
+  Transactions transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
+  CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_};
   LentSessions lent_sessions_{loop_, router_};
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // as directory_changed() has seen them last

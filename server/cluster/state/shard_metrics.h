@@ -15,10 +15,20 @@ struct KeyspaceMetrics {
   LogPosition last_sync = {};
 };
 
+// Of the transactions across ranges whose clients are here. A command, an EXEC and a script count as one each.
+struct TransactionMetrics {
+  Counter committed, read, failed;  // `read`: it has changed nothing
+  Counter groups;                   // commits; each serves one or more transactions
+  Counter retries;                  // attempts that met a conflict, or lost their locks
+  Counter settled;                  // intents of ranges that are led here, whose anchor had to be asked
+  DurationHistogram duration;
+};
+
 struct ShardMetrics {
   ByKeyspace<KeyspaceMetrics> keyspaces;  // these two are read on the loop only
   KeyspaceMetrics of_no_keyspace;         // of the system range, and of ranges that have left the directory
   ReplicaMetrics replica;
+  TransactionMetrics transactions;
   Counter commands;        // of the shard's connections that reached a range
   Counter commands_local;  // those of them that a replica here answered
   Counter frames;          // sent to other nodes for replication and for commands

@@ -204,7 +204,7 @@ bool Collection::fits_inline() const {
 }
 
 void Collection::explode() {
-  set_version(call_.ctx.rows.next_version());
+  set_version(call_.ctx.rows.next_version(key_prefix()));
   mark_key(call_.ctx, key_prefix());
   for (const auto& [name, value] : inline_rows_) put(name, value);
   inline_rows_.clear();
@@ -222,7 +222,7 @@ void Collection::save(std::string_view header) {
   } else if (exists() && exploded() && call_.ctx.rows.outgrows_entry(row_key({}))) {
     // The changes go to a copy, which nobody sees yet.
     const std::string before(row_key({}));
-    set_version(call_.ctx.rows.next_version());
+    set_version(call_.ctx.rows.next_version(key_prefix()));
     call_.ctx.rows.move_bulk(before, row_key({}));
   }
   std::string& row = value_scratch();

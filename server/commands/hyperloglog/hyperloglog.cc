@@ -58,7 +58,7 @@ class StoredSketch {
     const uint64_t expire_ms = key_.meta().expire_ms;
     if (!hll::is_dense(bytes)) return key_.put_string(bytes, {}, expire_ms);
     const bool fresh = chunks_.empty();
-    const uint64_t version = fresh ? call_.ctx.rows.next_version() : key_.meta().version;
+    const uint64_t version = fresh ? call_.ctx.rows.next_version(key_.key_prefix()) : key_.meta().version;
     if (fresh) {
       key_.drop();
       mark_key(call_.ctx, key_.key_prefix());

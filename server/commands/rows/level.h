@@ -13,6 +13,7 @@ inline constexpr uint32_t kCrossingsLevel = 6;    // expiry as a part of a conve
 inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention of a keyspace
 inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer; commands of Redis 8; cluster ports
 inline constexpr uint32_t kOnceLevel = 9;         // entries have the receipts of forwarded writes
-inline constexpr uint32_t kBuildLevel = kOnceLevel;
+inline constexpr uint32_t kTogetherLevel = 10;    // transactions across ranges
+inline constexpr uint32_t kBuildLevel = kTogetherLevel;
 
 }  // namespace cairn::server

@@ -84,7 +84,7 @@ class RowView {
   virtual bool may_be_exploded(std::string_view /*meta_key*/) { return true; }
   // Every key of the range that has more rows also has a mark row. The filters of SSTables then tell without a read
   // that a key has none.
-  virtual bool has_marks() const { return false; }
+  virtual bool has_marks(std::string_view /*key_prefix*/) const { return false; }
   // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
   virtual bool defer_expiry(std::string_view /*meta_key*/) { return false; }
 
@@ -144,9 +144,9 @@ class RowView {
   // True: it was flushed or swapped after that moment of this leadership.
   virtual bool database_changed_since(uint8_t /*database*/, const Moment& /*moment*/) { return false; }
 
-  // A fresh version for a collection, larger than any given before in this range. Part of the replicated
-  // state.
-  virtual uint64_t next_version() = 0;
+  // A fresh version for a collection, larger than any given before in the range of its key. Part of the
+  // replicated state.
+  virtual uint64_t next_version(std::string_view key_prefix) = 0;
   // Milliseconds since 1970 by the leader, never before the newest applied entry. Expiry is judged and
   // stamped by it.
   virtual uint64_t now_ms() const = 0;
@@ -166,6 +166,7 @@ class RowView {
   WorkBudget work;
   DatabaseUse databases;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
+  bool across_ranges = false;                        // it has the keys of all ranges in the keyspace of `range`
   uint32_t level = kBuildLevel;                      // of the cluster
   RowSteps* steps = nullptr;                         // in a convergent range
 

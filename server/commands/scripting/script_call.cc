@@ -1,5 +1,6 @@
 #include "server/commands/scripting/script_call.h"
 
+#include "base/checksum.h"
 #include "server/commands/key_access.h"
 #include "server/commands/scripting/script_run.h"
 #include "server/resp/number.h"
@@ -30,6 +31,8 @@ std::string ScriptCall::header() const {
   put_bytes(out, program.function);
   return out += prefixes;
 }
+
+uint64_t ScriptCall::identity() const { return hash64(program.sha) + hash64(program.function); }
 
 bool ScriptCall::may_use(std::string_view key) const {
   for (Decoder in(prefixes); in.ok() && !in.at_end();) {

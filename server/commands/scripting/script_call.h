@@ -13,6 +13,10 @@
 namespace cairn::server {
 
 inline constexpr Duration kScriptTimeMax = 60 * kSecond;
+inline constexpr std::string_view kScriptKilled =
+    "-ERR Script killed by user with SCRIPT KILL; nothing was changed\r\n";
+inline constexpr std::string_view kScriptTimedOut =
+    "-ERR the script has run for more than 60 s and was ended; nothing was changed\r\n";
 
 struct ScriptCall {
   enum Option : uint8_t {
@@ -21,6 +25,7 @@ struct ScriptCall {
     kUnplaced = 4,   // it names no key: the first one that it uses decides the slot
     kFailed = 8,     // the text is an error to answer; for a place in a transaction
     kConfined = 16,  // its client has selected another keyspace: it may use only keys with one of `prefixes`
+    kMayLeave = 32,  // at a key of another slot it answers kLeavesSlot
   };
   uint8_t options = 0;
   lua::Program program;
@@ -28,6 +33,7 @@ struct ScriptCall {
   Argv keys = {}, arguments = {};
 
   bool may_use(std::string_view key) const;
+  uint64_t identity() const;  // of its program
 
   // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
   std::string header() const;

@@ -117,21 +117,24 @@ class ScriptRun final : private lua::Host {
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
     const SubcommandSpec* sub = (command.flags() & kInRange) != 0 ? command.subcommand : nullptr;
     bool first = true, free = true, elsewhere = false, foreign = false;
-    const bool ordered = is_ordered(ctx_.keyspace);
+    const bool ordered = is_ordered(ctx_.keyspace), any_slot = has(ScriptCall::kAnySlot) || ctx_.rows.across_ranges;
     for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
       foreign = foreign || !call_.may_use(key) || is_fenced(ctx_, key);
       elsewhere = elsewhere || (ordered ? call_.keys.empty() || key != call_.keys[0] : own != ctx_.slot);
-      if (has(ScriptCall::kAnySlot) || !elsewhere) free = ctx_.rows.use_key(key) && free;
+      if (any_slot || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
     for (const std::string_view head : pattern_heads(spec, argv)) foreign = foreign || !call_.may_use(head);
     if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
+    // The leader would not see a lock on a key of a pattern.
+    if (has(ScriptCall::kMayLeave) && !any_slot && !pattern_heads(spec, argv).empty()) return leave();
     elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in(spec, argv, {ctx_.keyspace, ctx_.slot}));
-    if (has(ScriptCall::kAnySlot) || !elsewhere) {
+    if (any_slot || !elsewhere) {
       placed_ = placed_ || !first;
       return free;
     }
+    if (has(ScriptCall::kMayLeave) && (placed_ || !has(ScriptCall::kUnplaced))) return leave();
     if (ordered) return refuse("ERR in an ordered keyspace a script has one key, and names it; nothing was changed");
     if (has(ScriptCall::kUnplaced) && !placed_) {
       refusal_ = std::string(kRunsInSlot) + std::to_string(slot) + "\r\n";
@@ -140,6 +143,12 @@ class ScriptRun final : private lua::Host {
     return refuse(
         "ERR Script attempted to access keys that do not hash to the same slot: give them one {tag}; nothing was "
         "changed");
+  }
+
+  bool leave() {
+    refusal_ = kLeavesSlot;
+    put_u64(refusal_, call_.identity());
+    return false;
   }
 
   bool within_limits() {

@@ -4,6 +4,7 @@
 
 #include "server/commands/databases.h"
 #include "server/commands/series/query_run.h"
+#include "sharding/slot.h"
 
 namespace cairn::server::series {
 namespace {
@@ -183,12 +184,19 @@ std::optional<std::string> living_source(Series& destination) {
   return name && Partner(destination, *name, Partner::Role::kSource).get() != nullptr ? name : std::nullopt;
 }
 
+bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view b) {
+  return !ctx.rows.across_ranges || a == b ||
+         (!is_ordered(ctx.keyspace) && sharding::key_slot(a) == sharding::key_slot(b));
+}
+
 void copy_series(Series& from, Series& to, bool renames) {
   to.create_as_copy(from);
   Settings& settings = to.change_settings();
   settings.source = renames ? living_source(from) : std::nullopt;
   settings.rules = renames ? living_rules(from) : std::vector<Rule>();
   if (!from.call().ok()) return;
+  if ((settings.source || !settings.rules.empty()) && !may_share_rule(from.call().ctx, from.key(), to.key()))
+    return from.call().refuse(kRuleApart);
   for (const Rule& rule : settings.rules) {
     Series destination(from.call(), rule.destination, Series::Reach::kOther);
     destination.change_settings().source = to.key();

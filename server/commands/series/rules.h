@@ -23,4 +23,8 @@ std::optional<std::string> living_source(Series& destination);
 // `renames`, and has no rules otherwise. The caller saves it.
 void copy_series(Series& from, Series& to, bool renames);
 
+// One leader writes both series of a rule, so no split may part them.
+inline constexpr std::string_view kRuleApart = "CROSSSLOT the series of a rule need one slot: give them one {tag}";
+bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view b);
+
 }  // namespace cairn::server::series

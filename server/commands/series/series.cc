@@ -75,7 +75,7 @@ bool Series::usable() { return call_.ok() && (found_ || call_.reject(exists_ ? k
 void Series::create(const Options& options, Settings settings) {
   if (call_.ctx.rows.level < kSeriesLevel)
     call_.refuse("ERR time series are available when all nodes have run the new version for cluster.upgrade_delay");
-  head_.version = call_.ctx.rows.next_version();
+  head_.version = call_.ctx.rows.next_version(key_prefix_);
   head_.options = options;
   settings_ = std::move(settings);
   exists_ = found_ = created_ = changed_ = settings_changed_ = true;

@@ -267,6 +267,7 @@ void run_del(Call& call) {
 }
 
 void run_createrule(Call& call) {
+  if (!may_share_rule(call.ctx, call.argv[1], call.argv[2])) return call.reply.error(kRuleApart);
   Rule rule;
   if (const std::string_view error = parse_rule(call, rule); !error.empty()) return call.reply.error(error);
   Series source(call, call.argv[1]), destination(call, call.argv[2]);

@@ -5,6 +5,7 @@
 #include "base/plant.h"
 #include "server/call/internal_commands.h"
 #include "server/call/peers.h"
+#include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 
@@ -13,6 +14,7 @@ namespace {
 
 // The reply of a blocking command goes to its node, so only the ticket names the connection.
 uint64_t writer_of(const CommandCall& call) {
+  if (is_transaction_step(*call.spec)) return writer_of_step(call.argv);
   const std::optional<Attempt> attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt;
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }

@@ -12,6 +12,7 @@
 #include "server/call/command_call.h"
 #include "server/call/doubt.h"
 #include "server/call/loop.h"
+#include "server/replica/commit/hot_locks.h"
 
 namespace cairn::storage {
 struct AppliedPosition;
@@ -43,6 +44,8 @@ struct ReplicaMetrics {
   Counter chunk_bytes;    // of long strings, proposed in chunks
   Counter leader_changes;
   Counter indeterminate;
+  Counter lock_waits;                 // commands and transactions that have waited for a transaction across ranges
+  HotLocks hot_locks;                 // on the range loop only
   DurationHistogram commit_duration;  // proposal to commit, on the leader
   DurationHistogram apply_duration;   // of the entries that one step of a core has committed
   uint64_t waiting_bytes = 0;         // of all commands that wait in replicas; on the range loop only
@@ -54,6 +57,7 @@ class ReplicaHost {
   virtual ~ReplicaHost() = default;
   virtual const Loop& loop() const = 0;
   virtual uint32_t level() const = 0;  // of the cluster
+  virtual Duration wait_for_leader() const = 0;
   virtual storage::SharedLog& log() = 0;
   virtual const consensus::LivenessView& liveness() const = 0;
   // The replica has work for the end of this turn: the host calls end_turn() on it, in range order.

@@ -9,6 +9,7 @@
 #include "server/replica/commit/log_driver.h"
 #include "server/replica/commit/range_clock.h"
 #include "server/replica/commit/replica_host.h"
+#include "server/replica/evaluation/intents.h"
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/retention.h"
@@ -59,6 +60,7 @@ struct ReplicaState {
   RangeClock clock = {};
   Retention retention = {};  // of its keyspace
   OpenChunks open_chunks = {};
+  Intents intents{shape.keyspace_id};
   std::vector<std::string> due_keys = {};  // meta rows of expired keys, which the tablet gives only once
   LoadSample load = {};
   bool copies_full = false;

@@ -153,12 +153,8 @@ RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& vis
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
-  LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version()};
-  for (storage::WriteBatch chunk; !text.complete(); chunk.reset()) {
-    text.put_chunk(chunk, options_.chunk_bytes);
-    storage::BatchReader reader(chunk.bytes());
-    for (storage::Op op; reader.next(op);) own_->put(op.key, op.value);
-  }
+  LongString text{std::string(key_prefix), owner, std::string(head).append(tail), ++last_version_};
+  own_->put_chunks(text, options_.chunk_bytes);
   return {text.version, options_.chunk_bytes};
 }
 

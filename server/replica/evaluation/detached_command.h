@@ -97,7 +97,7 @@ class DetachedCommand final : private ReplicaView {
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
-  bool has_marks() const override { return last_version_ >= kMarkedVersions; }
+  bool has_marks(std::string_view) const override { return last_version_ >= kMarkedVersions; }
   void put(std::string_view row_key, std::string_view value) override { own_->put(row_key, value); }
   void remove(std::string_view row_key) override { own_->remove(row_key); }
   void remove_prefix(std::string_view prefix) override { own_->remove_prefix(prefix); }
@@ -109,7 +109,7 @@ class DetachedCommand final : private ReplicaView {
   uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
   ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                              std::string_view tail) override;
-  uint64_t next_owner(std::string_view) override { return next_version(); }
+  uint64_t next_owner(std::string_view) override { return ++last_version_; }
   Effects written() const override { return own_->written(); }
   bool leaves_at_most(Effects most) override { return own_->leaves_at_most(most); }
   size_t held_bytes() const override { return own_->held_bytes(); }
@@ -120,7 +120,7 @@ class DetachedCommand final : private ReplicaView {
   Moment watch(std::string_view) override;
   // An EXEC has checked its watched keys on the loop, and has held them since.
   bool changed_since(std::string_view, const Moment&) override { return false; }
-  uint64_t next_version() override { return ++last_version_; }
+  uint64_t next_version(std::string_view) override { return ++last_version_; }
   uint64_t now_ms() const override { return facts_.now_ms; }
   uint64_t random() override { return random_.next(); }
   bool use_key(std::string_view key) override {

@@ -65,7 +65,8 @@ bool Evaluator::script_may_go_on() {
   return now < *scripts_began_ + kScriptTimeOnLoop || work.expect(WorkBudget::kBackground);
 }
 
-Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state) {
+Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
+                          bool may_write) {
   const auto mark = open_batch().mark();
   const uint64_t counter = version_counter_;
   const size_t reply_start = reply.size();
@@ -86,7 +87,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   // So does any command that wants other chunks than the last time: it might never be content.
   if (chunks && state != nullptr && !committed_.misses() && !std::ranges::all_of(state->chunked, &LongString::used))
     work.expect(WorkBudget::kBackground);
-  if (status == EvalStatus::kDone && !chunks) {
+  if (status == EvalStatus::kDone && !chunks && (may_write || !result.wrote)) {
     result.effect_bytes = batch_.bytes().size() - mark.bytes;
     if (databases.mapped) epochs_.changed(databases.changed, evaluation_);
     if (!watched_.empty()) note_changes(std::string_view(batch_.bytes()).substr(mark.bytes));
@@ -141,7 +142,7 @@ uint64_t Evaluator::take_chunks(EvaluationState& state) {
   state.seed = seed_;
   uint64_t bytes = 0;
   for (LongString& text : std::exchange(wanted_chunks_, {})) {
-    text.version = next_version();
+    text.version = ++version_counter_;
     bytes += text.bytes.size();
     state.chunked.push_back(std::move(text));
   }

@@ -87,9 +87,9 @@ class Evaluator final : private ReplicaView {
     ++evaluation_;
     return run(call, reply, now_ms, state);
   }
-  // The same for a command that neither writes nor watches. It leaves no trace.
+  // The same for a command that neither writes nor watches. It leaves no trace, and has no reply if a key is due.
   Evaluation read(const CommandCall& call, RespWriter& reply, uint64_t now_ms) {
-    return run(call, reply, now_ms, nullptr);
+    return run(call, reply, now_ms, nullptr, false);
   }
   // After an evaluation without a reply. They prepare `state` for the next one.
   storage::FetchRequest take_missing(EvaluationState& state);
@@ -135,7 +135,7 @@ class Evaluator final : private ReplicaView {
   void clear_all() override;
   // Only exploded collections and long strings get versions. A range without a version never had one of them.
   bool may_be_exploded(std::string_view) override { return has_given_versions(version_counter_); }
-  bool has_marks() const override { return version_counter_ >= kMarkedVersions; }
+  bool has_marks(std::string_view) const override { return version_counter_ >= kMarkedVersions; }
   bool defer_expiry(std::string_view meta_key) override {
     overdue_ = meta_key;
     return true;
@@ -150,14 +150,15 @@ class Evaluator final : private ReplicaView {
   bool database_changed_since(uint8_t database, const Moment& moment) override {
     return epochs_.changed_since(only_database(database), moment.number);
   }
-  uint64_t next_version() override { return ++version_counter_; }
+  uint64_t next_version(std::string_view) override { return ++version_counter_; }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
   bool use_key(std::string_view key) override;
   bool script_may_go_on() override;
   uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 
-  Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state);
+  Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
+                 bool may_write = true);
   void begin(EvaluationState* state);
   void note_changes(std::string_view operations);
   BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }

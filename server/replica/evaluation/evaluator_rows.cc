@@ -109,7 +109,7 @@ uint64_t Evaluator::next_owner(std::string_view key_prefix) {
       return owner.version;
     }
   }
-  given_owners_.push_back({std::string(key_prefix), next_version()});
+  given_owners_.push_back({std::string(key_prefix), next_version(key_prefix)});
   return given_owners_.back().version;
 }
 

@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "server/replica/evaluation/committed_rows.h"
+#include "server/replica/evaluation/intents.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "storage/tablet/tablet.h"
 
@@ -15,9 +16,12 @@ namespace cairn::server {
 class FollowerView final : public ReplicaView {
  public:
   // `leader_ms`: by the leader's clock, of a moment that is not over for longer than the read may be stale.
-  FollowerView(storage::Tablet& tablet, const sharding::RangeDescriptor& shape, const FetchedRows* fetched,
-               uint64_t leader_ms, std::function<uint64_t()> random)
-      : rows_(tablet), now_ms_(std::max(leader_ms, tablet.applied().time_ms)), random_(std::move(random)) {
+  FollowerView(storage::Tablet& tablet, const sharding::RangeDescriptor& shape, const Intents& intents,
+               const FetchedRows* fetched, uint64_t leader_ms, std::function<uint64_t()> random)
+      : rows_(tablet),
+        intents_(intents),
+        now_ms_(std::max(leader_ms, tablet.applied().time_ms)),
+        random_(std::move(random)) {
     range = &shape;
     rows_.begin(fetched);
     work = WorkBudget(ReplicaOptions().work_here_max);
@@ -28,8 +32,12 @@ class FollowerView final : public ReplicaView {
   }
   storage::FetchRequest take_missing() { return rows_.take_missing(); }
 
-  RowResult get(std::string_view row_key) override { return rows_.get(row_key); }
+  RowResult get(std::string_view row_key) override {
+    leader_wanted_ = leader_wanted_ || intents_.concern(row_key);
+    return rows_.get(row_key);
+  }
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override {
+    leader_wanted_ = leader_wanted_ || intents_.concern(page.prefix);
     return rows_.visit(page, visit, end);
   }
 
@@ -48,16 +56,17 @@ class FollowerView final : public ReplicaView {
     return {};
   }
   bool changed_since(std::string_view, const Moment&) override { return leader_wanted_ = true; }
-  uint64_t next_version() override {
+  uint64_t next_version(std::string_view) override {
     leader_wanted_ = true;
     return 0;
   }
-  uint64_t next_owner(std::string_view) override { return next_version(); }
+  uint64_t next_owner(std::string_view) override { return next_version({}); }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override { return random_(); }
 
  private:
   CommittedRows rows_;
+  const Intents& intents_;  // their transactions may be acknowledged already
   const uint64_t now_ms_;
   const std::function<uint64_t()> random_;
   bool leader_wanted_ = false;

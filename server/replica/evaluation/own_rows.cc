@@ -128,6 +128,14 @@ void OwnRows::remove_prefix(std::string_view prefix) {
   removed_prefixes_.insert(append(op).key);
 }
 
+void OwnRows::put_chunks(LongString& text, size_t chunk_bytes) {
+  for (storage::WriteBatch chunk; !text.complete(); chunk.reset()) {
+    text.put_chunk(chunk, chunk_bytes);
+    storage::BatchReader reader(chunk.bytes());
+    for (storage::Op op; reader.next(op);) add(op);
+  }
+}
+
 void OwnRows::copy(std::string_view from, std::string_view to, bool keep_source) {
   sort();
   if (const std::string_view source = is_fresh(from) ? source_of(from) : from; !source.empty())

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/commands/rows/row_view.h"
+#include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/overlay.h"
 #include "storage/rows/write_batch.h"
 
@@ -30,6 +31,7 @@ class OwnRows {
   void put(std::string_view key, std::string_view value) { add({storage::OpKind::kPut, key, value}); }
   void remove(std::string_view key) { add({storage::OpKind::kDelete, key, {}}); }
   void remove_prefix(std::string_view prefix);
+  void put_chunks(LongString& text, size_t chunk_bytes);
   // Both are prefixes of versions, and `to` is fresh. Only the own rows are copied now.
   void copy(std::string_view from, std::string_view to, bool keep_source);
 

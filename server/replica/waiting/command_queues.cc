@@ -53,6 +53,7 @@ CommandQueues::Commands CommandQueues::take_all() {
   ready_.clear();
   for_memory_.clear();
   for_log_.clear();
+  for_lock_.clear();
   return std::exchange(commands_, {});
 }
 

@@ -22,11 +22,13 @@ enum class WaitsFor : uint8_t {
   kMemory,  // flushes lag
   kLog,     // too much is proposed and not committed
   kChunks,  // its long strings are on their way into the log
+  kLock,    // a transaction across ranges holds one of its keys
 };
 
 struct WaitingCommand {
   uint64_t id = 0;
   uint64_t order = 0;  // of arrival, among all commands of the replica
+  Instant arrived = 0;
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
@@ -37,6 +39,7 @@ struct WaitingCommand {
   bool proposed = false;                      // the effects of that evaluation are in the log
   bool maps_databases = false;                // they have the row of the databases
   bool only_reads = false;                    // its evaluation on the loop has written nothing, not even for an expiry
+  bool met_lock = false;                      // it is counted among those that have waited for one
   KeyNames partners;                          // in rules of time series; it holds them beside the keys that it names
   uint64_t command_bytes = 0, chunked_bytes = 0;  // what CommandQueues has counted for it
 };
@@ -59,6 +62,8 @@ class CommandQueues {
     return commands_.empty() || (waiting != nullptr && holds(*waiting, key)) || keys_.is_free(key);
   }
   bool holds(const WaitingCommand& waiting, std::string_view key) const { return keys_.holds(waiting.id, key); }
+  // Those that it has claimed too. None of a command with very many.
+  const std::vector<std::string>& keys_of(const WaitingCommand& waiting) const { return keys_.keys(waiting.id); }
   // The script takes its place in the queues of these keys. What later commands have read of them becomes void. True:
   // no other command had any of them.
   bool claim(const WaitingCommand& waiting, const KeyNames& keys);
@@ -75,9 +80,11 @@ class CommandQueues {
   // Takes the first ready command. Null: it has left, or it still waits for something. Requires any_ready().
   WaitingCommand* take_ready();
 
-  // Writes wait for memory and for the log in the order of these calls. `reason`: kMemory or kLog.
+  // Commands wait in the order of these calls. `reason`: kMemory, kLog or kLock.
   void hold(WaitingCommand& waiting, WaitsFor reason);
-  size_t held(WaitsFor reason) const { return (reason == WaitsFor::kMemory ? for_memory_ : for_log_).size(); }
+  size_t held(WaitsFor reason) const {
+    return (reason == WaitsFor::kMemory ? for_memory_ : reason == WaitsFor::kLog ? for_log_ : for_lock_).size();
+  }
   // Ends the wait of the first one. Null: it has left. Requires held(reason) > 0.
   WaitingCommand* release(WaitsFor reason);
   // Moves the first `count` writes that wait for memory behind the others.
@@ -89,7 +96,9 @@ class CommandQueues {
   void forget_removed();  // held() counts them until then
 
  private:
-  LazyQueue<uint64_t>& line(WaitsFor reason) { return reason == WaitsFor::kMemory ? for_memory_ : for_log_; }
+  LazyQueue<uint64_t>& line(WaitsFor reason) {
+    return reason == WaitsFor::kMemory ? for_memory_ : reason == WaitsFor::kLog ? for_log_ : for_lock_;
+  }
   void recount(uint64_t before, uint64_t after);
 
   const uint64_t bytes_max_;
@@ -98,7 +107,7 @@ class CommandQueues {
   uint64_t next_id_ = 1;
   Commands commands_;
   KeyQueues keys_;
-  LazyQueue<uint64_t> ready_, for_memory_, for_log_;
+  LazyQueue<uint64_t> ready_, for_memory_, for_log_, for_lock_;
 };
 
 }  // namespace cairn::server

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "consensus/protocol.h"
 #include "server/commands/keys.h"
 
 namespace cairn::server {
 namespace {
 constexpr std::string_view kSeveralSlots = "CROSSSLOT Keys in request don't hash to the same slot";
+constexpr std::string_view kSeveralKeyspaces = "CROSSSLOT the keys are in different keyspaces";
 constexpr std::string_view kKeysApart =
     "CROSSSLOT the keys are in different keyspaces, or they are several keys of an ordered keyspace";
 }  // namespace
@@ -14,21 +16,29 @@ constexpr std::string_view kKeysApart =
 std::optional<KeyPlace> KeyPlaces::of_keys(const CommandSpec& spec, Argv argv) const {
   std::optional<KeyPlace> place;
   std::string_view first;
-  bool one = true;
+  bool one = true, one_keyspace = true;
   for_each_key(spec, argv, [&](std::string_view key) {
     if (!place) {
       place = of(first = key);
     } else if (!choices_.rules.empty() || !is_whole(place->keyspace)) {
-      one = one && (is_ordered(place->keyspace) ? key == first : together(*place, of(key)));
+      const KeyPlace next = of(key);
+      one_keyspace = one_keyspace && next.keyspace == place->keyspace;
+      one = one && (is_ordered(place->keyspace) ? key == first : together(*place, next));
     }
   });
   // Where malformed arguments name no key, any range can answer the error.
   if (!place) return client_.transaction.open() ? client_.transaction.place().value_or(of({})) : of({});
   if (reads_by_pattern(spec)) {
-    one = one && patterns_stay_in_keyspace(spec, argv, place->keyspace) &&
-          (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
+    one_keyspace = one_keyspace && patterns_stay_in_keyspace(spec, argv, place->keyspace);
+    one = one && one_keyspace && (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
   }
-  return one ? place : std::nullopt;
+  if (one) return place;
+  return one_keyspace && joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges))
+                                                       : std::nullopt;
+}
+
+bool KeyPlaces::joins_ranges(KeyspaceId keyspace) const {
+  return sink_.runs_across_ranges() && !is_whole(keyspace) && !consensus::is_convergent(keyspace);
 }
 
 // The range refuses those keys of a pattern that a longer prefix takes away.
@@ -45,6 +55,7 @@ std::string_view KeyPlaces::apart_error(const CommandSpec& spec, Argv argv) cons
     by_slot = by_slot && of(key).keyspace == place->keyspace && !is_ordered(place->keyspace);
   });
   by_slot = by_slot && (!place || patterns_stay_in_keyspace(spec, argv, place->keyspace));
+  if (place && joins_ranges(place->keyspace)) return kSeveralKeyspaces;
   return by_slot ? kSeveralSlots : kKeysApart;
 }
 

@@ -17,7 +17,9 @@ class KeyPlaces {
   KeyPlace of(std::string_view key) const {
     return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
   }
-  std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const;  // none: they are in several
+  // None: they cannot be used together. The slot may be kAcrossRanges.
+  std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const;
+  bool joins_ranges(KeyspaceId keyspace) const;  // by transactions
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
   bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }
   bool is_whole(KeyspaceId keyspace) const {

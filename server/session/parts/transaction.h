@@ -9,6 +9,7 @@
 
 #include "base/key_place.h"
 #include "base/types.h"
+#include "server/call/command_sink.h"
 #include "server/call/keyspace_choices.h"
 #include "server/commands/transaction.h"
 
@@ -50,7 +51,7 @@ class Transaction {
     if (!open_) place_.reset();
   }
   void use_place(KeyPlace place, std::string_view key) {
-    if (place_) return;
+    if (place_ && place.slot != kAcrossRanges) return;
     place_ = place;
     key_ = is_ordered(place.keyspace) ? key : "";
   }

@@ -230,7 +230,7 @@ TEST_CASE("a hash whose element rows have no header, as earlier versions wrote i
     h.sink.rows.put(element, name == "f" ? value : "\x01");
   }
   h.sink.rows.whole_max = 200;
-  for (int i = 0; i < 10; ++i) (void)h.sink.rows.next_version();
+  for (int i = 0; i < 10; ++i) (void)h.sink.rows.next_version({});
   CHECK(h({"HGET", "h", "f"}) == bulk(value));
   CHECK(h({"HGET", "h", "g"}) == bulk("\x01"));
   CHECK(h({"HSET", "h", "f", "new", "i", longer}) == ":1\r\n");

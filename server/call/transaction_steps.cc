@@ -1,0 +1,257 @@
+// The formats of the steps, and what they do with rows. The Participant of a leader decides whether they may.
+#include "server/call/transaction_steps.h"
+
+#include "server/commands/key_access.h"
+#include "server/commands/transaction.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr char kAnswerTag = 'R';
+constexpr size_t kAnswerBytes = 4U << 20;  // no further row or page begins behind them
+constexpr std::string_view kMalformedStep = "ERR internal error: the step of a transaction could not be read";
+// What follows in an answer.
+enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage };
+
+storage::RowPage decode_page(Decoder& in) {
+  storage::RowPage page{std::string(in.bytes()), std::string(in.bytes()), in.u8() != 0, in.u8() != 0};
+  for (uint64_t* most : {&page.rows_max, &page.bytes_max, &page.value_bytes_max}) *most = in.varint() - 1;
+  page.bound = in.bytes();
+  page.written_from_ms = in.varint();
+  return page;
+}
+
+std::string prefix_of(const EvalContext& ctx, std::string_view key) {
+  std::string prefix;
+  sharding::append_key_prefix(prefix, ctx.keyspace, sharding::key_slot(key), key);
+  return prefix;
+}
+
+bool has_changed(EvalContext& ctx, std::string_view marks) {
+  for (Decoder in(marks); !in.at_end();) {
+    const std::string prefix = prefix_of(ctx, in.bytes());
+    const auto mark = WatchMark::decode(in.bytes());
+    if (!mark || ctx.rows.changed_since(prefix, mark->moment)) return true;
+  }
+  return false;
+}
+
+void put_item(std::string& out, Item item) { put_u8(out, static_cast<uint8_t>(item)); }
+
+// False: it is not in memory.
+bool append_row(RowView& rows, const std::string& row_key, bool without_text, std::string& out) {
+  RowResult row = rows.get(row_key);
+  put_item(out, row.state == RowState::kFound ? Item::kRow : Item::kAbsentRow);
+  if (row.state != RowState::kFound) return row.state == RowState::kAbsent;
+  if (MetaRow meta; without_text && sharding::is_meta_row(row_key) && decode_meta_row(row.value, meta) &&
+                    meta.encoding == Encoding::kString)
+    row.value.remove_suffix(meta.payload.size());
+  put_bytes(out, row.value);
+  return true;
+}
+
+bool append_page(RowView& rows, const storage::RowPage& page, std::string& out) {
+  const auto append = [&](std::string_view key, std::string_view value) {
+    put_item(out, Item::kRowOfPage);
+    put_bytes(out, key);
+    put_bytes(out, value);
+    return true;
+  };
+  RowView::PageEnd end;
+  const RowState state = rows.page(page, append, end);
+  put_item(out, end.complete ? Item::kLastPage : Item::kPage);
+  put_bytes(out, end.reached);
+  return state != RowState::kNeedsRows;
+}
+
+EvalStatus read_rows(EvalContext& ctx, Argv argv) {
+  const TransactionStep step = TransactionStep::of(argv);
+  const auto request = RowRequest::decode(step.body);
+  if (!request) return fail(ctx, kMalformedStep);
+  std::string& out = ctx.reply.buffer();
+  const size_t end = out.size() + kAnswerBytes;
+  RowView::Moment moment;
+  for (const std::string_view key : request->watches ? step.keys : Argv()) moment = ctx.rows.watch(prefix_of(ctx, key));
+  for (const uint64_t part : {ctx.rows.now_ms(), moment.range, moment.term, moment.leadership, moment.number})
+    put_varint(out, part);
+  put_u8(out, has_changed(ctx, request->marks) ? 1 : 0);
+  bool complete = true, begun = false;
+  const auto has_room = [&] { return !std::exchange(begun, true) || out.size() < end; };
+  for (const std::string& row : request->rows) {
+    if (has_room()) complete = append_row(ctx.rows, row, request->without_text, out) && complete;
+  }
+  for (const storage::RowPage& page : request->pages) {
+    if (has_room()) complete = append_page(ctx.rows, page, out) && complete;
+  }
+  return complete ? EvalStatus::kDone : EvalStatus::kNeedsRows;
+}
+
+std::string row_of(std::string_view id) { return std::string(kTransactionRows).append(id); }
+
+void carry_out(const Share& share, RowView& rows) {
+  storage::BatchReader reader(share.effects);
+  for (storage::Op op{}; reader.next(op);) {
+    if (op.kind == storage::OpKind::kPut) rows.put(op.key, op.value);
+    if (op.kind == storage::OpKind::kDelete) rows.remove(op.key);
+    if (op.kind == storage::OpKind::kPrefixDelete) rows.remove_prefix(op.key);
+  }
+  for (Decoder in(share.notices); !in.at_end();) {
+    if (auto notice = Notice::decode(in)) rows.notices.push_back(std::move(*notice));
+  }
+}
+
+EvalStatus take_share(EvalContext& ctx, Argv argv) {
+  const TransactionStep step = TransactionStep::of(argv);
+  const auto share = Share::decode(step.body);
+  if (!share) return fail(ctx, kMalformedStep);
+  if (!share->decides) {
+    ctx.rows.put(row_of(step.id), step.body);
+    return answer_ok(ctx);
+  }
+  carry_out(*share, ctx.rows);
+  if (!share->others.empty())
+    ctx.rows.put(row_of(step.id), Share{.decides = true, .keys = share->keys, .others = share->others}.encode());
+  return answer_ok(ctx);
+}
+
+EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
+  const TransactionStep step = TransactionStep::of(argv);
+  const std::string row_key = row_of(step.id);
+  if (Decoder(step.body).u8() != 0) {
+    const RowResult row = ctx.rows.get(row_key);
+    if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+    if (const auto share = Share::decode(row.value)) carry_out(*share, ctx.rows);
+  }
+  ctx.rows.remove(row_key);
+  return answer_ok(ctx);
+}
+
+EvalStatus forget_decisions(EvalContext& ctx, Argv argv) {
+  for (const std::string_view id : TransactionStep::of(argv).keys) ctx.rows.remove(row_of(id));
+  return answer_ok(ctx);
+}
+
+EvalStatus look_for_change(EvalContext& ctx, Argv argv) {
+  return has_changed(ctx, TransactionStep::of(argv).body) ? answer_ok(ctx) : EvalStatus::kDone;
+}
+
+EvalStatus touch_no_rows(EvalContext& ctx, Argv /*argv*/) { return answer_ok(ctx); }
+
+constexpr CommandSpec step_spec(std::string_view name, uint64_t flags, EvaluateFn evaluate, bool in_line = false) {
+  constexpr int kWords = TransactionStep::kWords;
+  CommandSpec spec = internal_command(name, -kWords, flags | kOfTransaction | kPlacedByArgument, evaluate, in_line);
+  spec.first_key = in_line ? kWords : 0;
+  return spec;
+}
+
+}  // namespace
+
+std::string encode_page(const storage::RowPage& page) {
+  std::string out;
+  put_bytes(out, page.prefix);
+  put_bytes(out, page.start_after);
+  put_u8(out, page.start_included ? 1 : 0);
+  put_u8(out, page.reverse ? 1 : 0);
+  for (const uint64_t most : {page.rows_max, page.bytes_max, page.value_bytes_max}) put_varint(out, most + 1);
+  put_bytes(out, page.bound);
+  put_varint(out, page.written_from_ms);
+  return out;
+}
+
+std::string RowRequest::encode() const {
+  std::string out;
+  put_u8(out, static_cast<uint8_t>(mode));
+  put_u8(out, watches ? 1 : 0);
+  put_u8(out, without_text ? 1 : 0);
+  put_bytes(out, marks);
+  put_varint(out, rows.size());
+  for (const std::string& row : rows) put_bytes(out, row);
+  for (const storage::RowPage& page : pages) out += encode_page(page);
+  return out;
+}
+
+std::optional<RowRequest> RowRequest::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  RowRequest request{static_cast<LockMode>(in.u8()), in.u8() != 0, in.u8() != 0, std::string(in.bytes())};
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) request.rows.emplace_back(in.bytes());
+  while (!in.at_end()) request.pages.push_back(decode_page(in));
+  return in.ok() ? std::optional(std::move(request)) : std::nullopt;
+}
+
+std::string RowAnswer::head(std::string_view token, uint64_t version_counter) {
+  std::string out(1, kAnswerTag);
+  put_bytes(out, token);
+  put_varint(out, version_counter);
+  return out;
+}
+
+std::optional<RowAnswer> RowAnswer::decode(std::string_view reply) {
+  if (!reply.starts_with(kAnswerTag)) return std::nullopt;
+  Decoder in(reply.substr(1));
+  RowAnswer answer;
+  answer.token = in.bytes();
+  for (uint64_t* part : {&answer.version_counter, &answer.now_ms, &answer.moment.range, &answer.moment.term,
+                         &answer.moment.leadership, &answer.moment.number})
+    *part = in.varint();
+  answer.changed = in.u8() != 0;
+  Page page;
+  while (!in.at_end()) {
+    const auto item = static_cast<Item>(in.u8());
+    if (item == Item::kAbsentRow) {
+      answer.rows.emplace_back();
+    } else if (item == Item::kRow) {
+      answer.rows.emplace_back(in.bytes());
+    } else if (item == Item::kRowOfPage) {
+      const std::string_view key = in.bytes();
+      page.rows.emplace_back(key, in.bytes());
+    } else {
+      page.end = {item == Item::kLastPage, std::string(in.bytes())};
+      answer.pages.push_back(std::exchange(page, {}));
+    }
+  }
+  return in.ok() ? std::optional(std::move(answer)) : std::nullopt;
+}
+
+std::string resolution(bool commits, uint64_t writer) {
+  std::string out;
+  put_u8(out, commits ? 1 : 0);
+  put_varint(out, writer);
+  return out;
+}
+
+std::string Share::encode() const {
+  std::string out = resolution(decides, writer);
+  put_varint(out, last_version);
+  for (const std::string_view part : {keys, others, effects, notices}) put_bytes(out, part);
+  return out;
+}
+
+std::optional<Share> Share::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  const Share share{in.u8() != 0, in.varint(), in.varint(), in.bytes(), in.bytes(), in.bytes(), in.bytes()};
+  return in.ok() && in.at_end() ? std::optional(share) : std::nullopt;
+}
+
+// A share and a resolution begin alike.
+uint64_t writer_of_step(Argv argv) {
+  Decoder in(TransactionStep::of(argv).body);
+  in.u8();
+  return in.varint();
+}
+
+const CommandSpec kLockStep = step_spec("\x01LOCK", kReadOnly, &read_rows, true);
+const CommandSpec kTryStep = step_spec("\x01TRYLOCK", kReadOnly, &read_rows);
+const CommandSpec kRowsStep = step_spec("\x01ROWS", kReadOnly, &read_rows);
+const CommandSpec kReleaseStep = step_spec("\x01RELEASE", kReadOnly, &touch_no_rows);
+const CommandSpec kRenewStep = step_spec("\x01RENEW", kReadOnly, &touch_no_rows);
+const CommandSpec kShareStep = step_spec("\x01SHARE", kWrite | kDenyOom, &take_share);
+const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", kWrite, &take_share);
+const CommandSpec kResolveStep = step_spec("\x01RESOLVE", kWrite, &resolve_intent);
+const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", kReadOnly, &touch_no_rows);
+const CommandSpec kForgetStep = step_spec("\001FORGET", kWrite, &forget_decisions);
+const CommandSpec kListenStep = step_spec("\x01LISTEN", kReadOnly, &look_for_change);
+
+}  // namespace cairn::server

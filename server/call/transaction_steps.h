@@ -1,0 +1,104 @@
+// What the origin of a transaction across ranges asks of their leaders (docs/internals/decisions/across-ranges.md).
+// The steps are internal commands, so they are routed, repeated and answered like any other.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/types.h"
+#include "server/commands/command.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+
+inline constexpr Duration kLockLease = 2 * kSecond;  // from the arrival of a step; the origin renews it
+inline constexpr Duration kLockRenewal = 500 * kMillisecond;
+
+// The id of the transaction follows. The value is its Share.
+inline constexpr std::string_view kTransactionRows = "\xff\xff\xff\xff\x04";
+
+// The arguments of every step are a key that finds the range, and these.
+struct TransactionStep {
+  static constexpr size_t kWords = 5;  // before the keys
+  std::string_view id;                 // of one attempt; it begins with the origin's node as a varint
+  std::string_view token;              // names the locks that a leader has given; it ends with that leadership
+  std::string_view body;
+  Argv keys;
+
+  static TransactionStep of(Argv argv) { return {argv[2], argv[3], argv[4], argv.subspan(kWords)}; }
+};
+
+// The numbers are on the wire.
+enum class LockMode : uint8_t { kShared = 0, kExclusive = 1, kWholeRange = 2 };
+
+struct RowRequest {
+  LockMode mode = LockMode::kShared;
+  bool watches = false;       // its keys
+  bool without_text = false;  // the meta rows of strings come without their payload
+  std::string marks = {};     // of watched keys, as in EXEC
+  std::vector<std::string> rows = {};
+  std::vector<storage::RowPage> pages = {};
+
+  std::string encode() const;
+  static std::optional<RowRequest> decode(std::string_view bytes);
+};
+std::string encode_page(const storage::RowPage& page);
+
+// A long answer has only the first rows and pages of its request.
+struct RowAnswer {
+  struct Page {
+    std::vector<std::pair<std::string, std::string>> rows;
+    RowView::PageEnd end;
+  };
+  std::string token;
+  uint64_t version_counter = 0;
+  uint64_t now_ms = 0;
+  RowView::Moment moment;  // since which its keys are watched
+  bool changed = false;    // a marked key
+  std::vector<std::optional<std::string>> rows;
+  std::vector<Page> pages;
+
+  static std::string head(std::string_view token, uint64_t version_counter);  // the evaluation appends the rest
+  static std::optional<RowAnswer> decode(std::string_view reply);
+};
+
+// What a transaction does in one range. The views point into the encoded bytes.
+struct Share {
+  bool decides = false;  // the range is the anchor
+  uint64_t writer = 0;   // the connection, if there is only one
+  uint64_t last_version = 0;
+  std::string_view keys = {};    // as words
+  std::string_view others = {};  // as words: a key of the anchor; in the anchor, one of each other range
+  std::string_view effects = {};
+  std::string_view notices = {};
+
+  std::string encode() const;
+  static std::optional<Share> decode(std::string_view bytes);
+};
+std::string resolution(bool commits, uint64_t writer = 0);
+uint64_t writer_of_step(Argv argv);
+
+// Body: a RowRequest. Reply: a RowAnswer. It takes all keys or none, and waits for them.
+extern const CommandSpec kLockStep;
+extern const CommandSpec kTryStep;   // the same, but it never waits for a key. With a token it adds to those locks
+extern const CommandSpec kRowsStep;  // what these two become in the leader once they have their locks
+// Releases the locks. +OK says that they were held until now, and that the rows that were read are committed.
+extern const CommandSpec kReleaseStep;
+extern const CommandSpec kRenewStep;  // a body says that a long script runs
+// Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent.
+extern const CommandSpec kShareStep;
+extern const CommandSpec kShareDeletingStep;  // it runs on a full disk too
+extern const CommandSpec kResolveStep;        // body: resolution()
+extern const CommandSpec kAskAnchorStep;      // reply: kCommitted, or kAborted, which is final
+extern const CommandSpec kForgetStep;         // the keys are the ids of decisions that every range has followed
+// The id names a blocked client, and the body has marks. The reply comes when one of these keys may have changed.
+extern const CommandSpec kListenStep;
+
+inline constexpr std::string_view kStepDone = "+OK\r\n", kCommitted = ":1\r\n", kAborted = ":0\r\n";
+inline constexpr std::string_view kKeysTaken = "-\x01TAKEN\r\n";  // or the range takes no transaction just now
+inline constexpr std::string_view kLocksLost = "-\x01LOST\r\n";
+
+inline bool is_transaction_step(const CommandSpec& spec) { return (spec.flags & kOfTransaction) != 0; }
+
+}  // namespace cairn::server

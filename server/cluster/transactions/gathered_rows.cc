@@ -1,0 +1,237 @@
+#include "server/cluster/transactions/gathered_rows.h"
+
+#include <algorithm>
+
+#include "server/commands/rows/row_format.h"
+#include "server/replica/evaluation/own_rows.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr uint64_t kUnbounded = ~uint64_t{0};
+// A leader reads so much for one request, on its loop.
+constexpr size_t kRowsAtOnce = 2048, kPagesAtOnce = 64;
+constexpr uint64_t kPageRows = 8192, kPageBytes = 1U << 20;
+// Each trip repeats the evaluation. Once that costs more than some bytes, it brings twice as many bytes of the key.
+constexpr uint64_t kBytesOfLook = 256, kReadAheadFrom = 16U << 10, kReadAheadMax = 256U << 20;
+
+constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta), kMark = static_cast<char>(sharding::RowKind::kMark);
+
+using Key = GatheredRows::Key;
+
+bool is_row(const Key& key, std::string_view row_key, char kind) {
+  return row_key.size() == key.prefix.size() + 1 && row_key.back() == kind;
+}
+
+// Requires that the meta row is known.
+bool has_none(const Key& key, std::string_view row_key) {
+  const std::string_view version = version_prefix_of(row_key);
+  return !version.empty() && (!key.has_more_rows || get_big_u64(&version[key.prefix.size() + 1]) > key.versions);
+}
+
+storage::RowPage bounded(storage::RowPage page) {
+  page.rows_max = std::min(page.rows_max, kPageRows);
+  page.bytes_max = std::min(page.bytes_max, kPageBytes);
+  return page;
+}
+
+RowResult result_of(const std::optional<std::string>& row) {
+  return row ? RowResult{RowState::kFound, *row} : RowResult{};
+}
+
+auto first_from(const PageRows& rows, std::string_view row_key) {
+  return std::ranges::lower_bound(rows, row_key, {}, [](const auto& row) { return std::string_view(row.first); });
+}
+
+// The place between two rows at which the page begins.
+auto start_of(const PageRows& rows, const storage::RowPage& page) {
+  return std::ranges::partition_point(rows, [&](const auto& row) {
+    const std::string& key = row.first;
+    if (!key.starts_with(page.prefix)) return key < page.prefix;
+    if (page.start_after.empty()) return page.reverse;
+    return key < page.start_after || (key == page.start_after && page.start_included == page.reverse);
+  });
+}
+
+template <class See>
+void scan(const PageRows& rows, const storage::RowPage& page, See see) {
+  auto at = start_of(rows, page);
+  for (uint64_t count = 0, bytes = 0; at != (page.reverse ? rows.begin() : rows.end()) && !page.full(count, bytes);) {
+    const auto& [key, value] = *(page.reverse ? --at : at++);
+    if (!page.reaches(key) || !see(key, page.cut(value))) return;
+    ++count;
+    bytes += key.size() + page.cut(value).size();
+  }
+}
+
+}  // namespace
+
+bool Key::lacks_something() const {
+  if (!has_meta) return true;
+  return !all.end.complete && (!wanted_rows.empty() || !wanted_pages.empty() || all_bytes < wanted_bytes);
+}
+
+Key& GatheredRows::want(std::string_view name) {
+  std::string prefix;
+  sharding::append_key_prefix(prefix, keyspace_, sharding::key_slot(name), name);
+  const auto [at, fresh] = keys_.try_emplace(std::move(prefix));
+  Key& key = at->second;
+  if (!fresh) return key;
+  key.name = name;
+  key.prefix = at->first;
+  name_bytes_ += name.size();
+  miss(key);
+  return key;
+}
+
+// No prefix of a key begins with that of another one.
+Key* GatheredRows::find(std::string_view row_key) {
+  const auto behind = keys_.upper_bound(row_key);
+  return behind != keys_.begin() && row_key.starts_with(std::prev(behind)->first) ? &std::prev(behind)->second
+                                                                                  : nullptr;
+}
+
+Key* GatheredRows::key_of(std::string_view row_key) {
+  if (Key* key = find(row_key)) return key;
+  std::string name;
+  const std::string_view prefix = sharding::key_prefix_of(row_key);
+  if (prefix.empty() || !sharding::user_key_of_meta_row(std::string(prefix) + kMeta, name)) return nullptr;
+  return &want(name);
+}
+
+void GatheredRows::miss(Key& key) {
+  if (!std::exchange(key.listed, true)) missed_.push_back(&key);
+}
+
+void GatheredRows::begin_evaluation() {
+  for (auto& [prefix, key] : keys_) key.seen_bytes = 0;
+}
+
+RowResult GatheredRows::get(std::string_view row_key) {
+  Key* key = key_of(row_key);
+  if (key == nullptr || !key->has_meta) return {};
+  if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
+  if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
+  if (has_none(*key, row_key)) return {};
+  if (key->all.end.complete) {
+    const auto row = first_from(key->all.rows, row_key);
+    return row != key->all.rows.end() && row->first == row_key ? RowResult{RowState::kFound, row->second} : RowResult{};
+  }
+  key->seen_bytes += kBytesOfLook;
+  if (const auto row = key->rows.find(row_key); row != key->rows.end()) return result_of(row->second);
+  key->wanted_rows.emplace(row_key);
+  miss(*key);
+  return {RowState::kNeedsRows, {}};
+}
+
+RowState GatheredRows::page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
+  Key* key = key_of(page.prefix);
+  if (key == nullptr || !key->has_meta || has_none(*key, page.prefix)) {
+    end.complete = true;
+    return RowState::kFound;
+  }
+  if (key->all.end.complete) {
+    visit_to_end(page, visit, end, [&](auto see) {
+      scan(key->all.rows, page, see);
+      return true;
+    });
+    return RowState::kFound;
+  }
+  key->seen_bytes += kBytesOfLook;
+  const auto known = key->pages.find(encode_page(page));
+  if (known == key->pages.end()) {
+    key->wanted_pages.emplace(encode_page(bounded(page)), page);
+    miss(*key);
+    return RowState::kNeedsRows;
+  }
+  end = known->second.end;
+  for (const auto& [row_key, value] : known->second.rows) {
+    key->seen_bytes += row_key.size() + value.size();
+    if (!visit(row_key, value)) break;
+  }
+  return RowState::kFound;
+}
+
+std::vector<Key*> GatheredRows::take_missed() {
+  for (Key* key : missed_) {
+    key->listed = false;
+    const bool came_back = !key->rows.empty() || !key->pages.empty();
+    if (came_back && key->seen_bytes >= kReadAheadFrom && bytes_ < kReadAheadMax)
+      key->wanted_bytes = key->all_bytes + 2 * key->seen_bytes;
+  }
+  std::ranges::sort(missed_, {}, &Key::prefix);
+  return std::exchange(missed_, {});
+}
+
+void GatheredRows::ask_for(std::span<Key* const> keys, RowRequest& request) {
+  for (const Key* key : keys) {
+    if (!key->has_meta && request.rows.size() < kRowsAtOnce) request.rows.push_back(std::string(key->prefix) + kMeta);
+    if (key->all.end.complete) continue;
+    for (auto row = key->wanted_rows.begin(); row != key->wanted_rows.end() && request.rows.size() < kRowsAtOnce; ++row)
+      request.rows.push_back(*row);
+    for (auto page = key->wanted_pages.begin(); page != key->wanted_pages.end() && request.pages.size() < kPagesAtOnce;
+         ++page)
+      request.pages.push_back(bounded(page->second));
+    if (key->all_bytes >= key->wanted_bytes || request.pages.size() >= kPagesAtOnce) continue;
+    request.pages.push_back(bounded({.prefix = std::string(key->prefix),
+                                     .start_after = key->all.end.reached,
+                                     .bytes_max = key->wanted_bytes - key->all_bytes}));
+  }
+}
+
+void GatheredRows::take(const RowRequest& request, RowAnswer& answer) {
+  for (size_t i = 0; i < std::min(request.rows.size(), answer.rows.size()); ++i) {
+    const std::string& row_key = request.rows[i];
+    std::optional<std::string>& row = answer.rows[i];
+    Key& key = *find(row_key);
+    bytes_ += row_key.size() + (row ? row->size() : 0);
+    if (is_row(key, row_key, kMeta)) {
+      MetaRow meta;
+      key.has_meta = true;
+      key.has_more_rows = row && decode_meta_row(*row, meta) && meta.has_more_rows();
+      key.meta = std::move(row);
+    } else {
+      key.wanted_rows.erase(row_key);
+      key.rows[row_key] = std::move(row);
+    }
+  }
+  for (size_t i = 0; i < std::min(request.pages.size(), answer.pages.size()); ++i)
+    take_page(request.pages[i], std::move(answer.pages[i]));
+}
+
+void GatheredRows::drop_rows() {
+  for (auto& [prefix, key] : keys_) {
+    key.meta.reset();
+    key.rows.clear();
+    key.pages.clear();
+    PageRows().swap(key.all.rows);
+  }
+}
+
+void GatheredRows::take_page(const storage::RowPage& asked, RowAnswer::Page page) {
+  Key& key = *find(asked.prefix);
+  uint64_t bytes = 0;
+  for (const auto& [row_key, value] : page.rows) bytes += row_key.size() + value.size();
+  bytes_ += bytes;
+  const auto wanted = key.wanted_pages.extract(encode_page(asked));
+  if (!wanted) {
+    key.all_bytes += bytes;
+    std::ranges::move(page.rows, std::back_inserter(key.all.rows));
+    key.all.end = std::move(page.end);
+    return;
+  }
+  // A page that is too long for one trip is read from all rows of its key.
+  const storage::RowPage& whole = wanted.mapped();
+  const bool unbounded = whole.rows_max == kUnbounded && whole.bytes_max == kUnbounded;
+  const bool cut_short = !page.end.complete && !whole.full(page.rows.size(), bytes) &&
+                         (unbounded || 2 * page.rows.size() >= kPageRows || 2 * bytes >= kPageBytes);
+  if (cut_short) {
+    key.wanted_bytes = kUnbounded;
+  } else {
+    key.pages[encode_page(whole)] = std::move(page);
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,178 @@
+#include "server/cluster/transactions/group_evaluation.h"
+
+#include "server/commands/databases.h"
+#include "server/commands/messages/audience.h"
+#include "server/commands/transaction.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "server/replica/evaluation/long_strings.h"
+#include "server/replica/evaluation/pending_rows.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kScriptTimeHere = 2 * kMillisecond;
+// A script that runs on with keys that only seem absent may never end.
+constexpr size_t kGuessedKeysMax = 4096;
+constexpr uint64_t kGuessesMax = 50'000;
+
+// Of a keyspace notification.
+std::string_view key_of_event(const Notice& event) {
+  const std::string_view channel = event.name;
+  return channel.starts_with("__keyspace@") ? channel.substr(channel.find(':') + 1) : event.data;
+}
+
+}  // namespace
+
+GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts)
+    : commands_(std::move(commands)),
+      facts_(std::move(facts)),
+      rows_(facts_.keyspace.keyspace_id),
+      replies_(commands_.size()),
+      refused_(commands_.size()) {
+  range = &facts_.keyspace;
+  across_ranges = true;
+  level = facts_.level;
+  audience = facts_.audience.get();
+  block_samples_min = facts_.options.block_samples_min;
+  first_page_rows = facts_.options.first_page_rows;
+  set_retention(facts_.retention);
+}
+
+GroupEvaluation::Result GroupEvaluation::run(uint64_t now_ms, const Loop* loop) {
+  now_ms_ = now_ms;
+  loop_ = loop;
+  events = audience->events();
+  Result result = Result::kDone;
+  for (ptrdiff_t refusals = -1; result == Result::kDone && refusals != std::ranges::count(refused_, true);) {
+    refusals = std::ranges::count(refused_, true);
+    result = run_commands();
+  }
+  if (result == Result::kDone) share_out();
+  own_.reset();
+  return result == Result::kDone && rows_.misses() > 0 ? Result::kNeedsRows : result;
+}
+
+// It ends at a command that is refused, whose effects cannot be taken back here.
+GroupEvaluation::Result GroupEvaluation::run_commands() {
+  own_.emplace(UINT64_MAX);
+  random_.emplace(facts_.seed);
+  rows_.begin_evaluation();
+  notices.clear();
+  lookups_ = {};
+  script_us_ = guesses_ = 0;
+  for (Part& part : parts_) part.last_version = part.version_counter;
+  std::vector<std::string_view> argv;
+  for (size_t i = 0; i < commands_.size(); ++i) {
+    if (refused_[i]) continue;
+    const CommandCall call = commands_[i].call(argv);
+    if (loop_ != nullptr && argv.size() > facts_.options.arguments_here_max) return Result::kTooLong;
+    work = loop_ != nullptr ? WorkBudget(facts_.options.work_here_max) : WorkBudget();
+    script_until_ = kNever;
+    replies_[i].clear();
+    RespWriter reply(replies_[i], call.proto);
+    const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
+    const EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    end_command();
+    if (rows_.misses() > 0) continue;  // the later ones name their keys too
+    if (status == EvalStatus::kNeedsRows) return Result::kTooLong;
+    refused_[i] = status == EvalStatus::kRefused;
+    if (refused_[i]) break;
+  }
+  return rows_.misses() > 0 ? Result::kNeedsRows : Result::kDone;
+}
+
+// An event leaves from the range of its key, in order with the other events of that key. Other messages take any range.
+void GroupEvaluation::share_out() {
+  const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
+  if (parts_.empty() && !std::ranges::all_of(notices, are_counts)) return void(rows_.want({}));
+  storage::WriteBatch effects;
+  own_->take(effects, {});
+  storage::BatchReader reader(effects.bytes());
+  for (storage::Op op{}; reader.next(op);) {
+    if (Part* part = part_of(op.key)) part->effects.add(op);
+  }
+  for (Notice& notice : notices) {
+    if (are_counts(notice)) {
+      script_calls_.push_back(std::move(notice.data));
+      continue;
+    }
+    const bool is_event = notice.kind == Notice::Kind::kMessage && notice.slot != Notice::kNoSlot;
+    notice.encode(parts_[is_event ? rows_.want(key_of_event(notice)).share : 0].notices);
+  }
+}
+
+GroupEvaluation::Part* GroupEvaluation::part_of(std::string_view row_key) {
+  const GatheredRows::Key* key = rows_.key_of(row_key);
+  return key != nullptr && key->locked ? &parts_[key->share] : nullptr;
+}
+
+bool GroupEvaluation::guesses_too_long() const { return rows_.misses() > kGuessedKeysMax || guesses_ > kGuessesMax; }
+
+RowResult GroupEvaluation::get(std::string_view row_key) {
+  if (const Overlay::Row* own = own_->find(row_key))
+    return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
+  return rows_.get(row_key);
+}
+
+RowState GroupEvaluation::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
+  uint64_t batch = 0;
+  return PendingRows(own_->sorted(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
+    return rows_.page(page, merged, end);
+  });
+}
+
+bool GroupEvaluation::has_marks(std::string_view key_prefix) const {
+  const GatheredRows::Key* key = rows_.key_of(key_prefix);
+  return key != nullptr && key->versions >= kMarkedVersions;
+}
+
+void GroupEvaluation::put(std::string_view row_key, std::string_view value) {
+  if (rows_.key_of(row_key) != nullptr) own_->put(row_key, value);
+}
+
+void GroupEvaluation::remove(std::string_view row_key) {
+  if (rows_.key_of(row_key) != nullptr) own_->remove(row_key);
+}
+
+void GroupEvaluation::remove_prefix(std::string_view prefix) {
+  if (rows_.key_of(prefix) != nullptr) own_->remove_prefix(prefix);
+}
+
+ChunksWritten GroupEvaluation::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                                            std::string_view tail) {
+  LongString text{std::string(key_prefix), owner, std::string(head).append(tail), next_version(key_prefix)};
+  own_->put_chunks(text, facts_.options.chunk_bytes);
+  return {text.version, facts_.options.chunk_bytes};
+}
+
+// Another key of the range may get the same version meanwhile, which does no harm.
+uint64_t GroupEvaluation::next_version(std::string_view key_prefix) {
+  Part* part = part_of(key_prefix);
+  return part != nullptr ? ++part->last_version : ++guesses_;
+}
+
+void GroupEvaluation::end_command() {
+  drop_kept();
+  own_->release_overwritten();
+}
+
+RowView::Moment GroupEvaluation::watch(std::string_view key_prefix) {
+  const GatheredRows::Key* key = rows_.key_of(key_prefix);
+  return key != nullptr ? key->moment : Moment();
+}
+
+bool GroupEvaluation::script_may_go_on() {
+  guesses_ += rows_.misses() > 0 ? 1 : 0;
+  if (cancelled_ || guesses_too_long()) return false;
+  if (loop_ == nullptr) return true;
+  const Instant now = loop_->now();
+  script_until_ = std::min(script_until_, now + kScriptTimeHere);
+  return now < script_until_;
+}
+
+uint64_t GroupEvaluation::script_time_us() {
+  return script_us_ = std::max(script_us_ + 1, now_ms_ * 1000 + passed_us_);
+}
+
+}  // namespace cairn::server

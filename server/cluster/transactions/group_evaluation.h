@@ -1,0 +1,102 @@
+// The commands of one transaction across ranges, evaluated at their origin on the rows that it has gathered.
+// They are the evaluators that a leader runs, so no command knows of transactions.
+#pragma once
+
+#include <atomic>
+#include <memory>
+
+#include "base/random.h"
+#include "server/call/command_call.h"
+#include "server/call/loop.h"
+#include "server/cluster/transactions/gathered_rows.h"
+#include "server/replica/evaluation/own_rows.h"
+#include "server/replica/evaluation/replica_options.h"
+#include "sharding/range_descriptor.h"
+
+namespace cairn::server {
+
+// Thread safety: one thread at a time, but for cancel() and time_passed().
+class GroupEvaluation final : private ReplicaView {
+ public:
+  struct Facts {
+    sharding::RangeDescriptor keyspace;  // what all its ranges have in common
+    std::shared_ptr<const Audience> audience;
+    uint32_t level = kBuildLevel;
+    Retention retention;
+    ReplicaOptions options;
+    uint64_t seed = 0;
+  };
+  // The leader of a range has said the first, and the evaluation adds the rest.
+  struct Part {
+    uint64_t version_counter = 0;
+    uint64_t last_version = 0;
+    storage::WriteBatch effects = {};
+    std::string notices = {};
+  };
+  enum class Result : uint8_t { kDone, kNeedsRows, kTooLong };
+
+  GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts);
+
+  GatheredRows& rows() { return rows_; }
+  std::vector<Part>& parts() { return parts_; }  // by share
+  void note_changed_watch() { watch_changed_ = true; }
+
+  // `loop`: it runs there, and ends with kTooLong above its budget. Null: it runs in the background.
+  Result run(uint64_t now_ms, const Loop* loop);
+  void cancel() { cancelled_ = true; }
+  void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
+
+  // After kDone.
+  std::vector<std::string>& replies() { return replies_; }
+  const KeyLookups& lookups() const { return lookups_; }
+  const std::vector<std::string>& script_calls() const { return script_calls_; }
+
+ private:
+  Result run_commands();
+  void share_out();
+  Part* part_of(std::string_view row_key);  // null: its key is not locked yet
+  bool guesses_too_long() const;
+
+  RowResult get(std::string_view row_key) override;
+  RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
+  bool has_marks(std::string_view key_prefix) const override;
+  void put(std::string_view row_key, std::string_view value) override;
+  void remove(std::string_view row_key) override;
+  void remove_prefix(std::string_view prefix) override;
+  void clear_all() override {}  // sessions refuse what would flush
+  uint64_t whole_bytes_max() const override { return facts_.options.whole_bytes_max; }
+  ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
+                             std::string_view tail) override;
+  uint64_t next_owner(std::string_view key_prefix) override { return next_version(key_prefix); }
+  uint64_t next_version(std::string_view key_prefix) override;
+  Effects written() const override { return own_->written(); }
+  size_t held_bytes() const override { return own_->held_bytes(); }
+  void end_command() override;
+  Moment watch(std::string_view key_prefix) override;
+  bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) override { return watch_changed_; }
+  uint64_t now_ms() const override { return now_ms_; }
+  uint64_t random() override { return random_->next(); }
+  bool script_may_go_on() override;
+  uint64_t script_time_us() override;
+
+  const std::vector<OwnedCommand> commands_;
+  const Facts facts_;
+  mutable GatheredRows rows_;  // every look at a key makes it wanted
+  std::vector<Part> parts_;
+  bool watch_changed_ = false;
+  std::vector<std::string> replies_;
+  std::vector<bool> refused_;  // its reply stands, and its effects are left out
+  KeyLookups lookups_;
+  std::vector<std::string> script_calls_;
+  std::atomic<bool> cancelled_ = false;
+  std::atomic<uint64_t> passed_us_ = 0;
+  // The present run
+  const Loop* loop_ = nullptr;
+  Instant script_until_ = kNever;
+  uint64_t now_ms_ = 0, script_us_ = 0;
+  uint64_t guesses_ = 0;  // steps of scripts behind the first miss
+  std::optional<SeededRandom> random_;
+  std::optional<OwnRows> own_;
+};
+
+}  // namespace cairn::server

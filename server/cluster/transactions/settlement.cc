@@ -1,0 +1,60 @@
+#include "server/cluster/transactions/settlement.h"
+
+#include "base/plant.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/replica/participant.h"
+#include "server/replica/replica.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kForgetAfter = 10 * kMillisecond;  // one step takes the decisions of that time
+}  // namespace
+
+void Settlement::commit(const StepSender& sender, const std::string& id, const std::string& anchor,
+                        const std::vector<std::string>& others, uint64_t writer, Task done) {
+  auto resolved = [this, sender, id, anchor, done = std::make_shared<Task>(std::move(done))](bool all) {
+    if (all) forget(sender, id, anchor);
+    if (*done) (*done)();
+  };
+  if (CAIRN_PLANTED("decision-dropped-early")) forget(sender, id, anchor);
+  sender.resolve(id, others, resolution(true, writer), std::move(resolved));
+}
+
+void Settlement::forget(const StepSender& sender, const std::string& id, const std::string& anchor) {
+  if (followed_.empty()) {
+    loop_.run_after(kForgetAfter, [this] {
+      for (const auto& [range, followed] : std::exchange(followed_, {})) {
+        const std::vector<std::string_view> ids(followed.ids.begin(), followed.ids.end());
+        followed.sender.send(kForgetStep, followed.key, {.id = {}, .token = {}, .body = {}, .keys = ids});
+      }
+    });
+  }
+  followed_.try_emplace(sender.range_of(anchor), sender, anchor).first->second.ids.push_back(id);
+}
+
+void Settlement::tick() {
+  std::vector<std::pair<KeyspaceId, Participant::Overdue>> overdue;
+  for (Replica* replica : ranges_.attended()) {
+    Participant* participant = replica->participant();
+    if (participant == nullptr) continue;
+    for (Participant::Overdue& item : participant->take_overdue())
+      overdue.emplace_back(replica->keyspace(), std::move(item));
+  }
+  for (auto& [keyspace, item] : overdue) {
+    const StepSender sender(router_, keyspace, node_.gate(keyspace));
+    if (item.decided) {
+      commit(sender, item.id, item.key, item.others);
+      continue;
+    }
+    sender.send(kAskAnchorStep, item.others.front(), {item.id, {}, {}, {}},
+                [this, sender, id = item.id, key = item.key](std::string_view reply) {
+                  if (reply != kCommitted && reply != kAborted) return;
+                  counters_.transactions.settled.add_owned();
+                  sender.resolve(id, {key}, resolution(reply == kCommitted), {});
+                });
+  }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,312 @@
+#include "server/cluster/transactions/transactions.h"
+
+#include <algorithm>
+
+#include "server/call/command_sink.h"
+#include "server/call/outcome.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/state/shard_metrics.h"
+#include "server/commands/keys.h"
+#include "server/commands/messages/audience.h"
+#include "server/replica/replica.h"
+#include "server/session/hub.h"
+#include "server/session/parts/command_stats.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kGroupMax = 128;
+constexpr size_t kBytesInGroupMax = 128U << 10;       // of one command
+constexpr size_t kClaimsMax = 32;                     // of one command
+constexpr Duration kFollowsFor = 100 * kMillisecond;  // then the leaders keep the order
+constexpr uint32_t kCollisionsMax = 8;                // then it locks whole ranges
+constexpr Duration kPauseMax = 20 * kMillisecond;
+constexpr Duration kAttemptsFor = 120 * kSecond;
+constexpr Duration kAtOnce = 250 * kMillisecond;  // for a client that has closed its side
+
+constexpr std::string_view kNeverLocked =
+    "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
+constexpr std::string_view kStopsUnapplied = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
+constexpr std::string_view kStopsUndecided =
+    "-INDETERMINATE the request may have been applied: the node is shutting down\r\n";
+
+template <class Fn>
+void for_each_key(const OwnedCommand& command, Fn fn) {
+  std::vector<std::string_view> argv;
+  const CommandCall call = command.call(argv);
+  for_each_key(*call.spec, call.argv, fn);
+}
+
+// It looks at no text of a string.
+bool needs_no_text(const CommandSpec& spec) {
+  static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
+  return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
+}
+
+std::string_view marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
+  return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
+}
+
+}  // namespace
+
+bool Transactions::execute(const CommandCall& call, RespWriter& reply) {
+  router_.follower_reads().passed_by(call.target.id, {});
+  const bool only_reads = (call.spec->flags & kWrite) == 0;
+  if (only_reads && call.spec->place == CommandPlace::kScatter && read_at_once(call, reply)) return true;
+  submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
+  return false;
+}
+
+// MGET and EXISTS need no locks if this node leads all their ranges, for nothing happens between their keys.
+bool Transactions::read_at_once(const CommandCall& call, RespWriter& reply) {
+  if (audience_->events() != 0 || call.argv.size() > kGroupMax) return false;
+  const Argv keys = call.argv.subspan(1);
+  std::array<std::pair<Replica*, uint16_t>, kGroupMax> places;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const KeyPlace place{call.place.keyspace, sharding::key_slot(keys[i])};
+    Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, keys[i]) : ranges_.at(place);
+    if (replica == nullptr || !replica->leads()) return false;
+    places.at(i) = {replica, place.slot};
+  }
+  const size_t start = reply.size();
+  const bool counts = call.spec->name != "MGET";
+  if (!counts) reply.array(keys.size());
+  int64_t found = 0;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const std::array argv{call.argv[0], keys[i]};
+    const size_t own = reply.size();
+    const auto [replica, slot] = places.at(i);
+    if (!replica->read_at_once({call.spec, argv, {call.place.keyspace, slot}, call.proto, call.target}, reply) ||
+        reply.buffer()[own] == '-' || !reply.has_room(0)) {
+      reply.rollback(start);
+      return false;
+    }
+    found += reply.buffer()[own + 1] - '0';
+    reply.buffer().erase(own, 4);  // ":1\r\n", or the head of an array of one
+  }
+  if (counts) reply.integer(found);
+  return true;
+}
+
+StepSender Transactions::sender_for(KeyspaceId keyspace, Consistency level) const {
+  return {router_, keyspace, node_.gate(keyspace), level};
+}
+
+// ---- groups ----
+
+bool Transactions::may_join_others(const Member& member) const {
+  const OwnedCommand& command = member.command;
+  std::vector<std::string_view> argv;
+  return !member.only_reads && command.size() <= kBytesInGroupMax && marks_of(command, argv).empty() &&
+         command.target().consistency == Consistency::kDefault && !hub_.listeners.tracking.tracks(command.target().id);
+}
+
+void Transactions::submit(Member member) {
+  if (stopped_) return answer(member, kStopsUnapplied);
+  member.began = loop_.now();
+  const bool joins = may_join_others(member);
+  Group* leading = nullptr;
+  if (joins && !claims_.empty()) {
+    for_each_key(member.command, [&](std::string_view key) {
+      const auto claim =
+          leading != nullptr ? claims_.end() : claims_.find({member.command.place().keyspace, std::string(key)});
+      if (claim != claims_.end()) leading = &groups_.at(claim->second);
+    });
+  }
+  if (leading != nullptr) {
+    const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
+    return (gathers ? leading->members : leading->followers).push_back(std::move(member));
+  }
+  std::vector<Member> members;
+  members.push_back(std::move(member));
+  start(add_group(std::move(members), joins).number);
+}
+
+Transactions::Group& Transactions::add_group(std::vector<Member> members, bool claims) {
+  const uint64_t number = ++last_number_;
+  Group& group = groups_[number] = {.number = number, .members = std::move(members), .began = loop_.now()};
+  for (size_t i = 0; claims && i < group.members.size(); ++i) {
+    const OwnedCommand& command = group.members[i].command;
+    size_t left = kClaimsMax;
+    for_each_key(command, [&](std::string_view key) {
+      if (left == 0) return;
+      --left;
+      const auto [claim, fresh] = claims_.try_emplace({command.place().keyspace, std::string(key)}, number);
+      if (fresh) group.claimed.push_back(claim->first);
+    });
+  }
+  return group;
+}
+
+void Transactions::release_followers(Group& group) {
+  for (const KeyName& key : std::exchange(group.claimed, {})) claims_.erase(key);
+  std::vector<Member> followers = std::exchange(group.followers, {});
+  if (followers.empty()) return;
+  const auto rest = followers.begin() + static_cast<ptrdiff_t>(std::min(followers.size(), kGroupMax));
+  Group& next = add_group({std::make_move_iterator(followers.begin()), std::make_move_iterator(rest)}, true);
+  next.followers.assign(std::make_move_iterator(rest), std::make_move_iterator(followers.end()));
+  next.in_order = true;
+  start_later(next, 0);
+}
+
+// ---- attempts ----
+
+bool Transactions::is_wanted(const Member& member) const {
+  const ReplyTarget& target = member.command.target();
+  return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) &&
+         !(router_.forwarding().closed(target.id) && loop_.now() > member.began + kAtOnce);
+}
+
+void Transactions::start_later(const Group& group, Duration delay) {
+  Task task = [this, number = group.number] { start(number); };
+  delay == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(delay, std::move(task)));
+}
+
+void Transactions::start(uint64_t number) {
+  if (!groups_.contains(number)) return;
+  Group& group = groups_.at(number);
+  ++group.attempts;
+  const auto gone = std::ranges::stable_partition(group.members, [&](const Member& m) { return is_wanted(m); });
+  std::vector<Member> unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
+  group.members.erase(gone.begin(), gone.end());
+  if (group.members.empty()) {
+    release_followers(group);
+    groups_.erase(number);
+  } else {
+    std::vector<OwnedCommand> commands;
+    for (const Member& member : group.members) {
+      commands.push_back(member.command);
+      for_each_key(member.command, [&](std::string_view key) { group.keys.emplace(key); });
+    }
+    const KeyspaceId keyspace = commands.front().place().keyspace;
+    const StepSender sender = sender_for(keyspace, commands.front().target().consistency);
+    const auto all_wanted = [this, number] {
+      return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return is_wanted(m); });
+    };
+    const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
+        loop_, settlement_, sender, plan_for(group),
+        std::make_shared<GroupEvaluation>(std::move(commands), facts_of(keyspace)),
+        TransactionAttempt::Owner{all_wanted, [this, number](End how) { ended(number, how); }});
+    attempt->start(std::exchange(group.keys, {}));
+  }
+  for (Member& member : unwanted) answer(member, "-" + std::string(kClientClosed) + "\r\n");
+}
+
+TransactionAttempt::Plan Transactions::plan_for(const Group& group) {
+  TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = group.members.size() > 1};
+  for (const uint64_t part :
+       {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
+    put_varint(plan.id, part);
+  bool writes = group.writes;
+  for (const Member& member : group.members) {
+    const CommandSpec& spec = *member.command.spec();
+    writes = writes || !member.only_reads;
+    plan.watches = plan.watches || member.watches;
+    plan.without_text = plan.without_text && needs_no_text(spec);
+    plan.takes_room = plan.takes_room || (spec.flags & kDenyOom) != 0;
+    plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
+  }
+  const bool whole = group.collisions >= kCollisionsMax;
+  plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
+  plan.in_order = group.in_order || whole;
+  if (plan.is_group) return plan;
+  const OwnedCommand& command = group.members.front().command;
+  plan.writer = command.target().id;
+  plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);  // its invalidations come with its reply
+  std::vector<std::string_view> argv;
+  for (Decoder in(marks_of(command, argv)); !in.at_end();) {
+    const std::string_view key = in.bytes();
+    plan.marks.emplace(key, in.bytes());
+  }
+  return plan;
+}
+
+GroupEvaluation::Facts Transactions::facts_of(KeyspaceId keyspace) const {
+  const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
+  GroupEvaluation::Facts facts{
+      {}, audience_, node_.level(), {record.retention_ms}, node_.options.replica, loop_.random() | 1};
+  facts.keyspace.keyspace_id = keyspace;
+  facts.keyspace.number = record.number;
+  // So a script learns in its own words that a key is not its own. The leaders refuse such a key in any case.
+  for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
+    if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);
+  }
+  return facts;
+}
+
+void Transactions::ended(uint64_t number, End how) {
+  const std::shared_ptr<TransactionAttempt> attempt = groups_.at(number).attempt;
+  // A WATCH that has deleted an expired key would take that for a change.
+  if (how == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
+    how = End::kAgain;
+  const bool again = how == End::kAgain || how == End::kCollision || how == End::kWrites;
+  if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
+  Group group = std::move(groups_.extract(number).mapped());
+  release_followers(group);
+  TransactionMetrics& metrics = counters_.transactions;
+  if (how == End::kDone) {
+    (attempt->wrote() ? metrics.committed : metrics.read).add_owned(group.members.size());
+    if (attempt->wrote()) metrics.groups.add_owned();
+    counters_.replica.lookups.add(attempt->evaluation().lookups());
+    for (const std::string& calls : attempt->evaluation().script_calls()) {
+      if (hub_.stats != nullptr) hub_.stats->count_script_calls(calls);
+    }
+  }
+  for (size_t i = 0; i < group.members.size(); ++i) {
+    Member& member = group.members[i];
+    if (how == End::kApart) {
+      std::vector<Member> alone;
+      alone.push_back(std::move(member));
+      start_later(add_group(std::move(alone), false), 0);
+    } else if (how == End::kDone) {
+      metrics.duration.record_owned(loop_.now() - member.began);
+      answer(member, attempt->evaluation().replies()[i], &attempt->evaluation().rows());
+    } else {
+      metrics.failed.add_owned();
+      answer(member, again ? kNeverLocked : attempt->error());
+    }
+  }
+}
+
+void Transactions::try_again(Group& group, End how) {
+  counters_.transactions.retries.add_owned();
+  for (const auto& [prefix, key] : group.attempt->evaluation().rows().keys()) group.keys.insert(key.name);
+  group.attempt.reset();
+  group.writes = group.writes || how == End::kWrites;
+  group.collisions += how == End::kCollision ? 1 : 0;
+  // After a first conflict it waits in line. Further ones come from ranges that drain, or have just changed.
+  const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && how == End::kAgain;
+  start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
+}
+
+void Transactions::answer(Member& member, std::string_view reply, GatheredRows* rows) {
+  member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
+}
+
+void Transactions::tick() {
+  settlement_.tick();
+  std::vector<std::shared_ptr<TransactionAttempt>> attempts;
+  for (auto& [number, group] : groups_) {
+    if (loop_.now() >= group.began + kFollowsFor) release_followers(group);
+    if (group.attempt) attempts.push_back(group.attempt);
+  }
+  for (const auto& attempt : attempts) attempt->tick();
+}
+
+void Transactions::stop() {
+  stopped_ = true;
+  claims_.clear();
+  auto groups = std::exchange(groups_, {});
+  for (auto& [number, group] : groups) {
+    if (group.attempt) group.attempt->abandon();
+  }
+  for (auto& [number, group] : groups) {
+    const bool unknown = group.attempt && group.attempt->wrote();
+    for (Member& member : group.members) answer(member, unknown ? kStopsUndecided : kStopsUnapplied);
+    for (Member& member : group.followers) answer(member, kStopsUnapplied);
+  }
+}
+
+}  // namespace cairn::server

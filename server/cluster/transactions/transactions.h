@@ -1,0 +1,78 @@
+// The transactions across ranges whose origin is this node: which of them run together, and what follows an attempt
+// (docs/internals/decisions/across-ranges.md).
+#pragma once
+
+#include <list>
+#include <map>
+
+#include "server/cluster/transactions/transaction_attempt.h"
+
+namespace cairn::server {
+
+class SessionHub;
+
+// A connection has one at a time. Thread safety: on the range loop.
+class Transactions : ShardPart {
+ public:
+  // One command, EXEC or script. Its target names the connection.
+  struct Member {
+    OwnedCommand command;
+    // The rows tell since when its keys are watched, and are null if it has not run. Without it the reply is delivered.
+    std::function<void(std::string_view reply, GatheredRows* rows)> done = {};
+    std::function<bool()> is_wanted = {};  // beside that its connection is there
+    bool only_reads = false, watches = false;
+    Instant began = 0;
+  };
+
+  Transactions(const ShardPart& part, Ranges& ranges, RangeRouter& router, SessionHub& hub,
+               std::shared_ptr<const Audience> audience)
+      : ShardPart(part), ranges_(ranges), router_(router), hub_(hub), audience_(std::move(audience)) {}
+
+  // As CommandSink::execute().
+  bool execute(const CommandCall& call, RespWriter& reply);
+  void submit(Member member);  // it may be done inside this call
+  StepSender sender_for(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
+
+  void tick();
+  void stop();
+
+ private:
+  using End = TransactionAttempt::End;
+  using KeyName = std::pair<KeyspaceId, std::string>;
+  // A hot key is locked for two rounds. So those that want it meanwhile follow, and then run as one group.
+  struct Group {
+    uint64_t number = 0;
+    std::vector<Member> members = {}, followers = {};
+    std::vector<KeyName> claimed = {};
+    KeyNames keys = {};  // also those that earlier attempts have found
+    bool in_order = false, writes = false;
+    uint32_t attempts = 0, collisions = 0;
+    Instant began = 0;
+    std::shared_ptr<TransactionAttempt> attempt = {};
+  };
+
+  bool read_at_once(const CommandCall& call, RespWriter& reply);
+  bool may_join_others(const Member& member) const;
+  bool is_wanted(const Member& member) const;
+  Group& add_group(std::vector<Member> members, bool claims);
+  void start_later(const Group& group, Duration delay);
+  void start(uint64_t number);
+  TransactionAttempt::Plan plan_for(const Group& group);
+  GroupEvaluation::Facts facts_of(KeyspaceId keyspace) const;
+  void ended(uint64_t number, End how);
+  void try_again(Group& group, End how);
+  void release_followers(Group& group);
+  void answer(Member& member, std::string_view reply, GatheredRows* rows = nullptr);
+
+  Ranges& ranges_;
+  RangeRouter& router_;
+  SessionHub& hub_;
+  const std::shared_ptr<const Audience> audience_;
+  Settlement settlement_{*this, ranges_, router_};
+  std::map<uint64_t, Group> groups_;
+  std::map<KeyName, uint64_t> claims_;  // the group that has the key, or is about to
+  uint64_t last_number_ = 0;            // of groups and attempts
+  bool stopped_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,75 @@
+#include "server/replica/evaluation/intents.h"
+
+#include "server/call/transaction_steps.h"
+#include "sharding/key_encoding.h"
+#include "sharding/slot.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+
+uint64_t Intents::begin_load() {
+  state_ = State::kLoading;
+  return ++load_;
+}
+
+void Intents::end_load(uint64_t load, const std::vector<std::pair<std::string, std::string>>& rows) {
+  if (load != load_ || !loading()) return;
+  for (const auto& [row_key, row] : rows) {
+    const std::string_view id = std::string_view(row_key).substr(kTransactionRows.size());
+    if (!removed_.contains(id)) add(id, row);
+  }
+  removed_.clear();
+  state_ = State::kKnown;
+}
+
+void Intents::forget() {
+  state_ = State::kUnknown;
+  records_.clear();
+  prefixes_.clear();
+  removed_.clear();
+}
+
+void Intents::applied(std::string_view operations) {
+  if (state_ == State::kUnknown || (records_.empty() && !operations.contains(kTransactionRows))) return;
+  storage::BatchReader reader(operations);
+  for (storage::Op op{}; reader.next(op);) {
+    while (op.kind == storage::OpKind::kClear && !records_.empty()) remove(std::string(records_.begin()->first));
+    if (!op.key.starts_with(kTransactionRows)) continue;
+    const std::string_view id = op.key.substr(kTransactionRows.size());
+    op.kind == storage::OpKind::kPut ? add(id, op.value) : remove(id);
+  }
+}
+
+bool Intents::has_key_of(std::string_view row_key) const {
+  const std::string_view prefix = sharding::key_prefix_of(row_key);
+  return prefix.empty() || prefixes_.contains(prefix);
+}
+
+std::string Intents::prefix_of(std::string_view key) const {
+  std::string prefix;
+  sharding::append_key_prefix(prefix, keyspace_, sharding::key_slot(key), key);
+  return prefix;
+}
+
+void Intents::add(std::string_view id, std::string_view row) {
+  const auto share = Share::decode(row);
+  if (!share || records_.contains(id)) return;
+  Record& record = records_[std::string(id)];
+  record.decides = share->decides;
+  for (Decoder in(share->keys); !in.at_end();) record.keys.emplace_back(in.bytes());
+  for (Decoder in(share->others); !in.at_end();) record.others.emplace_back(in.bytes());
+  if (record.decides) return;
+  for (const std::string& key : record.keys) prefixes_.insert(prefix_of(key));
+}
+
+void Intents::remove(std::string_view id) {
+  if (loading()) removed_.emplace(id);
+  const auto found = records_.find(id);
+  if (found == records_.end()) return;
+  if (!found->second.decides) {
+    for (const std::string& key : found->second.keys) prefixes_.erase(prefixes_.find(prefix_of(key)));
+  }
+  records_.erase(found);
+}
+
+}  // namespace cairn::server

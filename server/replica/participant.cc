@@ -1,0 +1,383 @@
+#include "server/replica/participant.h"
+
+#include <algorithm>
+
+#include "base/plant.h"
+#include "server/call/internal_commands.h"
+#include "server/commands/databases.h"
+#include "server/commands/keys.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/replica/command_runner.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr Duration kLockWaitMax = kSecond;  // so that a lock is given with half of its lease left
+constexpr Duration kSettleAgainAfter = kSecond;
+constexpr Duration kBellTime = 4 * kSecond;
+// A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
+constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
+
+constexpr std::string_view kUndecided =
+    "-CLUSTERDOWN a transaction across ranges is in the way, and another of its ranges has no leader; the command was "
+    "not applied\r\n";
+
+LockMode mode_of(const TransactionStep& step) {
+  return std::min(static_cast<LockMode>(Decoder(step.body).u8()), LockMode::kWholeRange);
+}
+
+bool is_lock_step(const CommandCall& call) {
+  return call.spec == &kLockStep && call.argv.size() >= TransactionStep::kWords;
+}
+
+bool only_reads(const CommandCall& call) {
+  if (is_lock_step(call)) return mode_of(TransactionStep::of(call.argv)) == LockMode::kShared;
+  return (call.spec->flags & (kReadOnly | kRunsScripts)) == kReadOnly && !follows_rules(*call.spec, call.argv);
+}
+
+bool say(RespWriter& reply, std::string_view text) {
+  reply.raw(text);
+  return true;
+}
+
+}  // namespace
+
+void Participant::begin() {
+  if (CAIRN_PLANTED("serve-before-intents")) return;
+  const Instant now = replica_.loop.now(), due = now + kLockRenewal;
+  for (const auto& [id, record] : replica_.intents.records()) {
+    if (record.keys.empty() || record.others.empty()) continue;
+    if (record.decides) {
+      decisions_[id] = {record.keys.front(), record.others, now, due};
+      continue;
+    }
+    Holder& holder = locks_.add({id, {}, LockMode::kExclusive, due});
+    for (const std::string& key : record.keys) locks_.take(holder, key);
+    keep_intent(holder, record.others.front());
+  }
+}
+
+void Participant::end(ReplyGate::Leftovers& left) {
+  bells_.expire(kNever);
+  for (OwnedCommand& bell : bells_.take_rung()) left.again.push_back({runner_.batches().next_order(), std::move(bell)});
+}
+
+// ---- commands that wait for transactions ----
+
+std::optional<Participant::Obstacle> Participant::obstacle(const CommandCall& call, const WaitingCommand* waiting) {
+  const CommandSpec& spec = *call.spec;
+  if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
+  if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
+    if (CAIRN_PLANTED("clear-drops-intent") || drain()) return std::nullopt;
+    Instant since = oldest_intent(UINT64_MAX);
+    for (const auto& [id, decision] : decisions_) since = std::min(since, decision.since);
+    return Obstacle{since};
+  }
+  if (spec.place == CommandPlace::kHome) return std::nullopt;
+  if (whole_is_wanted_before(waiting)) return Obstacle{};
+  if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
+    const bool first = queues_.all().empty() || &queues_.all().begin()->second == waiting;
+    if (first && locks_.empty()) return std::nullopt;
+    if (waiting != nullptr) whole_waiter_ = waiting->id;
+    return Obstacle{oldest_intent(UINT64_MAX)};
+  }
+  return locked_key(call, waiting);
+}
+
+// A command that reads keys without naming them must see the transactions that were acknowledged before it came.
+std::optional<Participant::Obstacle> Participant::locked_key(const CommandCall& call, const WaitingCommand* waiting) {
+  const CommandSpec& spec = *call.spec;
+  const bool reads = only_reads(call);
+  bool names_keys = false;
+  std::optional<Obstacle> found;
+  const auto look_at = [&](std::string_view key) {
+    names_keys = true;
+    const Holder* holder = locks_.in_the_way(key, reads);
+    if (holder != nullptr && (!found || holder->intent_since < found->since))
+      found = {holder->intent_since, std::string(key)};
+  };
+  for_each_key(spec, call.argv, look_at);
+  if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
+  const bool walks = reads_by_pattern(spec) || (!names_keys && reads && !is_exec(spec));
+  if (found || !walks || CAIRN_PLANTED("scan-ignores-intent")) return found;
+  const Instant since = oldest_intent(waiting != nullptr ? waiting->order : UINT64_MAX);
+  return since == kNever ? std::nullopt : std::optional(Obstacle{since});
+}
+
+Instant Participant::oldest_intent(uint64_t before_order) {
+  Instant since = kNever;
+  for (const auto& [id, holder] : locks_.holders()) {
+    if (holder.intent_order < before_order) since = std::min(since, holder.intent_since);
+  }
+  return since;
+}
+
+bool Participant::whole_is_wanted_before(const WaitingCommand* waiting) {
+  if (whole_waiter_ != 0 && queues_.find(whole_waiter_) == nullptr) {
+    whole_waiter_ = 0;
+    released_ = true;
+  }
+  return whole_waiter_ != 0 && (waiting == nullptr || whole_waiter_ < waiting->id);
+}
+
+void Participant::hold(WaitingCommand& waiting) {
+  std::vector<std::string_view> argv;
+  const Obstacle found = obstacle(waiting.command.call(argv), &waiting).value_or(Obstacle{});
+  if (found.since != kNever && replica_.loop.now() >= found.since + replica_.host.wait_for_leader())
+    return runner_.answer(waiting, kUndecided);
+  if (!std::exchange(waiting.met_lock, true)) {
+    replica_.metrics.lock_waits.add_owned();
+    if (found.key) replica_.metrics.hot_locks.count(replica_.shape.keyspace_id, *found.key);
+  }
+  queues_.hold(waiting, WaitsFor::kLock);
+}
+
+void Participant::serve() {
+  if (std::exchange(released_, false) || whole_waiter_ != 0) {
+    for (size_t left = queues_.held(WaitsFor::kLock); left > 0 && queues_.held(WaitsFor::kLock) > 0; --left) {
+      if (WaitingCommand* waiting = queues_.release(WaitsFor::kLock)) runner_.start_again(*waiting);
+    }
+  }
+  if (!bells_.any_rung()) return;
+  for (const OwnedCommand& bell : bells_.take_rung()) replica_.host.deliver(bell.target(), kStepDone);
+}
+
+void Participant::tick() {
+  const Instant now = replica_.loop.now();
+  release_if([&](const Holder& holder) { return now >= holder.lease_end; });
+  bells_.expire(now);
+  if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
+  std::vector<uint64_t> late;
+  for (const auto& [id, waiting] : queues_.all()) {
+    if (waiting.command.spec() == &kLockStep && now >= waiting.arrived + kLockWaitMax) late.push_back(id);
+  }
+  for (const uint64_t id : late) {
+    if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, kKeysTaken);
+  }
+  released_ = released_ || queues_.held(WaitsFor::kLock) > 0;
+  if (released_ || bells_.any_rung()) replica_.touch();
+}
+
+bool Participant::drain() {
+  const Instant now = replica_.loop.now();
+  if (!holds_nothing() && now >= drains_until_ + drain_time_) {
+    drain_time_ = drain_time_ == 0 ? kFirstDrain : std::min(2 * drain_time_, kLongestDrain);
+    drains_until_ = now + drain_time_;
+    release_if([](const Holder& /*holder*/) { return true; });
+  }
+  if (holds_nothing()) drains_until_ = drain_time_ = 0;
+  return holds_nothing();
+}
+
+// ---- the steps ----
+
+bool Participant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
+  const CommandSpec* spec = call.spec;
+  const TransactionStep step = TransactionStep::of(call.argv);
+  if (spec == &kLockStep || spec == &kTryStep) return lock(call, reply, waiting);
+  if (spec == &kRowsStep) return read(call, reply, waiting);
+  if (spec == &kShareStep || spec == &kShareDeletingStep) return take_share(call, reply, waiting);
+  if (spec == &kResolveStep) return resolve(call, reply, waiting);
+  if (spec == &kListenStep) return listen(call, reply);
+  if (spec == &kRenewStep) return say(reply, renew(step));
+  if (spec == &kForgetStep) {
+    for (const std::string_view id : step.keys) decisions_.erase(std::string(id));
+    released_ = true;
+    const size_t start = reply.size();
+    return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
+  }
+  const Holder* holder = spec == &kReleaseStep ? holder_of(step) : locks_.find(step.id);
+  const bool in_memory = holder != nullptr && holder->intent_order == 0;
+  const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
+  // The anchor decides only while it has its locks. So once they are gone, the absence of a decision is final.
+  if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release(*holder);
+  if (spec == &kAskAnchorStep)
+    return confirm(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted, runner_.batches().newest());
+  if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return say(reply, kLocksLost);
+  return confirm(call, reply, kStepDone, seen_batch);
+}
+
+bool Participant::confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch) {
+  const size_t start = reply.size();
+  reply.raw(text);
+  return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
+}
+
+bool Participant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  for (const std::string_view key : step.keys) {
+    if (!replica_.shape.holds(sharding::key_slot(key), key)) return say(reply, kReshaped);
+    const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
+    if (std::ranges::any_of(replica_.shape.fenced, fences)) return say(reply, "-" + std::string(kFenced) + "\r\n");
+  }
+  Holder* holder = step.token.empty() ? locks_.find(step.id) : holder_of(step);
+  if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return say(reply, kLocksLost);
+  const Instant now = replica_.loop.now();
+  const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
+  if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) return say(reply, kKeysTaken);
+  if (holder == nullptr) {
+    std::string token;
+    for (const uint64_t part : {uint64_t{replica_.range.value}, term_.value, replica_.leaderships, ++tokens_})
+      put_varint(token, part);
+    holder = &locks_.add({std::string(step.id), std::move(token), mode});
+  }
+  holder->lease_end = std::max(holder->lease_end, (waiting != nullptr ? waiting->arrived : now) + kLockLease);
+  for (const std::string_view key : step.keys) locks_.take(*holder, key);
+
+  // From here on it stands in no line: those in front of it there may be waiting for its locks.
+  const std::string token = holder->token;
+  std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
+  words[0] = kRowsStep.name;
+  words[3] = token;
+  return read({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
+}
+
+// A step that has waited in line is the first one there, and has found its keys free.
+bool Participant::may_take(const CommandCall& call, LockMode mode, const Holder* holder) {
+  if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
+  if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
+  return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
+    return queues_.may_use(nullptr, key) && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
+  });
+}
+
+// The answer waits neither for a commit nor for a read round. The transaction's last step here does that.
+bool Participant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  Holder* holder = holder_of(TransactionStep::of(call.argv));
+  if (holder == nullptr) return say(reply, kLocksLost);
+  const size_t start = reply.size();
+  reply.raw(RowAnswer::head(holder->token, runner_.evaluator().version_counter()));
+  const Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  if (result.outcome == Evaluation::Outcome::kReplied) {
+    holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
+    return true;
+  }
+  reply.rollback(start);
+  return runner_.conclude(call, reply, start, result, waiting);
+}
+
+bool Participant::take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  const auto share = Share::decode(step.body);
+  Holder* holder = holder_of(step);
+  if (!share || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
+      holder->keys.empty())
+    return say(reply, kLocksLost);
+  runner_.evaluator().reserve_versions(share->last_version);
+  const size_t start = reply.size();
+  Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
+  std::vector<std::string> others;
+  for (Decoder in(share->others); !in.at_end();) others.emplace_back(in.bytes());
+  if (!share->decides) {
+    keep_intent(*holder, others.empty() ? "" : others.front());
+  } else {
+    const Instant now = replica_.loop.now();
+    if (!others.empty()) decisions_[holder->id] = {holder->keys.front(), std::move(others), now, now + kLockLease};
+    release(*holder);
+  }
+  return runner_.conclude(call, reply, start, result, waiting);
+}
+
+bool Participant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
+  if (holder == nullptr || holder->intent_order == 0) {
+    if (holder != nullptr) release(*holder);
+    return confirm(call, reply, kStepDone, runner_.batches().newest());
+  }
+  const size_t start = reply.size();
+  const Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  if (result.outcome == Evaluation::Outcome::kReplied) release(*holder);
+  return runner_.conclude(call, reply, start, result, waiting);
+}
+
+bool Participant::listen(const CommandCall& call, RespWriter& reply) {
+  const size_t start = reply.size();
+  (void)runner_.run_evaluator(call, reply, nullptr);
+  if (reply.size() > start) return true;
+  bells_.add(call, replica_.loop.now() + kBellTime);
+  return false;
+}
+
+std::string_view Participant::renew(const TransactionStep& step) {
+  Holder* holder = locks_.find(step.id);
+  if (holder == nullptr) return kLocksLost;
+  holder->lease_end = replica_.loop.now() + kLockLease;
+  holder->runs_script = !step.body.empty();
+  return holder->killed ? kScriptKilled : kStepDone;
+}
+
+// ---- holders ----
+
+LockTable::Holder* Participant::holder_of(const TransactionStep& step) {
+  Holder* holder = locks_.find(step.id);
+  return holder != nullptr && holder->token == step.token ? holder : nullptr;
+}
+
+void Participant::keep_intent(Holder& holder, std::string_view anchor) {
+  released_ = released_ || holder.mode == LockMode::kWholeRange;
+  locks_.keep_only_keys(holder);
+  holder.intent_order = runner_.batches().next_order();
+  holder.intent_since = replica_.loop.now();
+  holder.anchor = anchor;
+}
+
+void Participant::release(const Holder& holder) {
+  locks_.remove(holder);
+  released_ = true;
+  replica_.touch();
+}
+
+template <class Test>
+void Participant::release_if(Test test) {
+  for (auto next = locks_.holders().begin(); next != locks_.holders().end();) {
+    if (const Holder& holder = (next++)->second; holder.intent_order == 0 && test(holder)) release(holder);
+  }
+}
+
+// A read passes shared locks, and deletes a key that has expired.
+void Participant::note_effects(const CommandCall& call, std::string_view operations) {
+  if (!bells_.empty()) bells_.changed(operations);
+  if (!locks_.has_shared()) return;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;
+         holder = locks_.in_the_way(key, false))
+      release(*holder);
+  });
+}
+
+void Participant::drop_origin(NodeId node) {
+  const auto is_its = [&](const std::string& id) { return Decoder(id).varint() == node.value; };
+  release_if([&](const Holder& holder) { return is_its(holder.id); });
+  for (auto& [id, holder] : locks_.holders()) holder.lease_end = is_its(id) ? 0 : holder.lease_end;
+  for (auto& [id, decision] : decisions_) decision.due = is_its(id) ? 0 : decision.due;
+}
+
+size_t Participant::kill_scripts() {
+  size_t killed = 0;
+  for (auto& [id, holder] : locks_.holders()) {
+    holder.killed = holder.runs_script;
+    killed += holder.killed ? 1 : 0;
+  }
+  return killed;
+}
+
+std::vector<Participant::Overdue> Participant::take_overdue() {
+  std::vector<Overdue> overdue;
+  const Instant now = replica_.loop.now();
+  for (auto& [id, holder] : locks_.holders()) {
+    if (holder.intent_order == 0 || now < holder.lease_end) continue;
+    holder.lease_end = now + kSettleAgainAfter;
+    overdue.push_back({id, false, holder.keys.front(), {holder.anchor}});
+  }
+  for (auto& [id, decision] : decisions_) {
+    if (now < decision.due) continue;
+    decision.due = now + kSettleAgainAfter;
+    overdue.push_back({id, true, decision.key, decision.others});
+  }
+  return overdue;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,97 @@
+// The part of a leader in transactions across ranges (docs/internals/decisions/across-ranges.md).
+#pragma once
+
+#include "server/replica/commit/reply_gate.h"
+#include "server/replica/waiting/bells.h"
+#include "server/replica/waiting/command_queues.h"
+#include "server/replica/waiting/lock_table.h"
+
+namespace cairn::server {
+
+class CommandRunner;
+
+// Locks without an intent end with it. Thread safety: on the range loop.
+class Participant {
+ public:
+  // An intent or a decision whose origin is silent.
+  struct Overdue {
+    std::string id;
+    bool decided = false;
+    std::string key;                  // of this range
+    std::vector<std::string> others;  // as in its Share
+  };
+
+  Participant(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, Term term)
+      : replica_(replica), runner_(runner), queues_(queues), term_(term) {}
+
+  void begin();  // takes over the intents and decisions of earlier leaders
+  void end(ReplyGate::Leftovers& left);
+  bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
+  bool idle() const { return holds_nothing() && bells_.empty() && !bells_.any_rung(); }
+
+  // The command has to wait for a transaction. `waiting` is null for one that has not had to wait.
+  bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
+    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0;
+    return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
+  }
+  bool locks(std::string_view key) const { return !locks_.empty() && locks_.in_the_way(key, false) != nullptr; }
+  void hold(WaitingCommand& waiting);  // until it may run, or until it has no hope
+
+  bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);  // of a step
+  void note_effects(const CommandCall& call, std::string_view operations);             // of any command
+
+  void serve();  // at the end of a turn
+  void tick();
+  // For a split, a freeze or a flush, which ask again until it is true: the range holds nothing of any transaction.
+  bool drain();
+  void drop_origin(NodeId node);
+  size_t kill_scripts();
+  std::vector<Overdue> take_overdue();  // each comes again until it is settled
+
+ private:
+  using Holder = LockTable::Holder;
+  struct Decision {
+    std::string key;
+    std::vector<std::string> others;
+    Instant since = 0, due = 0;
+  };
+  struct Obstacle {
+    Instant since = kNever;  // of an intent or a decision
+    std::optional<std::string> key = {};
+  };
+
+  std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
+  std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
+  Instant oldest_intent(uint64_t before_order);
+  bool whole_is_wanted_before(const WaitingCommand* waiting);
+
+  bool lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
+  bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool listen(const CommandCall& call, RespWriter& reply);
+  std::string_view renew(const TransactionStep& step);
+  bool confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
+
+  Holder* holder_of(const TransactionStep& step);  // null: its token is not valid
+  void keep_intent(Holder& holder, std::string_view anchor);
+  void release(const Holder& holder);
+  template <class Test>
+  void release_if(Test test);  // but for intents
+
+  ReplicaState& replica_;
+  CommandRunner& runner_;
+  CommandQueues& queues_;
+  const Term term_;
+  LockTable locks_;
+  Bells bells_;
+  std::map<std::string, Decision, std::less<>> decisions_;  // by id
+  uint64_t tokens_ = 0;
+  uint64_t whole_waiter_ = 0;  // the waiting command that wants the whole range; later ones wait behind it
+  bool released_ = false;      // held commands may be able to run
+  Instant drains_until_ = 0;
+  Duration drain_time_ = 0;
+};
+
+}  // namespace cairn::server

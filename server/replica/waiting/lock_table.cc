@@ -1,0 +1,54 @@
+#include "server/replica/waiting/lock_table.h"
+
+#include <algorithm>
+
+namespace cairn::server {
+
+LockTable::Holder* LockTable::find(std::string_view id) {
+  const auto found = holders_.find(id);
+  return found == holders_.end() ? nullptr : &found->second;
+}
+
+const LockTable::Holder* LockTable::in_the_way(std::string_view key, bool reads, const Holder* asking) const {
+  if (whole_ != nullptr) return whole_ == asking ? nullptr : whole_;
+  const auto found = by_key_.find(key);
+  if (found == by_key_.end()) return nullptr;
+  for (const Holder* holder : found->second) {
+    if (holder != asking) return reads && holder->mode == LockMode::kShared ? nullptr : holder;
+  }
+  return nullptr;
+}
+
+LockTable::Holder& LockTable::add(Holder holder) {
+  std::string id = holder.id;
+  Holder& added = holders_.emplace(std::move(id), std::move(holder)).first->second;
+  if (added.mode == LockMode::kWholeRange) whole_ = &added;
+  if (added.mode == LockMode::kShared) ++shared_;
+  return added;
+}
+
+void LockTable::take(Holder& holder, std::string_view key) {
+  std::vector<const Holder*>& holders = by_key_[std::string(key)];
+  if (std::ranges::find(holders, &holder) != holders.end()) return;
+  holders.push_back(&holder);
+  holder.keys.emplace_back(key);
+}
+
+void LockTable::keep_only_keys(Holder& holder) {
+  if (whole_ != &holder) return;
+  whole_ = nullptr;
+  holder.mode = LockMode::kExclusive;
+}
+
+void LockTable::remove(const Holder& holder) {
+  for (const std::string& key : holder.keys) {
+    const auto found = by_key_.find(key);
+    std::erase(found->second, &holder);
+    if (found->second.empty()) by_key_.erase(found);
+  }
+  if (whole_ == &holder) whole_ = nullptr;
+  if (holder.mode == LockMode::kShared) --shared_;
+  holders_.erase(holders_.find(holder.id));
+}
+
+}  // namespace cairn::server
