@@ -23,7 +23,7 @@ void Bells::changed(std::string_view operations) {
   storage::BatchReader reader(operations);
   for (storage::Op op{}; !empty() && reader.next(op);) {
     if (op.kind == storage::OpKind::kClear) expire(kNever);
-    const std::pair<std::string, std::string> first{sharding::key_prefix_of(op.key), {}};
+    const std::pair<std::string, std::string> first{sharding::key_prefix_of(op.key), ""};
     for (auto at = by_keys_.lower_bound(first); at != by_keys_.end() && at->first == first.first;
          at = by_keys_.lower_bound(first))
       ring(std::string(at->second));

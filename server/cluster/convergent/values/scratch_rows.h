@@ -56,8 +56,8 @@ class ScratchRows final : public RowView {
   Moment watch(std::string_view /*key_prefix*/) override { return {}; }
   bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) override { return true; }
 
-  uint64_t next_owner(std::string_view /*key_prefix*/) override { return next_version(); }
-  uint64_t next_version() override { return ++version_; }
+  uint64_t next_owner(std::string_view /*key_prefix*/) override { return next_version({}); }
+  uint64_t next_version(std::string_view) override { return ++version_; }
   Effects written() const override { return {}; }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override { return random_.next(); }
