@@ -1,8 +1,9 @@
 # The simulator links the production objects of storage, consensus, sharding and server/{resp,commands,session,replica,cluster}.
 if(NOT CAIRN_FUZZ)
+  file(GLOB transactions CONFIGURE_DEPENDS transactions/*.cc)
   add_library(cairn_sim_parts OBJECT life.cc world.cc network.cc sim_node.cc client.cc client_steps.cc nemesis.cc operator.cc invariants.cc checker_adapter.cc
     checker.cc collection_workload.cc script_workload.cc keyspace_workload.cc protocol_choice.cc convergent_workload.cc durability_workload.cc
-    series_workload.cc ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
+    series_workload.cc ${transactions} ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
   target_compile_definitions(cairn_sim_parts PRIVATE CAIRN_WITHOUT_PLANTS=1)
   target_link_libraries(cairn_sim_parts PRIVATE cairn_server_core)
   cairn_unity(cairn_sim_parts)
@@ -23,8 +24,9 @@ if(NOT CAIRN_FUZZ)
     endif()
   endforeach()
   if(Catch2_FOUND)
-    add_executable(test_checker checker_test.cc checker.cc)
-    set_source_files_properties(checker_test.cc PROPERTIES COMPILE_OPTIONS -Og)
+    add_executable(test_checker checker_test.cc checker.cc list_checker_test.cc
+      transactions/list_checker.cc transactions/dependency_graph.cc transactions/history.cc)
+    set_source_files_properties(checker_test.cc list_checker_test.cc PROPERTIES COMPILE_OPTIONS -Og)
     target_link_libraries(test_checker PRIVATE cairn_base Catch2::Catch2WithMain)
   endif()
 endif()

@@ -57,6 +57,7 @@ class Life {
   }
 
   bool with_keyspaces() const { return options_.mode == "keyspaces"; }
+  bool with_transactions() const { return options_.mode == "transactions"; }
 
   bool run_until(Instant limit, const std::function<bool()>& done) {
     while (world_.now() < limit) {
@@ -120,6 +121,7 @@ class Life {
       o.ranges = 1;
       o.whole = false;
       if (options_.mode == "series") o.replica.block_samples_min = static_cast<uint32_t>(r.between(2, 40));
+      if (with_transactions() && r.chance(0.3)) o.wait_for_leader = r.between(200, 2000) * kMillisecond;
       // What only a silent replica has is lost with it.
       if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;
     }
@@ -145,7 +147,12 @@ class Life {
     workload_.read_only = r.chance(0.6) ? 0.4 : 0;
     cold_ = r.chance(0.3);
     workload_.large_value = r.chance(0.15) && !chunks ? 0.01 : 0;
-    const uint64_t clients = r.between(3, 6);
+    uint64_t clients = r.between(3, 6);
+    if (with_transactions()) {
+      clients += 5;
+      workload_.read_only = 0;                              // its clients must know, so they send READONLY themselves
+      if (r.chance(0.8)) workload_.timeout = 30 * kSecond;  // they wait for what the nodes find out
+    }
     for (uint64_t i = 1; i <= clients; ++i) {
       clients_.push_back(std::make_unique<SimClient>(world_, i, machines_, workload_, history_));
     }
@@ -162,6 +169,7 @@ class Life {
     };
     machine.before_end = [this](SimMachine& m) {
       invariants_->machine_gone(m);
+      if (protocol_) protocol_->process_ends(m);
       for (auto& client : clients_) client->machine_gone(m);
     };
     machine.session_output = [this, &machine](uint64_t session) {
@@ -254,6 +262,7 @@ class Life {
         [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); }};
     const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
     const auto make = options_.mode == "series" ? &make_series_workload
+                      : with_transactions()     ? &make_transaction_workload
                       : convergent              ? &make_convergent_workload
                                                 : &make_durability_workload;
     protocol_ = make(std::move(stage));
@@ -478,6 +487,7 @@ class Life {
     if (protocol_) {
       report_.operations = protocol_->operations();
       report_.acknowledged = protocol_->answered();
+      for (const auto& [kind, count] : protocol_->counts()) report_.faults[kind] += count;
     }
     report_.trace_hash = world_.hash();
     report_.simulated = world_.now();

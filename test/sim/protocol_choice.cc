@@ -65,6 +65,8 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
       choice.keyspace.strategy = storage::StrategyKind::kTwcs;
       choice.keyspace.retention_ms = uint64_t{30} * 86'400'000;
     }
+  } else if (mode == "transactions") {
+    chosen.protocol = static_cast<Protocol>(random.below(3));
   } else {
     return std::nullopt;
   }

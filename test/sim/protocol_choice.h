@@ -1,5 +1,5 @@
-// The modes whose clients work in a keyspace of their own: multipaxos, zab, durability, quorum, sites and series. Each
-// life draws the choices of its keyspace, and they say what it must keep.
+// The modes whose clients work in a keyspace of their own: multipaxos, zab, durability, quorum, sites, series and
+// transactions. Each life draws the choices of its keyspace, and they say what it must keep.
 #pragma once
 
 #include <optional>

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -28,10 +29,13 @@ class ProtocolWorkload {
   virtual std::vector<std::string> judge(SimClient& client) = 0;
   virtual uint64_t operations() const = 0;
   virtual uint64_t answered() const = 0;
+  virtual void process_ends(SimMachine& /*machine*/) {}
+  virtual std::map<std::string, uint64_t> counts() const { return {}; }  // printed among the faults
 };
 
 std::unique_ptr<ProtocolWorkload> make_convergent_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_durability_workload(ProtocolWorkload::Stage stage);
 std::unique_ptr<ProtocolWorkload> make_series_workload(ProtocolWorkload::Stage stage);
+std::unique_ptr<ProtocolWorkload> make_transaction_workload(ProtocolWorkload::Stage stage);
 
 }  // namespace cairn::sim

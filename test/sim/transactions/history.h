@@ -1,0 +1,40 @@
+// What clients have done to lists, and what they were told. Every element is appended once, so a read names its
+// writers.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "test/sim/checker.h"
+
+namespace cairn::sim::transactions {
+
+struct Step {
+  std::string key;
+  std::optional<uint64_t> appended = {};  // none: it reads the whole list
+  // These two count only if the outcome is kOk.
+  std::vector<uint64_t> read = {};
+  std::optional<size_t> length = {};  // of the list after the append
+};
+
+// One command, EXEC or script.
+struct Transaction {
+  uint64_t connection = 0;
+  std::vector<Step> steps = {};
+  Outcome outcome = Outcome::kUnknown;
+  Instant invoked = 0;
+  Instant returned = 0;          // 0: never
+  bool passes_reads = false;     // its reads may overtake earlier reads of its connection, as after READONLY
+  std::string form = "command";  // these two are for messages
+  std::string error = {};
+};
+
+// The transactions of a connection stand in the order in which it sent them.
+using History = std::vector<Transaction>;
+
+std::string describe(const History& history, size_t transaction);
+
+}  // namespace cairn::sim::transactions
