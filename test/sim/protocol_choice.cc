@@ -66,6 +66,8 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
       choice.keyspace.retention_ms = uint64_t{30} * 86'400'000;
     }
   } else if (mode == "transactions") {
+    // A pause that shortens another one reorders what a client has sent. The workload pauses nodes itself.
+    choice.spared = {"19 pause", "20 pause across lease end"};
     chosen.protocol = static_cast<Protocol>(random.below(3));
   } else {
     return std::nullopt;

@@ -34,8 +34,9 @@ void Ambush::strike(SimMachine& leader) {
     });
   }
   if (dice < 30) {
+    if (leader.paused()) return;
     note("pause");
-    return leader.pause(time);
+    return leader.pause(3 * time);
   }
   const bool resets = dice < 65, both_ways = dice >= 85;
   note(resets ? "reset" : both_ways ? "isolation" : "deafness");
