@@ -54,6 +54,7 @@ class SimClient {
   uint64_t connection() const { return connection_; }  // changes when it breaks
   void stay_at(SimMachine* machine);                   // null: anywhere
   bool connected() const { return session_ != nullptr; }
+  std::string node_address() const { return connected() ? machine_->address() : ""; }
   std::function<void(std::string_view)> on_push;  // gets what is no reply
   const std::vector<std::string>& keys() const { return keys_; }
   // What an iteration of SCAN missed, and cursors that cannot be.

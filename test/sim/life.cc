@@ -57,7 +57,7 @@ class Life {
   }
 
   bool with_keyspaces() const { return options_.mode == "keyspaces"; }
-  bool with_transactions() const { return options_.mode == "transactions"; }
+  bool with_transactions() const { return options_.mode == "transactions" || options_.mode == "one-slot"; }
 
   bool run_until(Instant limit, const std::function<bool()>& done) {
     while (world_.now() < limit) {
@@ -149,7 +149,7 @@ class Life {
     workload_.large_value = r.chance(0.15) && !chunks ? 0.01 : 0;
     uint64_t clients = r.between(3, 6);
     if (with_transactions()) {
-      clients += 5;
+      clients += 9;
       workload_.read_only = 0;                              // its clients must know, so they send READONLY themselves
       if (r.chance(0.8)) workload_.timeout = 30 * kSecond;  // they wait for what the nodes find out
     }

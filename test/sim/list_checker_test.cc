@@ -148,6 +148,14 @@ TEST_CASE("lists: a pipeline keeps its order on each key") {
   CHECK(kinds_in(reads).empty());
 }
 
+TEST_CASE("lists: a script may be overtaken on a key that it does not declare, but overtakes nothing") {
+  History history{piped({push("x", 1)}), piped({push("x", 2)}), late({list("x", {2, 1})})};
+  history[1].steps[0].declared = false;
+  CHECK(kinds_in(history) == Kinds{Kind::kCycle});
+  history[0].steps[0].declared = false;
+  CHECK(kinds_in(history).empty());
+}
+
 TEST_CASE("lists: a long history gives a short cycle") {
   History history = serial_history(1, 50'000);
   history.push_back(during(1, 2, {push("x", 1)}));

@@ -43,6 +43,20 @@ void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, 
     choice.spared.insert(choice.spared.end(),
                          {"39 bit flip", "40 damaged log", "43 short read", "44 damaged manifest"});
 }
+
+// `together`: the keys of one request lie in one slot, or in a keyspace that has only one range.
+void draw_transactions(ProtocolChoice& choice, bool together, Random& random) {
+  // A pause that shortens another one reorders what a client has sent. The workload pauses nodes itself.
+  choice.spared = {"19 pause", "20 pause across lease end"};
+  server::KeyspaceRecord& keyspace = choice.keyspace;
+  if (random.chance(0.25)) keyspace.sharding = together ? server::Sharding::kWhole : server::Sharding::kRange;
+  const bool hash = keyspace.sharding == server::Sharding::kHash;
+  choice.tagged = together && hash;
+  keyspace.ranges = hash ? static_cast<uint32_t>(random.between(1, 6)) : 1;
+  // Only the ranges of Raft split, and an ordered keyspace begins with one.
+  const bool raft = random.chance(keyspace.sharding == server::Sharding::kRange ? 0.8 : 0.2);
+  keyspace.replication.protocol = raft ? Protocol::kRaft : static_cast<Protocol>(random.below(3));
+}
 }  // namespace
 
 std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint64_t nodes, Random& random) {
@@ -65,16 +79,14 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
       choice.keyspace.strategy = storage::StrategyKind::kTwcs;
       choice.keyspace.retention_ms = uint64_t{30} * 86'400'000;
     }
-  } else if (mode == "transactions") {
-    // A pause that shortens another one reorders what a client has sent. The workload pauses nodes itself.
-    choice.spared = {"19 pause", "20 pause across lease end"};
-    chosen.protocol = static_cast<Protocol>(random.below(3));
+  } else if (mode == "transactions" || mode == "one-slot") {
+    draw_transactions(choice, mode == "one-slot" || random.chance(0.1), random);
   } else {
     return std::nullopt;
   }
   choice.keyspace.name = mode;
   choice.keyspace.number = kNumber;
-  choice.keyspace.ranges = static_cast<uint32_t>(random.between(1, 3));
+  if (choice.keyspace.ranges == 0) choice.keyspace.ranges = static_cast<uint32_t>(random.between(1, 3));
   return choice;
 }
 

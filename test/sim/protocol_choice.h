@@ -1,5 +1,5 @@
-// The modes whose clients work in a keyspace of their own: multipaxos, zab, durability, quorum, sites, series and
-// transactions. Each life draws the choices of its keyspace, and they say what it must keep.
+// The modes whose clients work in a keyspace of their own: multipaxos, zab, durability, quorum, sites, series,
+// transactions and one-slot. Each life draws the choices of its keyspace, and they say what it must keep.
 #pragma once
 
 #include <optional>
@@ -22,6 +22,7 @@ struct ProtocolChoice {
   bool linearizable = false;
   bool keeps_writes = true;   // that were acknowledged
   bool quorums_meet = false;  // a read sees every write that was acknowledged before it
+  bool tagged = false;        // the keys of one request share a tag
 
   static std::optional<ProtocolChoice> draw(const std::string& mode, uint64_t nodes, Random& random);
 };

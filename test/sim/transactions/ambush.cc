@@ -1,13 +1,87 @@
 #include "test/sim/transactions/ambush.h"
 
 #include "server/replica/replica.h"
+#include "test/sim/keyspace_workload.h"
 
 namespace cairn::sim::transactions {
+namespace {
+constexpr uint64_t kRangesSought = 5;  // splits get rarer on the way to it
+}  // namespace
 
 void Ambush::lay() {
-  stage_.world.after(stage_.world.random.between(100, 3000) * kMicrosecond, [this] {
-    if (SimMachine* leader = stopped_ ? nullptr : draw_leader()) strike(*leader);
+  World& world = stage_.world;
+  const auto soon = [&] { return world.random.between(100, world.random.chance(0.5) ? 3000 : 12'000) * kMicrosecond; };
+  const uint64_t dice = world.random.below(100);
+  if (dice < 60) {
+    world.after(soon(), [this] {
+      if (SimMachine* leader = stopped_ ? nullptr : draw_leader()) strike(*leader, "leader");
+    });
+  }
+  if (dice >= 45) {
+    world.after(soon(), [this] {
+      if (SimMachine* coordinator = stopped_ ? nullptr : draw_coordinator()) strike(*coordinator, "coordinator");
+    });
+  }
+}
+
+void Ambush::reshape() {
+  SimMachine* machine = draw_leader();
+  if (machine == nullptr) return;
+  machine->run_on_loop([this, machine] {
+    if (!stopped_) ask_for_change(*machine->node());
   });
+}
+
+void Ambush::ask_for_change(server::Node& node) {
+  using Kind = server::Request::Kind;
+  Random& random = stage_.world.random;
+  const server::Directory& directory = node.directory();
+  std::vector<const sharding::RangeDescriptor*> ranges;
+  for (const auto& [id, range] : directory.ranges()) {
+    if (range.keyspace == stage_.choice.keyspace.name) ranges.push_back(&range);
+  }
+  if (ranges.empty()) return;
+  const sharding::RangeDescriptor& range = *ranges[random.below(ranges.size())];
+  const auto key_of_one = [&](const auto& map) {
+    return std::next(map.begin(), static_cast<ptrdiff_t>(random.below(map.size())))->first;
+  };
+  server::Request request{.range = range.id};
+  std::string name;
+  const bool reshapes = stage_.choice.keyspace.replication.protocol == consensus::Protocol::kRaft &&
+                        stage_.choice.keyspace.sharding != server::Sharding::kWhole;
+  if (reshapes && random.below(kRangesSought) >= ranges.size() - 1) {
+    name = "split";
+    request.kind = Kind::kSplit;
+    if (is_ordered(range.keyspace_id)) {
+      request.text = KeyspaceWorkload::ordered_key(random.between(1, KeyspaceWorkload::kOrderedKeys - 1));
+    } else {
+      request.slot = random.between(range.first_slot, range.last_slot);
+    }
+  } else if (reshapes && random.chance(0.5)) {
+    name = "merge";
+    request.kind = Kind::kMerge;
+  } else if (request.node = key_of_one(directory.nodes()); range.replica_on(request.node).value != 0) {
+    name = "transfer";
+    request.kind = Kind::kTransfer;
+  } else {
+    name = "move";
+    request.kind = Kind::kMove;
+    request.from = key_of_one(range.members);
+  }
+  node.admin().request(request, false, [this, name](const std::string& reply) {
+    if (reply.starts_with('+')) note(name);
+  });
+}
+
+SimMachine* Ambush::draw_coordinator() const {
+  std::vector<SimMachine*> busy;
+  for (const SimClient* client : clients_) {
+    for (const auto& machine : stage_.machines) {
+      if (machine->running() && !client->idle() && machine->address() == client->node_address())
+        busy.push_back(machine.get());
+    }
+  }
+  return busy.empty() ? nullptr : busy[stage_.world.random.below(busy.size())];
 }
 
 SimMachine* Ambush::draw_leader() const {
@@ -22,32 +96,32 @@ SimMachine* Ambush::draw_leader() const {
   return leaders.empty() ? nullptr : leaders[stage_.world.random.below(leaders.size())];
 }
 
-void Ambush::strike(SimMachine& leader) {
+void Ambush::strike(SimMachine& victim, const std::string& role) {
   Random& random = stage_.world.random;
   const uint64_t dice = random.below(100);
   const Duration time = random.between(20, 600) * kMillisecond;
-  if (dice < 20) {
-    note("kill");
-    leader.kill(random.chance(0.3));
-    return stage_.world.after(time, [this, &leader] {
-      if (!stopped_ && !leader.running()) (void)leader.start();
+  if (dice < 22) {
+    note("kill of a " + role);
+    victim.kill(random.chance(0.3));
+    return stage_.world.after(time, [this, &victim] {
+      if (!stopped_ && !victim.running()) (void)victim.start();
     });
   }
-  if (dice < 30) {
-    if (leader.paused()) return;
-    note("pause");
-    return leader.pause(3 * time);
+  if (dice < 40) {
+    if (victim.paused()) return;
+    note("pause of a " + role);
+    return victim.pause(random.chance(0.2) ? random.between(1900, 3500) * kMillisecond : 3 * time);  // locks may expire
   }
-  const bool resets = dice < 65, both_ways = dice >= 85;
-  note(resets ? "reset" : both_ways ? "isolation" : "deafness");
+  const bool resets = dice < 70, both_ways = dice >= 85;
+  note((resets ? "reset of a " : both_ways ? "isolation of a " : "deafness of a ") + role);
   for (const auto& other : stage_.machines) {
-    if (other->address() == leader.address()) continue;
+    if (other->address() == victim.address()) continue;
     if (resets) {
-      if (random.chance(0.7)) stage_.network.reset(other->address(), leader.address());
+      if (random.chance(0.7)) stage_.network.reset(other->address(), victim.address());
       continue;
     }
-    cut_for_a_while(other->address(), leader.address(), time);
-    if (both_ways) cut_for_a_while(leader.address(), other->address(), time);
+    cut_for_a_while(other->address(), victim.address(), time);
+    if (both_ways) cut_for_a_while(victim.address(), other->address(), time);
   }
 }
 

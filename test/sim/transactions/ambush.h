@@ -1,9 +1,10 @@
-// Faults that are aimed at writes under way. Those of the nemesis seldom strike in the millisecond between a write and
-// its reply.
+// Faults and changes of ranges that are aimed at requests under way. Those of the nemesis and of the operator seldom
+// strike in the milliseconds between a request and its reply.
 #pragma once
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "test/sim/protocol_workload.h"
 
@@ -11,19 +12,26 @@ namespace cairn::sim::transactions {
 
 class Ambush {
  public:
-  explicit Ambush(const ProtocolWorkload::Stage& stage) : stage_(stage) {}
+  Ambush(const ProtocolWorkload::Stage& stage, const std::vector<SimClient*>& clients)
+      : stage_(stage), clients_(clients) {}
 
-  void lay();  // a leader of the keyspace is hit within the next milliseconds
+  // Within the next milliseconds it hits a leader of the keyspace, the node of a client that waits, or both.
+  void lay();
+  // Asks at once for a split, a merge, a move or a transfer in the keyspace.
+  void reshape();
   void stop() { stopped_ = true; }
   const std::map<std::string, uint64_t>& fired() const { return fired_; }
 
  private:
   SimMachine* draw_leader() const;  // null: there is none
-  void strike(SimMachine& leader);
+  SimMachine* draw_coordinator() const;
+  void strike(SimMachine& victim, const std::string& role);
+  void ask_for_change(server::Node& node);
   void note(const std::string& fault);
   void cut_for_a_while(const std::string& from, const std::string& to, Duration time);
 
   const ProtocolWorkload::Stage& stage_;
+  const std::vector<SimClient*>& clients_;
   bool stopped_ = false;
   std::map<std::string, uint64_t> fired_;
 };

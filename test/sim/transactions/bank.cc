@@ -1,24 +1,32 @@
-#include "test/sim/transactions/bank.h"
-
+// Clients that move money between accounts, under WATCH, by scripts and by EXEC, and that add the accounts up.
+// All accounts begin at 0 and may go below it, so the sum of a group is always 0. A transfer that ran twice or not at
+// all would keep that sum, so each transfer also counts itself.
 #include <fmt/ranges.h>
 
+#include <array>
 #include <charconv>
-#include <memory>
 #include <numeric>
 
 #include "server/call/outcome.h"
-#include "test/sim/transactions/keys.h"
+#include "test/sim/transactions/activity.h"
 
 namespace cairn::sim::transactions {
 namespace {
-// By GET and SET, so that it loses the transfers of others unless it is isolated.
+// By GET and SET, so that it loses the transfers of others unless it is isolated. The keys that it does not declare
+// stand before the amount.
 constexpr std::string_view kTransferScript = R"(
-for i, change in ipairs({-ARGV[1], ARGV[1], 1}) do
-  redis.call('SET', KEYS[i], (redis.call('GET', KEYS[i]) or 0) + change)
+local amount = ARGV[#ARGV]
+for i, change in ipairs({-amount, amount, 1}) do
+  local key = KEYS[i] or ARGV[i - #KEYS]
+  redis.call('SET', key, (redis.call('GET', key) or 0) + change)
 end
 return 1)";
+constexpr std::string_view kAuditScript = R"(
+local values = {}
+for i, key in ipairs(ARGV) do values[i] = redis.call('GET', key) end
+return values)";
 
-// Of a reply to MGET; nil is 0.
+// Of an array of strings; nil is 0.
 std::vector<int64_t> numbers_in(std::string_view reply) {
   std::vector<int64_t> numbers(server::take_head(reply).children);
   for (int64_t& number : numbers) {
@@ -28,90 +36,111 @@ std::vector<int64_t> numbers_in(std::string_view reply) {
   return numbers;
 }
 
-std::string counter_of(uint64_t group) { return key_in_group(group, "transfers", 0); }
-bool has_connection(SimClient& client) {
-  return client.connected() || client.ask({"PING"}, [](std::string_view) {});
-}
+class Bank final : public Activity {
+ public:
+  explicit Bank(Tools tools) : tools_(tools) {
+    for (uint64_t group = 0; group < ledgers_.size(); ++group) {
+      ledgers_.at(group).accounts = tools_.keys.first_of_group(group, "account", kAccounts);
+      ledgers_.at(group).counter = tools_.keys.in_group(group, "transfers", 0);
+    }
+  }
+
+  void act(SimClient& client) override {
+    if (!client.idle() || !has_connection(client)) return;
+    Random& random = tools_.random;
+    Ledger& ledger = ledgers_.at(random.below(ledgers_.size()));
+    const Words accounts = shuffled(ledger.accounts, random);
+    const Transfer transfer{&ledger, accounts[0], accounts[1], static_cast<int64_t>(random.between(1, 1000))};
+    const std::string amount = std::to_string(transfer.amount);
+    const uint64_t dice = random.below(100);
+    if (dice < 40) return watch(client, transfer);
+    if (dice < 65) {
+      const std::string declared = std::to_string(random.chance(0.5) ? 3 : random.below(3));
+      tools_.requests.send(
+          client, {"EVAL", std::string(kTransferScript), declared, transfer.from, transfer.to, ledger.counter, amount},
+          Kind::kWrite, book(transfer));
+    } else if (dice < 80) {
+      tools_.requests.send_exec(
+          client, {{"DECRBY", transfer.from, amount}, {"INCRBY", transfer.to, amount}, {"INCR", ledger.counter}},
+          Kind::kWrite, book(transfer));
+    }
+    audit(client, ledger);
+  }
+
+  void read_everything(SimClient& client) override {
+    for (const Ledger& ledger : ledgers_) audit(client, ledger);
+  }
+
+ private:
+  using Kind = Requests::Kind;
+  static constexpr uint64_t kAccounts = 4;
+  struct Ledger {
+    Words accounts;
+    std::string counter;
+    int64_t acknowledged = 0;
+    int64_t possible = 0;  // transfers that were sent, and not refused
+  };
+  struct Transfer {
+    Ledger* ledger = nullptr;
+    std::string from, to;
+    int64_t amount = 0;
+  };
+
+  void watch(SimClient& client, const Transfer& transfer) {
+    const auto watching = std::make_shared<bool>(false);
+    tools_.requests.send(client, {"WATCH", transfer.from, transfer.to}, Kind::kRead,
+                         [watching](Outcome outcome, std::string_view) { *watching = outcome == Outcome::kOk; });
+    const auto done = [this, &client, transfer, watching](Outcome outcome, std::string_view reply) {
+      if (*watching && outcome == Outcome::kOk) return write_watched(client, transfer, numbers_in(reply));
+      if (!reply.empty()) client.ask({"UNWATCH"}, [](std::string_view) {});
+    };
+    tools_.requests.send(client, {"MGET", transfer.from, transfer.to}, Kind::kRead, done);
+  }
+
+  void write_watched(SimClient& client, const Transfer& transfer, const std::vector<int64_t>& before) {
+    tools_.requests.send_exec(client,
+                              {{"SET", transfer.from, std::to_string(before.at(0) - transfer.amount)},
+                               {"SET", transfer.to, std::to_string(before.at(1) + transfer.amount)},
+                               {"INCR", transfer.ledger->counter}},
+                              Kind::kWatchedWrite, book(transfer));
+  }
+
+  Requests::Done book(const Transfer& transfer) {
+    ++transfer.ledger->possible;
+    return [this, transfer](Outcome outcome, std::string_view) {
+      Ledger& ledger = *transfer.ledger;
+      if (outcome == Outcome::kNotApplied) --ledger.possible;
+      if (outcome != Outcome::kOk) return;
+      ++ledger.acknowledged;
+      for (const std::string& key : {transfer.from, transfer.to, ledger.counter}) tools_.keys.note_lasting(key);
+    };
+  }
+
+  void audit(SimClient& client, const Ledger& ledger) {
+    const Words keys = joined({ledger.counter}, shuffled(ledger.accounts, tools_.random));
+    const Words reader = tools_.random.chance(0.8) ? Words{"MGET"} : Words{"EVAL_RO", std::string(kAuditScript), "0"};
+    const auto done = [this, &ledger, keys, least = ledger.acknowledged](Outcome outcome, std::string_view reply) {
+      if (outcome != Outcome::kOk) return;
+      const std::vector<int64_t> numbers = numbers_in(reply);
+      const int64_t transfers = numbers.at(0);
+      if (std::accumulate(numbers.begin() + 1, numbers.end(), int64_t{0}) != 0) {
+        tools_.requests.complain(
+            fmt::format("the accounts {} do not add up to 0", fmt::join(numbers.begin() + 1, numbers.end(), " ")),
+            keys);
+      } else if (transfers < least || transfers > ledger.possible) {
+        tools_.requests.complain(
+            fmt::format("the bank has counted {} transfers, and not {} to {}", transfers, least, ledger.possible),
+            keys);
+      }
+    };
+    tools_.requests.send(client, joined(reader, keys), Kind::kRead, done);
+  }
+
+  Tools tools_;
+  std::array<Ledger, 2> ledgers_;
+};
 }  // namespace
 
-void Bank::act(SimClient& client) {
-  if (!client.idle() || !has_connection(client)) return;
-  const Transfer transfer = draw_transfer();
-  const auto& [group, from, to, counter, amount] = transfer;
-  const std::string sum = std::to_string(amount);
-  const uint64_t dice = world_.random.below(100);
-  if (dice < 40) return watch(client, transfer);
-  if (dice < 60) {
-    requests_.send(client, {"EVAL", std::string(kTransferScript), "3", from, to, counter, sum}, true, book(group));
-  } else if (dice < 75) {
-    requests_.send_exec(client, {{"DECRBY", from, sum}, {"INCRBY", to, sum}, {"INCR", counter}}, true, book(group));
-  }
-  audit(client, group, false);
-}
-
-bool Bank::read_everything(SimClient& client) {
-  if (!has_connection(client)) return false;
-  for (uint64_t group = 0; group < kGroups; ++group) audit(client, group, true);
-  return true;
-}
-
-Bank::Transfer Bank::draw_transfer() {
-  Random& random = world_.random;
-  const uint64_t group = random.below(kGroups), from = random.below(kAccounts);
-  const uint64_t to = (from + random.between(1, kAccounts - 1)) % kAccounts;
-  return {group, key_in_group(group, "account", from), key_in_group(group, "account", to), counter_of(group),
-          static_cast<int64_t>(random.between(1, 1000))};
-}
-
-void Bank::watch(SimClient& client, const Transfer& transfer) {
-  const auto watching = std::make_shared<bool>(false);
-  client.ask({"WATCH", transfer.from, transfer.to},
-             [watching](std::string_view reply) { *watching = reply.starts_with('+'); });
-  const auto done = [this, &client, transfer, watching](Outcome outcome, std::string_view reply) {
-    if (*watching && outcome == Outcome::kOk) return write_watched(client, transfer, reply);
-    if (!reply.empty()) client.ask({"UNWATCH"}, [](std::string_view) {});
-  };
-  requests_.send(client, {"MGET", transfer.from, transfer.to}, false, done);
-}
-
-void Bank::write_watched(SimClient& client, const Transfer& transfer, std::string_view balances) {
-  const std::vector<int64_t> before = numbers_in(balances);
-  requests_.send_exec(client,
-                      {{"SET", transfer.from, std::to_string(before.at(0) - transfer.amount)},
-                       {"SET", transfer.to, std::to_string(before.at(1) + transfer.amount)},
-                       {"INCR", transfer.counter}},
-                      true, book(transfer.group));
-}
-
-Requests::Done Bank::book(uint64_t group) {
-  Ledger& ledger = ledgers_.at(group);
-  ++ledger.possible;
-  return [&ledger](Outcome outcome, std::string_view) {
-    if (outcome == Outcome::kOk) ++ledger.acknowledged;
-    if (outcome == Outcome::kNotApplied) --ledger.possible;
-  };
-}
-
-void Bank::audit(SimClient& client, uint64_t group, bool must_answer) {
-  Words words{"MGET", counter_of(group)};
-  for (uint64_t account = 0; account < kAccounts; ++account) words.push_back(key_in_group(group, "account", account));
-  const int64_t least = ledgers_.at(group).acknowledged;
-  requests_.send(client, words, false, [this, group, must_answer, least](Outcome outcome, std::string_view reply) {
-    const auto complain = [&](const std::string& what) {
-      requests_.complain(
-          fmt::format("bank {} at {:.6f}: {}", group, static_cast<double>(world_.now()) / kSecond, what));
-    };
-    if (outcome != Outcome::kOk) {
-      if (must_answer) complain(fmt::format("it cannot be read after healing: {}", first_line(reply)));
-      return;
-    }
-    const std::vector<int64_t> numbers = numbers_in(reply);
-    const int64_t transfers = numbers.at(0), most = ledgers_.at(group).possible;
-    if (std::accumulate(numbers.begin() + 1, numbers.end(), int64_t{0}) != 0)
-      complain(fmt::format("the accounts {} do not add up to 0", fmt::join(numbers.begin() + 1, numbers.end(), " ")));
-    if (transfers < least || transfers > most)
-      complain(fmt::format("it has counted {} transfers, and not {} to {}", transfers, least, most));
-  });
-}
+std::unique_ptr<Activity> make_bank(Activity::Tools tools) { return std::make_unique<Bank>(tools); }
 
 }  // namespace cairn::sim::transactions

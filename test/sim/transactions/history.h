@@ -18,6 +18,8 @@ struct Step {
   // These two count only if the outcome is kOk.
   std::vector<uint64_t> read = {};
   std::optional<size_t> length = {};  // of the list after the append
+  // False: a script uses the key without naming it, so later commands of its pipeline may overtake it there.
+  bool declared = true;
 };
 
 // One command, EXEC or script.
@@ -28,7 +30,8 @@ struct Transaction {
   Instant invoked = 0;
   Instant returned = 0;          // 0: never
   bool passes_reads = false;     // its reads may overtake earlier reads of its connection, as after READONLY
-  std::string form = "command";  // these two are for messages
+  std::string form = "command";  // these three are for messages
+  std::string node = {};
   std::string error = {};
 };
 
@@ -36,5 +39,6 @@ struct Transaction {
 using History = std::vector<Transaction>;
 
 std::string describe(const History& history, size_t transaction);
+std::string seconds_of(Instant time);
 
 }  // namespace cairn::sim::transactions

@@ -209,9 +209,16 @@ class ListChecker {
     for (size_t transaction = 0; transaction < history_.size(); ++transaction) {
       if (!happened_[transaction]) continue;
       std::map<std::string_view, bool> writes;
-      for (const Step& one : history_[transaction].steps) writes[one.key] |= one.appended.has_value();
-      for (const auto& [key, is_write] : writes)
-        extend_pipeline(ends[{history_[transaction].connection, key}], transaction, key, is_write);
+      std::set<std::string_view> declared;
+      for (const Step& one : history_[transaction].steps) {
+        writes[one.key] |= one.appended.has_value();
+        if (one.declared) declared.insert(one.key);
+      }
+      for (const auto& [key, is_write] : writes) {
+        PipelineEnd& end = ends[{history_[transaction].connection, key}];
+        PipelineEnd unheeded = declared.contains(key) ? PipelineEnd() : end;  // by later transactions
+        extend_pipeline(declared.contains(key) ? end : unheeded, transaction, key, is_write);
+      }
     }
   }
 

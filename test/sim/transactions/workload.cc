@@ -1,23 +1,28 @@
-// The mode `transactions`: lists and a bank, with faults that are aimed at their writes.
+// The modes `transactions` and `one-slot`: clients whose requests have several keys, with faults that are aimed at
+// them.
 #include <algorithm>
-#include <cstdio>
 
 #include "test/sim/protocol_workload.h"
+#include "test/sim/transactions/activity.h"
 #include "test/sim/transactions/ambush.h"
-#include "test/sim/transactions/bank.h"
-#include "test/sim/transactions/list_checker.h"
-#include "test/sim/transactions/list_clients.h"
 
 namespace cairn::sim::transactions {
 namespace {
 constexpr Duration kThinkMean = 100 * kMillisecond;
-constexpr Duration kRepliesLimit = 60 * kSecond;
-constexpr size_t kTellerEvery = 4;  // of the clients
+constexpr Duration kRestLimit = 3 * kSecond;  // for any request after the healing
+constexpr Duration kConnectLimit = 60 * kSecond;
 
 class TransactionWorkload final : public ProtocolWorkload {
  public:
   explicit TransactionWorkload(Stage stage) : stage_(std::move(stage)) {
-    rush(stage_.world.random.between(300, 2000) * kMillisecond);
+    Random& random = stage_.world.random;
+    const Activity::Tools tools{random, stage_.world, keys_, requests_};
+    // The fewer activities a life has, the more clients meet in each. The lists get two shares of them.
+    seats_.assign(2, activities_.emplace_back(make_lists(tools)).get());
+    for (const auto make : {&make_bank, &make_twins, &make_herds, &make_queues, &make_census}) {
+      if (random.chance(0.5)) seats_.push_back(activities_.emplace_back(make(tools)).get());
+    }
+    rush(random.between(300, 2000) * kMillisecond);
   }
 
   void drive(SimClient& client) override {
@@ -33,22 +38,20 @@ class TransactionWorkload final : public ProtocolWorkload {
   void process_ends(SimMachine& machine) override { add_doubts(machine, ended_); }
 
   std::vector<std::string> judge(SimClient& client) override {
-    await_replies();
-    // Twice: half a transaction of unknown outcome shows only in a read that follows the read of its other half.
-    for (int round = 0; round < 2; ++round) {
-      const bool sent = stage_.run_until(stage_.world.now() + kRepliesLimit, [&] {
-        client.stay_at(nullptr);
-        return lists_.read_everything(client) && bank_.read_everything(client);
-      });
-      if (!sent) requests_.complain("no node takes a connection after healing");
-      await_replies();
-    }
-    const History& history = lists_.history();
-    for (size_t i = 0; stage_.world.verbose && i < history.size(); ++i) std::puts(describe(history, i).c_str());
-    std::vector<std::string> problems;
-    for (Anomaly& anomaly : check_lists(history)) problems.push_back(std::move(anomaly.text));
-    problems.insert(problems.end(), requests_.problems().begin(), requests_.problems().end());
-    return problems;
+    requests_.expect_health();
+    const auto each = [&](void (Activity::*step)(SimClient&)) {
+      return [this, &client, step] {
+        for (const auto& activity : activities_) ((*activity).*step)(client);
+      };
+    };
+    // Two readings: half a transaction of unknown outcome shows only in a read that follows the read of its other half.
+    const bool answered = at_rest(client, "not every client is served", each(&Activity::release_blocked)) &&
+                          at_rest(client, "not every key is written", [&] { write_every_key(client); }) &&
+                          at_rest(client, "not every key is read", each(&Activity::read_everything)) &&
+                          at_rest(client, "not every key is read", each(&Activity::read_everything));
+    if (stage_.world.verbose) requests_.print_all();
+    for (size_t i = 0; answered && i < activities_.size(); ++i) activities_[i]->judge();
+    return requests_.problems();
   }
 
   std::map<std::string, uint64_t> counts() const override {
@@ -73,7 +76,7 @@ class TransactionWorkload final : public ProtocolWorkload {
     doubts.unsettled += metrics.lost.get();
   }
 
-  void act(size_t client) { client % kTellerEvery == 1 ? bank_.act(*clients_[client]) : lists_.act(*clients_[client]); }
+  void act(size_t client) { seats_[client % seats_.size()]->act(*clients_[client]); }
 
   void think(size_t client) {
     stage_.world.after(stage_.world.exponential(kThinkMean), [this, client] {
@@ -83,32 +86,57 @@ class TransactionWorkload final : public ProtocolWorkload {
     });
   }
 
-  // All clients send at once, a few times, and mostly a fault strikes meanwhile.
+  // All clients send at once, a few times. Mostly a fault strikes meanwhile, or a range changes.
   void rush(Duration mean_gap) {
     World& world = stage_.world;
     world.after(world.exponential(mean_gap), [this, &world, mean_gap] {
       if (stopped_) return;
+      const bool reshapes = world.random.chance(0.5);
+      if (reshapes) ambush_.reshape();
+      const Duration length = (reshapes ? 20 : 3) * kMillisecond;  // an order takes some rounds to reach its range
       for (size_t turn = 0; turn < 3 * clients_.size(); ++turn) {
-        world.after(world.random.between(0, 3000) * kMicrosecond, [this, turn] {
+        world.after(world.random.below(length), [this, turn] {
           if (!stopped_) act(turn % clients_.size());
         });
       }
-      if (world.random.chance(0.8)) ambush_.lay();
+      if (world.random.chance(reshapes ? 0.4 : 0.9)) ambush_.lay();
       rush(mean_gap);
     });
   }
 
-  void await_replies() {
-    stage_.run_until(stage_.world.now() + kRepliesLimit,
-                     [&] { return std::ranges::all_of(clients_, &SimClient::idle); });
+  // On a new connection. False: somebody has no reply in time.
+  bool at_rest(SimClient& client, const std::string& lack, const std::function<void()>& send) {
+    const bool connected = stage_.run_until(stage_.world.now() + kConnectLimit, [&] {
+      client.stay_at(nullptr);
+      return has_connection(client);
+    });
+    if (!connected) {
+      requests_.complain("no node takes a connection after healing");
+      return false;
+    }
+    send();
+    if (stage_.run_until(stage_.world.now() + kRestLimit,
+                         [&] { return std::ranges::all_of(clients_, &SimClient::idle); }))
+      return true;
+    requests_.complain_of_unanswered(lack + " within 3 s, long after the last fault");
+    return false;
+  }
+
+  // A lock that was left behind would stop these writes, which leave the values as they are.
+  void write_every_key(SimClient& client) {
+    for (const std::string& key : keys_.named()) {
+      requests_.send(client, {"PEXPIREAT", key, std::to_string(kFarExpiry)}, Requests::Kind::kWrite,
+                     [](Outcome, std::string_view) {});
+    }
   }
 
   Stage stage_;
-  Requests requests_;
-  ListClients lists_{stage_.world, requests_};
-  Bank bank_{stage_.world, requests_};
-  Ambush ambush_{stage_};
+  Keys keys_{stage_.choice};
+  Requests requests_{stage_.world};
+  std::vector<std::unique_ptr<Activity>> activities_;
+  std::vector<Activity*> seats_;  // the clients take them by turns
   std::vector<SimClient*> clients_;
+  Ambush ambush_{stage_, clients_};
   Doubts ended_;  // of processes that are gone
   bool stopped_ = false;
 };
