@@ -14,6 +14,8 @@ SECTION is one of
     slow-reader   others' p99 and the memory beside a client that asks for 1 GiB and reads nothing
     families      throughput by command family, pipeline 1 and 16, beside Redis (writes: appendfsync always)
     before        SET, GET and HSET, 50 clients, pipeline 1 and 16, beside an older cairnd (--before BINARY), in pairs of runs
+    forwarded     SET, GET and INCR on three nodes, at the leader and through another node, beside an older cairnd (--before BINARY)
+    any-keys      MSET, EXEC, a script and MGET on keys of several ranges, beside keys that lie together
     all
 
 The servers of a section run side by side and take turns, round by round; a figure is the median of its rounds, and only
@@ -31,6 +33,7 @@ import subprocess
 import sys
 import time
 
+import any_keys_sections
 import connection_sections
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
@@ -335,8 +338,9 @@ class Bench:
     def section(self, name):
         print("%s:" % name, flush=True)
         try:
-            if name in connection_sections.SECTIONS:
-                return connection_sections.SECTIONS[name](self)
+            for module in (connection_sections, any_keys_sections):
+                if name in module.SECTIONS:
+                    return module.SECTIONS[name](self)
             {"etcd-set": self.etcd_set, "etcd-latency": self.etcd_latency, "pipeline": self.pipeline, "one-node": self.one_node,
              "get": self.get, "idle": self.idle, "before": self.before}[name]()
         finally:
@@ -348,8 +352,8 @@ class Bench:
             print("| %s | %s | %s | %s |" % (what, value, bar, "met" if met else "MISSED"))
 
 
-SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS)
-WITH_OPTIONS = ("before",)  # not part of "all"
+SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys")
+WITH_OPTIONS = ("before", "forwarded")  # not part of "all"
 
 
 def main():
@@ -361,7 +365,7 @@ def main():
     parser.add_argument("--etcd-tool", default="/tmp/etcd-benchmark", help="built by etcd_tool.sh; sections with etcd need it")
     parser.add_argument("--csv", default="")
     parser.add_argument("--spin", default="", help="runtime.spin of Cairn's nodes")
-    parser.add_argument("--before", default="", metavar="BINARY", help="an older cairnd, for the section of that name")
+    parser.add_argument("--before", default="", metavar="BINARY", help="an older cairnd, for the sections before and forwarded")
     parser.add_argument("--nodes", type=int, default=1, help="before: nodes of each cluster")
     parser.add_argument("--rate", type=float, default=10000, help="load, slow-reader: operations a second of all clients together")
     parser.add_argument("--family", default="", help="families: only those whose name contains one of these, with commas between")

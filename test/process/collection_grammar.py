@@ -85,17 +85,18 @@ def templates(text):
 
 
 class Grammar:
-    """Commands of one family, on collections of about `size` elements."""
+    """Commands of one family, on collections of about `size` elements. All keys begin with `prefix`."""
+    TEMPLATES, FILLING, GENERIC = TEMPLATES, FILLING, GENERIC
 
-    def __init__(self, rng, family, size):
-        self.rng, self.family, self.size = rng, family, size
-        self.own, self.generic = templates(TEMPLATES[family]), templates(GENERIC)
-        self.keys = [TAG + name for name in ("a", "b\0", "spare", "lex", "set")]
+    def __init__(self, rng, family, size, prefix=TAG):
+        self.rng, self.family, self.size, self.prefix = rng, family, size, prefix
+        self.own, self.generic = templates(self.TEMPLATES[family]), templates(self.GENERIC)
+        self.keys = [prefix + name for name in ("a", "b\0", "spare", "lex", "set")]
         self.ms = 1
         self.home = rng.choice([(13, 38), (179.9, -70), (0, 0), (-100, 82)])
 
     def filling(self):
-        template = templates(FILLING[self.family])[0]
+        template = templates(self.FILLING[self.family])[0]
         return [self.expand(template) for _ in range(2 * self.size)] + [["SADD", self.keys[4], "m1", "m2", "m3"]]
 
     def next(self):
@@ -148,8 +149,8 @@ class Grammar:
             case "far": return rng.choice([0, 10 ** rng.uniform(2, 5)]) if rare else rng.uniform(0, 600 / size ** 0.5)
             case "unique": return rng.getrandbits(rng.randrange(20, 90))
             case "word": return rng.choice(["", "b", "a", "1e2", " 3"])
-            case "weight": return "%sw%d" % (TAG, self.value("i"))
-            case "pattern": return TAG + rng.choice(["w*", "w*", "w*->f", "w*->", "none*"])
+            case "weight": return "%sw%d" % (self.prefix, self.value("i"))
+            case "pattern": return self.prefix + rng.choice(["w*", "w*", "w*->f", "w*->", "none*"])
             case "second": return 5 if rare else 60000000000 + rng.randrange(3)
             case "ms": return self.value("second") * 1000 + rng.choice([0, 1, 999])
             case "new":

@@ -1,23 +1,38 @@
 #!/usr/bin/env python3
-"""The data commands of five job queues (recorded in test/process/applications) get the same replies from Cairn as from
+"""Applications that were written for one Redis run on the default cluster: plain clients, no tag, no setting.
+
+BullMQ, Celery and RQ (the programs of run_libraries.py) work through one node, while ranges split and the other nodes are
+killed. They get no error, and every job runs exactly once. --full adds Sidekiq, Laravel's queue and cache, Django's cache,
+more kills, and all that with `cluster.sharding: whole`.
+
+The data commands of five job queues (recorded in test/process/applications) get the same replies from Cairn as from
 redis-server and leave the same keys. Exceptions, beside the order of unordered replies:
 - XADD's `*` ids come from each server's clock: only their form is compared, and XREAD goes on from the last id it got.
 - Times to live are a day longer, so that none runs out, and may differ at the end by the time that the replay took.
 - Blocking commands wait 10 ms: one connection sends everything, so nothing can arrive meanwhile."""
+import contextlib
 import json
+import os
+import random
 import re
 import shutil
 import time
 
-from cluster import ROOT, Cluster, Runner, expect
+from cluster import ROOT, Cluster, Runner, expect, wait_for
 from differential import Client, Error, start_redis
+from operations import get, id_of, order, post, rest
 from run_collections import CONTENT, ask
+from run_libraries import HEAVY_PACKAGES, LIBRARIES, MODULES, Application, Library, freeze, install_modules, missing_packages, settle
 
 QUEUES = {"sidekiq": ["queue:default"], "celery": ["celery"], "rq": ["rq:queue:default"], "laravel": ["queues:default"],
           "bullmq": ["bull:jobs:wait", "bull:jobs:prioritized"]}
 RUNS = 5  # four jobs, one of them twice
 DAY = 86400
 READ = {**CONTENT, b"string": ["GET"]}
+LIVE = [library for library in LIBRARIES if library.name in QUEUES] + [
+    Library("laravel_cache", (), "many counter lock tags", [["php", "laravel_cache_app.php"]]),
+    Library("django", (), "many counter add", [["/usr/bin/python3", "django_app.py"]])]
+SPLITS = 4  # before each kill
 
 
 def adapted(argv, last_ids):
@@ -69,10 +84,10 @@ def replay(client, commands):
             yield argv, client(*argv)
 
 
-def compare(workspace, name):
+def compare(workspace, name, settings):
     with open("%s/test/process/applications/%s.jsonl" % (ROOT, name)) as lines:
         commands = [json.loads(line) for line in lines]
-    cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole"}).start()
+    cluster = Cluster(workspace.path, 3, settings).start()
     redis, port, directory = start_redis("redis-server")
     try:
         for our_port in cluster.ports():  # the leader and both followers
@@ -90,8 +105,59 @@ def compare(workspace, name):
         shutil.rmtree(directory)
 
 
-if __name__ == "__main__":
+def split_and_kill(cluster, victim, chance):
+    """The victim leads a range when it dies, and splits are under way. Returns how many were granted."""
+    ranges = get(cluster, "/v1/ranges?keyspace=default")
+    if not cluster.ranges_led_by(victim):
+        order(cluster, "/v1/ranges/%d/transfer?to=%d" % (chance.choice(ranges)["id"], id_of(victim)))
+        wait_for(lambda: cluster.ranges_led_by(victim), "node %d leads a range" % victim.number)
+    ranges = [one for one in get(cluster, "/v1/ranges") if one["keyspace"] != "system"]
+    splits = sum(post(cluster, "/v1/ranges/%d/split" % chance.choice(ranges)["id"])[0] == 202 for _ in range(SPLITS))
+    freeze(victim.process)
+    victim.kill()
+    return splits
+
+
+def live(workspace, libraries, settings, kills):
+    install_modules()
+    missing = sorted({package for library in libraries for package in missing_packages(library)})
+    expect(not missing, "apt-get install " + " ".join(missing))
+    cluster = Cluster(workspace.path, 3, settings).start()
+    environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORTS": str(cluster.nodes[0].client),
+                   "CLIENT": "plain", "TAG": "", "STOCK": "1"}
+    chance, splits, faults = random.Random(1), 0, {}
+    with contextlib.ExitStack() as stack:
+        applications = [Application(library, workspace.path, environment) for library in libraries]
+        for application in applications:
+            stack.callback(application.stop)
+        faults.update(settle(applications))
+        for kill in range(kills):
+            victim = cluster.nodes[1 + kill % 2]
+            splits += split_and_kill(cluster, victim, chance)
+            faults.update(settle([application for application in applications if application not in faults]))
+            victim.start()
+            cluster.wait_ready().wait_caught_up()
+            rest(cluster)
+    for application in applications:
+        if twice := sorted(application.ran_again & application.sent):
+            faults.setdefault(application, "jobs have run twice: %s" % twice[:5])
+    expect(not faults, "; ".join("%s: %s" % (application.library.name, fault) for application, fault in faults.items()))
+    expect(splits or settings, "no range has split")
+    jobs = ", ".join("%s %d" % (one.library.name, len(one.due) or sum(one.done.values())) for one in applications)
+    print("  %d kills, %d splits; jobs or requests, each done once: %s" % (kills, splits, jobs), flush=True)
+
+
+def main():
     runner = Runner(__doc__)
-    for application in QUEUES:
-        runner.check("applications_" + application, lambda w: compare(w, application))
+    full = runner.arguments.full
+    libraries = [library for library in LIVE if full or library.name not in HEAVY_PACKAGES]
+    layouts = {"hash": {}, **({"whole": {"cluster.sharding": "whole"}} if full else {})}
+    for layout, settings in layouts.items():
+        for name in QUEUES:
+            runner.check("applications_%s_%s" % (layout, name), lambda w: compare(w, name, settings))
+        runner.check("applications_%s_live" % layout, lambda w: live(w, libraries, settings, runner.rounds(1, 10)))
     runner.finish()
+
+
+if __name__ == "__main__":
+    main()

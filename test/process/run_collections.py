@@ -99,6 +99,9 @@ class Comparison:
         ours, theirs = ask(self.ours, sent), ask(self.theirs, sent)
         if atomic and isinstance(ours[-1], list) and isinstance(theirs[-1], list):
             sent, ours, theirs = commands, ours[-1], theirs[-1]
+        self.check_each(sent, ours, theirs)
+
+    def check_each(self, sent, ours, theirs):
         for argv, a, b in zip(sent, ours, theirs, strict=True):
             if argv[0] == "XINFO":
                 a, b = without(self.unequal_fields, a), without(self.unequal_fields, b)

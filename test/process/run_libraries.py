@@ -4,7 +4,8 @@ with one range, and with hash slots through plain clients and through cluster cl
 --full adds Sidekiq and Laravel, and more kills, which also hit the clients' own node and redis-server. A library that survives
 a kill only by luck (the END_ sets below) meets that kill only with --full.
 
-The programs in libraries/ work until they are ended. They read PORTS, CLIENT (plain or cluster) and TAG, and print:
+The programs in libraries/ work until they are ended. They read PORTS, CLIENT (plain or cluster) and TAG. With STOCK
+they keep their library's timeouts, and use the databases 1 and 2 where that is usual. They print:
   ok FEATURE       the feature has worked once more
   sent KIND N      the submission of a job was acknowledged
   ran KIND N       a worker ran it
@@ -31,7 +32,8 @@ JOBS = "plain delayed retried"
 SOCKETS = "all0 all1 room0 room1 fetch0 fetch1"
 # Where a library runs: with one range; with hash slots and a plain client; with hash slots and a cluster client.
 WHOLE, PLAIN, ANYWHERE = ("whole",), ("whole", "hash"), ("whole", "hash", "cluster")
-HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-laravel-framework"]}
+HEAVY_PACKAGES = {"sidekiq": ["ruby-sidekiq"], "laravel": ["php-laravel-framework"], "laravel_cache": ["php-laravel-framework"],
+                  "django": ["python3-django-redis"]}
 # These can end or hang when redis-server is killed. The same fate on Cairn is printed as a note.
 END_WITH_A_WRITE = {"rq", "celery"}  # whose outcome is lost
 END_WITH_THEIR_CONNECTION = {"socketio_node_redis"}
@@ -95,7 +97,7 @@ class Application:
     def __init__(self, library, directory, environment):
         self.library, self.environment, self.path = library, environment, os.path.join(directory, library.name)
         self.done, self.errors, self.sent, self.ran = collections.Counter(), collections.Counter(), set(), set()
-        self.kills = 0
+        self.kills, self.ran_again = 0, set()
         self.processes = [self.spawn(command) for command in library.commands]
         self.output, self.partial = open(self.path + ".out"), ""
 
@@ -117,10 +119,12 @@ class Application:
             expect(word != "wrong", rest)
             if word in ("ok", "sent"):
                 self.done[rest.split()[0]] += 1
+            if word == "ran" and rest in self.ran:
+                self.ran_again.add(rest)
             if word in ("sent", "ran"):
                 getattr(self, word).add(rest)
             if word == "error":
-                expect(self.kills, "an error without a kill: " + rest)
+                expect(self.kills, "the application got an error: " + rest)
                 self.errors[re.sub(r"\d+", "N", rest)[:150]] += 1
         for process in self.processes:
             if process.poll() is not None:

@@ -18,7 +18,7 @@ async function work(job) {
 }
 
 // A job whose worker lost a reply stalls. These limits return it to the queue within seconds instead of a minute.
-const recovery = { lockDuration: 2000, stalledInterval: 1000, maxStalledCount: 100, runRetryDelay: 500 };
+const recovery = process.env.STOCK ? {} : { lockDuration: 2000, stalledInterval: 1000, maxStalledCount: 100, runRetryDelay: 500 };
 for (const i of [0, 1]) new Worker("jobs", work, { ...options(i), ...recovery, concurrency: 2 }).on("error", error);
 
 async function priorities(n) {

@@ -3,10 +3,10 @@ import sys
 
 from celery import Celery
 
-from common import PORTS, TAG, repeat, say
+from common import PORTS, STOCK, TAG, repeat, say
 
 URL = "redis://127.0.0.1:%d" % PORTS[0]
-app = Celery("app", broker=URL, backend=URL)
+app = Celery("app", broker=URL + "/1" * STOCK, backend=URL + "/2" * STOCK)
 app.conf.update(worker_redirect_stdouts=False, task_acks_late=True)
 if TAG:
     app.conf.broker_transport_options = {"global_keyprefix": TAG}

@@ -6,6 +6,7 @@ import time
 PORTS = [int(port) for port in os.environ["PORTS"].split(",")]
 CLUSTER = os.environ["CLIENT"] == "cluster"
 TAG = os.environ["TAG"]
+STOCK = "STOCK" in os.environ
 
 
 def say(*words):

@@ -22,7 +22,7 @@ $app = new Illuminate\Foundation\Application;
 $app['redis'] = new Illuminate\Redis\RedisManager($app, 'phpredis',
     getenv('CLIENT') == 'cluster' ? ['clusters' => ['default' => $nodes]] : ['default' => $nodes[0]]);
 $capsule = new Illuminate\Queue\Capsule\Manager($app);
-$capsule->addConnection(['driver' => 'redis', 'queue' => $name, 'block_for' => 1, 'retry_after' => 3]);
+$capsule->addConnection(['driver' => 'redis', 'queue' => $name, 'block_for' => 1, 'retry_after' => getenv('STOCK') ? 90 : 3]);
 
 if ($argv[1] == 'worker') {
     $worker = new Illuminate\Queue\Worker($capsule->getQueueManager(), $app['events'], new Errors($app), fn() => false);

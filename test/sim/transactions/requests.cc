@@ -16,7 +16,8 @@ constexpr size_t kProblemsMax = 6, kRequestsShown = 14, kWordShown = 28, kReplyS
 constexpr std::string_view kNoSuchKey = "ERR no such key";
 // What a fault may cause. Any other error is a violation, as CROSSSLOT is, or one that tells of a conflict.
 constexpr auto kErrorsOfFaults =
-    std::to_array<std::string_view>({"INDETERMINATE ", "CLUSTERDOWN ", "BUSY ", "MISCONF "});
+    std::to_array<std::string_view>({"INDETERMINATE ", "CLUSTERDOWN ", "BUSY ", "MISCONF ",
+                                     "ERR reading the key from disk failed", "ERR counting keys failed"});
 
 // As docs/using/clients.md tells users to read a reply.
 Outcome outcome_for_client(std::string_view reply, Requests::Kind kind) {
@@ -91,7 +92,8 @@ void Requests::send_noted(SimClient& client, const Words& command, Words noted, 
     const Outcome outcome = outcome_for_client(reply, kind);
     if (outcome == Outcome::kOk) ++answered_;
     if (kind != Kind::kRead && reply.empty()) ++write_errors_["no reply"];
-    if (kind != Kind::kRead && reply.starts_with('-')) ++write_errors_[std::string(first_line(reply).substr(1))];
+    if (kind != Kind::kRead && reply.starts_with('-'))
+      ++write_errors_[std::string(reply.substr(1, reply.find_first_of(reply.starts_with("-ERR") ? ":\r" : "\r") - 1))];
     if (must_succeed && outcome != Outcome::kOk) {
       complain("a request fails after healing\n    " + describe(request));
     } else {

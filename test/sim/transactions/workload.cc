@@ -23,6 +23,9 @@ class TransactionWorkload final : public ProtocolWorkload {
       if (random.chance(0.5)) seats_.push_back(activities_.emplace_back(make(tools)).get());
     }
     rush(random.between(300, 2000) * kMillisecond);
+    // An ordered keyspace begins with one range.
+    const bool ordered = stage_.choice.keyspace.sharding == server::Sharding::kRange;
+    if (ordered || random.chance(0.3)) keep_reshaping(random.between(100, 600) * kMillisecond);
   }
 
   void drive(SimClient& client) override {
@@ -101,6 +104,13 @@ class TransactionWorkload final : public ProtocolWorkload {
       }
       if (world.random.chance(reshapes ? 0.4 : 0.9)) ambush_.lay();
       rush(mean_gap);
+    });
+  }
+
+  void keep_reshaping(Duration mean_gap) {
+    ambush_.reshape();
+    stage_.world.after(stage_.world.exponential(mean_gap), [this, mean_gap] {
+      if (!stopped_) keep_reshaping(mean_gap);
     });
   }
 

@@ -1,0 +1,189 @@
+#!/usr/bin/env python3
+"""Commands, transactions and scripts take keys of any slots, ranges and nodes, as on one Redis.
+
+  equal     Random ones get the replies of a redis-server, and leave the same contents. With --full: 200,000.
+  woken     So do clients that wait at several keys.
+  faults    Lists and a bank show no anomaly while nodes are killed and paused, and ranges change. With --full: for 10 minutes.
+  locks     Within 3 s of the death or pause of the node that coordinates transactions, their keys can be written.
+
+The names of the checks have the sharding of the keyspace. Those with `whole` run only with --full."""
+import collections
+import itertools
+import random
+import signal
+import threading
+import time
+
+import beside_redis
+from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGrammar
+from any_keys_load import Load
+from cluster import Cluster, Runner, expect, wait_for
+from operations import create_keyspace, get, order, reshape_at_random
+from resp import Client, Error
+
+SIZES = (4, 40, 4, 600, 40, 7000)
+SPLIT_KEYS = ("b", "l", "sp", "w2")  # between the keys of the grammar
+LOCKS_GONE = 3.0
+# A command that waits, one that ends the wait, and one that shows what is left.
+WAITS = [("BLPOP a b c 0", "RPUSH c 1 2", "LRANGE c 0 -1"), ("BRPOP a b c 0", "RPUSH b 1 2", "LRANGE b 0 -1"),
+         ("BLMPOP 0 3 a b c LEFT COUNT 2", "RPUSH b 1 2 3", "LRANGE b 0 -1"), ("BLMOVE a b LEFT RIGHT 0", "RPUSH a 1 2", "LRANGE b 0 -1"),
+         ("BZPOPMIN a b c 0", "ZADD c 1 x 2 y", "ZRANGE c 0 -1"), ("BZMPOP 0 2 a b MAX", "ZADD b 1 x 2 y", "ZRANGE b 0 -1"),
+         ("BLPOP a b 0", "RENAME list b", "EXISTS list b"), ("BLPOP a b 0", "LMOVE list a LEFT LEFT", "EXISTS list a"),
+         ("BLPOP a b 0", "SORT list STORE b", "EXISTS b"), ("BLPOP a b 0", "EVAL \"return redis.call('RPUSH', 'b', 1)\" 1 c", "EXISTS b"),
+         ("XREAD BLOCK 0 STREAMS s t 0 0", "XADD t 1-1 f v", "XLEN t"),
+         ("XREADGROUP GROUP g me BLOCK 0 STREAMS s t > >", "XADD s 1-1 f v", "XPENDING s g")]
+BEFORE_WAITS = ["RPUSH list 7", "XGROUP CREATE s g $ MKSTREAM", "XGROUP CREATE t g $ MKSTREAM"]
+
+
+def start(workspace, sharding):
+    return Cluster(workspace.path, 3, {"cluster.sharding": "whole"} if sharding == "whole" else {}).start()
+
+
+def ordered_database(cluster):
+    number = create_keyspace(cluster, name="ordered", sharding="range")["number"]
+    for count, key in enumerate(reversed(SPLIT_KEYS), 1):
+        ranges = wait_for(lambda: (found := get(cluster, "/v1/ranges?keyspace=ordered")) and len(found) == count and found, "the ranges")
+        order(cluster, "/v1/ranges/%d/split?key=%s" % (min(one["id"] for one in ranges), key))
+    for port in cluster.ports():
+        with Client(port) as client:
+            wait_for(lambda: client("SELECT", number) == b"OK", "the keyspace at port %d" % port)
+    return number
+
+
+def equal(workspace, sharding, wanted):
+    cluster = start(workspace, sharding)
+    database, compared = ordered_database(cluster) if sharding == "range" else 0, 0
+    with beside_redis.redis_port() as reference:
+        for port in (cluster.ports()[0], reference):
+            with Client(port) as client:
+                expect(client("FUNCTION", "LOAD", LIBRARY) == b"any_keys", "the functions were not loaded")
+        with Client(reference) as client:
+            client("CONFIG", "SET", "hz", 500)  # timeouts are met to 2 ms
+        for seed in itertools.count():
+            turn, family = divmod(seed, len(FAMILIES))
+            if family == 0 and compared >= wanted:
+                break
+            size, proto = SIZES[(turn + family) % len(SIZES)], 2 + (seed + turn // 2) % 2
+            # Another prefix gives the keys other slots.
+            grammar = SpreadGrammar(random.Random(seed), FAMILIES[family], size, "" if sharding == "range" else "%d:" % seed)
+            rival = SpreadComparison(cluster.ports()[(seed + 1) % 3], reference, proto, database)
+            comparison = SpreadComparison(cluster.ports()[(seed + turn) % 3], reference, proto, database, rival)
+            try:
+                rival.run([["FLUSHALL"]] + grammar.filling())
+                comparison.episode(grammar, min(100, wanted // 150))
+            except Exception:
+                print("  episode %d: %s, about %d elements" % (seed, grammar.family, size))
+                raise
+            compared += comparison.commands
+            comparison.close()
+            rival.close()
+    print("  %d replies equal, in %d episodes" % (compared, seed), flush=True)
+
+
+def woken(workspace, sharding):
+    # The short wait of the second connection gives the first one time to block. Nothing depends on that.
+    scenes = [["b 1 " + command for command in BEFORE_WAITS] + ["a 0 " + wait, "b 1 BLPOP nothing 0.01", "b 1 " + end, "a 1", "c 1 " + look]
+              for wait, end, look in WAITS]
+    ports = start(workspace, sharding).ports()
+    with beside_redis.redis_port() as reference:
+        with Client(reference) as client:
+            client("CONFIG", "SET", "hz", 500)
+        for number, scene in enumerate(scenes):
+            ours, theirs = (list(beside_redis.play(these, scene, 2 + number % 2))
+                            for these in (ports[number % 3:] + ports[:number % 3], [reference]))
+            for (step, got), (_, wanted) in zip(ours, theirs):
+                expect(got == wanted != "silence", "%s: %s\n  cairn %r\n  redis %r" % (WAITS[number][0], step, got, wanted))
+
+
+def faults(workspace, sharding, rounds, seconds):
+    cluster = start(workspace, sharding)
+    load, chance, struck = Load(cluster.ports(), workspace.path, 12), random.Random(1), collections.Counter()
+    end = time.monotonic() + seconds
+    try:
+        for number in itertools.takewhile(lambda number: number < rounds or time.monotonic() < end, itertools.count()):
+            for _ in range(3):
+                struck[reshape_at_random(cluster, chance)] += 1
+                load.advance(300)
+            victim = cluster.leader_of(chance.choice(["transfers", "account0", "account1"]))
+            struck["pause" if number % 2 else "kill"] += 1
+            victim.process.send_signal(signal.SIGSTOP) if number % 2 else victim.kill()
+            load.advance(100)
+            victim.process.send_signal(signal.SIGCONT) if number % 2 else victim.start()
+            cluster.wait_ready().wait_caught_up()
+    finally:
+        load.ending = True
+    del struck[""]
+    print("  %s, %d transfers, under %s" % (load.judge(), load.transfers_acknowledged, dict(struck)), flush=True)
+
+
+class Coordinated(threading.Thread):
+    """Counts some keys up together, as fast as it can."""
+
+    def __init__(self, port, number):
+        super().__init__(daemon=True)
+        self.port, self.keys, self.answered, self.ending = port, ["%s%d" % (name, number) for name in "abcd"], 0, False
+        script = "for _, key in ipairs(ARGV) do redis.call('INCR', key) end return {}"
+        self.commands = [[["MULTI"], *(["INCR", key] for key in self.keys), ["EXEC"]], [["EVAL", script, 4, *self.keys, *self.keys]],
+                         [["EVAL", script, 0, *self.keys], ["MGET", *self.keys]]][number % 3]
+        self.start()
+
+    def run(self):
+        try:
+            with Client(self.port, 30) as client:
+                while not self.ending:
+                    self.answered += isinstance(client.pipeline(self.commands * 10)[-1], list)
+        except OSError:
+            pass
+
+
+def write_all(port, keys):
+    with Client(port, 30) as client:
+        def written():
+            keys[:] = [key for key, reply in zip(keys, client.pipeline([["INCRBY", key, 0] for key in keys])) if isinstance(reply, Error)]
+            return not keys
+        wait_for(written, "a write of every key")
+
+
+def locks(workspace, sharding, rounds):
+    cluster, waits = start(workspace, sharding), []
+    for number in range(rounds):
+        victim, other, pauses = cluster.nodes[number % 3], cluster.nodes[(number + 1) % 3], number % 2
+        clients = [Coordinated(victim.client, i) for i in range(12)]
+        wait_for(lambda: all(client.answered > 1 for client in clients), "transactions of every client")
+        victim.process.send_signal(signal.SIGSTOP if pauses else signal.SIGKILL)
+        began = time.monotonic()
+        write_all(other.client, [key for client in clients for key in client.keys])
+        waits.append(time.monotonic() - began)
+        expect(waits[-1] <= LOCKS_GONE, "the keys were written %.1f s after the %s" % (waits[-1], "pause" if pauses else "kill"))
+        for client in clients:
+            client.ending = True
+        if pauses:
+            victim.process.send_signal(signal.SIGCONT)
+        else:
+            victim.kill()
+            victim.start()
+        cluster.wait_ready().wait_caught_up()
+        with other.client_connection() as reader:
+            for client in clients:
+                client.join()
+                values = reader("MGET", *client.keys)
+                expect(values == values[:1] * len(client.keys), "%s are %s" % (client.keys, values))
+    print("  all keys written after %s s" % " ".join("%.2f" % wait for wait in waits), flush=True)
+
+
+def main():
+    runner = Runner(__doc__)
+    full = runner.arguments.full
+    runner.check("any_keys_range_equal", lambda w: equal(w, "range", 50_000 if full else 1000))
+    for sharding in ("hash", "whole") if full else ("hash",):
+        long = full and sharding == "hash"
+        runner.check("any_keys_%s_equal" % sharding, lambda w: equal(w, sharding, 200_000 if long else 20_000 if full else 3000))
+        runner.check("any_keys_%s_woken" % sharding, lambda w: woken(w, sharding))
+        seconds = 600 if long and not runner.arguments.rounds else 0
+        runner.check("any_keys_%s_faults" % sharding, lambda w: faults(w, sharding, runner.rounds(2, 6), seconds))
+        runner.check("any_keys_%s_locks" % sharding, lambda w: locks(w, sharding, runner.rounds(2, 12)))
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
