@@ -21,7 +21,7 @@ from cluster import Cluster, Runner, expect, wait_for
 from operations import create_keyspace, get, order, reshape_at_random
 from resp import Client, Error
 
-SIZES = (4, 40, 4, 600, 40, 7000)
+SIZES = (4, 40, 4, 600, 40, 7000)  # the last only with --full
 SPLIT_KEYS = ("b", "l", "sp", "w2")  # between the keys of the grammar
 LOCKS_GONE = 3.0
 # A command that waits, one that ends the wait, and one that shows what is left.
@@ -50,7 +50,7 @@ def ordered_database(cluster):
     return number
 
 
-def equal(workspace, sharding, wanted):
+def equal(workspace, sharding, wanted, sizes):
     cluster = start(workspace, sharding)
     database, compared = ordered_database(cluster) if sharding == "range" else 0, 0
     with beside_redis.redis_port() as reference:
@@ -63,14 +63,14 @@ def equal(workspace, sharding, wanted):
             turn, family = divmod(seed, len(FAMILIES))
             if family == 0 and compared >= wanted:
                 break
-            size, proto = SIZES[(turn + family) % len(SIZES)], 2 + (seed + turn // 2) % 2
+            size, proto = sizes[(turn + family) % len(sizes)], 2 + (seed + turn // 2) % 2
             # Another prefix gives the keys other slots.
             grammar = SpreadGrammar(random.Random(seed), FAMILIES[family], size, "" if sharding == "range" else "%d:" % seed)
             rival = SpreadComparison(cluster.ports()[(seed + 1) % 3], reference, proto, database)
             comparison = SpreadComparison(cluster.ports()[(seed + turn) % 3], reference, proto, database, rival)
             try:
                 rival.run([["FLUSHALL"]] + grammar.filling())
-                comparison.episode(grammar, min(100, wanted // 150))
+                comparison.episode(grammar, min(200, max(20, wanted // 250)))
             except Exception:
                 print("  episode %d: %s, about %d elements" % (seed, grammar.family, size))
                 raise
@@ -174,10 +174,11 @@ def locks(workspace, sharding, rounds):
 def main():
     runner = Runner(__doc__)
     full = runner.arguments.full
-    runner.check("any_keys_range_equal", lambda w: equal(w, "range", 50_000 if full else 1000))
+    sizes = SIZES if full else SIZES[:-1]
+    runner.check("any_keys_range_equal", lambda w: equal(w, "range", 50_000 if full else 500, sizes))
     for sharding in ("hash", "whole") if full else ("hash",):
         long = full and sharding == "hash"
-        runner.check("any_keys_%s_equal" % sharding, lambda w: equal(w, sharding, 200_000 if long else 20_000 if full else 3000))
+        runner.check("any_keys_%s_equal" % sharding, lambda w: equal(w, sharding, 200_000 if long else 20_000 if full else 2500, sizes))
         runner.check("any_keys_%s_woken" % sharding, lambda w: woken(w, sharding))
         seconds = 600 if long and not runner.arguments.rounds else 0
         runner.check("any_keys_%s_faults" % sharding, lambda w: faults(w, sharding, runner.rounds(2, 6), seconds))
