@@ -124,7 +124,6 @@ void Leadership::prepare_split() {
 // Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
 void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!runner_->staged_rows().load()) return;
-  runner_->begin_turn();
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();

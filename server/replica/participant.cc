@@ -44,6 +44,7 @@ bool say(RespWriter& reply, std::string_view text) {
 }  // namespace
 
 void Participant::begin() {
+  begun_ = true;
   if (CAIRN_PLANTED("serve-before-intents")) return;
   const Instant now = replica_.loop.now(), due = now + kLockRenewal;
   for (const auto& [id, record] : replica_.intents.records()) {
@@ -160,6 +161,7 @@ void Participant::tick() {
 }
 
 bool Participant::drain() {
+  if (!begun_) runner_.begin_turn();
   const Instant now = replica_.loop.now();
   if (!holds_nothing() && now >= drains_until_ + drain_time_) {
     drain_time_ = drain_time_ == 0 ? kFirstDrain : std::min(2 * drain_time_, kLongestDrain);

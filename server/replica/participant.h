@@ -89,6 +89,7 @@ class Participant {
   std::map<std::string, Decision, std::less<>> decisions_;  // by id
   uint64_t tokens_ = 0;
   uint64_t whole_waiter_ = 0;  // the waiting command that wants the whole range; later ones wait behind it
+  bool begun_ = false;
   bool released_ = false;      // held commands may be able to run
   Instant drains_until_ = 0;
   Duration drain_time_ = 0;

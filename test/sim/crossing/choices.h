@@ -17,6 +17,7 @@ enum Dimension : uint8_t {
   kPlace,
   kProtocol,
   kSharding,
+  kKeys,
   kDurability,
   kSize,
   kMeanwhile,

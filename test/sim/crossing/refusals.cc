@@ -13,29 +13,28 @@ namespace {
 bool any_command(const Attempt& attempt, const auto& test) { return std::ranges::any_of(attempt.unit, test); }
 
 // Among them are keys that spoiled arguments have made, and the patterns of SORT.
-bool leaves_its_slot(const Attempt& attempt) {
-  return any_command(attempt, [](const Command& command) {
-    const auto foreign = [](const std::string& key) { return !key.contains("{t}"); };
+bool has_foreign_key(const Attempt& attempt) {
+  return any_command(attempt, [&](const Command& command) {
+    const auto foreign = [&](const std::string& key) { return !attempt.stage.is_own(key); };
     const auto pattern = [&](const std::string& word) { return word.contains('*') && foreign(word); };
     return std::ranges::any_of(command.keys(), foreign) ||
            (server::reads_by_pattern(command.spec()) && std::ranges::any_of(command.words(), pattern));
   });
 }
 
+// Any keys of one keyspace go together, unless that is convergent.
 bool has_keys_apart(const Attempt& attempt) {
   const Stage& stage = attempt.stage;
   // In a transaction a shard channel counts as a key.
-  if (attempt.atomic && any_command(attempt, [](const Command& command) { return command.spec().name == "SPUBLISH"; }))
-    return true;
+  const auto has_channel = [](const Command& command) { return command.spec().name == "SPUBLISH"; };
   if (attempt.atomic && !stage.has_databases() && any_command(attempt, &Command::on_all_keys)) return true;
-  if (leaves_its_slot(attempt)) return !stage.whole() || stage.by_rule() || stage.stranger_has_rule();
-  if (!stage.ordered()) return false;
-  std::set<std::string> keys;
-  for (const Command& command : attempt.unit) {
-    for (std::string& key : command.keys()) keys.insert(std::move(key));
-  }
-  return keys.size() > 1 ||
-         any_command(attempt, [](const Command& command) { return server::reads_by_pattern(command.spec()); });
+  if (!has_foreign_key(attempt) && !(attempt.atomic && any_command(attempt, has_channel))) return false;
+  return stage.convergent() || stage.by_rule() || stage.stranger_has_rule();
+}
+
+bool has_series_apart(const Attempt& attempt) {
+  const Stage& stage = attempt.stage;
+  return !stage.whole() && (stage.any_slots() || stage.ordered() || has_foreign_key(attempt));
 }
 
 // The table of docs/using/convergent.md.
@@ -61,7 +60,7 @@ bool is_no_merge(const Attempt& attempt) {
 
 // A level of the selected keyspace may not fit another one that the command concerns.
 bool concerns_other_keyspace(const Attempt& attempt) {
-  return leaves_its_slot(attempt) || any_command(attempt, [&](const Command& command) {
+  return has_foreign_key(attempt) || any_command(attempt, [&](const Command& command) {
            if (!attempt.atomic && command.spec().place == server::CommandPlace::kHome) return false;
            return command.spec().name == "FLUSHALL" || command.spec().name == "SWAPDB" ||
                   (attempt.stage.by_rule() && command.keys().empty());
@@ -86,8 +85,7 @@ struct Refusal {
 };
 constexpr auto kRefusals = std::to_array<Refusal>({
     {"CROSSSLOT ", &has_keys_apart},
-    {"keys that do not hash to the same slot", &has_keys_apart},
-    {"in an ordered keyspace a script has one key", &has_keys_apart},
+    {"the series of a rule need one slot", &has_series_apart},
     {"a key of another keyspace", &has_keys_apart},
     {"database 0 cannot be swapped", &has_stranger_rule},
     {"SWAPDB is not allowed in cluster mode", &lacks_databases},

@@ -29,6 +29,7 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kSharding] = {"sharding", {}};
   for (const auto sharding : {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange})
     axes[kSharding].values.push_back({to_string(sharding)});
+  axes[kKeys] = {"keys", {{"one slot", 3}, {"any slots", 2}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
   axes[kSize] = {"size", {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"all tiny", 2}}};
   axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
@@ -49,6 +50,7 @@ const std::vector<Exclusion> kExclusions{
     {kPlace, "database", kSharding, "!whole", "databases need the sharding whole"},
     {kMeanwhile, "SWAPDB", kSharding, "!whole", "databases need the sharding whole"},
     {kProtocol, "quorum|sites", kSharding, "range", "a convergent keyspace is not ordered"},
+    {kProtocol, "quorum|sites", kKeys, "any slots", "a convergent keyspace has no transactions"},
     {kProtocol, "quorum|sites", kDurability, "!quorum", "a durability needs one leader"},
     {kProtocol, "quorum|sites", kMeanwhile, "transfer", "a convergent range has no leader"},
     {kProtocol, "quorum|sites", kLevel, "STRONG", "STRONG needs one leader"},

@@ -45,7 +45,7 @@ Stage::Stage(uint64_t seed, const Choices& life, bool verbose)
       plain_(seed, plain_options(), {""}, false) {}
 
 CommandDraw::Setting Stage::setting() const {
-  return {fmt::format("{}{{t}}", by_rule() ? kOwnPrefix : ""),
+  return {fmt::format("{}{}", by_rule() ? kOwnPrefix : "", own_mark()),
           has_databases() ? fmt::format("{0}|{1}|{0}|{1}|99", number_, kSpareDatabase) : "6|7|99"};
 }
 

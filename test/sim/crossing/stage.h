@@ -32,6 +32,8 @@ class Stage {
   bool by_rule() const { return life_.is(kPlace, "prefix rule"); }
   bool whole() const { return life_.is(kSharding, "whole"); }
   bool ordered() const { return life_.is(kSharding, "range"); }
+  bool any_slots() const { return life_.is(kKeys, "any slots"); }
+  bool is_own(std::string_view key) const { return key.contains(own_mark()); }  // it was drawn as a key
   bool convergent() const { return consensus::is_convergent(keyspace_); }
   bool has_databases() const { return whole() && in_default(); }
   bool stranger_has_rule() const { return stranger_has_rule_; }
@@ -47,6 +49,7 @@ class Stage {
   KeyspaceId create(server::KeyspaceRecord record);
 
  private:
+  std::string_view own_mark() const { return any_slots() ? "(t)" : "{t}"; }
   bool in_default() const { return life_.is(kPlace, "default") || life_.is(kPlace, "database"); }
   server::NodeOptions subject_options();
   CommandDraw::Setting setting() const;

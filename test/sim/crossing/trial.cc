@@ -41,7 +41,7 @@ Trial::Trial(Stage& stage, const Choices& choices, Specs specs, const server::Co
       form_(forms()[choices.index(kForm)]),
       meanwhile_(&meanwhiles()[choices.index(kMeanwhile)]),
       key_(stage.commands().key_for(specs_.front()->group)),
-      one_key_(stage.ordered() && stage.random().chance(0.8)),
+      one_key_(stage.ordered() && !stage.any_slots() && stage.random().chance(0.8)),
       // Through a rule, commands on all keys would concern `default`.
       selected_(stage.by_rule() && !has(&Command::on_all_keys) && !form_.selects ? 0 : stage.number()),
       protocol_(choices.is(kListener, "tracking") || stage.random().chance(0.5) ? "3" : "2"),
@@ -78,7 +78,7 @@ Allowance Trial::allowance() const {
       .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
-                     (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
+                     (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() || stage_.any_slots() ||
                       form_.unit == Form::Unit::kPipeline),
       .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
                     choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
@@ -113,14 +113,15 @@ Manner Trial::manner_for(const Commands& unit) {
   const bool all = random.chance(0.5);
   for (const Command& command : unit) {
     for (const std::string& key : command.keys()) {
-      if (key.contains("{t}") && (all || manner.declared.empty())) manner.declared.push_back(key);
+      if (stage_.is_own(key) && (all || manner.declared.empty())) manner.declared.push_back(key);
     }
   }
   if (manner.declared.empty()) manner.declared = {key_};
   // A script needs no names where it finds its range without them.
   const bool finds_range = form_.selects ? stage_.whole() : selected_ == stage_.number() && !stage_.ordered();
   if (finds_range && random.chance(0.4)) manner.declared.clear();
-  several_ranges_ |= manner.declared.empty() && !stage_.whole() && (form_.name == "script" || form_.name == "function");
+  several_ranges_ |= !stage_.whole() && (stage_.any_slots() || stage_.ordered() || choices_.is(kEnding, "foreign key") ||
+ (manner.declared.empty() && (form_.name == "script" || form_.name == "function")));
   return manner;
 }
 
@@ -135,7 +136,7 @@ void Trial::prepare_rows(Line& line, const Commands& first) {
   std::set<std::string> keys;
   for (const Command& command : first) {
     for (const std::string& key : command.keys()) {
-      if (key.contains("{t}") && keys.insert(key).second && stage_.random().chance(0.8))
+      if (stage_.is_own(key) && keys.insert(key).second && stage_.random().chance(0.8))
         judge_.run(line, stage_.commands().fill("", key, choices_.is(kRows, "behind deletions")));
     }
   }

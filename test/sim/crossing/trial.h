@@ -50,7 +50,7 @@ class Trial {
   Judge judge_;
   SimMachine* door_ = nullptr;
   uint64_t commands_ = 0;
-  bool several_ranges_ = false;  // A script that names no key has run, perhaps in another range than the others.
+  bool several_ranges_ = false;  // The commands may have run in different ones.
 };
 
 }  // namespace cairn::sim::crossing
