@@ -114,7 +114,7 @@ class Adviser {
       }
       for (const auto& [zone, count] : copies) {
         if (count < 2 || count <= spare_copies(range.voters.size())) continue;
-        // Nobody can move a voter of group 0.
+        // The planner has spread the voters of group 0 as far as it can.
         (range.id.value != 0 && can_spread(range.voters.size()) ? needless : forced)[zone].push_back(range.id);
       }
     }
@@ -126,7 +126,8 @@ class Adviser {
     for (const auto& [zone, ranges] : forced) {
       const bool only_system = ranges.size() == 1 && ranges.front().value == 0;
       note("zone_majority", loss_text(zone, ranges),
-           only_system ? "Range 0 holds no keys: only changes to the cluster would wait. Its voters cannot be moved."
+           only_system ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
+                         "from as many zones as there are: add nodes in other zones."
                        : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
     }
   }

@@ -35,6 +35,51 @@ void shift(consensus::Member member, std::vector<consensus::Member>& from, std::
   to.insert(std::ranges::upper_bound(to, member), member);
 }
 
+// The other voters that are fit and lie in the zone of `node`. A node without a zone is a zone of its own.
+size_t zone_mates(const PlannerFacts& facts, NodeId node, const std::vector<consensus::Member>& voters) {
+  const auto& nodes = facts.directory->nodes();
+  if (!nodes.contains(node) || nodes.at(node).zone.empty()) return 0;
+  return static_cast<size_t>(std::ranges::count_if(voters, [&](const consensus::Member& voter) {
+    return voter.node != node && !unfit(facts, voter.node) && nodes.at(voter.node).zone == nodes.at(node).zone;
+  }));
+}
+
+// Of the learners that have caught up and that `may_vote`, the one whose zone has the fewest voters.
+template <class Predicate>
+std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predicate may_vote) {
+  const auto mates = [&](NodeId node) { return zone_mates(facts, node, facts.group0->configuration.voters); };
+  std::optional<consensus::Member> best;
+  for (const consensus::PeerStatus& peer : facts.group0->peers) {
+    const NodeId node = peer.member.node;
+    if (peer.voter || unfit(facts, node) || !keeps_up(facts, peer) || !may_vote(node)) continue;
+    if (!best || mates(node) < mates(best->node)) best = peer.member;
+  }
+  return best;
+}
+
+// A voter of the fullest zone changes places with a learner of an emptier one. Only while all voters are well.
+std::optional<consensus::ChangeConfig> zones_change(const PlannerFacts& facts) {
+  const consensus::Configuration& configuration = facts.group0->configuration;
+  const auto mates = [&](const consensus::Member& member) {
+    return zone_mates(facts, member.node, configuration.voters);
+  };
+  const auto coming = best_learner(facts, [&](NodeId node) {
+    const NodeRecord& record = facts.directory->nodes().at(node);
+    const PlannedNode& seen = facts.node(node);
+    return record.membership == Membership::kUp && seen.has_room && !seen.leaving && seen.zone == record.zone;
+  });
+  const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !keeps_up(facts, peer); };
+  if (!coming || std::ranges::any_of(facts.group0->peers, lags)) return std::nullopt;
+  const consensus::Member going = std::ranges::max(configuration.voters, {}, [&](const consensus::Member& voter) {
+    return voter.node == facts.self ? 0 : mates(voter);
+  });
+  if (going.node == facts.self || mates(*coming) >= mates(going)) return std::nullopt;
+  consensus::ChangeConfig change{configuration.voters, configuration.learners};
+  shift(*coming, change.learners, change.voters);
+  shift(going, change.voters, change.learners);
+  return change;
+}
+
 // A learner that has caught up becomes a voter, up to five. A voter that leaves or is silent for long becomes a
 // learner. Both happen in one change, so that the group never has fewer voters, or a higher majority, than it needs to.
 std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) {
@@ -43,13 +88,9 @@ std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) 
   const auto count = [&](auto holds) {
     return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
   };
-  const auto coming = std::ranges::find_if(facts.group0->peers, [&](const consensus::PeerStatus& peer) {
-    return !peer.voter && !unfit(facts, peer.member.node) && keeps_up(facts, peer);
-  });
-  if (coming != facts.group0->peers.end() &&
-      count([&](NodeId node) { return !unfit(facts, node); }) < kSystemVotersMax) {
-    shift(coming->member, change.learners, change.voters);
-  }
+  const auto coming = best_learner(facts, [](NodeId) { return true; });
+  if (coming && count([&](NodeId node) { return !unfit(facts, node); }) < kSystemVotersMax)
+    shift(*coming, change.learners, change.voters);
   const auto staying = static_cast<size_t>(
       std::ranges::count_if(facts.directory->nodes(), [](const auto& node) { return !node.second.leaves(); }));
   const size_t others = change.voters.size() - 1;
@@ -59,7 +100,7 @@ std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) 
   });
   if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
     shift(*going, change.voters, change.learners);
-  return change.voters == configuration.voters ? std::nullopt : std::optional(change);
+  return change.voters == configuration.voters ? zones_change(facts) : std::optional(change);
 }
 
 // Every member is at least a learner of group 0. One change at a time. None: the membership is as it should be.

@@ -33,9 +33,11 @@ struct PlannedCluster {
     facts.founding = {cluster, record(1)};
   }
   static NodeRecord record(uint64_t id) { return {NodeId{id}, std::string(16, static_cast<char>('0' + id)), {}}; }
-  void join(uint64_t id) {
-    REQUIRE(directory.apply(node_row_key(NodeId{id}), record(id).encode()));
-    facts.nodes[NodeId{id}] = {.reachable = true, .hears = {NodeId{1}}};
+  void join(uint64_t id, const std::string& zone = {}) {
+    NodeRecord node = record(id);
+    node.zone = zone;
+    REQUIRE(directory.apply(node_row_key(NodeId{id}), node.encode()));
+    facts.nodes[NodeId{id}] = {.reachable = true, .hears = {NodeId{1}}, .zone = zone};
   }
   PlannedStep next() {
     PlannedStep step = planner.next(facts);
@@ -127,6 +129,35 @@ TEST_CASE("the ranges are created once, when the first nodes are there and vote"
   for (const auto& [id, range] : c.directory.ranges()) CHECK(range.members.size() == 3);
   for (const uint64_t node : {1, 2, 3}) CHECK(c.owned(node) == 2);
   CHECK(c.idle());
+}
+
+TEST_CASE("the voters of group 0 spread over the zones") {
+  PlannedCluster c;
+  c.found(1, 1);
+  (void)c.next();
+  const auto zones_of_voters = [&] {
+    for (int step = 0; step < 20; ++step) {
+      c.catch_up();
+      (void)c.next();
+    }
+    CHECK(c.idle());
+    CHECK(c.group0.configuration.is_voter({1}));
+    std::string zones;
+    for (const auto& voter : c.group0.configuration.voters) zones += c.directory.nodes().at(voter.node).zone;
+    std::ranges::sort(zones);
+    return zones;
+  };
+  for (uint64_t id = 1; id <= 5; ++id) c.join(id, "a");
+  CHECK(zones_of_voters() == "aaaaa");
+  for (const uint64_t id : {6, 7, 8}) c.join(id, "b");
+  c.join(9, "c");
+  SECTION("a voter is silent") { c.facts.nodes[{2}].reachable = false; }
+  SECTION("the new nodes have not told their zones") {
+    for (const uint64_t id : {6, 7, 8, 9}) c.facts.nodes[{id}].zone.reset();
+  }
+  CHECK(zones_of_voters() == "aaaaa");
+  for (const auto& [id, node] : std::map(c.directory.nodes())) c.join(id.value, node.zone);
+  CHECK(zones_of_voters() == "aabbc");
 }
 
 TEST_CASE("slots of a node that is away, leaves or has a full disk are advertised elsewhere until it is back") {
