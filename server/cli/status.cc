@@ -29,7 +29,9 @@ int run_health(const CliInput& input) {
 void add_recovery_of_others(const AdminClient& client, ClusterAnswers& answers) {
   json& messages = answers.cluster.at("messages");
   const auto is_of_recovery = [](const json& message) { return message.value("name", "") == "recovery_unfinished"; };
-  if (answers.cluster.at("status") != "failing" || std::ranges::any_of(messages, is_of_recovery)) return;
+  const json& nodes = answers.cluster.at("nodes");
+  const bool misses_none = answers.cluster.at("status") != "failing" && nodes.at("reachable") == nodes.at("total");
+  if (misses_none || std::ranges::any_of(messages, is_of_recovery)) return;
   for (const ClusterMember& member : members_of(client).value_or(std::vector<ClusterMember>())) {
     const Result<json> there = member.client ? member.client->get("/v1/cluster") : member.client.error();
     if (!there) continue;
@@ -41,14 +43,16 @@ void add_recovery_of_others(const AdminClient& client, ClusterAnswers& answers) 
   }
 }
 
-Result<ClusterAnswers> ask_for_status(AdminClient client) {
+// The list of ranges waits for elections, so a verdict from before it may contradict it.
+Result<ClusterAnswers> ask_for_status(const AdminClient& client) {
   ClusterAnswers answers;
-  CAIRN_TRY(answers.cluster, client.get("/v1/cluster"));
   CAIRN_TRY(answers.nodes, client.get("/v1/nodes"));
+  AdminClient patient = client;
+  patient.timeout_s = kRangesTimeout;
+  answers.ranges = patient.get_pages("/v1/ranges").value_or(json());
+  CAIRN_TRY(answers.cluster, client.get("/v1/cluster"));
   answers.jobs = client.get("/v1/jobs").value_or(json());
   add_recovery_of_others(client, answers);
-  client.timeout_s = kRangesTimeout;
-  answers.ranges = client.get_pages("/v1/ranges").value_or(json());
   return answers;
 }
 

@@ -139,6 +139,17 @@ class Summary {
     return fit;
   }
 
+  // A leader steps down soon after it has lost its majority. If it has not, a recovery has given the silent copies up,
+  // perhaps on that node only, and the range decides by the others.
+  bool outlives_silence(const std::vector<Copy>& copies, const Claim& claim) const {
+    if (claim.leader == nullptr || !reachable(claim.leader->id)) return false;
+    return std::ranges::all_of(copies, [&](const Copy& copy) {
+      const ViewedNode* node = find(copy.node);
+      if (node == nullptr || reachable(copy.node)) return copy.state != CopyState::kUnreachable;
+      return node->given_up || claim.leader->reported_at >= node->changed_at + kReportGood;
+    });
+  }
+
   void judge(const HealthView::Range& range, const Claim& claim) {
     std::vector<Copy> copies;
     if (claim.group != nullptr) {
@@ -154,7 +165,7 @@ class Summary {
       weak += fit == Fitness::kWeak ? 1 : 0;
       heard += fit != Fitness::kAway ? 1 : 0;
     }
-    const Needed needed = needed_of(range.replication, copies.size());
+    Needed needed = needed_of(range.replication, copies.size());
     const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
     if (whole.size() < std::max(copies.size(), wanted)) {
       ++out_.short_of_copies;
@@ -165,6 +176,8 @@ class Summary {
     const size_t to_change = needed.to_elect == 0 ? consensus::majority(copies.size()) : needed.to_elect;
     stranded_ += heard < to_change || (needed.to_elect != 0 && heard < needed.to_answer) ? 1 : 0;
     if (range.id.value != 0) most_copies_ = std::max(most_copies_, std::min(copies.size(), wanted));
+    if (heard < needed.to_answer && needed.to_elect != 0 && outlives_silence(copies, claim))
+      needed = needed_of(range.replication, heard);
     if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
       system_leaderless_ = system_leaderless_ || range.id.value == 0;

@@ -178,6 +178,19 @@ TEST_CASE("the advice for a silent node is one that can work") {
   CHECK_THAT(hint("no_leader") + hint("node_unreachable"), !Catch::Contains("Start"));
 }
 
+TEST_CASE("a range that goes on by its survivors has a leader, also for a node that knows of no recovery") {
+  ReportedCluster c(4);
+  for (const uint64_t id : {2, 3}) c.lose(id, 2 * kSecond);
+  CHECK(c.look().leaderless == 7);  // its leaders have yet to step down
+  SECTION("here they are given up") { c.view.nodes[1].given_up = c.view.nodes[2].given_up = true; }
+  SECTION("the leaders stay") {
+    for (const uint64_t id : {2, 3}) c.lose(id, 10 * kSecond);
+  }
+  for (const uint64_t id : {2, 3}) c.reports.erase({id});
+  CHECK(c.look().leaderless == 7 - c.led_by({1}).size() - c.led_by({4}).size());
+  CHECK(c.look().refusing == 0);
+}
+
 TEST_CASE("damaged, lagging and full copies do not count") {
   ReportedCluster c;
   SECTION("damaged") {
