@@ -48,6 +48,7 @@ def one_of_three(workspace):
     last = id_of(others[1])
     first = lose(cluster, others[:1])
     wait_for(lambda: "keeps a majority" in call(survivor, "POST", first)[1]["detail"], "a refusal")
+    expect("`cairnd node decommission` for node " in call(survivor, "POST", first)[1]["hint"], "the advice for a node that is still a member")
     lose(cluster, others[1:])
     wait_for(lambda: "does not answer either" in call(survivor, "POST", first)[1].get("detail", ""), "a refusal")
     plan = recover(cluster, first + ",%d" % last)

@@ -37,6 +37,25 @@ json loss_json(const NodeAdmin& node, const RangeLoss& loss) {
           {"applied_here_until_ms", here ? json(here->tablet.applied.time_ms) : json(nullptr)}};
 }
 
+// No range needs a recovery.
+Problem needless_recovery(const NodeAdmin& node, const std::set<NodeId>& lost) {
+  std::vector<uint64_t> staying;
+  for (const NodeId id : lost) {
+    const auto record = node.directory().nodes().find(id);
+    if (record != node.directory().nodes().end() && !record->second.leaves() && !node.identity().given_up.contains(id))
+      staying.push_back(id.value);
+  }
+  if (staying.empty()) {
+    return {.status = 409,
+            .detail = "these nodes have left the cluster or are leaving it, and every range goes on without them",
+            .hint = "There is nothing to recover. `cairnd status` says whether ranges lack copies."};
+  }
+  return {.status = 409,
+          .detail = "every range keeps a majority without these nodes, and enough copies to elect and to write",
+          .hint = fmt::format("Run `cairnd node decommission` for node{} {}: that loses nothing.",
+                              staying.size() == 1 ? "" : "s", fmt::join(staying, ", "))};
+}
+
 AdminReply recover(NodeAdmin& node, const RouteCall& call) {
   const std::set<NodeId> lost = parse_nodes(*call.text("lost"));
   if (lost.empty())
@@ -46,13 +65,7 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
     const unsigned status = losses.error().code == ErrorCode::kNotFound ? 404 : 409;
     return Problem{.status = status, .detail = losses.error().message, .hint = "Nothing was changed."}.reply();
   }
-  if (losses->ranges.empty()) {
-    return Problem{
-        .status = 409,
-        .detail = "every range keeps a majority without these nodes, and enough copies to elect and to write",
-        .hint = "Decommission them with `cairnd node decommission`: that loses nothing."}
-        .reply();
-  }
+  if (losses->ranges.empty()) return needless_recovery(node, lost).reply();
   const bool applies = call.text("apply") != nullptr && *call.text("apply") == "true";
   if (const Result<void> done = applies ? node.give_up(lost) : Result<void>(); !done)
     return Problem{.status = 500, .detail = to_string(done.error()), .hint = "Nothing was changed."}.reply();
