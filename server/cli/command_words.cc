@@ -54,6 +54,11 @@ const CliArgument* option_named(const CliCommand& command, std::string_view name
 
 Error unknown_option(const CliTable& table, const CliCommand& command, const std::string& name,
                      const std::string& nearest) {
+  if (std::ranges::count(command.fixed, name) > 0) {
+    return {ErrorCode::kInvalidArgument,
+            fmt::format("`{}` cannot change {}: that stays as it was created; the fixed ones are {}",
+                        full_name(command.name), name, fmt::join(command.fixed, ", "))};
+  }
   std::string text = fmt::format("`{}` has no option {}; ", full_name(command.name), name);
   if (const size_t space = command.name.rfind(' '); space != std::string_view::npos) {
     for (const CliCommand* other : commands_in(table, command.name.substr(0, space))) {

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The recipes of docs/operating, by the command line alone. The commands come out of the documents, so a recipe without a test
 fails. They run at a terminal, where every question gets a yes."""
+import contextlib
 import glob
 import json
 import os
@@ -38,6 +39,14 @@ def read_recipes():
 
 
 RECIPES = read_recipes()
+
+
+def rest_of(keyboard):
+    shown = b""
+    with contextlib.suppress(OSError):  # the other side has closed
+        while part := os.read(keyboard, 65536):
+            shown += part
+    return shown.decode()
 
 
 class Site:
@@ -85,21 +94,22 @@ class Site:
     def says(self, words, line="status"):
         return wait_for(lambda: (lambda text: words in text and text)(self.run(line).stdout), "'%s' in cairnd %s" % (words, line), pause=0.1)
 
-    def typed(self, words, answer=b"y\n"):
-        """(exit code, all that the terminal shows)."""
+    @contextlib.contextmanager
+    def at_terminal(self, words, answer=b""):
+        """(the process, the other end of its terminal)."""
         keyboard, terminal = pty.openpty()
         os.write(keyboard, answer)
         with subprocess.Popen(["timeout", "--foreground", "60", BINARY, *words], env={**self.env, "PATH": os.defpath}, cwd=self.path,
                               stdin=terminal, stdout=terminal, stderr=terminal) as process:
             os.close(terminal)
-            shown = b""
-            try:
-                while part := os.read(keyboard, 65536):
-                    shown += part
-            except OSError:  # the other side has closed
-                pass
+            yield process, keyboard
         os.close(keyboard)
-        return process.returncode, shown.decode()
+
+    def typed(self, words, answer=b"y\n"):
+        """(exit code, all that the terminal shows)."""
+        with self.at_terminal(words, answer) as (process, keyboard):
+            shown = rest_of(keyboard)
+        return process.returncode, shown
 
     def recipe(self, name, others=None):
         """What the terminal shows. `others`: what stands in for other programs than cairnd."""
@@ -175,7 +185,12 @@ def grow_and_shrink(workspace):
     wait_for(lambda: site.run("range move 3 --from 2 --to 4 --no-wait").returncode == 0, "the move")
     site.says("snapshot-in", "job list --node 4")
     site.refused("job wait --timeout 0", 1, "it goes on")
-    site.recipe("ranges: Cancel a job")
+    with site.at_terminal(["job", "wait", "range-3-1"]) as (waiter, keyboard):
+        os.read(keyboard, 1)  # of its progress bar
+        site.recipe("ranges: Cancel a job")
+        shown = rest_of(keyboard)
+    expect(waiter.returncode == 1 and "an operator has cancelled" in shown, "the wait for a cancelled move: " + shown)
+    site.refused("job wait range-3-1", 1, "range-3-1 is taken back")
     expect(site.holders(3) == [1, 2, 3], "the nodes of the range")
     site.must("config set cluster.snapshot_bytes_per_second=64MiB")
     site.recipe("ranges: Orders by hand")
@@ -229,6 +244,17 @@ def recovery(workspace):
     site.refused("recover --lost 2,3", 2, "--yes")
     site.must("recover --lost 2,3 --only-here --yes --config " + site.nodes[4].file)
     site.says("node 4 says: a recovery is half done")
+    for i in (1, 4):
+        def agrees():
+            page = site.run("status --config " + site.nodes[i].file).stdout
+            led = sum(int(count) for count in re.findall(r"^\d +up +(\d+)", page, re.M))
+            leaderless = sum(int(count) for count in re.findall(r"(\d+) ranges? without a leader", page))
+            return led > 0 and led + leaderless == 5 and "a recovery is half done" in page
+        wait_for(agrees, "that the verdict of node %d knows of the ranges that node 4 leads" % i, pause=0.1)
+    with site.nodes[4].client_connection() as client:
+        slots = site.json("range list --leader 4 --keyspace default")[0]["slots"]
+        key = next(key for key in map("key{}".format, range(50)) if slots[0] <= client("CLUSTER", "KEYSLOT", key) <= slots[1])
+        expect(client("SET", key, "new") == b"OK", "a write to a range that node 4 leads")
     site.refused("job cancel recovery --node 4", 1, "too late")
     site.stop(1)
     site.start(1)  # without a majority it cannot tell which of its rows hold
@@ -238,6 +264,21 @@ def recovery(workspace):
     wait_for(lambda: site.run("probe").returncode == 0, "writes")
     site.expect_keys(50)
     expect("half done" not in site.run("status").stdout, "the end of the recovery")
+    again = wait_for(lambda: site.run("recover --lost 2,3 --dry-run").stderr, "that no range needs a recovery", pause=0.1)
+    expect("nothing to recover" in again and "decommission" not in again, "a second recovery: " + again)
+
+
+def zones(workspace):
+    site = Site(workspace.path, count=6)
+    site.start(1, "--bootstrap", "--initial-nodes", "5", "--cluster.zone=a")
+    for i, zone in enumerate("aabbc", 2):
+        if i == 6:
+            site.must("status --wait 30")
+        site.start(i, "--join", "10.0.0.1:7379", "--cluster.zone=" + zone)
+
+    def voters():
+        return {replica["node"] for replica in site.json("range show 0")["replicas"] if replica["role"] != "learner"}
+    wait_for(lambda: (now := voters()) > {4, 5, 6} and len(now) == 5, "that zone a has only two voters of group 0", pause=0.1)
 
 
 def slips(workspace):
@@ -259,6 +300,14 @@ def slips(workspace):
     site.refused("config set requirepass=", 2, "--yes")
     site.refused("keyspace set default --durability memory", 2, "--yes")
     site.refused("""api PATCH /v1/keyspaces/default --body '{"consensus": "zab"}'""", 2, "the fixed ones are name, number")
+    site.refused("keyspace set default --consensus zab", 2, "stays as it was created")
+    for line in ("keyspace create 'a b'", "keyspace show a/b", "keyspace delete '' --yes", "range list --keyspace a.b"):
+        site.refused(line, 2, "letters, digits")
+    site.must("keyspace create heat --retention 1w --ranges 1")
+    site.must("keyspace set heat --retention 1y")
+    site.refused("keyspace set heat --retention 2w", 2, "drops all that is older than 14d")
+    expect(site.must("keyspace set heat --retention 30m --dry-run").count("older than 30m (minutes)") == 1, "the loss in a dry run")
+    expect(site.json("keyspace set heat --retention 2y --dry-run")["loss"] is None, "a longer retention loses nothing")
     site.must("keyspace create words --sharding range --dry-run")
     site.refused("keyspace show words", 1, "no keyspace")
     site.must("keyspace create words --sharding range --prefix '\x1b[2J' --prefix a,b")
@@ -269,7 +318,10 @@ def slips(workspace):
     with node.client_connection() as client:
         client("SET", "w\x1b]0;title\x07\u009b", b"\xff\r")
         client("TS.ADD", "heat", 1000, 21.5, "LABELS", "room", "\x1b[1m")
-    for line, shown in (("keyspace list", r"\x1b[2J"), ("keyspace keys words --values", r"w\x1b]0;title\x07\xc2\x9b"),
+    first = site.json("range list --keyspace words")[0]["id"]
+    wait_for(lambda: site.run("range split %d --key 'w %%\x1b'" % first).returncode == 0, "the split", pause=0.1)
+    for line, shown in (("range list", r"[w %\x1b, )"), ("range show %d" % first, r"[, w %\x1b)"), ("keyspace keys words --values", r"\xff\x0d"),
+                        ("keyspace list", r"\x1b[2J"), ("keyspace keys words --values", r"w\x1b]0;title\x07\xc2\x9b"),
                         ("keyspace keys words --json", r"\u009b"), ("keyspace series default 'room=\x1b[1m'", r"room=\x1b[1m"),
                         ("keyspace samples default heat", "21.5")):
         text = site.must(line)
@@ -288,7 +340,7 @@ def slips(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (every_recipe_has_a_test, daily, grow_and_shrink, addresses_and_copies, recovery, slips):
+    for check in (every_recipe_has_a_test, daily, grow_and_shrink, addresses_and_copies, recovery, zones, slips):
         runner.check("operator_" + check.__name__, check)
     runner.finish()
 

@@ -21,7 +21,7 @@ void probe(const AdminSources& s, const AdminDone& done) {
   if (!s.node->cluster_ready(&why)) return done(Problem{.status = 503, .detail = why}.reply());
   s.node->probe([done](const std::string& error) {
     if (error.empty()) return done(json_reply({{"ok", true}}));
-    done(Problem{.status = 503, .detail = error}.reply());
+    done(Problem{.status = 503, .detail = error.substr(1, error.find('\r') - 1)}.reply());
   });
 }
 

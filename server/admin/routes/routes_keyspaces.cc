@@ -141,6 +141,35 @@ void take_choices(const json& body, KeyspaceRecord& record) {
   for (const json& prefix : body.value("prefixes", json::array())) record.rules.push_back({prefix.get<std::string>()});
 }
 
+// What the change of a keyspace destroys or puts at risk, as a sentence. Null: nothing.
+json loss_of_change(const Directory& directory, KeyspaceId id, const json& body) {
+  const KeyspaceRecord& before = directory.keyspace(id);
+  KeyspaceRecord after = before;
+  take_choices(body, after);
+  std::vector<std::string> losses;
+  if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
+    losses.push_back(fmt::format("keeps only {} of its {} copies", after.replication_factor, copies));
+  if (after.retention_ms < before.retention_ms) {
+    const std::string time = long_duration_text(after.retention_ms);
+    losses.push_back(fmt::format("drops all that is older than {}{}", time, time.ends_with('m') ? " (minutes)" : ""));
+  }
+  const auto mode = [](const KeyspaceRecord& record) { return record.replication.gate.value_or(AckGate()).mode; };
+  if (is_weak(mode(after)) && mode(after) > mode(before))
+    losses.emplace_back("can lose acknowledged writes in a failover");
+  if (losses.empty()) return nullptr;
+  return fmt::format("keyspace {} {}", is_default(id) ? "default" : before.name, fmt::join(losses, ", and "));
+}
+
+// For a dry run: a grant gets the member `loss`.
+AdminDone telling_loss(json loss, AdminDone done) {
+  return [loss = std::move(loss), done = std::move(done)](AdminReply reply) {
+    if (reply.status != 200) return done(std::move(reply));
+    json granted = json::parse(reply.body);
+    granted["loss"] = loss;
+    done(json_reply(granted));
+  };
+}
+
 // One request to group 0, from the search for the keys of its new rules to the answer.
 class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
  public:
@@ -259,8 +288,7 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
   });
 }
 
-void change_keyspace(const AdminSources& s, const std::string& name, const json& body, bool dry_run,
-                     const AdminDone& done) {
+void change_keyspace(const AdminSources& s, const std::string& name, const json& body, bool dry_run, AdminDone done) {
   if (name == "system") {
     return done(conflict("the system's keyspace has no choices", "name",
                          "Its range follows storage.compaction_strategy and storage.compression of each node."));
@@ -276,6 +304,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
                     .reply());
   }
   if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  if (dry_run) done = telling_loss(loss_of_change(s.node->directory(), *id, body), done);
   if (is_default(*id)) return change_default(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
   take_choices(body, record);

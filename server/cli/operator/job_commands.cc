@@ -25,6 +25,25 @@ Result<void> show_job(const OperatorCall& call) {
   return OperatorCall{call.input, node}.list(job_path(call), fields_view);
 }
 
+// A merge goes on under other ids, and is done when its range is gone.
+Result<void> await_one_job(const OperatorCall& call, const AdminClient& node, const std::string& id) {
+  json first;
+  const auto merges = [&] { return !first.is_null() && first.at("kind") == "merge"; };
+  CAIRN_TRY_VOID(wait_for_order(call, node, id, [&](const json& job) {
+    if (job.at("id") == id) first = job;
+    return job.at("id") == id || (merges() && job.at("text") == first.at("text"));
+  }));
+  if (first.is_null()) {
+    CAIRN_TRY_VOID(check_not_taken_back(node, {id}));
+    return Error{ErrorCode::kUnavailable,
+                 fmt::format("no job '{}' is under way: it has ended before, or there was none", id)};
+  }
+  if (!merges()) return {};
+  const Result<json> range = node.get("/v1/ranges/" + first.at("range").dump());
+  if (range) return Error{ErrorCode::kUnavailable, "the merge was taken back. `cairnd range decisions` says why"};
+  return range.error().code == ErrorCode::kNotFound ? Result<void>() : range.error();
+}
+
 Result<void> await_job(const OperatorCall& call) {
   constexpr std::string_view kLeaving = "decommission-";
   const std::string id = call.input.text("job");
@@ -34,21 +53,15 @@ Result<void> await_job(const OperatorCall& call) {
   if (id == fmt::format("{}{}", kLeaving, leaving)) {
     CAIRN_TRY(const AdminClient watcher, other_than(node, leaving));
     CAIRN_TRY_VOID(wait_for_decommission(call, watcher, leaving));
-  } else if (!call.input.has("job") || id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
-    bool seen = false;
-    CAIRN_TRY_VOID(wait_for_jobs(call, node, id.empty() ? "a job" : id, [&](const json& job) {
-      const bool wanted = id.empty() || job.at("id") == id;
-      seen = seen || wanted;
-      return wanted;
-    }));
-    if (!seen && !id.empty()) {
-      return Error{ErrorCode::kUnavailable,
-                   fmt::format("no job '{}' is under way: it has ended before, or there was none", id)};
-    }
+  } else if (!call.input.has("job")) {
+    CAIRN_TRY_VOID(wait_for_jobs(call, node, "a job", [](const json&) { return true; }));
+  } else if (id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
+    CAIRN_TRY_VOID(await_one_job(call, node, id));
   } else {
     return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no id of a job. `cairnd job list` lists them", id)};
   }
-  call.show({{"done", true}}, [](const json&) { return "done\n"; });
+  // A node keeps no record of how a snapshot has ended.
+  call.show({{"done", true}}, [&](const json&) { return id.starts_with("snapshot-") ? "it has ended\n" : "done\n"; });
   return {};
 }
 

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <map>
 
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
@@ -95,7 +94,9 @@ Result<void> send_keyspace(const OperatorCall& call, const std::string& method, 
   CAIRN_TRY(const json answer, call.client.call(method, call.with_query(path, {"--dry-run"}), body));
   call.show(answer, [&](const json&) {
     if (!answer.contains("effect")) return keyspaces_view(json::array({answer}));
-    return terminal_text("dry run: " + answer.at("effect").get<std::string>()) + "\n" + fields_view(body);
+    const json loss = answer.value("loss", json());
+    return terminal_text("dry run: " + value_cell(loss.is_null() ? answer.at("effect") : loss)) + "\n" +
+           fields_view(body);
   });
   return {};
 }
@@ -106,32 +107,11 @@ Result<void> create_a_keyspace(const OperatorCall& call) {
   return send_keyspace(call, "POST", "/v1/keyspaces", body);
 }
 
-// Of a time such as 30d. 0: the node will judge it.
-uint64_t retention_ms(const json& retention) {
-  static const std::map<std::string_view, uint64_t> kUnits{
-      {"ms", 1}, {"s", 1000}, {"m", 60'000}, {"h", 3'600'000}, {"d", 86'400'000}};
-  if (retention.is_null()) return UINT64_MAX;
-  const std::string text = value_cell(retention);
-  uint32_t number = 0;
-  const auto unit = kUnits.find(std::from_chars(text.data(), text.data() + text.size(), number).ptr);
-  return unit == kUnits.end() ? 0 : number * unit->second;
-}
-
-// Empty: the change destroys nothing.
-std::string loss_by(const json& change, const json& keyspace) {
-  std::vector<std::string> losses;
-  const json& copies = keyspace.at("replication_factor");
-  if (change.value("replication_factor", copies) < copies)
-    losses.push_back(
-        fmt::format("keeps only {} of its {} copies", change.at("replication_factor").dump(), copies.dump()));
-  const uint64_t kept_ms = retention_ms(keyspace.at("retention"));
-  if (change.contains("retention") && (kept_ms == 0 || retention_ms(change.at("retention")) < kept_ms))
-    losses.push_back(fmt::format("drops all that is older than {}", value_cell(change.at("retention"))));
-  const std::string durability = change.value("durability", json()).dump();
-  if (durability.contains("own-disk") || durability.contains("memory"))
-    losses.emplace_back("can lose acknowledged writes in a failover");
-  return losses.empty() ? ""
-                        : fmt::format("keyspace {} {}", value_cell(keyspace.at("name")), fmt::join(losses, ", and "));
+// Asks the operator if the node says that the change loses something.
+Result<void> confirm_loss(const OperatorCall& call, const json& change) {
+  CAIRN_TRY(const json plan, call.client.call("PATCH", keyspace_path(call) + "?dry_run=true", change));
+  const json loss = plan.value("loss", json("the version of this node does not say what the change loses"));
+  return loss.is_null() ? Result<void>() : call.confirm(loss.get<std::string>());
 }
 
 Result<void> change_a_keyspace(const OperatorCall& call) {
@@ -146,21 +126,15 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
       }
     }
   }
-  if (const std::string loss = loss_by(body, present); !loss.empty()) {
-    CAIRN_TRY_VOID(call.client.call("PATCH", keyspace_path(call) + "?dry_run=true", body));  // a slip is named first
-    if (call.input.has("--dry-run")) {
-      call.tell(loss);
-    } else {
-      CAIRN_TRY_VOID(call.confirm(loss));
-    }
-  }
+  if (!call.input.has("--dry-run") && !call.input.has("--yes")) CAIRN_TRY_VOID(confirm_loss(call, body));
   return send_keyspace(call, "PATCH", keyspace_path(call), body);
 }
 
 // What is not UTF-8 comes percent-encoded, under another name.
 JsonView bytes_cell(std::string name) {
   return [name = std::move(name)](const json& item) {
-    return value_cell(item.value(name + "_escaped", item.value(name, json())));
+    const auto escaped = item.find(name + "_escaped");
+    return escaped != item.end() ? escaped_cell(*escaped) : value_cell(item.value(name, json()));
   };
 }
 
@@ -220,6 +194,13 @@ void add_keyspace_commands(CliTable& table) {
     if (!of_new) arguments.push_back(kYesOption);
     return arguments;
   };
+  CliCommand set = operator_command("keyspace set", "change what is not fixed of a keyspace, on all nodes and for good",
+                                    choices(false), change_a_keyspace);
+  set.fixed = {"--name"};
+  for (const KeyspaceOption& option : keyspace_options(true)) {
+    if (std::ranges::count(set.arguments, option.argument.name, &CliArgument::name) == 0)
+      set.fixed.push_back(option.argument.name);
+  }
   table.insert(
       table.end(),
       {{.name = "keyspace", .summary = "look at keyspaces, and create, change and delete them"},
@@ -228,8 +209,7 @@ void add_keyspace_commands(CliTable& table) {
        operator_command("keyspace show", "show all about one keyspace", {name},
                         [](const OperatorCall& call) { return call.list(keyspace_path(call), fields_view); }),
        operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
-       operator_command("keyspace set", "change what is not fixed of a keyspace, on all nodes and for good",
-                        choices(false), change_a_keyspace),
+       set,
        operator_command("keyspace delete", "delete a keyspace with all its keys", {name, kDryRunOption, kYesOption},
                         [](const OperatorCall& call) -> Result<void> {
                           CAIRN_TRY_VOID(call.order("DELETE", keyspace_path(call), true));

@@ -9,6 +9,7 @@
 #include <cstdio>
 
 #include "server/cli/parts/terminal_text.h"
+#include "server/cluster/planner/keyspace_grants.h"
 #include "server/daemon/daemon.h"
 
 namespace cairn::server {
@@ -150,6 +151,10 @@ CliCommand operator_command(std::string_view name, std::string_view summary, std
   std::ranges::copy(connection_options(), std::back_inserter(arguments));
   auto attempt = [arguments, run = std::move(run)](const CliInput& input) -> Result<void> {
     CAIRN_TRY_VOID(check_numbers(arguments, input));
+    for (const CliArgument& argument : arguments) {
+      if (argument.value == "NAME" && input.has(argument.name))
+        CAIRN_TRY_VOID(check_keyspace_name(input.text(argument.name)));
+    }
     CAIRN_TRY(const AdminClient client, AdminClient::of(input.text("--address"), input));
     try {
       return run({input, client});

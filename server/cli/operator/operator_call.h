@@ -45,6 +45,7 @@ inline const CliArgument kNodesOption{"--node", "NODE|all", "go to that node, or
 std::vector<CliArgument> connection_options();  // --address, --config, --token-file, --json
 
 // With connection_options(). Exit code 2: the command line or the token is wrong. 1: any other error.
+// A value that is shown as NAME must have the form of a keyspace's name.
 using OperatorRun = std::function<Result<void>(const OperatorCall&)>;
 CliCommand operator_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
                             OperatorRun run);

@@ -21,8 +21,14 @@ std::string bounds_cell(const json& range) {
   const bool by_slot = !range.at("slots").is_null();
   const json bounds = by_slot ? range.at("slots") : range.value("keys", json());
   if (bounds.is_null()) return "-";
-  const auto end = [&](size_t i) { return bounds.at(i).is_null() ? "" : value_cell(bounds.at(i)); };
-  return by_slot ? end(0) + "-" + end(1) : fmt::format("[{}, {})", end(0), end(1));
+  if (by_slot) return value_cell(bounds.at(0)) + "-" + value_cell(bounds.at(1));
+  const auto end = [&](size_t i) { return bounds.at(i).is_null() ? "" : escaped_cell(bounds.at(i)); };
+  return fmt::format("[{}, {})", end(0), end(1));
+}
+
+std::string range_view(json range) {
+  if (!range.value("keys", json()).is_null()) range["keys"] = bounds_cell(range);
+  return fields_view(range);
 }
 
 std::string holders_cell(const json& replicas) {
@@ -49,15 +55,15 @@ Result<void> list_ranges(const OperatorCall& call) {
   return {};
 }
 
-// An order that is taken back ends too, so the outcome is looked at. `is_done` gets the range; null: it is gone.
+// An order may be taken back before its job was seen, so the outcome counts too. `is_done` gets the range, or null.
 Result<void> order_of_range(const OperatorCall& call, const std::string& path,
                             const std::function<bool(const json&)>& is_done) {
   CAIRN_TRY(const json granted, call.order("POST", path));
   if (granted.is_null() || call.input.has("--no-wait")) return {};
   const auto effect = granted.at("effect").get<std::string>();
   const std::string what = fmt::format("range {}", call.number("range"));
-  CAIRN_TRY_VOID(wait_for_jobs(call, call.client, what,
-                               [&](const json& job) { return effect.starts_with(job.at("text").get<std::string>()); }));
+  CAIRN_TRY_VOID(wait_for_order(
+      call, call.client, what, [&](const json& job) { return effect.starts_with(job.at("text").get<std::string>()); }));
   const Result<json> range = call.client.get(range_path(call));
   if (!range && range.error().code != ErrorCode::kNotFound) return range.error();
   if (!is_done(range.value_or(json())))
@@ -126,7 +132,7 @@ void add_range_commands(CliTable& table) {
             {"--state", "STATE", "only such ones", false, false, {"healthy", "degraded", "leaderless", "damaged"}}},
            list_ranges),
        operator_command("range show", "show all about one range", {range},
-                        [](const OperatorCall& call) { return call.list(range_path(call), fields_view); }),
+                        [](const OperatorCall& call) { return call.list(range_path(call), range_view); }),
        operator_command(
            "range events", "show where the replicas of a range stand, and what their protocol did lately", {range},
            [](const OperatorCall& call) { return call.list(range_path(call, "/events?replicas=all"), events_view); }),

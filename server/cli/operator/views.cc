@@ -7,6 +7,7 @@
 #include <ctime>
 
 #include "server/cli/parts/terminal_text.h"
+#include "server/http/admin_message.h"
 
 namespace cairn::server {
 namespace {
@@ -33,6 +34,11 @@ std::string value_cell(const json& value) {
   std::string text;
   for (const json& item : value) text += (text.empty() ? "" : ", ") + value_cell(item);
   return text;
+}
+
+std::string escaped_cell(const json& text) {
+  std::string bytes;
+  return percent_decode(text.get<std::string>(), false, bytes) ? bytes : text.get<std::string>();
 }
 
 std::string size_cell(const json& bytes) { return size_text(bytes.get<uint64_t>()); }

@@ -12,7 +12,8 @@ namespace cairn::server {
 using JsonView = std::function<std::string(const nlohmann::json&)>;
 
 // Of one value. Only tables and lines make them safe for a terminal.
-std::string value_cell(const nlohmann::json& value);  // "-" for what is empty, "yes" and "no", lists with commas
+std::string value_cell(const nlohmann::json& value);   // "-" for what is empty, "yes" and "no", lists with commas
+std::string escaped_cell(const nlohmann::json& text);  // the bytes that it has percent-encoded
 std::string size_cell(const nlohmann::json& bytes);
 std::string time_cell(const nlohmann::json& milliseconds);  // UTC
 std::string seconds_cell(const nlohmann::json& seconds);    // since 1970

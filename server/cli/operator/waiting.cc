@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "server/cli/parts/terminal_text.h"
+#include "server/cluster/planner/jobs.h"
 
 namespace cairn::server {
 namespace {
@@ -113,6 +114,27 @@ Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, co
     }
     return std::optional(left);
   });
+}
+
+Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
+                            const std::function<bool(const json&)>& wanted) {
+  std::set<std::string> seen;
+  CAIRN_TRY_VOID(wait_for_jobs(call, node, what, [&](const json& job) {
+    if (!wanted(job)) return false;
+    seen.insert(job.at("id").get<std::string>());
+    return true;
+  }));
+  return check_not_taken_back(node, seen);
+}
+
+Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs) {
+  CAIRN_TRY(const json decisions, node.get("/v1/balancer/decisions"));
+  for (const json& decision : decisions) {
+    const auto text = decision.at("text").get<std::string>();
+    if (std::ranges::any_of(jobs, [&](const std::string& job) { return text.ends_with(taken_back_mark(job)); }))
+      return Error{ErrorCode::kUnavailable, "it was not carried out: " + text};
+  }
+  return {};
 }
 
 Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& watcher, uint64_t node) {

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "server/cli/operator/operator_call.h"
@@ -40,6 +41,11 @@ Result<void> wait_for_work(const OperatorCall& call, const std::string& what, co
 // Until `node` lists no job that `wanted` takes. A move is as far as its snapshot.
 Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, const std::string& what,
                            const std::function<bool(const nlohmann::json&)>& wanted);
+// The same for the jobs of one order of a range. It is an error if one of them was taken back.
+Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
+                            const std::function<bool(const nlohmann::json&)>& wanted);
+// An error if a decision that `node` still lists has taken one of these jobs back.
+Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs);
 // Until the node has left. It watches from a node that stays.
 Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& watcher, uint64_t node);
 Result<AdminClient> other_than(const AdminClient& asked, uint64_t node);  // `asked`, unless it is that node

@@ -37,6 +37,7 @@ struct CliCommand {
   std::vector<CliArgument> arguments = {};
   bool takes_settings = false;
   std::function<int(const CliInput&)> run = {};  // gives the exit code; none: this is the heading of a group
+  std::vector<std::string_view> fixed = {};      // options that it lacks because their choice can never be changed
 };
 
 using CliTable = std::vector<CliCommand>;

@@ -17,7 +17,7 @@ Job with_state(Job job) {
 }
 
 Job job_of_order(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
-  return with_state({.id = fmt::format("range-{}-{}", row.id.value, row.serial),
+  return with_state({.id = job_id(row.id, row.serial),
                      .kind = row.order.kind == sharding::RangeOrder::Kind::kSplit ? Job::Kind::kSplit
                              : row.order.other.value != 0                         ? Job::Kind::kMerge
                                                                                   : Job::Kind::kMove,
@@ -69,6 +69,10 @@ std::string_view to_string(Job::State state) {
   constexpr std::array kNames{"running", "queued", "blocked", "done"};
   return kNames.at(static_cast<size_t>(state));
 }
+
+std::string job_id(RangeId range, uint64_t serial) { return fmt::format("range-{}-{}", range.value, serial); }
+
+std::string taken_back_mark(std::string_view job) { return fmt::format(" ({} is taken back)", job); }
 
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
   const Directory& directory = *facts.directory;

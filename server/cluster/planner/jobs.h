@@ -31,6 +31,10 @@ struct Job {
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
+std::string job_id(RangeId range, uint64_t serial);  // of an order
+// The text of a decision ends so if its order takes the place of this job's.
+std::string taken_back_mark(std::string_view job);
+
 // A recovery, the nodes that leave or have left, and the orders of ranges.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 

@@ -23,11 +23,6 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
-bool is_keyspace_name(std::string_view name) {
-  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
-  return !name.empty() && name.size() <= kNameBytesMax && name.find_first_not_of(kLetters) == std::string_view::npos;
-}
-
 // Gives new ranges to the nodes that have the fewest of their keyspace, and then the fewest of all.
 class NewPlaces {
  public:
@@ -82,8 +77,7 @@ class KeyspaceGrant {
       : facts_(facts), directory_(*facts.directory), wanted_(std::move(wanted)), edits_(facts, true) {}
 
   Result<DirectoryChange> create() {
-    if (!is_keyspace_name(wanted_.name))
-      return objection("a name has 1 to {} letters, digits, hyphens and underscores", kNameBytesMax);
+    CAIRN_TRY_VOID(check_keyspace_name(wanted_.name));
     if (wanted_.name == "system" || wanted_.name == kCursorsName)
       return objection("the name {} is reserved", wanted_.name);
     if (directory_.keyspace_named(wanted_.name)) return objection("a keyspace {} exists already", wanted_.name);
@@ -272,6 +266,13 @@ std::map<KeyspaceId, std::vector<std::string>> fences_of(const Directory& direct
   return fences;
 }
 }  // namespace
+
+Result<void> check_keyspace_name(std::string_view name) {
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
+  if (!name.empty() && name.size() <= kNameBytesMax && name.find_first_not_of(kLetters) == std::string_view::npos)
+    return {};
+  return objection("the name of a keyspace has 1 to {} letters, digits, hyphens and underscores", kNameBytesMax);
+}
 
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts) {
   auto wanted = KeyspaceRecord::decode(request.text);

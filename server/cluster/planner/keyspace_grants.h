@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "base/result.h"
@@ -15,6 +16,8 @@ class RangeEdits;
 
 inline constexpr size_t kKeyspacesMax = 256, kPrefixRulesMax = 256, kPrefixBytesMax = 256;
 inline constexpr uint32_t kNewRangesMax = 1024;
+
+Result<void> check_keyspace_name(std::string_view name);  // its form only
 
 // As grant(), for the requests that name a keyspace.
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/cluster/planner/jobs.h"
 #include "sharding/range_orders.h"
 
 namespace cairn::server {
@@ -34,10 +35,12 @@ RangeId RangeEdits::new_id() {
 void RangeEdits::move(const RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why) {
   RangeDescriptor next = sharding::order_move(row, nodes);
   const std::string before = nodes_text(nodes_of(row.members)), after = nodes_text(nodes_of(next.order.members));
+  const Directory& directory = *facts_.directory;
+  const bool replaces = directory.with_orders().contains(row.id);
   next.decision =
       decide(before == after ? fmt::format("range {} stays on nodes {}", row.id.value, before)
                              : fmt::format("range {} moves from nodes {} to {}", row.id.value, before, after),
-             why);
+             replaces ? why + taken_back_mark(job_id(row.id, directory.find_range(row.id)->serial)) : why);
   put(std::move(next));
 }
 

@@ -29,7 +29,9 @@ TEST_CASE("a slip is named with the nearest right word") {
   CHECK_THAT(slip_in({"drain", "4"}), Contains("is `cairnd node drain`"));
   CHECK_THAT(slip_in({"node", "drain", "4", "--dryrun"}), Contains("--dryrun") && Contains("is --dry-run"));
   CHECK_THAT(slip_in({"start", "--boostrap", "--join", "a:1"}), Contains("is --bootstrap"));
-  CHECK_THAT(slip_in({"keyspace", "set", "a", "--consensus=zab"}), Contains("`cairnd keyspace create` has it"));
+  CHECK_THAT(slip_in({"keyspace", "set", "a", "--consensus=zab"}),
+             Contains("cannot change --consensus") && Contains("--siblings"));
+  CHECK_THAT(slip_in({"keyspace", "show", "a", "--prefix=b"}), Contains("`cairnd keyspace create` has it"));
   CHECK_THAT(slip_in({"job"}), Contains("list, show, wait, cancel"));
   CHECK(slip_in({"range", "split", "1", "--key", "--odd"}).empty());
 }
