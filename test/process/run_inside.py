@@ -229,6 +229,26 @@ def check_tree(browser, workspace, node, number, range_id):
     shows(browser, "#changes", "merged into")
     shows(browser, "#n-tree", "1 run")
     look_at(browser, workspace, "compaction", "#changes .tag.good")
+    browser.value("location.hash = 'range/999'")
+    shows(browser, "#range-wrong", "No range 999")
+    left = browser.value("document.querySelector('[data-view=range]').innerText")
+    expect("amplification" not in left and "Compact" not in left, "the tree of another range: " + left)
+
+
+def check_retention(browser, node):
+    make_keyspace(node, "heat", retention="30d")
+    browser.value("location.hash = ''")
+    click(browser, "[aria-label='Change keyspace heat']")
+    enter(browser, "[name=replication_factor]", "")
+    expect(not browser.value("document.querySelector('#keyspace-form').checkValidity()"), "an emptied number of copies passes")
+    enter(browser, "[name=replication_factor]", str(get(node, "/v1/keyspaces/heat")["replication_factor"]))
+    for retention, says in (("", "can be changed, but not removed"), ("2w", "drops all that is older than 14d")):
+        enter(browser, "[name=retention]", retention)
+        click(browser, "#keyspace-yes")
+        shows(browser, "#keyspace-wrong", says)
+    expect(get(node, "/v1/keyspaces/heat")["retention"] == "30d", "a change before the answer")
+    click(browser, "#keyspace-yes")
+    wait_for(lambda: get(node, "/v1/keyspaces/heat")["retention"] == "14d", "the shorter retention")
 
 
 def check_box(browser, workspace, node, number):
@@ -247,10 +267,11 @@ def check_box(browser, workspace, node, number):
 
 def keyspace_tree_and_box(workspace):
     node = single(workspace, {"cluster.ranges": 2})
-    with console_of(workspace, node, allowed=("400", "409")) as browser:
+    with console_of(workspace, node, allowed=("400", "404", "409")) as browser:
         shows(browser, "#keyspaces", "default")
         number, range_id = check_new_keyspace(browser, workspace, node)
         check_tree(browser, workspace, node, number, range_id)
+        check_retention(browser, node)
         check_box(browser, workspace, node, number)
         bound = MARKUP + "https://shop.example/" * 20
         split = "/v1/ranges/%d/split?key=%s" % (range_id, urllib.parse.quote(bound, safe=""))
@@ -264,6 +285,16 @@ def keyspace_tree_and_box(workspace):
         enter(browser, "#asker input", "pages")
         click(browser, "#asker-yes")
         wait_for(lambda: ask(node.admin, "GET", "/v1/keyspaces/pages").status == 404, "the keyspace is gone")
+
+
+def notes_show(workspace):
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2})
+    for node, zone in zip(cluster.nodes, "aab"):
+        node.flags.append("--cluster.zone=" + zone)
+    with console_of(workspace, cluster.start().nodes[0]) as browser:
+        shows(browser, "#messages .note", "If zone a is lost")
+        shows(browser, "#verdict", "All is well")
+        look_at(browser, workspace, "note", "#messages .note b", "#messages .note span")
 
 
 def commands_are_guarded(workspace):
@@ -309,7 +340,7 @@ def password_needs_a_token(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (protocols_at_work, keyspace_tree_and_box, commands_are_guarded, password_needs_a_token):
+    for check in (protocols_at_work, keyspace_tree_and_box, notes_show, commands_are_guarded, password_needs_a_token):
         runner.check("inside_" + check.__name__, check)
     runner.finish()
 

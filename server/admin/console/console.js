@@ -12,12 +12,12 @@ import { showRing } from "/console/ring.js";
 import { showMaps } from "/console/slots.js";
 import { age, boundsText, sentence } from "/console/text.js";
 import { forgetFigures, showFigures } from "/console/tiles.js";
-import { showTimeline } from "/console/timeline.js";
-import { showTree } from "/console/tree.js";
+import { forgetTimeline, showTimeline } from "/console/timeline.js";
+import { forgetTree, showTree } from "/console/tree.js";
 import "/console/series.js";
 
 const LOOK_MS = 100; // for what is due
-const view = { name: "", range: null, locked: false, outage: false, moving: false, decided: 0 };
+const view = { name: "", range: null, drawn: null, locked: false, outage: false, moving: false, decided: 0 };
 
 function connection(on, text) {
   $("live").className = "live " + (on ? "on" : "off");
@@ -95,8 +95,22 @@ async function askRange() {
 async function askInside() {
   const range = view.range,
     holders = await showTimeline(range);
-  if (holders) await showTree(range, holders);
+  if (!holders || range !== view.range) return;
+  await showTree(range, holders);
   $("range-wrong").textContent = "";
+}
+
+function forgetRange() {
+  view.drawn = view.range;
+  for (const id of ["range-bounds", "range-tools", "range-wrong"]) $(id).replaceChildren();
+  forgetTimeline();
+  forgetTree();
+}
+
+// A range may merge away while it shows.
+function insideFailed(error) {
+  if (error.problem?.field === "id") forgetRange();
+  $("range-wrong").textContent = sentence(reason(error)) + ".";
 }
 
 // Those with a view run only while it shows. `period`: from the end of one run to the next, in ms.
@@ -112,14 +126,7 @@ const tasks = [
     },
   },
   { view: "range", run: askRange, period: () => 2000 },
-  {
-    view: "range",
-    run: askInside,
-    period: () => 500,
-    failed: (error) => {
-      $("range-wrong").textContent = sentence(reason(error)) + ".";
-    },
-  },
+  { view: "range", run: askInside, period: () => 500, failed: insideFailed },
   {
     view: "ring",
     run: showRing,
@@ -162,7 +169,7 @@ function followAddress() {
   if (name === "range") $("views").querySelector("[data-shows=range]").href = "#range/" + view.range;
   $("board").classList.toggle("brief", name !== "cluster");
   $("range-number").value = view.range;
-  for (const id of ["range-bounds", "range-tools"]) $(id).replaceChildren();
+  if (name === "range" && view.drawn !== view.range) forgetRange();
   forgetFigures();
   scrollTo(0, 0);
   state.stale = true;

@@ -27,7 +27,7 @@ export function showHealth(cluster) {
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
     `${count(cluster.ranges.total, "range")}, ${count(cluster.keyspaces[0].replication_factor, "replica")} each. ${spare}`;
   $("messages").replaceChildren(
-    ...cluster.messages.map((m) => {
+    ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
       item.append(make("b", "", sentence(m.text)), make("span", "", m.hint));
       return item;

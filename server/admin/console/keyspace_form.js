@@ -1,13 +1,15 @@
 // Makes a keyspace, or changes one. The node judges the choices.
-import { ask, explained } from "./api.js";
+import { ask, askJson, explained } from "./api.js";
 import { $, holding, make, state } from "./page.js";
+import { sentence } from "./text.js";
 
 const CONVERGENT = ["quorum", "sites"];
 const convergent = (k) => CONVERGENT.includes(k.consensus);
 const chosenBy = (choice, name) => (choice.origin === "keyspace" ? choice[name] : "");
 
 // `name`: the member of the request. `fixed`: it is chosen at the creation only. `applies`: to a keyspace with these
-// choices. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node.
+// choices. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node; only one
+// that is `nullable` can be emptied later.
 const FIELDS = [
   { name: "name", label: "Name", fixed: true, required: true },
   { name: "consensus", label: "Consensus", fixed: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
@@ -64,7 +66,13 @@ const FIELDS = [
     nullable: true,
     read: (k) => chosenBy(k.compression, "algorithm"),
   },
-  { name: "retention", label: "Retention of series", usual: "for ever, or 15d", applies: (k) => !convergent(k) },
+  {
+    name: "retention",
+    label: "Retention of series",
+    usual: "for ever, or 15d",
+    nullable: true,
+    applies: (k) => !convergent(k),
+  },
 ];
 
 const form = $("keyspace-form");
@@ -76,6 +84,7 @@ function control(field, keyspace) {
   else Object.assign(element, { placeholder: field.usual ?? "", required: !!field.required, autocomplete: "off" });
   if (field.most) Object.assign(element, { type: "number", min: 1, max: field.most });
   if (keyspace) element.value = (field.read ? field.read(keyspace) : keyspace[field.name]) ?? "";
+  if (keyspace && !field.nullable && element.value !== "") element.required = true;
   element.dataset.before = element.value;
   return Object.assign(element, { name: field.name, disabled: !!(keyspace && field.fixed) });
 }
@@ -90,38 +99,41 @@ function request() {
   const body = {};
   for (const field of FIELDS) {
     const { value, dataset, parentElement } = controlOf(field);
-    if (parentElement.hidden || value === dataset.before || (value === "" && !field.nullable)) continue;
+    if (parentElement.hidden || value === dataset.before) continue;
     body[field.name] = field.write ? field.write(value) : value === "" ? null : field.most ? Number(value) : value;
   }
   return body;
 }
 
-// Empty: the change can lose nothing.
-function risksOf(body, keyspace) {
-  const risks = [];
-  if (body.replication_factor < keyspace.replication_factor)
-    risks.push(`Only ${body.replication_factor} of its ${keyspace.replication_factor} copies stay.`);
-  if (body.retention) risks.push(`All that is older than ${body.retention} is dropped (m means minutes).`);
-  if (["own-disk", "memory"].some((mode) => JSON.stringify(body.durability ?? "").includes(mode)))
-    risks.push("A failover can lose acknowledged writes.");
-  return risks.join(" ");
+// False: the change loses something, and the operator has not read that yet.
+async function mayChange(path, body) {
+  const { loss } = await askJson(path + "?dry_run=true", "PATCH", body);
+  if (!loss) return true;
+  const question = `${sentence(loss)}. Choose Change again to go on.`,
+    wasAsked = $("keyspace-wrong").textContent === question;
+  $("keyspace-wrong").textContent = question;
+  return wasAsked;
+}
+
+// False: the form stays open.
+async function send(keyspace, body) {
+  if (!keyspace) {
+    await ask("/v1/keyspaces", "POST", body);
+  } else if (Object.keys(body).length > 0) {
+    const path = "/v1/keyspaces/" + encodeURIComponent(keyspace.name);
+    if (!(await mayChange(path, body))) return false;
+    await ask(path, "PATCH", body);
+  }
+  return true;
 }
 
 async function save(keyspace) {
-  const body = request();
-  const risks = keyspace ? risksOf(body, keyspace) : "";
-  const question = `${risks} Choose Change again to go on.`;
-  if (risks && $("keyspace-wrong").textContent !== question) {
-    $("keyspace-wrong").textContent = question;
-    return;
-  }
   $("keyspace-yes").disabled = true;
   try {
-    if (!keyspace) await ask("/v1/keyspaces", "POST", body);
-    else if (Object.keys(body).length > 0)
-      await ask("/v1/keyspaces/" + encodeURIComponent(keyspace.name), "PATCH", body);
-    state.stale = true;
-    $("keyspace-dialog").close();
+    if (await send(keyspace, request())) {
+      state.stale = true;
+      $("keyspace-dialog").close();
+    }
   } catch (error) {
     $("keyspace-wrong").textContent = explained(error);
     form.elements.namedItem(error.problem?.field ?? "")?.focus();

@@ -174,14 +174,18 @@ function drawTimeline(nodes) {
   list.scrollTop = seen.atEnd ? list.scrollHeight : top;
 }
 
+export function forgetTimeline() {
+  Object.assign(seen, { range: null, events: new Map(), drawn: "", atEnd: true });
+  for (const id of ["timeline", "replicas", "n-events"]) $(id).replaceChildren();
+  $("protocol-card").hidden = true;
+}
+
 // The result: the nodes with a replica; null if another range is wanted by now.
 export async function showTimeline(range) {
-  if (seen.range !== range) {
-    Object.assign(seen, { range, events: new Map(), drawn: "", atEnd: true });
-    for (const id of ["timeline", "replicas", "n-events"]) $(id).replaceChildren();
-  }
+  seen.range = range;
   const answer = await askJson(`/v1/ranges/${range}/events?replicas=all`);
   if (seen.range !== range) return null;
+  $("protocol-card").hidden = false;
   const nodes = [...answer.replicas.map((r) => r.node), ...answer.unreachable].sort((a, b) => a - b);
   const replicaOn = (node) => answer.replicas.find((r) => r.node === node);
   seen.events = new Map(nodes.map((node) => [node, replicaOn(node)?.events ?? seen.events.get(node) ?? []]));

@@ -128,12 +128,16 @@ function showElsewhere(holders) {
   );
 }
 
+export function forgetTree() {
+  Object.assign(watched, { range: null, tree: null, costs: null });
+  for (const id of ["costs", "levels", "changes", "tree-next", "n-tree"]) $(id).replaceChildren();
+  $("tree-card").hidden = true;
+}
+
 // `holders`: the nodes with a replica.
 export async function showTree(range, holders) {
-  if (watched.range !== range) {
-    Object.assign(watched, { range, tree: null, costs: null });
-    for (const id of ["costs", "levels", "changes", "tree-next", "n-tree"]) $(id).replaceChildren();
-  }
+  watched.range = range;
+  $("tree-card").hidden = false;
   const self = state.nodes.find((node) => node.self)?.id,
     here = holders.includes(self);
   $("tree-tools").hidden = $("tree").hidden = !here;
