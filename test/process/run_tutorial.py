@@ -7,7 +7,7 @@ import subprocess
 
 from cluster import BINARY, ROOT, Demo, Failure, Runner, expect, free_base, wait_for
 
-CHANGES = re.compile(r"-X POST|--json|\bkill\b|redis-benchmark|\b(set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
+CHANGES = re.compile(r"\bkill\b|redis-benchmark|\b(split|decommission|create|set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
 LAB = "## Disturb the network"  # from here on the reader has another cluster
 
 
@@ -20,16 +20,16 @@ def steps(lab):
 
 def lacks(output, wanted):
     lines = [line.strip() for line in output.splitlines()]
-    patterns = [".*".join(map(re.escape, line.split("..."))) for line in wanted]
+    patterns = [".*".join(" +".join(map(re.escape, re.split(" +", part))) for part in line.split("...")) for line in wanted]  # columns vary
     return [line for line, pattern in zip(wanted, patterns) if not any(re.fullmatch(pattern, got) for got in lines)]
 
 
-def run_step(command, wanted, directory):
+def run_step(command, wanted, directory, admin):
     output = []
 
     def prints_it():
         done = subprocess.run(["bash", "-c", command], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, timeout=120)
+                              stderr=subprocess.STDOUT, text=True, timeout=120, env={**os.environ, "CAIRN_ADDRESS": admin})
         output[:] = [done.stdout]
         return not lacks(done.stdout, wanted) and (bool(wanted) or done.returncode == 0)
 
@@ -46,6 +46,7 @@ def tutorial(workspace, lab=False):
     Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base).wait_ready()
     all_steps, jobs = steps(lab), []
     expect(len(all_steps) > (10 if lab else 30), "the tutorial has only %d commands" % len(all_steps))
+    expect(not any("curl" in step[0] for step in all_steps), "the tutorial needs curl")
     try:
         for command, *wanted in all_steps:
             command = re.sub(r"\b[678]3(79|8[012])\b", lambda port: str(int(port.group()) - 6379 + base), command)
@@ -56,7 +57,7 @@ def tutorial(workspace, lab=False):
                                              stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
             else:
                 # In a terminal redis-cli shows the type of a reply.
-                run_step(re.sub("^redis-cli", "redis-cli --no-raw", command), wanted, workspace.path)
+                run_step(re.sub("^redis-cli", "redis-cli --no-raw", command), wanted, workspace.path, "127.0.0.1:%d" % (base + 2000))
         for job in jobs:
             expect(job.wait(30) == 0, "%s ended with %d" % (job.args[-1], job.returncode))
     finally:
