@@ -356,18 +356,15 @@ def headers(workspace):
 
 
 def slow_connections(workspace):
-    """Whatever others hold open, a request is answered at once."""
-    node = single(workspace, {"cluster.ranges": 200})
-    def quick(what):
-        began = time.monotonic()
-        for _ in range(5):
-            expect(ask(node.admin, "GET", "/readyz").status == 200, what)
-        expect(time.monotonic() - began < 5, "%s: %.1f s" % (what, time.monotonic() - began))
+    """Whatever others hold open, a request does not wait for their time to run out: they are closed to make room for it."""
+    node = single(workspace)
+    def evicted():
+        return int(re.search(rb"^cairn_admin_evicted_connections_total (\d+)", ask(node.admin, "GET", "/metrics").body, re.M)[1])
     for what, data in (("silent", b""), ("half a line", b"GET /v1/cl"), ("half a header", b"GET /livez HTTP/1.1\r\nHost: loc"),
                        ("half a body", b"PUT /v1/node/log-level HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{"),
                        ("kept alive", b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"),
-                       ("reads no reply", b"GET /v1/ranges HTTP/1.1\r\nHost: localhost\r\n\r\n" * 20)):
-        held = []
+                       ("reads no reply", b"GET /v1/openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n" * 50)):
+        held, before = [], evicted()
         for _ in range(150):
             s = socket.socket()
             s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
@@ -377,7 +374,10 @@ def slow_connections(workspace):
                 s.sendall(data)
             except OSError:
                 pass  # it had to go already
-        quick("beside 150 connections: " + what)
+        for _ in range(5):
+            expect(ask(node.admin, "GET", "/readyz", timeout=60).status == 200, "beside 150 connections: " + what)
+        # The node takes connections in their order, and has places for 64.
+        expect(evicted() - before > 150 - 64, "%s: only %d have made room" % (what, evicted() - before))
         for s in held:
             s.close()
 
