@@ -169,6 +169,8 @@ def protocols_at_work(workspace):
         browser.until("document.querySelector('#keyspace-figures').innerText.includes('/s')", "rates by keyspace")
         repairs = browser.value("[...document.querySelectorAll('#keyspace-figures tr')].find((r) => r.cells[0].innerText === 'hinted').cells[7].innerText")
         expect(int(repairs) >= 1, "the delivered hint is a repair of its keyspace")
+        browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g).reduce((sum, n) => sum + +n, 0) === 2", "a legend of the shown keyspace")
+        expect(not browser.value("!!document.querySelector('[aria-label=\"Split range %d\"]')" % ranges["raft"][1]), "a whole keyspace offers a split")
         look_at(browser, workspace, "cluster", "#keyspace-figures td")
     logs = ""
     for node in cluster.nodes:
@@ -268,16 +270,17 @@ def check_box(browser, workspace, node, number):
 def keyspace_tree_and_box(workspace):
     node = single(workspace, {"cluster.ranges": 2})
     with console_of(workspace, node, allowed=("400", "404", "409")) as browser:
-        shows(browser, "#keyspaces", "default")
+        shows(browser, "#verdict-more", "1 replica each")
         number, range_id = check_new_keyspace(browser, workspace, node)
         check_tree(browser, workspace, node, number, range_id)
         check_retention(browser, node)
         check_box(browser, workspace, node, number)
-        bound = MARKUP + "https://shop.example/" * 20
+        bound = MARKUP + "https://shop.example/" * 20 + "\x07"
         split = "/v1/ranges/%d/split?key=%s" % (range_id, urllib.parse.quote(bound, safe=""))
         wait_for(lambda: ask(node.admin, "POST", split).status == 202, "the split")
         browser.value("location.hash = ''")
         shows(browser, "#ranges", MARKUP + "…")
+        shows(browser, "#ranges", '/\\x07"')
         shows(browser, "#keyspace-figures", "default")
         look_at(browser, workspace, "long-bound", "td.bounds")
         click(browser, "[aria-label='Delete keyspace pages']")
@@ -293,6 +296,7 @@ def notes_show(workspace):
         node.flags.append("--cluster.zone=" + zone)
     with console_of(workspace, cluster.start().nodes[0]) as browser:
         shows(browser, "#messages .note", "If zone a is lost")
+        shows(browser, "#messages code", "cairnd node list")
         shows(browser, "#verdict", "All is well")
         look_at(browser, workspace, "note", "#messages .note b", "#messages .note span")
 

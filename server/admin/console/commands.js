@@ -1,7 +1,7 @@
 // The box for commands. Replies are written as redis-cli writes them.
 import { askJson, explained, reason } from "./api.js";
 import { $, holding, make, offerKeyspaces, state } from "./page.js";
-import { sentence, textOf } from "./text.js";
+import { bytesText, sentence, textOf } from "./text.js";
 
 const EXCHANGES_KEPT = 100;
 const typed = { lines: [], at: 0 }; // for the arrow keys
@@ -14,11 +14,7 @@ const NOTES = {
 
 function quoted(reply) {
   if (reply.text !== undefined) return JSON.stringify(reply.text);
-  const byte = (_, hex) => {
-    const letter = String.fromCharCode(parseInt(hex, 16));
-    return /[ -~]/.test(letter) ? JSON.stringify(letter).slice(1, -1) : "\\x" + hex.toLowerCase();
-  };
-  return `"${reply.text_escaped.replace(/%(..)/g, byte)}"`;
+  return `"${bytesText(reply.text_escaped)}"`;
 }
 
 function arrayLines(items) {

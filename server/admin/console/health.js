@@ -6,6 +6,16 @@ import { age, clock, count, seconds, sentence, sizeText } from "./text.js";
 
 const DECISIONS = 8;
 
+// Nothing where the keyspaces differ.
+function replicasText({ keyspaces, nodes }) {
+  const counts = new Set(keyspaces.map((k) => Math.min(k.replication_factor, nodes.total)));
+  return counts.size === 1 ? `, ${count([...counts][0], "replica")} each` : "";
+}
+
+// What stands between backticks is a command.
+const hintLine = (hint) =>
+  holding("span", "", ...hint.split("`").map((part, i) => (i % 2 ? make("code", "", part) : part)));
+
 export function showHealth(cluster) {
   $("health").className = "health " + cluster.status;
   const nodes = cluster.nodes,
@@ -25,11 +35,11 @@ export function showHealth(cluster) {
           : "No further node may fail.";
   $("verdict-more").textContent =
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
-    `${count(cluster.ranges.total, "range")}, ${count(cluster.keyspaces[0].replication_factor, "replica")} each. ${spare}`;
+    `${count(cluster.ranges.total, "range")}${replicasText(cluster)}. ${spare}`;
   $("messages").replaceChildren(
     ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
-      item.append(make("b", "", sentence(m.text)), make("span", "", m.hint));
+      item.append(make("b", "", sentence(m.text)), hintLine(m.hint));
       return item;
     }),
   );

@@ -158,4 +158,5 @@ export function editKeyspace(keyspace) {
 }
 
 form.addEventListener("change", hideWhatDoesNotApply);
+form.addEventListener("input", () => $("keyspace-wrong").replaceChildren());
 $("keyspace-no").addEventListener("click", () => $("keyspace-dialog").close());

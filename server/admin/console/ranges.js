@@ -24,10 +24,10 @@ export async function loadRanges(outage, shown) {
 }
 
 // Node -> how many ranges it leads. Null until they are known.
-export function leaderships() {
-  if (!state.ranges) return null;
+export function leaderships(ranges = state.ranges) {
+  if (!ranges) return null;
   const led = new Map();
-  for (const r of state.ranges) if (r.leader && r.id !== 0) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
+  for (const r of ranges) if (r.leader && r.id !== 0) led.set(r.leader.node, (led.get(r.leader.node) || 0) + 1);
   return led;
 }
 
@@ -35,7 +35,8 @@ export function rangeButtons(range) {
   const path = `/v1/ranges/${range.id}/`,
     holders = range.replicas.map((r) => r.node);
   const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
-  const keepsBounds = state.keyspaces.some((k) => k.name === range.keyspace && k.consensus !== "raft");
+  const keyspace = state.keyspaces.find((k) => k.name === range.keyspace);
+  const keepsBounds = keyspace && (keyspace.consensus !== "raft" || keyspace.sharding === "whole");
   return buttons(
     "range " + range.id,
     range.id !== 0

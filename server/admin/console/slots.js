@@ -14,8 +14,9 @@ function drawnRanges(ranges) {
 
 const pieceText = (p) => (p.range.keys ? "keys " + keysText(p.range) : `slots ${p.from}–${p.to}`);
 
-function showSlots(ranges, led) {
-  const users = drawnRanges(ranges);
+function showSlots(ranges) {
+  const users = drawnRanges(ranges),
+    led = leaderships(users);
   const pieces = [];
   for (const range of users) {
     const leader = range.leader ? range.leader.node : null,
@@ -39,7 +40,7 @@ function showSlots(ranges, led) {
     "swatch " + colour(n.id),
     `node ${n.id} leads ${count(led.get(n.id) || 0, "range")}`,
   ]);
-  const without = ranges.filter((r) => !r.leader).length;
+  const without = users.filter((r) => !r.leader).length;
   if (without) rows.push(["swatch none", count(without, "range") + " without a leader"]);
   $("legend").replaceChildren(
     ...rows.map(([swatch, text]) => {
@@ -90,7 +91,7 @@ export function showMaps() {
   const ordered = state.keyspaces.some((k) => k.name === choice.value && k.sharding === "range");
   $("n-slots").textContent = "who leads which " + (ordered ? "keys" : "of the 16384 hash slots");
   if (!state.ranges) return;
-  showSlots(state.ranges, leaderships());
+  showSlots(state.ranges);
   showHeat(state.ranges);
 }
 

@@ -46,18 +46,26 @@ export function clock(second) {
 const BOUND_CHARACTERS = 22;
 export const sizeText = (n) => bytes(n).join(" ");
 
-// A bound comes percent-encoded. It stays so unless it is printable UTF-8.
+// A bound comes percent-encoded. It shows as bytes unless it is printable UTF-8.
 function keyText(encoded, whole) {
   let key;
   try {
-    key = /\p{C}/u.test(decodeURIComponent(encoded)) ? encoded : decodeURIComponent(encoded);
+    key = /\p{C}/u.test(decodeURIComponent(encoded)) ? bytesText(encoded) : decodeURIComponent(encoded);
   } catch {
-    key = encoded;
+    key = bytesText(encoded);
   }
   const letters = [...key],
     half = BOUND_CHARACTERS / 2;
   const fits = whole || letters.length <= BOUND_CHARACTERS;
   return `"${fits ? key : letters.slice(0, half).join("") + "…" + letters.slice(-half).join("")}"`;
+}
+
+// Of percent-encoded bytes: \xNN for all but printable ASCII.
+export function bytesText(encoded) {
+  return encoded.replace(/%(..)/g, (_, hex) => {
+    const letter = String.fromCharCode(parseInt(hex, 16));
+    return /[ -~]/.test(letter) ? JSON.stringify(letter).slice(1, -1) : "\\x" + hex.toLowerCase();
+  });
 }
 
 export function keysText({ keys }, whole) {
@@ -71,7 +79,7 @@ export function boundsText(range, whole) {
     (range.keys ? keysText(range, whole) : range.slots.join(" – "))
   );
 }
-export const textOf = (object, name) => object[name] ?? object[name + "_escaped"];
+export const textOf = (object, name) => object[name] ?? bytesText(object[name + "_escaped"] ?? "");
 
 export function timeOfDay(ms, fractionalSecondDigits = undefined) {
   return new Date(ms).toLocaleTimeString("en", {
