@@ -319,7 +319,11 @@ def slips(workspace):
         client("SET", "w\x1b]0;title\x07\u009b", b"\xff\r")
         client("TS.ADD", "heat", 1000, 21.5, "LABELS", "room", "\x1b[1m")
     first = site.json("range list --keyspace words")[0]["id"]
-    wait_for(lambda: site.run("range split %d --key 'w %%\x1b'" % first).returncode == 0, "the split", pause=0.1)
+    site.must("job wait")
+    for line in ("split %d --key x", "merge %d"):  # each at once after the one before
+        site.must("range " + line % first)
+    first = site.json("range list --keyspace words")[0]["id"]
+    site.must("range split %d --key 'w %%\x1b'" % first)
     for line, shown in (("range list", r"[w %\x1b, )"), ("range show %d" % first, r"[, w %\x1b)"), ("keyspace keys words --values", r"\xff\x0d"),
                         ("keyspace list", r"\x1b[2J"), ("keyspace keys words --values", r"w\x1b]0;title\x07\xc2\x9b"),
                         ("keyspace keys words --json", r"\u009b"), ("keyspace series default 'room=\x1b[1m'", r"room=\x1b[1m"),

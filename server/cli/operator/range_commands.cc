@@ -1,10 +1,12 @@
 // cairnd range ...
 #include <fmt/format.h>
+#include <poll.h>
 
 #include <algorithm>
 
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
+#include "server/cluster/planner/grants.h"
 
 namespace cairn::server {
 namespace {
@@ -12,6 +14,7 @@ namespace {
 using nlohmann::json;
 
 constexpr uint64_t kTransferLimit = 60;  // s
+constexpr int kOrderAttempts = 50, kOrderPauseMs = 100;
 
 std::string range_path(const OperatorCall& call, std::string_view action = {}) {
   return fmt::format("/v1/ranges/{}{}", call.number("range"), action);
@@ -55,10 +58,22 @@ Result<void> list_ranges(const OperatorCall& call) {
   return {};
 }
 
+// The order before may have ended so lately that group 0 has no report of the range yet.
+Result<json> order_patiently(const OperatorCall& call, const std::string& path) {
+  const auto may_pass = [](const Error& error) {
+    return error.code == ErrorCode::kUnsupported && error.message.contains(kJustNow);
+  };
+  for (int attempt = 1;; ++attempt) {
+    Result<json> granted = call.order("POST", path);
+    if (granted || attempt == kOrderAttempts || !may_pass(granted.error())) return granted;
+    ::poll(nullptr, 0, kOrderPauseMs);
+  }
+}
+
 // An order may be taken back before its job was seen, so the outcome counts too. `is_done` gets the range, or null.
 Result<void> order_of_range(const OperatorCall& call, const std::string& path,
                             const std::function<bool(const json&)>& is_done) {
-  CAIRN_TRY(const json granted, call.order("POST", path));
+  CAIRN_TRY(const json granted, order_patiently(call, path));
   if (granted.is_null() || call.input.has("--no-wait")) return {};
   const auto effect = granted.at("effect").get<std::string>();
   const std::string what = fmt::format("range {}", call.number("range"));
@@ -91,7 +106,7 @@ Result<void> move_range(const OperatorCall& call) {
 }
 
 Result<void> transfer_range(const OperatorCall& call) {
-  CAIRN_TRY(const json granted, call.order("POST", call.with_query(range_path(call, "/transfer"), {"--to"})));
+  CAIRN_TRY(const json granted, order_patiently(call, call.with_query(range_path(call, "/transfer"), {"--to"})));
   if (granted.is_null()) return {};
   const auto leads = [&](const json& replica) {  // in a convergent range all are peers
     return replica.at("node") == call.number("--to") &&

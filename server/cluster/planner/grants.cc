@@ -77,10 +77,11 @@ class Grant {
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
     if (directory_.with_orders().contains(id)) return refusal("range {} is busy: {}", id.value, row->decision.text);
     const RangeFacts* led = facts_.led(*row);
-    if (led == nullptr || !has_quorums(*row, facts_)) return refusal("no leader of range {} is known", id.value);
+    if (led == nullptr || !has_quorums(*row, facts_))
+      return refusal("no leader of range {} is known{}", id.value, kJustNow);
     const auto reached = [&](const auto& member) { return facts_.reaches(member.first); };
     if (whole && (!led->healthy || !std::ranges::all_of(row->members, reached))) {
-      return refusal("a copy of range {} is silent or behind", id.value);
+      return refusal("a copy of range {} is silent or behind{}", id.value, kJustNow);
     }
     return *row;
   }

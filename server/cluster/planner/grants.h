@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.h"
@@ -9,6 +10,9 @@
 #include "server/cluster/wire/requests.h"
 
 namespace cairn::server {
+
+// Part of a refusal that the next report of the range's leader may end, as just after a split or an election.
+inline constexpr std::string_view kJustNow = " just now";
 
 // The change has one event, which says what will happen; it has no rows if that is so already. kNotFound: no such range
 // or node. Any other error: it cannot be, for the reason in the message.
