@@ -169,7 +169,8 @@ def protocols_at_work(workspace):
         browser.until("document.querySelector('#keyspace-figures').innerText.includes('/s')", "rates by keyspace")
         repairs = browser.value("[...document.querySelectorAll('#keyspace-figures tr')].find((r) => r.cells[0].innerText === 'hinted').cells[7].innerText")
         expect(int(repairs) >= 1, "the delivered hint is a repair of its keyspace")
-        browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g).reduce((sum, n) => sum + +n, 0) === 2", "a legend of the shown keyspace")
+        browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g).reduce((sum, n) => sum + +n, 0) === 2",
+                      "a legend of the shown keyspace")
         expect(not browser.value("!!document.querySelector('[aria-label=\"Split range %d\"]')" % ranges["raft"][1]), "a whole keyspace offers a split")
         look_at(browser, workspace, "cluster", "#keyspace-figures td")
     logs = ""
