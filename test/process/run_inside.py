@@ -169,6 +169,9 @@ def protocols_at_work(workspace):
         browser.until("document.querySelector('#keyspace-figures').innerText.includes('/s')", "rates by keyspace")
         repairs = browser.value("[...document.querySelectorAll('#keyspace-figures tr')].find((r) => r.cells[0].innerText === 'hinted').cells[7].innerText")
         expect(int(repairs) >= 1, "the delivered hint is a repair of its keyspace")
+        browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g).reduce((sum, n) => sum + +n, 0) === 2",
+                      "a legend of the shown keyspace")
+        expect(not browser.value("!!document.querySelector('[aria-label=\"Split range %d\"]')" % ranges["raft"][1]), "a whole keyspace offers a split")
         look_at(browser, workspace, "cluster", "#keyspace-figures td")
     logs = ""
     for node in cluster.nodes:
@@ -229,6 +232,26 @@ def check_tree(browser, workspace, node, number, range_id):
     shows(browser, "#changes", "merged into")
     shows(browser, "#n-tree", "1 run")
     look_at(browser, workspace, "compaction", "#changes .tag.good")
+    browser.value("location.hash = 'range/999'")
+    shows(browser, "#range-wrong", "No range 999")
+    left = browser.value("document.querySelector('[data-view=range]').innerText")
+    expect("amplification" not in left and "Compact" not in left, "the tree of another range: " + left)
+
+
+def check_retention(browser, node):
+    make_keyspace(node, "heat", retention="30d")
+    browser.value("location.hash = ''")
+    click(browser, "[aria-label='Change keyspace heat']")
+    enter(browser, "[name=replication_factor]", "")
+    expect(not browser.value("document.querySelector('#keyspace-form').checkValidity()"), "an emptied number of copies passes")
+    enter(browser, "[name=replication_factor]", str(get(node, "/v1/keyspaces/heat")["replication_factor"]))
+    for retention, says in (("", "can be changed, but not removed"), ("2w", "drops all that is older than 14d")):
+        enter(browser, "[name=retention]", retention)
+        click(browser, "#keyspace-yes")
+        shows(browser, "#keyspace-wrong", says)
+    expect(get(node, "/v1/keyspaces/heat")["retention"] == "30d", "a change before the answer")
+    click(browser, "#keyspace-yes")
+    wait_for(lambda: get(node, "/v1/keyspaces/heat")["retention"] == "14d", "the shorter retention")
 
 
 def check_box(browser, workspace, node, number):
@@ -247,16 +270,18 @@ def check_box(browser, workspace, node, number):
 
 def keyspace_tree_and_box(workspace):
     node = single(workspace, {"cluster.ranges": 2})
-    with console_of(workspace, node, allowed=("400", "409")) as browser:
-        shows(browser, "#keyspaces", "default")
+    with console_of(workspace, node, allowed=("400", "404", "409")) as browser:
+        shows(browser, "#verdict-more", "1 replica each")
         number, range_id = check_new_keyspace(browser, workspace, node)
         check_tree(browser, workspace, node, number, range_id)
+        check_retention(browser, node)
         check_box(browser, workspace, node, number)
-        bound = MARKUP + "https://shop.example/" * 20
+        bound = MARKUP + "https://shop.example/" * 20 + "\x07"
         split = "/v1/ranges/%d/split?key=%s" % (range_id, urllib.parse.quote(bound, safe=""))
         wait_for(lambda: ask(node.admin, "POST", split).status == 202, "the split")
         browser.value("location.hash = ''")
         shows(browser, "#ranges", MARKUP + "…")
+        shows(browser, "#ranges", '/\\x07"')
         shows(browser, "#keyspace-figures", "default")
         look_at(browser, workspace, "long-bound", "td.bounds")
         click(browser, "[aria-label='Delete keyspace pages']")
@@ -264,6 +289,17 @@ def keyspace_tree_and_box(workspace):
         enter(browser, "#asker input", "pages")
         click(browser, "#asker-yes")
         wait_for(lambda: ask(node.admin, "GET", "/v1/keyspaces/pages").status == 404, "the keyspace is gone")
+
+
+def notes_show(workspace):
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2})
+    for node, zone in zip(cluster.nodes, "aab"):
+        node.flags.append("--cluster.zone=" + zone)
+    with console_of(workspace, cluster.start().nodes[0]) as browser:
+        shows(browser, "#messages .note", "If zone a is lost")
+        shows(browser, "#messages code", "cairnd node list")
+        shows(browser, "#verdict", "All is well")
+        look_at(browser, workspace, "note", "#messages .note b", "#messages .note span")
 
 
 def commands_are_guarded(workspace):
@@ -309,7 +345,7 @@ def password_needs_a_token(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (protocols_at_work, keyspace_tree_and_box, commands_are_guarded, password_needs_a_token):
+    for check in (protocols_at_work, keyspace_tree_and_box, notes_show, commands_are_guarded, password_needs_a_token):
         runner.check("inside_" + check.__name__, check)
     runner.finish()
 
