@@ -135,8 +135,10 @@ Answered enter_database(EvalContext& ctx, uint8_t database) {
   return std::nullopt;
 }
 
-Answered enter_numbered(EvalContext& ctx, int64_t number) {
+Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command) {
   if (number == number_of(ctx)) return std::nullopt;
+  if (!has_databases(ctx) && number >= 0 && number < kDatabases)
+    return fail(ctx, "ERR " + std::string(command) + " cannot reach another keyspace");
   if (!has_databases(ctx) || ctx.rows.level < kOrdersLevel || number < 0 || number >= kDatabases)
     return fail(ctx, kNoSuchDatabase);
   return enter_database(ctx, static_cast<uint8_t>(number));
@@ -180,7 +182,7 @@ bool changes_databases(const CommandSpec& spec, Argv argv) {
 EvalStatus evaluate_select(EvalContext& ctx, Argv argv) {
   int64_t number = 0;
   if (!parse_integer(argv[1], number) || number != static_cast<int32_t>(number)) return fail(ctx, kNotAnInteger);
-  const Answered answered = enter_numbered(ctx, number);
+  const Answered answered = enter_numbered(ctx, number, "SELECT in a script");
   return answered ? *answered : answer_ok(ctx);
 }
 

@@ -29,7 +29,7 @@ uint32_t number_of(const EvalContext& ctx);
 // Goes on with `ctx` in that database. Requires has_databases(ctx).
 Answered enter_database(EvalContext& ctx, uint8_t database);
 // The same by the number that a client has sent; without databases only the keyspace's own one is right.
-Answered enter_numbered(EvalContext& ctx, int64_t number);
+Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command);
 bool is_fenced(const EvalContext& ctx, std::string_view key);  // a rule gives it to another keyspace
 // Before a command of a client runs, also in a script or transaction. It is refused if a key is fenced.
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);

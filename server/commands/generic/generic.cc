@@ -159,12 +159,12 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
 }
 
 // Goes on with `there` in the database that `text` names.
-Answered enter_named(EvalContext& there, std::string_view text) {
+Answered enter_named(EvalContext& there, std::string_view text, std::string_view command) {
   int64_t database = 0;
   if (!read_integer(there, text, database)) return EvalStatus::kDone;
   if (database != static_cast<int32_t>(database))
     return fail(there, "ERR value is out of range, value must between -2147483648 and 2147483647");
-  return enter_numbered(there, database);
+  return enter_numbered(there, database, command);
 }
 
 Answered parse_copy_options(EvalContext& there, Argv argv, bool& replace) {
@@ -173,7 +173,7 @@ Answered parse_copy_options(EvalContext& there, Argv argv, bool& replace) {
       replace = true;
     } else if (!equals_ignoring_case(argv[i], "DB") || i + 1 == argv.size()) {
       return fail(there, kSyntaxError);
-    } else if (const Answered answered = enter_named(there, argv[++i])) {
+    } else if (const Answered answered = enter_named(there, argv[++i], "COPY")) {
       return answered;
     }
   }
@@ -216,7 +216,7 @@ EvalStatus evaluate_copy(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_move(EvalContext& ctx, Argv argv) {
   EvalContext there = ctx;
-  if (const Answered answered = enter_named(there, argv[2])) return *answered;
+  if (const Answered answered = enter_named(there, argv[2], "MOVE")) return *answered;
   if (there.database == ctx.database) return fail(ctx, kSameObject);
   const std::array words{argv[0], argv[1], argv[1]};
   Pair pair;

@@ -98,6 +98,7 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"concerns all ranges", &has_whole_command},
     {"cannot be part of a transaction", &has_node_command},
     {"DB index is out of range", &lacks_databases},
+    {"cannot reach another keyspace", &lacks_databases},
     {"MOVED ", &asked_for_map},
     {"Script killed by user", &is_pipelined},  // by a SCRIPT KILL behind it
     {"NOSCRIPT ", &always},                    // a node forgets its scripts when it restarts

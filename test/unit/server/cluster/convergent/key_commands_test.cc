@@ -90,7 +90,7 @@ TEST_CASE("COPY") {
   CHECK(h({"GET", "{t}b"}) == bulk("1"));
   CHECK(h({"TTL", "{t}b"}) == ":100\r\n");
   CHECK(h({"COPY", "{t}a", "{t}a", "REPLACE"}) == "-ERR source and destination objects are the same\r\n");
-  CHECK(h({"COPY", "{t}a", "{t}b", "DB", "1"}) == "-ERR DB index is out of range\r\n");
+  CHECK(h({"COPY", "{t}a", "{t}b", "DB", "1"}) == "-ERR COPY cannot reach another keyspace\r\n");
   CHECK(h({"COPY", "{t}a", "{t}b", "DB", "x"}) == kNotInteger);
   CHECK(h({"COPY", "{t}a", "{t}b", "DB", "2147483648"}) ==
         "-ERR value is out of range, value must between -2147483648 and 2147483647\r\n");
