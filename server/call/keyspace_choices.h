@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/codec.h"
+#include "base/key_place.h"
 #include "base/types.h"
 
 namespace cairn::server {
@@ -18,6 +19,10 @@ struct Selection {
   KeyspaceId keyspace = {};
   uint8_t database = 0;
 };
+
+// A number from 1 to 15 is vacant while it has no keyspace. Its id never leaves the node, and no range has it.
+constexpr KeyspaceId vacancy_of(uint32_t number) { return {kDatabaseOfDefault | number}; }
+constexpr bool is_vacant(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
 
 struct KeyspaceChoices {
   struct Rule {

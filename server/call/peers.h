@@ -65,6 +65,11 @@ class SharedValues {
   virtual const Libraries& libraries() = 0;
   // `done` gets +OK when no node shows the earlier value as current, or an error.
   virtual void change(Name name, Change change, ReplyDone done) = 0;
+  // `done` gets +OK when SessionHub::keyspaces has all that existed at this call, or an error. The lease of currency()
+  // cannot tell that: a node writes to a new keyspace as soon as it knows of it.
+  virtual void learn_keyspaces(ReplyDone done) = 0;
+  // `done` gets +OK when SessionHub::keyspaces has one with this vacant number, or an error.
+  virtual void fill_vacancy(uint32_t number, ReplyDone done) = 0;
 };
 
 }  // namespace cairn::server

@@ -10,6 +10,10 @@ namespace cairn::server {
 
 bool has_databases(const CommandSink& sink) { return sink.whole() && sink.level() >= kOrdersLevel; }
 
+bool has_vacancies(CommandSink& sink) {
+  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kBuildLevel;
+}
+
 std::optional<Selection> find_selection(CommandSink& sink, std::string_view text) {
   int64_t number = 0;
   if (!parse_integer(text, number) || number < 0 || number > INT32_MAX) return std::nullopt;
@@ -17,7 +21,9 @@ std::optional<Selection> find_selection(CommandSink& sink, std::string_view text
     return Selection{static_cast<uint32_t>(number), {}, static_cast<uint8_t>(number)};
   const auto& known = sink.hub().keyspaces.by_number;
   const auto found = known.find(static_cast<uint32_t>(number));
-  return found == known.end() ? std::nullopt : std::optional(Selection{found->first, found->second});
+  if (found != known.end()) return Selection{found->first, found->second};
+  if (number >= kDatabases || !has_vacancies(sink)) return std::nullopt;
+  return Selection{static_cast<uint32_t>(number), vacancy_of(static_cast<uint32_t>(number))};
 }
 
 Result<void> FixedParameters::set(const Changes& changes) {

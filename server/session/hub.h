@@ -30,6 +30,7 @@
 
 namespace cairn::server {
 
+class CommandSink;
 class Session;
 
 // The parameters of CONFIG GET and SET. Thread safety: on the range loop.
@@ -119,5 +120,8 @@ class SessionHub {
   PauseMode pause_ = PauseMode::kNone;
   uint64_t pause_number_ = 0;  // tells a timer whether its pause is still the one
 };
+
+// True: SELECT takes the numbers up to 15 that have no keyspace.
+bool has_vacancies(CommandSink& sink);
 
 }  // namespace cairn::server

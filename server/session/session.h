@@ -13,6 +13,7 @@
 #include "server/session/parts/output_buffer.h"
 #include "server/session/scatter.h"
 #include "server/session/session_transaction.h"
+#include "server/session/vacancies/vacancies.h"
 
 namespace cairn::server {
 
@@ -158,6 +159,7 @@ class Session {
   // session_admission.cc
   bool admit(Argv argv);
   bool needs_shared_values(const CommandSpec& spec, Argv argv) const;
+  std::string_view await_keyspace(const Invocation& command);
   std::string objection(const Invocation& command) const;
   void execute(const Invocation& command, std::string_view refusal = {});
   void dispatch(const Invocation& command);
@@ -176,6 +178,7 @@ class Session {
   Scatter scatter_;
   TransactionCommands transactions_;
   Upload upload_;
+  Vacancies vacancies_{client_, hub_.keyspaces};
 
   const Instant created_;
   size_t command_bytes_ = 0;  // at the front of the input

@@ -113,6 +113,26 @@ bool Session::needs_shared_values(const CommandSpec& spec, Argv argv) const {
          client_.transaction.open() || sender_.with();
 }
 
+// Postpones the command while group 0 is asked for its keyspace. Returns why it is refused, or nothing.
+std::string_view Session::await_keyspace(const Invocation& command) {
+  if (!objection(command).empty() || !has_vacancies(sink_) || hub_.shared == nullptr) return {};
+  vacancies_.follow_keyspaces([this](const Invocation& queued) {
+    replies_.set_muted(true);  // It has had its QUEUED.
+    transactions_.queue(queued);
+    replies_.set_muted(client_.replies_off);
+  });
+  const Vacancies::Input input{input_.consumed() + command_bytes_, input_.consumed() + input_.size(), client_ended_};
+  const std::optional<std::string_view> refusal =
+      vacancies_.admit(command, input, *hub_.shared, [&hub = hub_, id = id()] {
+        Session* session = hub.find(id);
+        if (session == nullptr) return;
+        session->resume();
+        if (hub.output_ready) hub.output_ready(id);
+      });
+  postponed_ = !refusal;
+  return refusal.value_or("");
+}
+
 // False: the command waits. It stays in the input, and is parsed again.
 bool Session::admit(Argv argv) {
   Invocation command = look_up(argv);
@@ -136,6 +156,7 @@ bool Session::admit(Argv argv) {
           "applied";
     }
   }
+  if (spec != nullptr && vacancies_.concern(*spec) && refusal.empty()) refusal = await_keyspace(command);
   if (postponed_) return false;
   std::shared_ptr<LongCommand>& shared = hub_.long_command;
   if (parser_.long_command()) shared = parser_.long_command();

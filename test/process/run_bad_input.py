@@ -101,7 +101,7 @@ def arity_and_type(workspace):
                              (("SET", "a", "b", "EX", "0"), "ERR invalid expire time in 'set' command"),
                              (("SET", "a", "b", "NX", "XX"), "ERR syntax error"),
                              (("EXPIRE", "s", "x"), "ERR value is not an integer or out of range"),
-                             (("SELECT", "1"), None), (("CLIENT", "NOSUCH"), None)):
+                             (("SELECT", "16"), None), (("CLIENT", "NOSUCH"), None)):
             reply = client(*argv)
             expect(isinstance(reply, Error) and (wanted is None or reply == wanted), "%s: %r, not %r" % (argv, reply, wanted))
         expect(client("GET", "s") == b"text", "the connection afterwards")

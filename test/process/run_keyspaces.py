@@ -42,7 +42,7 @@ def life(workspace):
     expect((first["number"], first["ranges"], first["replication_factor"]) == (1, 4, 1), "the answer: %s" % first)
     expect(create_keyspace(cluster, name="one", sharding="whole", number=7)["number"] == 7, "a chosen number")
     with cluster.nodes[1].client_connection() as a, cluster.nodes[2].client_connection() as b:
-        answers(a, ("SET k zero", b"OK"), ("SELECT 2", "out of range"), ("SELECT 1", b"OK"), ("GET k", None), ("SET k one", b"OK"),
+        answers(a, ("SET k zero", b"OK"), ("SELECT 16", "out of range"), ("SELECT 1", b"OK"), ("GET k", None), ("SET k one", b"OK"),
                 ("SET gone x PX 1", b"OK"), ("MSET k 1 l 2", "CROSSSLOT"), ("SELECT 7", b"OK"), ("MSET k 1 l 2", b"OK"), ("DBSIZE", 2))
         expect(b" db=7 " in a("CLIENT", "INFO"), "CLIENT INFO")
         answers(b, ("MULTI", b"OK"), ("SELECT 1", b"QUEUED"), ("GET k", b"QUEUED"), ("EXEC", [b"OK", b"one"]))
@@ -58,7 +58,8 @@ def life(workspace):
         wait_for(lambda: info(cluster.nodes[1].client, "clients")["blocked_clients"] == "1", "a blocked client")
         expect(call(cluster.nodes[2], "DELETE", "/v1/keyspaces/one")[0] == 200, "DELETE")
         expect("deleted" in a.read(), "the reply to a client that was blocked")
-        answers(a, ("GET k", "deleted"), ("DBSIZE", "deleted"), ("SCAN 0", "deleted"), ("SELECT 7", "out of range"), ("SELECT 1", b"OK"))
+        answers(a, ("GET k", "deleted"), ("DBSIZE", "deleted"), ("SCAN 0", "deleted"), ("SELECT 7", b"OK"), ("DBSIZE", 0),
+                ("SELECT 1", b"OK"))
         expect(create_keyspace(cluster, name="next")["number"] == 8, "a number is given out once")
         create_keyspace(cluster, name="one", number=7)
         answers(a, ("SET k 1", b"OK"), ("SELECT 7", b"OK"), ("DBSIZE", 0), ("SET k 7", b"OK"))

@@ -33,6 +33,8 @@ class LonePeers final : public server::Peers, public server::SharedValues {
     next ? reply.ok() : reply.error(next.error().message);
     done(text);
   }
+  void learn_keyspaces(server::ReplyDone done) override { done("+OK\r\n"); }
+  void fill_vacancy(uint32_t, server::ReplyDone done) override { done("-ERR this node has no cluster\r\n"); }
 
  private:
   server::Audience audience_;

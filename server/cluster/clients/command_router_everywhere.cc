@@ -5,6 +5,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/clients/ask_all.h"
 #include "server/cluster/clients/command_router.h"
+#include "server/cluster/clients/empty_database.h"
 #include "server/cluster/clients/keyspace_walk.h"
 #include "server/cluster/clients/ordered_walk.h"
 #include "server/cluster/ranges/ranges.h"
@@ -36,6 +37,12 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
   if (!refusal.empty())
     return loop_.run_later(
         [this, target = call.target, refusal] { range_router_.deliver(target, "-" + std::string(refusal) + "\r\n"); });
+  if (is_vacant(place.keyspace)) {
+    if (is_series_search(spec)) return series_.execute(call);
+    return loop_.run_later([this, target = call.target, reply = reply_without_keys(spec, proto)] {
+      range_router_.deliver(target, reply);
+    });
+  }
   range_router_.follower_reads().passed_by(where.session, {});
   if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(where.session))
     return range_router_.forwarding().add_unrouted(where.session, call);

@@ -232,6 +232,7 @@ void SeriesClients::execute(const CommandCall& call) {
     make_reply();
     deliver();
   };
+  if (is_vacant(call.place.keyspace)) return loop_.run_later([ended] { ended({}, 0, {}); });
   std::make_shared<Searching>(*this, call, search, kReplyBytesMax, ended)->ask_next_keyspace();
 }
 

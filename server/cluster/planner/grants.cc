@@ -57,6 +57,7 @@ class Grant {
       case Request::Kind::kCreateKeyspace:
       case Request::Kind::kChangeKeyspace:
       case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
+      case Request::Kind::kFillVacancy: return fill_vacancy(request_.serial, facts_);
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
     }

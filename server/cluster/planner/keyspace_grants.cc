@@ -281,6 +281,26 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
 }
 
+Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kBuildLevel)
+    return objection("the number {} gets no keyspace by itself", number);
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (record.number != number) continue;
+    DirectoryChange nothing;
+    nothing.events = {fmt::format("keyspace {} has the number {}", record.name, number)};
+    return nothing;
+  }
+  KeyspaceRecord record = directory.keyspace();
+  record.number = static_cast<uint32_t>(number);
+  record.name = fmt::format("db{}", number);
+  for (int next = 2; directory.keyspace_named(record.name); ++next) record.name = fmt::format("db{}-{}", number, next);
+  // `default` has these two from the row of the cluster.
+  record.ranges = std::min(directory.cluster()->ranges, kNewRangesMax);
+  record.rebalancing = directory.rebalancing();
+  return KeyspaceGrant(facts, std::move(record)).create();
+}
+
 void follow_rules(const Directory& directory, RangeEdits& edits) {
   auto fences = fences_of(directory);
   auto under_way = static_cast<size_t>(std::ranges::count_if(

@@ -18,6 +18,8 @@ inline constexpr uint32_t kNewRangesMax = 1024;
 
 // As grant(), for the requests that name a keyspace.
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);
+// The same for Request::Kind::kFillVacancy. The change is empty if the number has a keyspace.
+Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);
 
 // Orders for the ranges whose fences are not those of the rules.
 void follow_rules(const Directory& directory, RangeEdits& edits);

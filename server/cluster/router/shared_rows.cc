@@ -4,6 +4,7 @@
 
 #include "base/checksum.h"
 #include "server/call/outcome.h"
+#include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -16,6 +17,7 @@ namespace {
 constexpr Duration kSharedLease = kSecond;
 constexpr Duration kSharedLeaseOver = kSharedLease + kSharedLease / 10;  // on every clock
 constexpr Duration kAppliedLook = kMillisecond;
+constexpr Duration kFillPause = 50 * kMillisecond;
 constexpr int kConflictsMax = 100;
 constexpr std::string_view kSystemUnreachable =
     "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
@@ -81,6 +83,46 @@ SharedValues::Currency SharedRows::currency() {
     });
   }
   return now < lease_end_ ? Currency::kCurrent : Currency::kAsking;
+}
+
+void SharedRows::learn_keyspaces(ReplyDone done) {
+  learners_.push_back(std::move(done));
+  if (!std::exchange(learning_, true)) loop_.run_later([this] { ask_for_learners(); });
+}
+
+void SharedRows::ask_for_learners() {
+  catch_up([this, learners = std::exchange(learners_, {})](LogIndex index) {
+    loop_.run_later([this, learners, index] {
+      for (const ReplyDone& done : learners) done(index.value != 0 ? "+OK\r\n" : kSystemUnreachable);
+      learning_ = !learners_.empty();
+      if (learning_) ask_for_learners();
+    });
+  });
+}
+
+void SharedRows::fill_vacancy(uint32_t number, ReplyDone done) {
+  std::vector<ReplyDone>& fillers = fillers_[number];
+  fillers.push_back(std::move(done));
+  if (fillers.size() == 1) try_fill(number, loop_.now() + node_.options.wait_for_leader);
+}
+
+// The request may be granted twice, so it is repeated whatever has become of it.
+void SharedRows::try_fill(uint32_t number, Instant deadline) {
+  request({.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
+    std::string answer = "+OK\r\n";
+    if (!hub_.keyspaces.by_number.contains(number)) {
+      const bool refused = reply.starts_with(kCannotBe), full = node_.directory.keyspaces().size() > kKeyspacesMax;
+      if (!(refused && full) && loop_.now() < deadline)
+        return void(loop_.run_after(kFillPause, [this, number, deadline] { try_fill(number, deadline); }));
+      answer = !refused ? std::string(kSystemUnreachable)
+                        : "-ERR database " + std::to_string(number) +
+                              " cannot get a keyspace: " + std::string(reply.substr(kCannotBe.size()));
+    }
+    loop_.run_later([this, number, answer] {
+      const auto fillers = fillers_.extract(number);
+      for (const ReplyDone& done : fillers.mapped()) done(answer);
+    });
+  });
 }
 
 void SharedRows::try_change(Name name, Change change, ReplyDone done, int conflicts) {

@@ -1,6 +1,9 @@
 // The values that clients set for the whole cluster, as rows of the system range.
 #pragma once
 
+#include <map>
+#include <vector>
+
 #include "server/cluster/router/messaging.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/scripting/libraries.h"
@@ -20,6 +23,8 @@ class SharedRows final : ShardPart, public SharedValues {
   void change(Name name, Change change, ReplyDone done) override {
     try_change(name, std::move(change), std::move(done), 0);
   }
+  void learn_keyspaces(ReplyDone done) override;
+  void fill_vacancy(uint32_t number, ReplyDone done) override;
 
   void follow_directory();
   // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
@@ -34,6 +39,8 @@ class SharedRows final : ShardPart, public SharedValues {
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up(std::function<void(LogIndex)> done);
   void try_change(Name name, Change change, ReplyDone done, int conflicts);
+  void ask_for_learners();
+  void try_fill(uint32_t number, Instant deadline);
 
   Ranges& ranges_;
   RangeRouter& range_router_;
@@ -42,7 +49,10 @@ class SharedRows final : ShardPart, public SharedValues {
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   Libraries libraries_;
-  uint64_t libraries_hash_ = 0;  // of their row
+  uint64_t libraries_hash_ = 0;      // of their row
+  std::vector<ReplyDone> learners_;  // for the next question: the one under way is older than they are
+  bool learning_ = false;
+  std::map<uint32_t, std::vector<ReplyDone>> fillers_;  // by the number that group 0 is asked for
 };
 
 }  // namespace cairn::server

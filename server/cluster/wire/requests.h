@@ -26,7 +26,8 @@ struct Request {
     kCreateKeyspace,
     kChangeKeyspace,
     kDeleteKeyspace,
-    kSurvivors,  // `node` holds the replicas in `text` (recovery.h)
+    kSurvivors,    // `node` holds the replicas in `text` (recovery.h)
+    kFillVacancy,  // the number `serial` gets a keyspace like `default`, unless it has one
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -56,7 +57,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kSurvivors ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kFillVacancy ? std::optional(r) : std::nullopt;
   }
 };
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cstdint>
 #include <cstring>
 #include <memory>
 #include <span>
@@ -48,6 +49,7 @@ class InputBuffer {
   std::string_view view() const { return {buffer_.bytes.get() + begin_, end_ - begin_}; }
   bool empty() const { return begin_ == end_; }
   size_t size() const { return end_ - begin_; }
+  uint64_t consumed() const { return consumed_; }  // so far: the place of view() among all bytes of the connection
   size_t capacity() const { return buffer_.capacity; }
 
   // At least `bytes` of room behind the content. Say with filled() how much of it was used.
@@ -67,6 +69,7 @@ class InputBuffer {
   }
   void consume(size_t bytes) {
     begin_ += bytes;
+    consumed_ += bytes;
     if (begin_ == end_) clear();
   }
   void clear() {
@@ -92,6 +95,7 @@ class InputBuffer {
   InputMemory::Buffer buffer_;
   size_t begin_ = 0;
   size_t end_ = 0;
+  uint64_t consumed_ = 0;
 };
 
 }  // namespace cairn::server

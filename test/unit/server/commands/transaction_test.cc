@@ -126,7 +126,7 @@ TEST_CASE("the connection's own commands run when EXEC does") {
   CHECK(h({"MULTI"}) == kOk);
   CHECK(h({"PING"}) == kQueued);
   CHECK(h({"CLIENT", "SETNAME", "me"}) == kQueued);
-  CHECK(h({"SELECT", "9"}) == kQueued);
+  CHECK(h({"SELECT", "99"}) == kQueued);
   CHECK(h({"UNWATCH"}) == kQueued);
   CHECK(field(h, "name").empty());
   CHECK(h({"EXEC"}) == "*4\r\n+PONG\r\n+OK\r\n-ERR DB index is out of range\r\n+OK\r\n");

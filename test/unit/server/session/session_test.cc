@@ -53,7 +53,8 @@ TEST_CASE("PING, ECHO, SELECT, TIME, QUIT") {
   CHECK(h.bytes("PING\r\n\r\nping hi\r\n") == "+PONG\r\n" + bulk("hi"));
   CHECK(h({"ECHO", ""}) == bulk(""));
   CHECK(h({"SELECT", "0"}) == kOk);
-  CHECK(h({"SELECT", "1"}) == "-ERR DB index is out of range\r\n");
+  CHECK(h({"SELECT", "15"}) == kOk);
+  CHECK(h({"SELECT", "16"}) == "-ERR DB index is out of range\r\n");
   CHECK(h({"SELECT", "a"}) == "-ERR value is not an integer or out of range\r\n");
   CHECK(h({"TIME"}) == "*2\r\n" + bulk("1700000000") + bulk("123456"));
   CHECK(h.bytes("QUIT\r\nPING\r\n") == kOk);
