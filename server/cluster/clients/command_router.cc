@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "server/cluster/clients/empty_database.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -120,6 +121,10 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
       reply.error(refusal);
       return true;
     }
+  }
+  if (is_vacant(place.keyspace)) {
+    read_empty_database(call, loop_, level(), reply);
+    return true;
   }
   if (consensus::is_convergent(place.keyspace)) return range_router_.execute_convergent(call, reply);
   if (range_router_.forwarding().unrouted(where.session)) {
