@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/checksum.h"
+#include "server/cluster/clients/empty_database.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
@@ -122,6 +123,10 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
       reply.error(refusal);
       return true;
     }
+  }
+  if (is_vacant(place.keyspace)) {
+    read_empty_database(call, loop_, level(), reply);
+    return true;
   }
   if (place.slot == kAcrossRanges) {
     const auto wait = wait_of(spec, argv);
