@@ -52,12 +52,17 @@ void BlockedClients::send(Blocked& blocked) {
     blocked.range = now;  // it has no receipts of the range that it came from
     blocked.ticket.unserved_to = blocked.unsure ? 0 : committed(now).value;
   }
+  if (!blocked.unsure && blocked.under_way == 0)
+    blocked.ticket.unserved_to = std::max(blocked.ticket.unserved_to, committed(blocked.range).value);
   Ticket ticket = blocked.ticket;
   ticket.attempt = ++last_attempt_;
   uint64_t& term = terms_[blocked.range];
   ticket.term = term = std::max(term, last_applied(blocked.range).term.value);
   const bool first = ticket.attempt == ticket.command;
   if (first) ticket.arrival_us = 0;
+  // No leader has the term 0. With its own it tells its commit.
+  const auto log = range_router_.known_log(blocked.range);
+  if (first && log && log->term.value == 0 && ranges_.find(blocked.range) == nullptr) ticket.term = 0;
   if (!blocked.takes || (!blocked.unsure && blocked.under_way == 0)) ticket.unserved_to = Ticket::kNeverServed;
   const Instant renewal = loop_.now() + (first ? kFirstRenewal : kRenewEvery);
   schedule(blocked, ticket.mode == Ticket::Mode::kWait ? std::min(renewal, blocked.deadline) : kNever);
@@ -70,10 +75,10 @@ void BlockedClients::send(Blocked& blocked) {
   CommandCall call = blocked.call;
   call.argv = argv;
   if (CAIRN_PLANTED("pop-loses-level")) call.target.consistency = Consistency::kDefault;
-  range_router_.ask(call, blocked.range,
-                    [this, session = ticket.client.session, command = ticket.command](std::string_view reply) {
-                      answered(session, command, reply);
-                    });
+  range_router_.ask(call, blocked.range, [this, ticket, again = verdict_text(Verdict::kAgain)](std::string_view reply) {
+    const bool harmless = ticket.term == 0 && outcome_of(reply) == Outcome::kUnknown && !stopped_;
+    answered(ticket.client.session, ticket.command, harmless ? again : reply);
+  });
 }
 
 // An element ends the command at once, for its receipt stops all other attempts. Everything else ends it only when no
@@ -114,6 +119,8 @@ void BlockedClients::take_note(Blocked& blocked, std::string_view reply) {
     blocked.losses = 0;
   } else if (is_verdict(reply, Verdict::kTerm)) {
     terms_[blocked.range] = std::max(terms_[blocked.range], Decoder(reply.substr(1)).varint());
+    if (const auto log = range_router_.known_log(blocked.range); log && log->term.value == 0)
+      range_router_.learn_log({blocked.range, Term{terms_[blocked.range]}, log->commit});
   } else if (is_verdict(reply, Verdict::kIds)) {
     std::vector<std::string_view> ids;
     if (!read_words(reply.substr(1), ids) || ids.size() > blocked.words.size() ||

@@ -297,6 +297,12 @@ void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
   forwarding_.pump_later(0);
 }
 
+void RangeRouter::outdate_logs() {
+  for (auto& [range, log] : known_logs_) {
+    if (ranges_.find(range) == nullptr) log.term = {};
+  }
+}
+
 void RangeRouter::replica_removed(RangeId range) {
   if (last_leader(range) == node_.identity.node) leader_hints_.erase(range);
   follower_reads_.applied(range);

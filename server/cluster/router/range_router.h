@@ -57,6 +57,9 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void ranges_changed(const std::vector<RangeId>& changed);
   void replica_removed(RangeId range);
   void peer_lost(NodeId peer);
+  // A replica may have started, and cannot tell what became of writes before that. So a node that has no replica of a
+  // range learns the commit anew before its next write there.
+  void outdate_logs();
   void tick();
   void fail_all();        // shutdown: clients
   void fail_own_calls();  // and what the node itself has asked

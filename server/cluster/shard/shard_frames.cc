@@ -101,6 +101,7 @@ void Shard::liveness_changed(NodeId peer, bool met) {
   if (met) {
     sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
     messaging_.met(peer);
+    range_router_.outdate_logs();
     if (node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
   }
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});

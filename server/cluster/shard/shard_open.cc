@@ -93,6 +93,7 @@ void Shard::options_changed() {
 void Shard::directory_changed() {
   follow_slot_map();
   ranges_.stir();
+  range_router_.outdate_logs();
   shared_rows_.follow_directory();
   follow_keyspaces();
   if (node_.directory_loaded) {

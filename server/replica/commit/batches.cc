@@ -80,7 +80,12 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
     round = parcel.round > gate_.done_round() ? parcel.round : 0;
     release_notices();
   }
+  // A read that waits may have to run again. Then no later one of its connection must have shown an older state.
+  const std::pair connection{call.target.node, call.target.session()};
+  if (const auto earlier = parked_reads_.find(connection); earlier != parked_reads_.end())
+    seen_batch = std::max(seen_batch, earlier->second);
   const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
+  if (waits && connection.second != 0) parked_reads_[connection] = seen_batch;
   if (round == 0 && !waits) {
     replica_.metrics.reads_by_lease.add_owned();
     return true;
@@ -219,6 +224,7 @@ void Batches::commit_oldest() {
   const Proposed batch = pending_.front();
   pending_.pop_front();
   done_ = batch.number;
+  std::erase_if(parked_reads_, [&](const auto& read) { return read.second <= done_; });
   gate_.confirm_round(batch.round);
   release_notices();
   const Instant now = replica_.loop.now();

@@ -97,6 +97,8 @@ class Batches {
   uint64_t round_ = 0;         // the read round to ask for at the end of this turn; 0 = none
   uint64_t closed_round_ = 0;  // a batch was proposed behind it, so later reads need another one
   LazyQueue<Parcel> outbox_;
+  std::map<std::pair<NodeId, uint64_t>, uint64_t>
+      parked_reads_;  // by connection, the batch that its last one waits for
 };
 
 }  // namespace cairn::server

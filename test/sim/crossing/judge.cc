@@ -41,12 +41,13 @@ bool Judge::is_failure(const Commands& unit, const Reply& reply) {
   const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };
   if (trial_.is(kMeanwhile, "keyspace deletion") && !down && std::ranges::any_of(unit, flushes_all))
     return failed_ = true;
+  // A transaction across ranges knows that it was not applied.
+  if (allowance_.needs_all && allowance_.doubt && reply.text.contains("did not reach its durability"))
+    return failed_ = true;
   // The next leader waits for the copy of the dead one, which may lead again before it has it.
   const bool lacks_copies = reply.text.starts_with(server::kShortOfDurability.substr(1)) ||
                             (allowance_.needs_all && reply.text.contains("before it was confirmed"));
-  // docs/internals/decisions/blocking.md promises less: those receipts may not reach back to the start of the wait.
-  const bool blocks = unit.size() == 1 && (unit.front().spec().flags & server::kBlocking) != 0;
-  if (allowance_.only_if_cut && reply.type != Reply::kLost && !lacks_copies && !blocks)
+  if (allowance_.only_if_cut && reply.type != Reply::kLost && !lacks_copies)
     throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(reply)));
   const bool overtaken = reply.text.contains("later writes of the connection");  // their outcome is unknown
   if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
