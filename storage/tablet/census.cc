@@ -197,23 +197,26 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   const RowSum change = counts_.looked_up(lookup.memtable, lookup.before);
   if (lookup.failed) counts_.lost();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
+  // The sum of a waiter lacks what this lookup should have found, so it counts anew.
+  const bool spoiled = lookup.failed || change != RowSum{} - lookup.before;
   std::vector<Waiter> ready;
   for (Waiter& waiter : waiters_) {
     if (lookup.number > waiter.newest) continue;
     waiter.sum += change;
-    if (--waiter.left == 0) ready.push_back(std::move(waiter));
+    waiter.left = spoiled ? 0 : waiter.left - 1;
+    if (waiter.left == 0) ready.push_back(std::move(waiter));
   }
   std::erase_if(waiters_, [](const Waiter& waiter) { return waiter.left == 0; });
-  for (Waiter& waiter : ready) waiter.done(waiter.sum);
+  for (Waiter& waiter : ready) spoiled ? count(std::move(waiter.done)) : waiter.done(waiter.sum);
   if (!counts_.known()) arm(kLookAfter);
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
+  if (counts_.known()) look_up(JobPriority::kHigh);  // which may give up
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
     return scan();
   }
-  look_up(JobPriority::kHigh);
   if (under_way_ == 0) return answer_later<RowSum>(*reads_.store().env().loop, std::move(done), total());
   waiters_.push_back({counts_.total(), lookups_, under_way_, std::move(done)});
 }

@@ -31,7 +31,7 @@ class Census final : public Activity {
   }
 
   void read_everything(SimClient& client) override {
-    count(client, true);
+    count(client);
     scan(client, "0", acknowledged_);
   }
 
@@ -45,7 +45,7 @@ class Census final : public Activity {
 
   void look(SimClient& client) {
     const uint64_t dice = tools_.random.below(3);
-    if (dice == 0) return count(client, false);
+    if (dice == 0) return count(client);
     if (dice == 1) return scan(client, "0", acknowledged_);
     tools_.requests.send(client, {"KEYS", pattern()}, Kind::kRead,
                          [this, wanted = acknowledged_](Outcome outcome, std::string_view reply) mutable {
@@ -55,16 +55,14 @@ class Census final : public Activity {
                          });
   }
 
-  // Under faults DBSIZE sometimes counts a few keys too many, so its upper bound holds only at rest.
-  void count(SimClient& client, bool at_rest) {
+  void count(SimClient& client) {
     const int64_t least = std::ssize(tools_.keys.lasting());
-    tools_.requests.send(
-        client, {"DBSIZE"}, Kind::kRead, [this, least, at_rest](Outcome outcome, std::string_view reply) {
-          const int64_t size = number_in(reply), most = std::ssize(tools_.keys.named());
-          if (outcome == Outcome::kOk && (size < least || (at_rest && size > most)))
-            tools_.requests.complain(fmt::format("DBSIZE answers {}, and not {} to {}", size, least, most),
-                                     {"DBSIZE", "MSET"});
-        });
+    tools_.requests.send(client, {"DBSIZE"}, Kind::kRead, [this, least](Outcome outcome, std::string_view reply) {
+      const int64_t size = number_in(reply), most = std::ssize(tools_.keys.named());
+      if (outcome == Outcome::kOk && (size < least || size > most))
+        tools_.requests.complain(fmt::format("DBSIZE answers {}, and not {} to {}", size, least, most),
+                                 {"DBSIZE", "MSET"});
+    });
   }
 
   void scan(SimClient& client, const std::string& cursor, Wanted wanted) {
