@@ -16,7 +16,7 @@ inline constexpr Duration kLockLease = 2 * kSecond;  // from the arrival of a st
 inline constexpr Duration kLockRenewal = 500 * kMillisecond;
 
 // The id of the transaction follows. The value is its Share.
-inline constexpr std::string_view kTransactionRows = "\xff\xff\xff\xff\x04";
+inline constexpr std::string_view kTransactionRows = "\xff\xff\xff\xff\x06";
 
 // The arguments of every step are a key that finds the range, and these.
 struct TransactionStep {

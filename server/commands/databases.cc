@@ -27,13 +27,7 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   if (rows.range->whole || !rows.range->fenced.empty()) {
     if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
   }
-  const size_t start = reply.size();
-  const EvalStatus status = spec.evaluate(ctx, argv);
-  if (status == EvalStatus::kRefused && std::string_view(reply.buffer()).substr(start).starts_with(kLeavesSlot)) {
-    put_u32(reply.buffer(), place.keyspace.value);
-    append_words(reply.buffer(), argv);
-  }
-  return status;
+  return spec.evaluate(ctx, argv);
 }
 
 namespace {

@@ -21,9 +21,6 @@ inline constexpr std::string_view kDatabasesRow =
     "databases";
 inline constexpr std::string_view kFenced =
     "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";
-// The reply to a script or an EXEC that has to run as a transaction across ranges begins so. Nothing was changed. The
-// script's identity (u64), the keyspace (u32) and the words of the call follow, so its node need not keep them.
-inline constexpr std::string_view kLeavesSlot = "-\x01LEAVES ";
 inline constexpr std::string_view kNoSuchDatabase = "ERR DB index is out of range";
 
 bool has_databases(const sharding::RangeDescriptor& range);

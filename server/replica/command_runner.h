@@ -48,6 +48,8 @@ class CommandRunner {
   bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                 WaitingCommand* waiting);
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
+  // `reply` says that the script leaves its slot (leaving.h), and gets the rest of that answer.
+  void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 
   // Commands that wait
   bool is_void(const WaitingCommand& waiting) const;

@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/leaving.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
 #include "server/replica/evaluation/detached_command.h"
@@ -168,7 +169,10 @@ bool LongCommands::propose(WaitingCommand& waiting) {
     runner_.begin_turn();
     std::string bytes = std::move(command.reply());
     RespWriter reply(bytes, call.proto);
-    const bool at_once = batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
+    const bool leaves = runs_scripts(waiting) && leaves_slot(bytes);
+    if (leaves) runner_.send_back(call, bytes, &waiting);
+    if (runner_.ended()) return true;
+    const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
     return true;
   }

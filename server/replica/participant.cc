@@ -36,6 +36,14 @@ bool only_reads(const CommandCall& call) {
   return (call.spec->flags & (kReadOnly | kRunsScripts)) == kReadOnly && !follows_rules(*call.spec, call.argv);
 }
 
+bool sorts_by_pattern(const CommandCall& call) {
+  if (!is_exec(*call.spec) || call.argv.size() < 2) return reads_by_pattern(*call.spec);
+  return std::ranges::any_of(call.argv.subspan(2), [](std::string_view command) {
+    const CommandSpec* queued = find_command(Decoder(command).bytes());
+    return queued != nullptr && reads_by_pattern(*queued);
+  });
+}
+
 bool say(RespWriter& reply, std::string_view text) {
   reply.raw(text);
   return true;
@@ -78,8 +86,11 @@ std::optional<Participant::Obstacle> Participant::obstacle(const CommandCall& ca
   if (spec.place == CommandPlace::kHome) return std::nullopt;
   if (whole_is_wanted_before(waiting)) return Obstacle{};
   if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
+    const auto is_under_way = [](const auto& other) {
+      return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
+    };
     const bool first = queues_.all().empty() || &queues_.all().begin()->second == waiting;
-    if (first && locks_.empty()) return std::nullopt;
+    if (first && locks_.empty() && std::ranges::none_of(queues_.all(), is_under_way)) return std::nullopt;
     if (waiting != nullptr) whole_waiter_ = waiting->id;
     return Obstacle{oldest_intent(UINT64_MAX)};
   }
@@ -100,10 +111,20 @@ std::optional<Participant::Obstacle> Participant::locked_key(const CommandCall& 
   };
   for_each_key(spec, call.argv, look_at);
   if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
-  const bool walks = reads_by_pattern(spec) || (!names_keys && reads && !is_exec(spec));
+  if (!found && sorts_by_pattern(call)) return intent_in_slot(call.place.slot);
+  const bool walks = !names_keys && reads && !is_exec(spec);
   if (found || !walks || CAIRN_PLANTED("scan-ignores-intent")) return found;
   const Instant since = oldest_intent(waiting != nullptr ? waiting->order : UINT64_MAX);
   return since == kNever ? std::nullopt : std::optional(Obstacle{since});
+}
+
+// The patterns of a SORT that runs here name keys of its own slot.
+std::optional<Participant::Obstacle> Participant::intent_in_slot(uint16_t slot) {
+  for (const auto& [id, holder] : locks_.holders()) {
+    const auto in_slot = [&](const std::string& key) { return sharding::key_slot(key) == slot; };
+    if (holder.intent_order != 0 && std::ranges::any_of(holder.keys, in_slot)) return Obstacle{holder.intent_since};
+  }
+  return std::nullopt;
 }
 
 Instant Participant::oldest_intent(uint64_t before_order) {
@@ -131,6 +152,7 @@ void Participant::hold(WaitingCommand& waiting) {
     replica_.metrics.lock_waits.add_owned();
     if (found.key) replica_.metrics.hot_locks.count(replica_.shape.keyspace_id, *found.key);
   }
+  waiting.data_epoch = 0;  // the holder may change what it has read
   queues_.hold(waiting, WaitsFor::kLock);
 }
 

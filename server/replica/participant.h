@@ -62,6 +62,7 @@ class Participant {
 
   std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
   std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
+  std::optional<Obstacle> intent_in_slot(uint16_t slot);
   Instant oldest_intent(uint64_t before_order);
   bool whole_is_wanted_before(const WaitingCommand* waiting);
 

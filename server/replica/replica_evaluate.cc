@@ -1,5 +1,6 @@
 // Commands on the leader: whether they run now, and what follows from their evaluation.
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "server/call/row_steps.h"
@@ -8,6 +9,7 @@
 #include "server/commands/expire_due.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/scripting/leaving.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
 #include "sharding/key_encoding.h"
@@ -194,6 +196,10 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
 bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                              WaitingCommand* waiting) {
   if (result.outcome == Evaluation::Outcome::kReplied) {
+    if ((call.spec->flags & kRunsScripts) != 0 && leaves_slot(std::string_view(reply.buffer()).substr(reply_start))) {
+      send_back(call, reply.buffer(), waiting);
+      return true;
+    }
     replica_.metrics.lookups.add(result.lookups);
     const uint64_t order = waiting != nullptr ? waiting->order : batches_.next_order();
     if (result.effect_bytes == 0)
@@ -225,6 +231,30 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
                                     : with_waiting(waiting->id, &long_commands_, &LongCommands::detach));
   }
   return false;
+}
+
+// The later commands of its connection have waited behind it, so none of them has begun.
+void CommandRunner::send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting) {
+  put_u32(reply, call.place.keyspace.value);
+  put_u8(reply, static_cast<uint8_t>(call.target.consistency));
+  put_u8(reply, call.proto);
+  append_words(reply, call.argv);
+  if (waiting == nullptr && call.target.kind == ReplyTarget::Kind::kSession) return;
+  replica_.host.hold_behind(call.target, replica_.range);
+  if (waiting == nullptr) return;
+  std::vector<uint64_t> later;
+  for (auto at = queues_.all().upper_bound(waiting->id); at != queues_.all().end(); ++at) {
+    const ReplyTarget& target = at->second.command.target();
+    if (target.node == call.target.node && target.session() == call.target.session()) later.push_back(at->first);
+  }
+  std::vector<OwnedCommand> commands;
+  for (const uint64_t id : std::views::reverse(later)) {
+    commands.push_back(std::move(queues_.find(id)->command));
+    queues_.remove(*queues_.find(id));
+  }
+  std::vector<std::string_view> argv;
+  for (const OwnedCommand& command : std::views::reverse(commands))
+    replica_.host.redispatch(command.call(argv), replica_.range);
 }
 
 void CommandRunner::write(const std::function<void(RowView&)>& effects, const ReplyTarget& target) {

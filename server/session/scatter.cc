@@ -10,7 +10,6 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kScratchKeysKept = 4096;
-constexpr size_t kAtomicKeysMax = 10'000;
 constexpr size_t kKeysExpected = 128;  // more would push each other out of the processor's cache
 
 // (slot << 32 | place) of all keys, in this order.
@@ -67,17 +66,9 @@ Argv Scatter::keys_of(const CommandSpec& spec, Argv argv) {
   return part_argv_;
 }
 
-// None: one range has all keys, or they go in parts. A client that accepts stale reads does not pay for locks.
-std::optional<KeyPlace> Scatter::atomic_place(const CommandSpec& spec, Argv argv) const {
-  if (argv.size() == 2 || argv.size() > 1 + kAtomicKeysMax || (spec.flags & kTakesSamples) != 0) return std::nullopt;
-  if (!sink_.runs_across_ranges() || ((spec.flags & kWrite) == 0 && sender_.reads_on_followers())) return std::nullopt;
-  const auto place = sender_.places().of_keys(spec, argv);
-  return place && place->slot == kAcrossRanges ? place : std::nullopt;
-}
-
 void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) {
-  if (const auto place = held_ ? std::exchange(held_, {}) : atomic_place(spec, argv)) {
-    sender_.run_alone(spec, argv) ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
+  if (const auto place = held_ ? std::exchange(held_, {}) : sender_.atomic_place(spec, argv)) {
+    sender_.run_across(spec, argv) ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
     return;
   }
   const KeyPlaces& places = sender_.places();

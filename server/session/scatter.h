@@ -20,7 +20,6 @@ class Scatter {
   Argv keys_of(const CommandSpec& spec, Argv argv);
   bool order_by_slot(Argv keys);  // false: one command takes them all
   bool order_by_place(Argv keys);
-  std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
 
   CommandSender& sender_;
   CommandSink& sink_;

@@ -3,15 +3,15 @@
 #include <algorithm>
 
 #include "server/call/outcome.h"
-#include "server/commands/databases.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/scripting/leaving.h"
 #include "server/session/own_commands.h"
 
 namespace cairn::server {
 
 bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
-  const bool leaves = bytes.starts_with(kLeavesSlot);
+  const bool leaves = leaves_slot(bytes);
   if (leaves) take_back_script(sequence, bytes);
   const bool complete = leaves || deliver_in_place(sequence, bytes, at);
   if (!leaving_.empty()) send_scripts_across();
@@ -122,7 +122,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   Instant served_at = 0;
   const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply);
   const bool leaves =
-      replied && (spec.flags & kRunsScripts) != 0 && std::string_view(target).substr(start).starts_with(kLeavesSlot);
+      replied && (spec.flags & kRunsScripts) != 0 && leaves_slot(std::string_view(target).substr(start));
   if (!replied || leaves) {
     if (leaves) take_back_script(sequence, std::string_view(target).substr(start));
     // Nothing half-written may stay. (If the reply was delivered inside the call the slot is gone, and
@@ -170,8 +170,8 @@ void CommandSender::send_to_range(const Invocation& command) {
   const Argv argv = command.argv;
   const auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
-  const bool alone = reads_by_pattern(spec) || place->slot == kAcrossRanges;
-  if (redirected(spec, *place) || (alone && !run_alone(spec, argv))) return;
+  if (redirected(spec, *place)) return;
+  if (place->slot == kAcrossRanges ? !run_across(spec, argv) : reads_by_pattern(spec) && !run_alone(spec, argv)) return;
   send(spec, argv, *place, {command});
 }
 

@@ -14,6 +14,7 @@ struct Barrier {
   enum class Kind : uint8_t {
     kNone,
     kScans,      // SCANs change nothing, so further ones may join them.
+    kAcross,     // The node keeps transactions across ranges in order, so further ones may join them.
     kHeld,       // `spec` waits with its `words` too, and then runs alone.
     kAlone,      // A command runs that may touch any key, or changes what later ones mean.
     kBlocked,    // The command of `sequence` blocks the connection.
@@ -47,10 +48,6 @@ class CommandSender {
   // CAIRN.WITH has chosen this for the command that runs.
   std::optional<Consistency> with() const { return with_; }
   void set_with(std::optional<Consistency> consistency) { with_ = consistency; }
-  bool reads_on_followers() const {
-    const Consistency level = with_.value_or(client_.reads);
-    return level == Consistency::kDefault ? client_.read_only : level >= Consistency::kOne;
-  }
   bool deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);  // false: no reply has become complete
 
   // A command takes one of these ways.
@@ -68,12 +65,17 @@ class CommandSender {
   void write_answer(const Invocation& command, std::string& target, LateAnswer* late = nullptr);
   bool redirected(const CommandSpec& spec, KeyPlace place);  // true: MOVED was answered
   bool run_alone(const CommandSpec& spec, Argv argv);        // false: it is held until the earlier replies have come
+  bool run_across(const CommandSpec& spec, Argv argv);       // the same for a transaction across ranges
+  bool may_follow_across(const Invocation& command) const;   // it may begin while such transactions run
+  // Of MGET and its kin. None: one range has all keys, or they go in parts.
+  std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
   void send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account);
   void send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
                       Barrier::Rewrite rewrite);
   // The sink gets one command under `sequence`, which was just opened.
   void hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account);
   std::string queued_script(const QueuedCommand& command, KeyPlace place);
+  bool stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone);
 
  private:
   uint64_t open(const CommandSpec& spec, Argv argv, KeyspaceId keyspace);

@@ -67,6 +67,37 @@ bool CommandSender::run_alone(const CommandSpec& spec, Argv argv) {
   return true;
 }
 
+bool CommandSender::run_across(const CommandSpec& spec, Argv argv) {
+  if (!run_alone(spec, argv)) return false;
+  barrier_.kind = Barrier::Kind::kAcross;
+  return true;
+}
+
+bool CommandSender::may_follow_across(const Invocation& command) const {
+  if (!command.known() || !command.has_arity()) return false;
+  const CommandSpec& spec = *command.spec;
+  const auto is_across = [](std::optional<KeyPlace> place) { return place && place->slot == kAcrossRanges; };
+  if (spec.session == SessionCommand::kExec) return is_across(client_.transaction.place());
+  if (spec.session == SessionCommand::kMulti) return true;
+  if (spec.place == CommandPlace::kConnection) return false;
+  if (client_.transaction.open()) return true;
+  if (spec.place == CommandPlace::kScatter) return atomic_place(spec, command.argv).has_value();
+  return (spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScript) && (spec.flags & kBlocking) == 0 &&
+         is_across(places_.of_keys(spec, command.argv));
+}
+
+// A client that accepts stale reads does not pay for locks.
+std::optional<KeyPlace> CommandSender::atomic_place(const CommandSpec& spec, Argv argv) const {
+  constexpr size_t kKeysMax = 10'000, kBytesMax = 16U << 20;
+  if (argv.size() == 2 || argv.size() > 1 + kKeysMax || (spec.flags & kTakesSamples) != 0) return std::nullopt;
+  const Consistency level = with_.value_or(client_.reads);
+  const bool on_followers = level == Consistency::kDefault ? client_.read_only : level >= Consistency::kOne;
+  if (!sink_.runs_across_ranges() || ((spec.flags & kWrite) == 0 && on_followers) || bytes_of(argv) > kBytesMax)
+    return std::nullopt;
+  const auto place = places_.of_keys(spec, argv);
+  return place && place->slot == kAcrossRanges ? place : std::nullopt;
+}
+
 void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
   if ((spec.flags & kWrite) != 0 && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return answer_error(error);

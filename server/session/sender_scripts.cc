@@ -2,10 +2,10 @@
 #include <charconv>
 
 #include "server/call/internal_commands.h"
-#include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/scripting/leaving.h"
 #include "server/commands/scripting/libraries.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
@@ -100,7 +100,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const Reach reach = place->slot == kAcrossRanges ? Reach::kAnySlot
                       : call                       ? hub_.script_reach.of(identity)
                                                    : Reach::kOwnSlot;
-  if (reach != Reach::kOwnSlot && !run_alone(spec, argv)) return;
+  if (reach == Reach::kAnySlot ? !run_across(spec, argv) : reach == Reach::kUnknown && !run_alone(spec, argv)) return;
   if (reach == Reach::kAnySlot) return send(**carrier, words, {place->keyspace, kAcrossRanges}, account);
   if (!unplaced && reach == Reach::kOwnSlot) return send(**carrier, words, *place, account);
   auto rewrite = [this, script = std::vector<std::string>(words.begin(), unplaced ? words.end() : words.begin()),
@@ -114,7 +114,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
 // The script has changed nothing. No further command begins before it has run as a transaction.
 void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) {
   if (!replies_.is_open(sequence)) return;
-  Decoder in(reply.substr(kLeavesSlot.size()));
+  Decoder in(reply.substr(1));
   hub_.script_reach.left(in.u64());
   leaving_[sequence] = in.rest();
   if (barrier_.kind < Barrier::Kind::kHeld) barrier_.kind = Barrier::Kind::kAlone;
@@ -125,15 +125,16 @@ void CommandSender::send_scripts_across() {
   if (!script) return;
   Decoder in(script.mapped());
   const KeyPlace place{KeyspaceId{in.u32()}, kAcrossRanges};
+  const ReplySlot where{client_.id, script.key(), static_cast<Consistency>(in.u8())};
+  std::string bytes;
+  RespWriter reply(bytes, in.u8());
   std::vector<std::string_view> words;
   const CommandSpec* spec = read_words(in.rest(), words) && !words.empty() ? find_any_command(words[0]) : nullptr;
-  std::string bytes;
-  RespWriter reply(bytes, client_.proto);
   if (spec == nullptr) {
     reply.error("ERR internal error: the script could not be read");
   } else {
     note_written(place);
-    if (!sink_.execute(*spec, words, place, slot_for(*spec, script.key()), client_.proto, reply)) return;
+    if (!sink_.execute(*spec, words, place, where, reply.proto(), reply)) return;
   }
   deliver(script.key(), bytes);
 }
@@ -152,6 +153,17 @@ std::optional<std::string> CommandSender::send_script_on(std::vector<std::string
   RespWriter at_once(bytes, client_.proto);
   if (!sink_.execute(*find_queued_command(words[0]), words, place, where, client_.proto, at_once)) return std::nullopt;
   return bytes;
+}
+
+// A script that runs alone in an EXEC counts as known afterwards.
+bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone) {
+  if (!places_.joins_ranges(place.keyspace)) return true;
+  const std::string queued = queued_script(script, place);
+  std::vector<std::string_view> words;
+  const auto call = read_words(queued, words) ? ScriptCall::parse(words) : std::nullopt;
+  if (!call || hub_.script_reach.of(call->identity()) == ScriptReach::Kind::kOwnSlot) return true;
+  if (runs_alone) hub_.script_reach.stayed(call->identity());
+  return false;
 }
 
 // The words of a queued script as they travel in EXEC. Where it cannot run, they answer the error in its place.

@@ -146,7 +146,7 @@ class Session {
   bool has_work() const { return !input_.empty() || sender_.barrier() == Barrier::Kind::kHeld; }
   bool may_run() const {
     return !client_.closing && !loaded() && !resting() &&
-           (!awaits_replies() || sender_.barrier() == Barrier::Kind::kScans);
+           (!awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
   }
   Argv words() const { return parser_.argv().subspan(sender_.with() ? 2 : 0); }
   void process();

@@ -138,6 +138,10 @@ bool Session::admit(Argv argv) {
   Invocation command = look_up(argv);
   const bool scan = command.spec != nullptr && command.spec->form == CommandForm::kScan;
   if (sender_.barrier() == Barrier::Kind::kScans && (!scan || replies_.size() >= kScansAtOnce)) return false;
+  if (sender_.barrier() == Barrier::Kind::kAcross) {
+    sender_.set_with(std::nullopt);
+    if (!sender_.may_follow_across(command)) return false;
+  }
   const bool prefixed = command.spec != nullptr && command.spec->session == SessionCommand::kWith;
   sender_.set_with(prefixed ? prefixed_consistency(client_, sink_, argv) : std::nullopt);
   if (sender_.with()) command = look_up(words());

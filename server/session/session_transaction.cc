@@ -92,9 +92,7 @@ std::optional<KeyPlace> TransactionCommands::join(const CommandSpec& spec, Argv 
     return std::nullopt;
   }
   if (sender_.redirected(spec, *keys)) return std::nullopt;
-  // A leader sees the locks on the keys of a pattern only for a SORT of its own.
-  if (apart || (!pattern_heads(spec, argv).empty() && places.joins_ranges(keys->keyspace)))
-    client_.transaction.use_place({keys->keyspace, kAcrossRanges}, {});
+  if (apart) client_.transaction.use_place({keys->keyspace, kAcrossRanges}, {});
   return keys;
 }
 
@@ -175,10 +173,13 @@ void TransactionCommands::exec(const CommandSpec& spec) {
   const KeyPlace first = client_.transaction.place().value_or(sender_.places().of({}));
   const auto on_any_key = [&](const QueuedCommand& command) {
     return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
-           (command.spec->place == CommandPlace::kScript && sender_.places().joins_ranges(first.keyspace));
+           (command.spec->place == CommandPlace::kScript && !sender_.stays_in_slot(command, first, replies_.empty()));
   };
-  const bool alone = first.slot == kAcrossRanges || std::ranges::any_of(client_.transaction.commands(), on_any_key);
-  if (alone && !sender_.run_alone(spec, {})) return;
+  if (first.slot == kAcrossRanges) {
+    if (!sender_.run_across(spec, {})) return;
+  } else if (std::ranges::any_of(client_.transaction.commands(), on_any_key) && !sender_.run_alone(spec, {})) {
+    return;
+  }
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;

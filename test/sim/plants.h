@@ -88,7 +88,16 @@ inline std::vector<std::string_view> rare_plants() {
           "actor-reused",
           "flush-takes-other-database",
           "write-passes-read",
-          "start-collects-live-table"};
+          "start-collects-live-table",
+          "serve-before-intents",
+          "clear-drops-intent",
+          "scan-ignores-intent",
+          "abort-without-fence",
+          "lock-not-confirmed",
+          "split-with-intent",
+          "follower-ignores-intent",
+          "decision-dropped-early",
+          "across-skips-watch"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {

@@ -27,7 +27,7 @@ void BlockedAcross::look(uint64_t session) {
   Blocked& blocked = blocked_.at(session);
   blocked.looking = true;
   ++blocked.looks;
-  const std::string ticket = Ticket().encode();
+  const std::string ticket = Ticket{.client = {}, .waited = blocked.looks > 1}.encode();
   std::vector<std::string_view> argv{kAttemptCommand.name, ticket};
   argv.insert(argv.end(), blocked.words.begin(), blocked.words.end());
   CommandCall call = blocked.call;

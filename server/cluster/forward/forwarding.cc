@@ -167,7 +167,7 @@ void Forwarding::pump(const Key& key) {
   }
   stream.pumping = true;
   std::vector<std::string_view> argv;
-  while (!stream.refused && stream.sent < stream.items.size()) {
+  while (!stream.refused && stream.sent < stream.items.size() && !follows_script(stream.items[stream.sent])) {
     const auto [kind, range] = host_.destination(stream.items[stream.sent].command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
     const bool passed_by = stream.items[stream.sent].doubted && stream.items[stream.sent].overtaken;
@@ -215,6 +215,13 @@ void Forwarding::withdraw(const Key& key) {
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
   for (const Item& item : items) host_.deliver(item.command.target(), kWithdrawn);
+}
+
+bool Forwarding::follows_script(const Item& item) const {
+  const ReplyTarget& target = item.command.target();
+  if (scripts_.empty() || target.kind != ReplyTarget::Kind::kSession) return false;
+  const auto script = scripts_.lower_bound({target.id, 0});
+  return script != scripts_.end() && script->first == target.id && script->second < target.sequence;
 }
 
 // True: the next item is a write, and a read of one of its keys has no answer yet.
@@ -480,6 +487,7 @@ void Forwarding::client_closed(uint64_t session) {
 
 void Forwarding::session_closed(uint64_t session) {
   closed_.erase(session);
+  scripts_.erase(scripts_.lower_bound({session, 0}), scripts_.lower_bound({session + 1, 0}));
   std::vector<ReplyTarget> parts;  // of commands that run in several ranges: their node counts the answers
   const auto drop = [&](const Item& item) {
     if (item.command.target().kind == ReplyTarget::Kind::kCallback) parts.push_back(item.command.target());

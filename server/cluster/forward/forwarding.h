@@ -99,6 +99,12 @@ class Forwarding {
   // connection is unrouted(): so nothing overtakes it.
   void ranges_changed(const std::vector<RangeId>& ranges);
   void outdate(uint64_t session, RangeId range) { outdated_.insert({session, range}); }  // likewise for reads_beside()
+  // A script has come back, to run as a transaction. Later commands of its connection wait here until it is answered.
+  void hold_behind(const ReplyAddress& script) { scripts_.emplace(script.id, script.sequence); }
+  void go_on_behind(const ReplyAddress& answered) {
+    if (!scripts_.empty() && scripts_.erase({answered.id, answered.sequence}) != 0) pump_later(0);
+  }
+
   void on_reply(NodeId from, const ForwardReplyFrame& frame);
   void on_piece(NodeId from, const ForwardPieceFrame& frame);
   // The connection to `peer` is gone or it no longer answers.
@@ -167,6 +173,7 @@ class Forwarding {
   void withdraw(const Key& key);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
+  bool follows_script(const Item& item) const;
   static bool follows_read(Stream& stream);
   bool may_send(RangeId range, Stream& stream);
   std::string encode(const Key& key, const Stream& stream, std::vector<std::string_view>& argv) const;
@@ -182,6 +189,7 @@ class Forwarding {
   std::map<uint64_t, std::deque<Item>> unrouted_;
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   std::map<uint64_t, Key> requests_;
+  std::set<std::pair<uint64_t, uint64_t>> scripts_;  // session and sequence of those that others wait behind
   std::set<uint64_t> closed_;              // connections whose clients have closed their side
   std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others
   uint64_t next_request_ = 1;

@@ -24,6 +24,7 @@ class PeerCommands : ShardPart {
   void connection_lost(NodeId peer, Channel channel);
   void answer(const ReplyTarget& target, std::string_view reply);
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }  // its stream
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
 
  private:

@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/expire_due.h"
+#include "server/commands/scripting/leaving.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
 
@@ -125,6 +126,11 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
 void RangeRouter::doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) {
   if (awaited(call.target))
     forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
+}
+
+void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
+  if (script.kind == ReplyTarget::Kind::kPeer) peer_commands_.refuse_behind(script, range);
+  if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.hold_behind(script);
 }
 
 std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
@@ -252,7 +258,9 @@ bool RangeRouter::awaited(const ReplyAddress& address) const {
 
 void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
-    case ReplyTarget::Kind::kSession: return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
+    case ReplyTarget::Kind::kSession:
+      leaves_slot(reply) ? hold_behind(target, {}) : forwarding_.go_on_behind(target);
+      return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
     case ReplyTarget::Kind::kPeer: hub_.peers->before_reply(target.node); return peer_commands_.answer(target, reply);
     case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
     case ReplyTarget::Kind::kCallback:

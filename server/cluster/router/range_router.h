@@ -35,6 +35,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
   void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply);  // see ReplicaHost
+  void hold_behind(const ReplyTarget& script, RangeId range);                                 // likewise
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 

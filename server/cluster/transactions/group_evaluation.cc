@@ -11,6 +11,7 @@
 namespace cairn::server {
 namespace {
 
+constexpr size_t kBudgetsOfGroup = 4;
 constexpr Duration kScriptTimeHere = 2 * kMillisecond;
 // A script that runs on with keys that only seem absent may never end.
 constexpr size_t kGuessedKeysMax = 4096;
@@ -43,6 +44,8 @@ GroupEvaluation::Result GroupEvaluation::run(uint64_t now_ms, const Loop* loop) 
   now_ms_ = now_ms;
   loop_ = loop;
   events = audience->events();
+  const uint64_t budget = facts_.options.work_here_max * std::min(commands_.size(), kBudgetsOfGroup);
+  work = loop != nullptr ? WorkBudget(budget) : WorkBudget();
   Result result = Result::kDone;
   for (ptrdiff_t refusals = -1; result == Result::kDone && refusals != std::ranges::count(refused_, true);) {
     refusals = std::ranges::count(refused_, true);
@@ -50,7 +53,7 @@ GroupEvaluation::Result GroupEvaluation::run(uint64_t now_ms, const Loop* loop) 
   }
   if (result == Result::kDone) share_out();
   own_.reset();
-  return result == Result::kDone && rows_.misses() > 0 ? Result::kNeedsRows : result;
+  return result;
 }
 
 // It ends at a command that is refused, whose effects cannot be taken back here.
@@ -67,7 +70,6 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
     if (refused_[i]) continue;
     const CommandCall call = commands_[i].call(argv);
     if (loop_ != nullptr && argv.size() > facts_.options.arguments_here_max) return Result::kTooLong;
-    work = loop_ != nullptr ? WorkBudget(facts_.options.work_here_max) : WorkBudget();
     script_until_ = kNever;
     replies_[i].clear();
     RespWriter reply(replies_[i], call.proto);
@@ -75,17 +77,17 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
     const EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
     end_command();
     if (rows_.misses() > 0) continue;  // the later ones name their keys too
-    if (status == EvalStatus::kNeedsRows) return Result::kTooLong;
+    if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
     refused_[i] = status == EvalStatus::kRefused;
     if (refused_[i]) break;
   }
   return rows_.misses() > 0 ? Result::kNeedsRows : Result::kDone;
 }
 
-// An event leaves from the range of its key, in order with the other events of that key. Other messages take any range.
+// An event leaves from the range of its key, in order with the other events of that key.
 void GroupEvaluation::share_out() {
-  const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
-  if (parts_.empty() && !std::ranges::all_of(notices, are_counts)) return void(rows_.want({}));
+  messages_.clear();
+  script_calls_.clear();
   storage::WriteBatch effects;
   own_->take(effects, {});
   storage::BatchReader reader(effects.bytes());
@@ -93,12 +95,12 @@ void GroupEvaluation::share_out() {
     if (Part* part = part_of(op.key)) part->effects.add(op);
   }
   for (Notice& notice : notices) {
-    if (are_counts(notice)) {
+    if (notice.kind == Notice::Kind::kScriptCalls) {
       script_calls_.push_back(std::move(notice.data));
       continue;
     }
     const bool is_event = notice.kind == Notice::Kind::kMessage && notice.slot != Notice::kNoSlot;
-    notice.encode(parts_[is_event ? rows_.want(key_of_event(notice)).share : 0].notices);
+    notice.encode(is_event ? parts_.at(rows_.want(key_of_event(notice)).share).notices : messages_);
   }
 }
 

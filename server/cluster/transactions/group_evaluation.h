@@ -48,6 +48,7 @@ class GroupEvaluation final : private ReplicaView {
 
   // After kDone.
   std::vector<std::string>& replies() { return replies_; }
+  const std::string& messages() const { return messages_; }  // the notices that are about no key
   const KeyLookups& lookups() const { return lookups_; }
   const std::vector<std::string>& script_calls() const { return script_calls_; }
 
@@ -86,6 +87,7 @@ class GroupEvaluation final : private ReplicaView {
   bool watch_changed_ = false;
   std::vector<std::string> replies_;
   std::vector<bool> refused_;  // its reply stands, and its effects are left out
+  std::string messages_;
   KeyLookups lookups_;
   std::vector<std::string> script_calls_;
   std::atomic<bool> cancelled_ = false;

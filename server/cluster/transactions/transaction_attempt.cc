@@ -1,6 +1,7 @@
 #include "server/cluster/transactions/transaction_attempt.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
@@ -14,6 +15,7 @@ using Evaluated = GroupEvaluation::Result;
 
 // A range that is silent for so long has no leader. Meanwhile the keys of other ranges are let go.
 constexpr Duration kSilenceMax = 1500 * kMillisecond;
+constexpr Duration kFirstSilenceMax = 100 * kMillisecond;  // of a first attempt, which waits for no key
 constexpr Duration kAskAnchorFor = 500 * kMillisecond;
 constexpr uint32_t kEvaluationsInMovingTime = 3;  // a script may make keys of the time
 constexpr uint32_t kRoundsInOneTurn = 8;
@@ -137,7 +139,8 @@ void TransactionAttempt::evaluate() {
   const uint64_t now_ms = now_ms_ != 0 ? now_ms_ : loop_.wall_ms();
   const Evaluated here = script_began_ == kNever ? evaluation_->run(now_ms, &loop_) : Evaluated::kTooLong;
   if (here != Evaluated::kTooLong) return evaluated(here);
-  if (plan_.is_group) return end(End::kApart);
+  if (plan_.is_group && plan_.runs_scripts) return end(End::kApart);
+  if (shares_.empty()) return take_any_range();
   run_began_ = loop_.now();
   if (std::exchange(script_began_, std::min(script_began_, run_began_)) == kNever && plan_.runs_scripts) renew();
   const auto result = std::make_shared<Evaluated>();
@@ -149,12 +152,21 @@ void TransactionAttempt::evaluate() {
                });
 }
 
+// Messages and SCRIPT KILL pass through a leader. No client has this key.
+void TransactionAttempt::take_any_range() {
+  evaluation_->rows().want(plan_.id);
+  gather();
+}
+
 void TransactionAttempt::evaluated(Evaluated result) {
   if (result == Evaluated::kNeedsRows) return gather();
   if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
-  const std::vector<GroupEvaluation::Part>& parts = evaluation_->parts();
+  std::vector<GroupEvaluation::Part>& parts = evaluation_->parts();
+  const std::string& messages = evaluation_->messages();
+  if (parts.empty() && !messages.empty()) return take_any_range();
   const auto size = [](const GroupEvaluation::Part& part) { return part.effects.bytes().size() + part.notices.size(); };
   const auto largest = std::ranges::max_element(parts, {}, size);
+  if (largest != parts.end()) largest->notices += messages;  // they leave before the reply
   if (largest == parts.end() || size(*largest) == 0) return confirm();
   if (plan_.mode == LockMode::kShared) return end(End::kWrites);
   const auto fits = [&](const GroupEvaluation::Part& part) {
@@ -310,11 +322,11 @@ void TransactionAttempt::tick() {
   if (run_began_ != kNever) evaluation_->time_passed(now - run_began_);
   if (plan_.runs_scripts && !preparing_ && script_began_ != kNever && now >= script_began_ + kScriptTimeMax)
     return end(End::kFailed, kScriptTimedOut);
-  const auto is_silent = [&](const RangeShare& share) {
-    return share.asked != kNever && now >= share.asked + kSilenceMax;
-  };
-  if (std::ranges::any_of(shares_, is_silent)) {
-    if (plan_.is_group) return end(End::kApart);
+  const Instant asked =
+      shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
+  const Duration silence = now - std::min(now, asked);
+  if (silence >= kSilenceMax && plan_.is_group) return end(End::kApart);
+  if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax)) {
     if (std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); }))
       note_trouble(kLocksLost);
     return let_go();
@@ -331,6 +343,7 @@ void TransactionAttempt::renew() {
                  [self = shared_from_this(), share](std::string_view reply) {
                    self->shares_[share].renewing = false;
                    if (reply == kScriptKilled && !self->preparing_) self->end(End::kFailed, reply);
+                   if (reply == kLocksLost && self->run_began_ != kNever) self->end(End::kAgain);
                  });
   }
 }

@@ -65,6 +65,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void ask_rows(size_t share, const CommandSpec& spec);
   void take_rows(size_t share, const RowRequest& request, std::string_view reply);
   void evaluate();
+  void take_any_range();
   void evaluated(GroupEvaluation::Result result);
   void confirm();
   void prepare();

@@ -1,6 +1,7 @@
 #include "server/cluster/transactions/transactions.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
@@ -49,12 +50,21 @@ std::string_view marks_of(const OwnedCommand& command, std::vector<std::string_v
   return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
 }
 
+// A group has one set of marks, and one consistency.
+bool fits_into_group(const Transactions::Member& member) {
+  std::vector<std::string_view> argv;
+  return !member.alone && member.command.size() <= kBytesInGroupMax && marks_of(member.command, argv).empty() &&
+         member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault;
+}
+
 }  // namespace
 
 bool Transactions::execute(const CommandCall& call, RespWriter& reply) {
   router_.follower_reads().passed_by(call.target.id, {});
   const bool only_reads = (call.spec->flags & kWrite) == 0;
-  if (only_reads && call.spec->place == CommandPlace::kScatter && read_at_once(call, reply)) return true;
+  if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
+      read_at_once(call, reply))
+    return true;
   submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
   return false;
 }
@@ -97,16 +107,39 @@ StepSender Transactions::sender_for(KeyspaceId keyspace, Consistency level) cons
 // ---- groups ----
 
 bool Transactions::may_join_others(const Member& member) const {
-  const OwnedCommand& command = member.command;
-  std::vector<std::string_view> argv;
-  return !member.only_reads && command.size() <= kBytesInGroupMax && marks_of(command, argv).empty() &&
-         command.target().consistency == Consistency::kDefault && !hub_.listeners.tracking.tracks(command.target().id);
+  return !member.only_reads && fits_into_group(member) && !hub_.listeners.tracking.tracks(member.command.target().id);
 }
 
 void Transactions::submit(Member member) {
   if (stopped_) return answer(member, kStopsUnapplied);
-  member.began = loop_.now();
-  const bool joins = may_join_others(member);
+  const uint64_t session = member.command.target().id;
+  lines_[session].waiting.push_back(std::move(member));
+  advance(session);
+}
+
+void Transactions::advance(uint64_t session) {
+  const auto found = lines_.find(session);
+  if (found == lines_.end() || found->second.running > 0) return;
+  std::list<Member>& waiting = found->second.waiting;
+  if (waiting.empty()) return void(lines_.erase(found));
+  std::vector<Member> members;
+  size_t bytes = 0;
+  const auto follows = [&](const Member& next) {
+    const Member& first = members.front();
+    return members.size() < kGroupMax && bytes < kBytesInGroupMax && fits_into_group(first) && fits_into_group(next) &&
+           next.command.place().keyspace == first.command.place().keyspace;
+  };
+  for (; !waiting.empty() && (members.empty() || follows(waiting.front())); waiting.pop_front()) {
+    bytes += waiting.front().command.size();
+    members.emplace_back(std::move(waiting.front())).began = loop_.now();
+  }
+  found->second.running = members.size();
+  run(std::move(members));
+}
+
+void Transactions::run(std::vector<Member> members) {
+  Member& member = members.front();
+  const bool joins = members.size() == 1 && may_join_others(member);
   Group* leading = nullptr;
   if (joins && !claims_.empty()) {
     for_each_key(member.command, [&](std::string_view key) {
@@ -119,8 +152,6 @@ void Transactions::submit(Member member) {
     const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
     return (gathers ? leading->members : leading->followers).push_back(std::move(member));
   }
-  std::vector<Member> members;
-  members.push_back(std::move(member));
   start(add_group(std::move(members), joins).number);
 }
 
@@ -211,8 +242,8 @@ TransactionAttempt::Plan Transactions::plan_for(const Group& group) {
   const bool whole = group.collisions >= kCollisionsMax;
   plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
   plan.in_order = group.in_order || whole;
-  if (plan.is_group) return plan;
   const OwnedCommand& command = group.members.front().command;
+  if (command.target().id != group.members.back().command.target().id) return plan;
   plan.writer = command.target().id;
   plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);  // its invalidations come with its reply
   std::vector<std::string_view> argv;
@@ -245,6 +276,7 @@ void Transactions::ended(uint64_t number, End how) {
   if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
   Group group = std::move(groups_.extract(number).mapped());
   release_followers(group);
+  if (how == End::kApart) return fall_apart(std::move(group.members));
   TransactionMetrics& metrics = counters_.transactions;
   if (how == End::kDone) {
     (attempt->wrote() ? metrics.committed : metrics.read).add_owned(group.members.size());
@@ -256,11 +288,7 @@ void Transactions::ended(uint64_t number, End how) {
   }
   for (size_t i = 0; i < group.members.size(); ++i) {
     Member& member = group.members[i];
-    if (how == End::kApart) {
-      std::vector<Member> alone;
-      alone.push_back(std::move(member));
-      start_later(add_group(std::move(alone), false), 0);
-    } else if (how == End::kDone) {
+    if (how == End::kDone) {
       metrics.duration.record_owned(loop_.now() - member.began);
       answer(member, attempt->evaluation().replies()[i], &attempt->evaluation().rows());
     } else {
@@ -281,7 +309,20 @@ void Transactions::try_again(Group& group, End how) {
   start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
 }
 
+void Transactions::fall_apart(std::vector<Member> members) {
+  for (Member& member : std::views::reverse(members)) {
+    const uint64_t session = member.command.target().id;
+    Line& line = lines_.at(session);
+    member.alone = true;
+    line.waiting.push_front(std::move(member));
+    if (--line.running == 0) loop_.run_later([this, session] { advance(session); });
+  }
+}
+
 void Transactions::answer(Member& member, std::string_view reply, GatheredRows* rows) {
+  const uint64_t session = member.command.target().id;
+  if (const auto line = lines_.find(session); line != lines_.end() && --line->second.running == 0)
+    line->second.waiting.empty() ? void(lines_.erase(line)) : loop_.run_later([this, session] { advance(session); });
   member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
 }
 
@@ -298,6 +339,7 @@ void Transactions::tick() {
 void Transactions::stop() {
   stopped_ = true;
   claims_.clear();
+  auto lines = std::exchange(lines_, {});
   auto groups = std::exchange(groups_, {});
   for (auto& [number, group] : groups) {
     if (group.attempt) group.attempt->abandon();
@@ -306,6 +348,9 @@ void Transactions::stop() {
     const bool unknown = group.attempt && group.attempt->wrote();
     for (Member& member : group.members) answer(member, unknown ? kStopsUndecided : kStopsUnapplied);
     for (Member& member : group.followers) answer(member, kStopsUnapplied);
+  }
+  for (auto& [session, line] : lines) {
+    for (Member& member : line.waiting) answer(member, kStopsUnapplied);
   }
 }
 

@@ -11,7 +11,7 @@ namespace cairn::server {
 
 class SessionHub;
 
-// A connection has one at a time. Thread safety: on the range loop.
+// Those of one connection run in its order. Thread safety: on the range loop.
 class Transactions : ShardPart {
  public:
   // One command, EXEC or script. Its target names the connection.
@@ -21,6 +21,7 @@ class Transactions : ShardPart {
     std::function<void(std::string_view reply, GatheredRows* rows)> done = {};
     std::function<bool()> is_wanted = {};  // beside that its connection is there
     bool only_reads = false, watches = false;
+    bool alone = false;  // its group has fallen apart
     Instant began = 0;
   };
 
@@ -51,8 +52,16 @@ class Transactions : ShardPart {
     std::shared_ptr<TransactionAttempt> attempt = {};
   };
 
+  // The transactions of one connection. Those that wait here run as one group if they can.
+  struct Line {
+    size_t running = 0;
+    std::list<Member> waiting = {};
+  };
+
+  void advance(uint64_t session);
+  void run(std::vector<Member> members);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
-  bool may_join_others(const Member& member) const;
+  bool may_join_others(const Member& member) const;  // of other connections
   bool is_wanted(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
   void start_later(const Group& group, Duration delay);
@@ -62,6 +71,7 @@ class Transactions : ShardPart {
   void ended(uint64_t number, End how);
   void try_again(Group& group, End how);
   void release_followers(Group& group);
+  void fall_apart(std::vector<Member> members);
   void answer(Member& member, std::string_view reply, GatheredRows* rows = nullptr);
 
   Ranges& ranges_;
@@ -69,6 +79,7 @@ class Transactions : ShardPart {
   SessionHub& hub_;
   const std::shared_ptr<const Audience> audience_;
   Settlement settlement_{*this, ranges_, router_};
+  std::map<uint64_t, Line> lines_;  // by session
   std::map<uint64_t, Group> groups_;
   std::map<KeyName, uint64_t> claims_;  // the group that has the key, or is about to
   uint64_t last_number_ = 0;            // of groups and attempts

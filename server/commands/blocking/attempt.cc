@@ -46,11 +46,6 @@ EvalStatus try_command(EvalContext& ctx, const Attempt& attempt, bool woken) {
   return answer_verdict(ctx, Verdict::kReply, "NOGROUP the consumer group this client was blocked on no longer exists");
 }
 
-EvalStatus evaluate_first_look(EvalContext& ctx, Argv argv) {
-  const auto attempt = Attempt::parse(argv);
-  return attempt ? try_command(ctx, *attempt, false) : fail(ctx, kMalformedAttempt);
-}
-
 // A key that has become another type is no error for a client that waits.
 EvalStatus evaluate_later_look(EvalContext& ctx, Argv argv) {
   const auto attempt = Attempt::parse(argv);
@@ -60,6 +55,26 @@ EvalStatus evaluate_later_look(EvalContext& ctx, Argv argv) {
   if (key.meta().type() == attempt->wait.type) return try_command(ctx, *attempt, true);
   if (!attempt->wait.group) return answer_verdict(ctx, Verdict::kNothing);
   return answer_verdict(ctx, Verdict::kReply, "UNBLOCKED the stream key no longer exists");
+}
+
+// A client that waits across ranges is not told which key has changed.
+EvalStatus look_at_each_key(EvalContext& ctx, const Attempt& attempt, std::string_view ticket) {
+  const size_t start = ctx.reply.size();
+  for (size_t key = 0; key < attempt.wait.keys.size(); ++key) {
+    ctx.reply.rollback(start);
+    std::vector<std::string_view> words = for_one_key(*attempt.spec, attempt.argv, attempt.wait, key);
+    words.insert(words.begin(), {kWakeCommand.name, ticket});
+    const EvalStatus status = evaluate_later_look(ctx, words);
+    if (status != EvalStatus::kDone || ctx.reply.buffer()[start] != static_cast<char>(Verdict::kNothing)) return status;
+  }
+  return EvalStatus::kDone;
+}
+
+EvalStatus evaluate_first_look(EvalContext& ctx, Argv argv) {
+  const auto attempt = Attempt::parse(argv);
+  if (!attempt) return fail(ctx, kMalformedAttempt);
+  return ctx.rows.across_ranges && attempt->ticket.waited ? look_at_each_key(ctx, *attempt, argv[1])
+                                                          : try_command(ctx, *attempt, false);
 }
 
 }  // namespace

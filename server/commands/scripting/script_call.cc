@@ -32,7 +32,10 @@ std::string ScriptCall::header() const {
   return out += prefixes;
 }
 
-uint64_t ScriptCall::identity() const { return hash64(program.sha) + hash64(program.function); }
+uint64_t ScriptCall::identity() const {
+  const bool tagged = !keys.empty() && keys.front().contains('{');
+  return hash64(program.sha) + hash64(program.function) + (tagged ? 1 : 0);
+}
 
 bool ScriptCall::may_use(std::string_view key) const {
   for (Decoder in(prefixes); in.ok() && !in.at_end();) {

@@ -33,7 +33,7 @@ struct ScriptCall {
   Argv keys = {}, arguments = {};
 
   bool may_use(std::string_view key) const;
-  uint64_t identity() const;  // of its program
+  uint64_t identity() const;  // of its program; calls with a {tag} have one of their own
 
   // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
   std::string header() const;

@@ -5,6 +5,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/scripting/keyless_commands.h"
+#include "server/commands/scripting/leaving.h"
 #include "server/commands/scripting/script_calls.h"
 #include "sharding/slot.h"
 
