@@ -97,7 +97,8 @@ inline std::vector<std::string_view> rare_plants() {
           "split-with-intent",
           "follower-ignores-intent",
           "decision-dropped-early",
-          "across-skips-watch"};
+          "across-skips-watch",
+          "pending-decision-counts"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {

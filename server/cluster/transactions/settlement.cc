@@ -42,18 +42,20 @@ void Settlement::tick() {
     for (Participant::Overdue& item : participant->take_overdue())
       overdue.emplace_back(replica->keyspace(), std::move(item));
   }
-  for (auto& [keyspace, item] : overdue) {
+  for (const auto& [keyspace, item] : overdue) {
     const StepSender sender(router_, keyspace, node_.gate(keyspace));
-    if (item.decided) {
-      commit(sender, item.id, item.key, item.others);
-      continue;
+    // The anchor asks itself too, for its decision may not be committed yet.
+    const auto told = [this, sender, item = item](std::string_view reply) {
+      if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
+      if (item.decided || (reply != kCommitted && reply != kAborted)) return;
+      counters_.transactions.settled.add_owned();
+      sender.resolve(item.id, {item.key}, resolution(reply == kCommitted), {});
+    };
+    if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
+      told(kCommitted);
+    } else {
+      sender.send(kAskAnchorStep, item.decided ? item.key : item.others.front(), {item.id, {}, {}, {}}, told);
     }
-    sender.send(kAskAnchorStep, item.others.front(), {item.id, {}, {}, {}},
-                [this, sender, id = item.id, key = item.key](std::string_view reply) {
-                  if (reply != kCommitted && reply != kAborted) return;
-                  counters_.transactions.settled.add_owned();
-                  sender.resolve(id, {key}, resolution(reply == kCommitted), {});
-                });
   }
 }
 
