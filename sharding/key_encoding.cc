@@ -5,10 +5,12 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "base/key_place.h"
+#include "sharding/token_keys.h"
 
 namespace cairn::sharding {
 namespace {
 constexpr char kHashRows = 0x01, kOrderedRows = 0x02;
+constexpr char kTokenKind = 'A';  // below every RowKind
 constexpr size_t kKeyspaceHeader = 4 + 1, kHeader = kKeyspaceHeader + 2 + 4;
 
 // Where the user key begins; npos: it is no row of a key.
@@ -184,11 +186,29 @@ bool is_block_row(std::string_view row_key) {
   return row_key[kind_at] == static_cast<char>(RowKind::kBlock) && end_of_user_key(row_key, nullptr) == kind_at;
 }
 
+std::string token_row_key(std::string_view key_prefix, std::string_view token) {
+  std::string row_key(key_prefix);
+  row_key.push_back(kTokenKind);
+  put_big_u64(row_key, 0);
+  return row_key += token;
+}
+
+bool is_token_row(std::string_view row_key) {
+  const size_t kind_at = end_of_user_key(row_key, nullptr);
+  return kind_at < row_key.size() && row_key[kind_at] == kTokenKind;
+}
+
+std::string_view changed_key_of(std::string_view row_key) {
+  const std::string_view prefix = key_prefix_of(row_key);
+  return row_key.substr(prefix.size()).starts_with(kTokenKind) ? std::string_view() : prefix;
+}
+
 std::string meta_row_behind(std::string_view row_key) {
   const std::string_view prefix = key_prefix_of(row_key);
   if (prefix.empty() || prefix.size() >= row_key.size()) return {};
   const auto kind = static_cast<RowKind>(row_key[prefix.size()]);
-  if ((kind < RowKind::kMark || kind > RowKind::kElement) && kind != RowKind::kBlock) return {};
+  const bool of_value = (kind >= RowKind::kMark && kind <= RowKind::kElement) || kind == RowKind::kBlock;
+  if (!of_value && row_key[prefix.size()] != kTokenKind) return {};
   std::string meta(prefix);
   meta.push_back(static_cast<char>(RowKind::kMeta));
   return meta;

@@ -5,6 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/once.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -80,10 +81,10 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
   return spec->evaluate(command, words);
 }
 
-EvalStatus exec(EvalContext& ctx, Argv argv) {
+// `bare`: the replies are no array.
+EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands, bool bare) {
   bool changed = false;
-  if (argv.size() < 2) return fail(ctx, kMalformed);
-  if (const Answered answered = find_changes(ctx, argv[1], changed)) return *answered;
+  if (const Answered answered = find_changes(ctx, watched, changed)) return *answered;
   if (changed) {
     ctx.reply.null_array();
     return EvalStatus::kDone;
@@ -91,10 +92,10 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
   const size_t start = ctx.reply.size();
   const auto before = ctx.rows.written();
   bool needs_rows = false;
-  ctx.reply.array(argv.size() - 2);
-  ctx.rows.work.allow_arguments(argv.size());
+  if (!bare) ctx.reply.array(commands.size());
+  ctx.rows.work.allow_arguments(commands.size() + 2);
   size_t charged = before.bytes;
-  for (const std::string_view command : argv.subspan(2)) {
+  for (const std::string_view command : commands) {
     const size_t own_start = ctx.reply.size(), written = ctx.rows.written().bytes;
     if (!ctx.rows.work.spend(kWorkOfCommand + (written - std::exchange(charged, written)) / kWrittenBytesInUnit))
       return EvalStatus::kNeedsRows;
@@ -116,6 +117,16 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
     return EvalStatus::kRefused;
   }
   return needs_rows ? EvalStatus::kNeedsRows : EvalStatus::kDone;
+}
+
+EvalStatus exec(EvalContext& ctx, Argv argv) {
+  if (argv.size() < 2) return fail(ctx, kMalformed);
+  const std::optional<Token> token = argv.size() > 3 ? Token::decode(argv[2]) : std::nullopt;
+  if (!token) return run_commands(ctx, argv[1], argv.subspan(2), false);
+  if (const Answered answered = recall(ctx, *token)) return *answered;
+  const size_t start = ctx.reply.size();
+  const EvalStatus status = run_commands(ctx, argv[1], argv.subspan(3), token->bare);
+  return status == EvalStatus::kDone && token->kept ? remember(ctx, *token, start) : status;
 }
 
 }  // namespace

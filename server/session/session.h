@@ -159,7 +159,7 @@ class Session {
   bool admit(Argv argv);
   bool needs_shared_values(const CommandSpec& spec, Argv argv) const;
   std::string objection(const Invocation& command) const;
-  void execute(const Invocation& command, std::string_view refusal = {});
+  void execute(const Invocation& sent, std::string_view refusal = {});
   void dispatch(const Invocation& command);
   void take_way(const Invocation& command);
 

@@ -1,6 +1,7 @@
 // Every command of a connection passes Session::execute() before it runs or is queued.
 #include <algorithm>
 
+#include "server/call/tokens.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/info/refusals.h"
 #include "server/session/parts/wording.h"
@@ -14,7 +15,8 @@ constexpr size_t kScansAtOnce = 16;  // of one connection; each may gather some 
 // A CAIRN.WITH has a consistency if its command may run.
 std::optional<Consistency> prefixed_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
   if (argv.size() < 3 || sink.level() < kProtocolsLevel) return std::nullopt;
-  const CommandSpec* inner = find_command(argv[2]);
+  const Invocation next = look_up(argv.subspan(2));
+  const CommandSpec* inner = behind_token(next).value_or(next).spec;
   const SessionCommand kind = inner != nullptr ? inner->session : SessionCommand::kNone;
   if (kind == SessionCommand::kWith || (client.transaction.open() && kind != SessionCommand::kExec))
     return std::nullopt;
@@ -118,16 +120,22 @@ bool Session::admit(Argv argv) {
   Invocation command = look_up(argv);
   const bool scan = command.spec != nullptr && command.spec->form == CommandForm::kScan;
   if (sender_.barrier() == Barrier::Kind::kScans && (!scan || replies_.size() >= kScansAtOnce)) return false;
-  const bool prefixed = command.spec != nullptr && command.spec->session == SessionCommand::kWith;
+  const bool prefixed =
+      command.spec != nullptr && command.spec->session == SessionCommand::kWith && !is_once(*command.spec);
   sender_.set_with(prefixed ? prefixed_consistency(client_, sink_, argv) : std::nullopt);
   if (sender_.with()) command = look_up(words());
+  const Invocation sent = command;
+  const std::optional<Invocation> once = behind_token(sent);  // it travels as an EXEC that writes
+  if (once) command = *once;
   const CommandSpec* spec = command.spec;
   std::string_view refusal;  // if it would have to wait, and cannot
-  if (spec != nullptr && hub_.paused() && objection(command).empty() && is_paused(hub_, client_, command)) {
+  if (spec != nullptr && hub_.paused() && objection(command).empty() &&
+      ((once && hub_.pauses(kExecCommand)) || is_paused(hub_, client_, command))) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
-  } else if (spec != nullptr && needs_shared_values(*spec, command.argv) && spec->level <= sink_.level() &&
-             objection(command).empty() && hub_.shared != nullptr) {  // null: the node loads
+  } else if (spec != nullptr && (needs_shared_values(*spec, command.argv) || (once && !hub_.keyspaces.known)) &&
+             spec->level <= sink_.level() && objection(command).empty() &&
+             hub_.shared != nullptr) {  // null: the node loads
     const SharedValues::Currency currency = hub_.shared->currency();
     postponed_ = currency == SharedValues::Currency::kAsking;
     if (currency != SharedValues::Currency::kCurrent) {
@@ -139,12 +147,14 @@ bool Session::admit(Argv argv) {
   if (postponed_) return false;
   std::shared_ptr<LongCommand>& shared = hub_.long_command;
   if (parser_.long_command()) shared = parser_.long_command();
-  execute(command, refusal);
+  execute(sent, refusal);
   if (shared) shared.reset();
   return true;
 }
 
-void Session::execute(const Invocation& command, std::string_view refusal) {
+void Session::execute(const Invocation& sent, std::string_view refusal) {
+  const std::optional<Invocation> once = behind_token(sent);
+  const Invocation& command = once ? *once : sent;
   replies_.set_muted(client_.replies_off || std::exchange(client_.skip_next, false));
   CommandStats* stats = options_.stats;
   if (stats != nullptr) stats->commands.add_owned();
@@ -169,15 +179,21 @@ void Session::execute(const Invocation& command, std::string_view refusal) {
   };
   if (!refusal.empty()) return reject(refusal);
   if (const std::string error = objection(command); !error.empty()) return reject(error);
-  if (spec->level > kFirstLevel && spec->level > sink_.level()) {
+  if (const CommandSpec* newest = once && sent.spec->level > spec->level ? sent.spec : spec;
+      newest->level > kFirstLevel && newest->level > sink_.level()) {
     return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
-                                     : needs_level(spec->name));
+                                     : needs_level(newest->name));
   }
   if (spec->older_words_max != 0 && argv.size() > spec->older_words_max && sink_.level() < kCostsLevel)
     return reject(needs_level(std::string(spec->name) + " with an option"));
   if (client_.subscribed && client_.proto == 2 && !subscribers_may_run(*spec)) {
     return reject("ERR Can't execute '" + full_name(*spec, subcommand) +
                   "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");
+  }
+  if (once) {
+    const std::string error = token_objection(sent.argv[1], command, client_.transaction.open());
+    if (!error.empty()) return reject(error);
+    if (stats != nullptr) stats->of(*sent.spec, nullptr).calls.add_owned();
   }
   last_command_ = spec;
   last_subcommand_ = subcommand;
@@ -192,7 +208,7 @@ void Session::execute(const Invocation& command, std::string_view refusal) {
   if (own == SessionCommand::kClient && subcommand->name == "REPLY") switch_replies(client_, replies_, argv[2]);
   if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
   if (own == SessionCommand::kSubscription) replies_.set_muted(false);  // Its confirmations are pushes.
-  dispatch(command);
+  dispatch(sent);
 }
 
 void Session::dispatch(const Invocation& command) {
@@ -205,6 +221,7 @@ void Session::take_way(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
+  if (const std::optional<Invocation> once = behind_token(command)) return transactions_.run_once(command, *once);
   if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
   if (command.subcommand != nullptr && runs_in_range(command, sink_))
     return send_subcommand(command, sender_, replies_);

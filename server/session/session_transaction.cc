@@ -4,13 +4,17 @@
 #include <list>
 
 #include "base/plant.h"
+#include "consensus/protocol.h"
+#include "server/call/tokens.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server {
 namespace {
 constexpr std::string_view kBadReply = "ERR internal error: the reply of a transaction could not be read";
+constexpr std::string_view kTokenWithoutLeader = "ERR CAIRN.ONCE needs a keyspace with one leader";
 
 void answer_queued(CommandSender& sender, const QueuedCommand& command, std::string& target) {
   std::vector<std::string_view> words;
@@ -55,6 +59,13 @@ std::string merge_exec(CommandSender& sender, std::span<const QueuedCommand> com
     replies.remove_prefix(length);
   }
   return out;
+}
+
+// This node could not find or start it, so it only answers that error.
+bool is_failed_script(std::string_view command) {
+  std::vector<std::string_view> words;
+  const auto call = read_words(command, words) ? ScriptCall::parse(words) : std::nullopt;
+  return call && (call->options & ScriptCall::kFailed) != 0;
 }
 }  // namespace
 
@@ -170,7 +181,7 @@ void TransactionCommands::watch(const CommandSpec& spec, Argv argv) {
 
 // ---- EXEC ----
 
-void TransactionCommands::exec(const CommandSpec& spec) {
+void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) {
   if (!client_.transaction.open()) return sender_.answer_error("ERR EXEC without MULTI");
   const KeyPlace first = client_.transaction.place().value_or(sender_.places().of({}));
   const auto on_any_key = [&](const QueuedCommand& command) {
@@ -178,7 +189,7 @@ void TransactionCommands::exec(const CommandSpec& spec) {
            (command.spec->place == CommandPlace::kScript && sender_.places().joins_ranges(first.keyspace));
   };
   const bool alone = first.slot == kAcrossRanges || std::ranges::any_of(client_.transaction.commands(), on_any_key);
-  if (alone && !sender_.run_alone(spec, {})) return;
+  if (alone && !(once != nullptr ? sender_.run_alone(*once->spec, once->argv) : sender_.run_alone(spec, {}))) return;
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;
@@ -194,6 +205,16 @@ void TransactionCommands::exec(const CommandSpec& spec) {
   place.database = client_.selected.database;
   std::vector<std::string_view> argv{{}, watched};
   uint64_t flags = 0;
+  std::string token_command;
+  if (once != nullptr) {
+    std::vector<std::string_view> commands;
+    for (const QueuedCommand& command : transaction.commands()) commands.emplace_back(command.words);
+    const std::optional<Token> token = token_of(once->argv[1], commands, false);
+    if (!token) return sender_.answer_error("EXECABORT a transaction without a key cannot have a token");
+    if (consensus::is_convergent(place.keyspace)) return sender_.answer_error(kTokenWithoutLeader);
+    argv.push_back(token_command = token->encode());
+    flags = kTokenCommand.flags;
+  }
   std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
@@ -218,6 +239,32 @@ void TransactionCommands::exec(const CommandSpec& spec) {
   }
   if (CAIRN_PLANTED("multi-split-in-two") && argv.size() > 3) return hand_over_halves(carrier, argv, place);
   sender_.send(carrier, argv, place, account);
+}
+
+// ---- CAIRN.ONCE ----
+
+// A single command travels as a transaction of its own, which knows nothing of the keys that the client watches.
+void TransactionCommands::run_once(const Invocation& sent, const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  if (spec.session == SessionCommand::kExec) return exec(spec, &sent);
+  const KeyPlaces& places = sender_.places();
+  std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
+  if (!place) return sender_.answer_error(places.apart_error(spec, command.argv));
+  if (consensus::is_convergent(place->keyspace)) return sender_.answer_error(kTokenWithoutLeader);
+  const CommandSpec& carrier = exec_command(spec.flags | kTokenCommand.flags);
+  if (sender_.redirected(carrier, *place)) return;
+  const bool script = spec.place == CommandPlace::kScript, joins = places.joins_ranges(place->keyspace);
+  if (joins && !pattern_heads(spec, command.argv).empty()) place = KeyPlace{place->keyspace, kAcrossRanges};
+  const bool alone = place->slot == kAcrossRanges || reads_by_pattern(spec) || (script && joins);
+  if (alone && !sender_.run_alone(*sent.spec, sent.argv)) return;
+  QueuedCommand queued{&spec, command.subcommand, {}, false, places.selection()};
+  append_words(queued.words, command.argv);
+  Token token = token_of(sent.argv[1], std::array{std::string_view(queued.words)}, true).value_or(Token());
+  const std::string resolved = script ? sender_.queued_script(queued, *place) : "";
+  token.kept = !script || !is_failed_script(resolved);  // after NOSCRIPT it is free for the EVAL that follows
+  const std::string token_command = token.encode();
+  const std::array<std::string_view, 4> argv{carrier.name, {}, token_command, script ? resolved : queued.words};
+  sender_.send(carrier, argv, *place, {command});
 }
 
 // The bug of the zoo: each half is atomic.

@@ -14,10 +14,11 @@ class TransactionCommands {
   static bool takes(const CommandSpec& spec) { return spec.session >= SessionCommand::kMulti; }
   void execute(const CommandSpec& spec, Argv argv);
   void queue(const Invocation& command);
+  void run_once(const Invocation& sent, const Invocation& command);  // CAIRN.ONCE, and what follows its token
 
  private:
   void watch(const CommandSpec& spec, Argv argv);
-  void exec(const CommandSpec& spec);
+  void exec(const CommandSpec& spec, const Invocation* once = nullptr);
   bool too_much(Argv argv);
   bool concerns_databases(const CommandSpec& spec, Argv argv);
   std::optional<KeyPlace> join(const CommandSpec& spec, Argv argv);

@@ -60,8 +60,8 @@ Result<void> check_lent_commands(const std::vector<LineWords>& commands) {
   for (size_t at = 0; at < commands.size(); ++at) {
     const std::vector<std::string_view> argv(commands[at].begin(), commands[at].end());
     Invocation command = look_up(argv);
-    if (command.known() && command.spec->session == SessionCommand::kWith && argv.size() > 2)
-      command = look_up(Argv(argv).subspan(2));
+    while (command.known() && command.spec->session == SessionCommand::kWith && command.argv.size() > 2)
+      command = look_up(command.argv.subspan(2));
     if (!command.known() || !command.has_arity()) continue;
     const SessionCommand own = command.spec->session;
     if (needs_connection(command))

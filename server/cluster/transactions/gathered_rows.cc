@@ -6,6 +6,7 @@
 #include "server/replica/evaluation/own_rows.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "sharding/token_keys.h"
 
 namespace cairn::server {
 namespace {
@@ -114,7 +115,7 @@ RowResult GatheredRows::get(std::string_view row_key) {
   if (key == nullptr || !key->has_meta) return {};
   if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
   if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
-  if (has_none(*key, row_key)) return {};
+  if (has_none(*key, row_key) && !sharding::is_token_row(row_key)) return {};  // no meta row tells of tokens
   if (key->all.end.complete) {
     const auto row = first_from(key->all.rows, row_key);
     return row != key->all.rows.end() && row->first == row_key ? RowResult{RowState::kFound, row->second} : RowResult{};

@@ -1,7 +1,9 @@
 #include "server/commands/rows/row_format.h"
 
 #include "base/codec.h"
+#include "server/commands/rows/token_row.h"
 #include "sharding/key_encoding.h"
+#include "sharding/token_keys.h"
 
 namespace cairn::server {
 namespace {
@@ -113,6 +115,7 @@ void append_chunked_element(std::string& out, const ElementValue& value) {
 
 uint64_t row_expiry(std::string_view row_key, std::string_view value) {
   if (sharding::is_block_row(row_key)) return Decoder(value).varint();
+  if (const auto token = TokenRow::decode(value); token && sharding::is_token_row(row_key)) return token->expire_ms;
   MetaRow row;
   if (value.size() < 10 || value[1] != static_cast<char>(kHasExpiry)) return 0;  // most rows
   if (!decode_meta_row(value, row) || row.has_more_rows()) return 0;

@@ -13,6 +13,7 @@
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
 #include "server/commands/list/list_commands.h"
 #include "server/commands/messages/message_commands.h"
+#include "server/commands/once.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/scripting/script_commands.h"
 #include "server/commands/series/search/search_commands.h"
@@ -49,6 +50,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"scripting", kScriptCommands, kCollectionsLevel},
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},
+    {"connection", kOnceCommands, kTogetherLevel},
     {"string", kSiblingCommands, kProtocolsLevel},
     {"timeseries", kSeriesCommands, kSeriesLevel},
     {"timeseries", kSearchCommands, kSeriesLevel},
@@ -143,7 +145,7 @@ const CommandSpec* find_command(std::string_view name) {
 
 const CommandSpec* find_queued_command(std::string_view name) {
   if (!is_internal(name)) return find_command(name);
-  for (const CommandSpec* spec : {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand}) {
+  for (const CommandSpec* spec : {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand, &kTokenCommand}) {
     if (spec->name == name) return spec;
   }
   return nullptr;

@@ -8,6 +8,7 @@
 #include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
+#include "sharding/token_keys.h"
 
 namespace cairn::server {
 namespace {
@@ -29,7 +30,7 @@ void add_changed_keys(std::string_view operations, bool convergent, uint64_t wri
   for (storage::Op op; reader.next(op);) {
     if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow)
       notices.push_back({.kind = Notice::Kind::kAllChanged});
-    const std::string_view prefix = sharding::key_prefix_of(op.key);
+    const std::string_view prefix = sharding::changed_key_of(op.key);
     if (convergent && op.kind == storage::OpKind::kDelete) continue;
     if (prefix.empty() || std::exchange(last, prefix) == prefix) continue;
     Notice& changed = notices.emplace_back(Notice{.kind = Notice::Kind::kChanged, .sender = writer});

@@ -9,7 +9,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
-#include "sharding/key_encoding.h"
+#include "sharding/token_keys.h"
 
 namespace cairn::server {
 namespace {
@@ -180,7 +180,7 @@ void Evaluator::note_changes(std::string_view operations) {
     if (op.kind == storage::OpKind::kClear) {
       watched_.all_changed(evaluation_);
     } else {
-      watched_.changed(sharding::key_prefix_of(op.key), evaluation_);
+      watched_.changed(sharding::changed_key_of(op.key), evaluation_);
     }
   }
 }

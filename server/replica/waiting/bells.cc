@@ -3,6 +3,7 @@
 #include "server/call/transaction_steps.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "sharding/token_keys.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
@@ -23,7 +24,7 @@ void Bells::changed(std::string_view operations) {
   storage::BatchReader reader(operations);
   for (storage::Op op{}; !empty() && reader.next(op);) {
     if (op.kind == storage::OpKind::kClear) expire(kNever);
-    const std::pair<std::string, std::string> first{sharding::key_prefix_of(op.key), ""};
+    const std::pair<std::string, std::string> first{sharding::changed_key_of(op.key), ""};
     for (auto at = by_keys_.lower_bound(first); at != by_keys_.end() && at->first == first.first;
          at = by_keys_.lower_bound(first))
       ring(std::string(at->second));

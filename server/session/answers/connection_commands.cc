@@ -197,6 +197,10 @@ void refuse_with(const OwnCall& call) {
   call.reply.error("ERR CAIRN.WITH stands once before a command; in a transaction only before EXEC");
 }
 
+void refuse_once(const OwnCall& call) {
+  call.reply.error("ERR CAIRN.ONCE stands once before a command, and behind CAIRN.WITH");
+}
+
 constexpr OwnCommand kConnectionAnswers[] = {
     {"ASKING", asking},
     {"AUTH", auth},
@@ -211,6 +215,7 @@ constexpr OwnCommand kConnectionAnswers[] = {
     {"SWAPDB", swapdb},
     {"UNWATCH", unwatch},
     {"CAIRN.CONSISTENCY", answer_consistency},
+    {"CAIRN.ONCE", refuse_once},
     {"CAIRN.WITH", refuse_with},
 };
 

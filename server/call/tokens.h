@@ -1,0 +1,23 @@
+// What a connection's node does with CAIRN.ONCE: it finds the command behind the token, and what a repetition must
+// share with it.
+#pragma once
+
+#include "server/commands/once.h"
+
+namespace cairn::server {
+
+// None: `sent` is no CAIRN.ONCE, or no command follows its token.
+inline std::optional<Invocation> behind_token(const Invocation& sent) {
+  if (sent.spec == nullptr || !is_once(*sent.spec) || !sent.has_arity()) return std::nullopt;
+  const Invocation command = look_up(sent.argv.subspan(2));
+  const bool prefix = command.spec != nullptr && command.spec->session == SessionCommand::kWith;
+  return prefix ? std::nullopt : std::optional(command);
+}
+
+// Why the command cannot have this token. Empty: it can. Requires: the command has its arity.
+std::string token_objection(std::string_view token, const Invocation& command, bool in_transaction);
+
+// `commands` are as append_words() writes them, and the key points into them. None: they name no key.
+std::optional<Token> token_of(std::string_view name, Argv commands, bool bare);
+
+}  // namespace cairn::server

@@ -1,0 +1,48 @@
+// CAIRN.ONCE: a command travels as an EXEC whose first command names its token, and a row keeps its reply
+// (docs/using/consistency.md).
+#pragma once
+
+#include <array>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+inline constexpr size_t kTokenBytesMax = 128;
+inline constexpr size_t kTokenReplyBytesMax = 1U << 20;
+inline constexpr uint64_t kTokenLifeMs = uint64_t{10} * 60 * 1000;
+
+// clang-format off
+inline constexpr auto kOnceCommands = std::to_array<CommandSpec>({
+    {.name = "CAIRN.ONCE", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
+     .arguments = "token command [arg]...", .summary = "Runs a command or EXEC once, however often it is sent", .since = "7.0.0",
+     .differs = "Not in Redis. [Tokens](consistency.md#tokens)"},
+});
+// clang-format on
+inline bool is_once(const CommandSpec& spec) {
+  return spec.session == SessionCommand::kWith && spec.name == kOnceCommands[0].name;
+}
+
+// It is never run: EXEC takes it for its Token.
+extern const CommandSpec kTokenCommand;
+
+struct Token {
+  std::string_view key;  // its row lies among those of this key
+  std::string_view name;
+  uint64_t fingerprint = 0;  // of what the client has sent
+  bool bare = false;         // the client has sent one command, and gets its reply without an array
+  bool kept = true;          // false: it only looks for an earlier reply
+
+  std::string encode() const;  // as a command of EXEC
+  static std::optional<Token> decode(std::string_view command);
+};
+
+// Before the commands run. It answers if they have run before, or if others have under this token.
+std::optional<EvalStatus> recall(EvalContext ctx, const Token& token);
+// After they have run: keeps the reply that begins at `start`. `ctx` is in the database in which they began.
+EvalStatus remember(EvalContext ctx, const Token& token, size_t start);
+
+}  // namespace cairn::server
