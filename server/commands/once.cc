@@ -5,6 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/rows/token_row.h"
 #include "server/commands/transaction.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "sharding/token_keys.h"
 
