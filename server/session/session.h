@@ -159,9 +159,9 @@ class Session {
   // session_admission.cc
   bool admit(Argv argv);
   bool needs_shared_values(const CommandSpec& spec, Argv argv) const;
-  std::string_view await_keyspace(const Invocation& command);
+  std::string_view await_keyspace(const Invocation& command, bool has_token);
   std::string objection(const Invocation& command) const;
-  void execute(const Invocation& command, std::string_view refusal = {});
+  void execute(const Invocation& sent, std::string_view refusal = {});
   void dispatch(const Invocation& command);
   void take_way(const Invocation& command);
 

@@ -478,7 +478,7 @@ def shape(value, depth=0):
     return type(value).__name__
 
 
-NOT_IN_REDIS = {b"cairn.consistency", b"cairn.range", b"cairn.resolve", b"cairn.siblings", b"cairn.with", b"clusterscan"}  # Valkey has the last
+NOT_IN_REDIS = {b"cairn.consistency", b"cairn.once", b"cairn.range", b"cairn.resolve", b"cairn.siblings", b"cairn.with", b"clusterscan"}  # Valkey has the last
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
                     b"waitaof delex delifeq digest msetex xackdel xdelex".split())  # of later versions
 NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby ts.info ts.madd ts.range "
@@ -625,7 +625,8 @@ class Checks:
             self.check(keys[:2] == [b"slots", b"nodes"], "CLUSTER SHARDS", shard)
         for line in ("MSET,a,1,b,2", "MSETNX,a,1,b,2", "RENAME,a,b", "RENAMENX,a,b", "COPY,a,b", "LCS,a,b", "BITOP,OR,a,b", "BITOP,OR,{b}x,b,a"):
             answer = ours(*line.split(","))
-            self.check(answer == Error("CROSSSLOT Keys in request don't hash to the same slot"), line, answer)
+            self.check(not (isinstance(answer, Error) and answer.startswith("CROSSSLOT")), line, answer)
+        ours("DEL", "a", "b", "{b}x")
         answer = ours("SWAPDB", "0", "1")
         self.check(answer == Error("ERR SWAPDB is not allowed in cluster mode"), "SWAPDB", answer)
         for name in ("READONLY", "READWRITE", "ASKING"):

@@ -43,7 +43,7 @@ def life(workspace):
     expect(create_keyspace(cluster, name="one", sharding="whole", number=7)["number"] == 7, "a chosen number")
     with cluster.nodes[1].client_connection() as a, cluster.nodes[2].client_connection() as b:
         answers(a, ("SET k zero", b"OK"), ("SELECT 16", "out of range"), ("SELECT 1", b"OK"), ("GET k", None), ("SET k one", b"OK"),
-                ("SET gone x PX 1", b"OK"), ("MSET k 1 l 2", "CROSSSLOT"), ("SELECT 7", b"OK"), ("MSET k 1 l 2", b"OK"), ("DBSIZE", 2))
+                ("SET gone x PX 1", b"OK"), ("MSETNX k 1 l 2", 0), ("SELECT 7", b"OK"), ("MSET k 1 l 2", b"OK"), ("DBSIZE", 2))
         expect(b" db=7 " in a("CLIENT", "INFO"), "CLIENT INFO")
         answers(b, ("MULTI", b"OK"), ("SELECT 1", b"QUEUED"), ("GET k", b"QUEUED"), ("EXEC", [b"OK", b"one"]))
         wait_for(lambda: b("DBSIZE") == 1, "a key that expires by itself")

@@ -98,7 +98,9 @@ bool Vacancies::has_asked(Need need, Input input) const {
 
 std::optional<std::string_view> Vacancies::admit(const Invocation& command, Input input, SharedValues& shared,
                                                  const std::function<void()>& resume) {
-  const std::optional<Need> need = need_of(command);
+  std::optional<Need> need = need_of(command);
+  if (need == 0U && input.has_token && command.spec->place != CommandPlace::kEverywhere)
+    need = is_vacant(selection().keyspace) ? selection().number : client_.selected.number;
   if (!need) {
     // What follows a BLPOP in another keyspace may count on what was written while it waited.
     if (!is_vacant(selection().keyspace)) question_.reset();

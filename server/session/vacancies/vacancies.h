@@ -22,6 +22,7 @@ class Vacancies {
     uint64_t command_end = 0;
     uint64_t received = 0;
     bool ended = false;  // the client sends no more
+    bool has_token = false;  // the command writes that, even if it only reads
   };
 
   Vacancies(ClientState& client, const KeyspaceChoices& choices) : client_(client), choices_(choices) {}
