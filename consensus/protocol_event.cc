@@ -102,7 +102,7 @@ EventKindFacts facts_of(ProtocolEvent::Kind kind) {
     case kSynchronization:
       return {"synchronization", kNone, 0,
               "synchronization: sends its history up to {zxid}, and NEWLEADER as zxid {epoch}:0"};
-    case kBroadcast: return {"broadcast", kNone, 0, "broadcast: a quorum has its history, up to {zxid}"};
+    case kBroadcast: return {"broadcast", kNone, 0, "broadcast: has brought a quorum to its history, up to {zxid}"};
     case kReadRepair:
       return {"read-repair", kTo, kBurstMs, "read repair: finds that {node} differs in {count key}, and merges both"};
     case kHintNoted: return {"hint-noted", kNone, kBurstMs, "notes hints for {count key} that {node} has not taken"};

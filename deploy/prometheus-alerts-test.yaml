@@ -56,6 +56,7 @@ tests:
       - {series: 'cairn_disk_free_bytes{instance="a"}', values: '50x40'}
       - {series: 'cairn_disk_size_bytes{instance="a"}', values: '100x40'}
       - {series: 'cairn_consensus_indeterminate_total{instance="a"}', values: '0x40'}
+      - {series: 'cairn_transaction_oldest_intent_seconds{instance="a"}', values: '2x37 40 0 0'}
       - {series: 'cairn_loop_seconds_total{instance="a",loop="range",phase="idle"}', values: '0+40x40'}
       - {series: 'cairn_admin_refused_total{instance="a",reason="token"}', values: '0 1 2 2x37'}
       - {series: 'cairn_cluster_ranges{instance="c",state="at_risk"}', values: '16x40'}
@@ -80,6 +81,7 @@ tests:
       - {series: 'cairn_jobs{instance="c",state="blocked"}', values: '1x50'}
       - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x50'}
       - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '5x50'}
+      - {series: 'cairn_transaction_oldest_intent_seconds{instance="c"}', values: '0+60x50'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 45m
@@ -90,3 +92,4 @@ tests:
           - {labels: '{alertname="CairnSiteUnreachable"}', value: 1}
           - {labels: '{alertname="CairnJobBlocked"}', value: 1}
           - {labels: '{alertname="CairnJobStuck"}', value: 1}
+          - {labels: '{alertname="CairnIntentsStay"}', value: 1}

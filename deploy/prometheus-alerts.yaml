@@ -156,6 +156,13 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} commands on {{ $labels.instance }} were answered INDETERMINATE in ten minutes"
           action: "Leaders were lost with writes under way; applications must find out whether those took effect."
+      - alert: CairnIntentsStay
+        expr: cairn_transaction_oldest_intent_seconds > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction has locked keys on {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          action: "The range that decides it does not answer: `cairnd status` names the nodes to start. `cairnd transactions` shows the keys that commands wait for."
       - alert: CairnLoopBusy
         expr: 1 - rate(cairn_loop_seconds_total{loop="range",phase="idle"}[5m]) > 0.95
         for: 15m

@@ -219,6 +219,37 @@ void add_consensus(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
 }
 
+void add_transactions(MetricsText& page, const ShardFacts& shard) {
+  const TransactionMetrics& m = shard.own.transactions;
+  for (const auto& [outcome, count] :
+       {std::pair("committed", &m.committed), std::pair("read", &m.read), std::pair("failed", &m.failed)}) {
+    page.counter("cairn_transactions_total",
+                 "Commands, EXECs and scripts across ranges whose clients are here; read: it changed nothing.", *count,
+                 label("outcome", outcome));
+  }
+  page.counter("cairn_transaction_commits_total", "Commits across ranges; each serves one or more transactions.",
+               m.groups);
+  page.counter("cairn_transaction_retries_total", "Attempts that met a conflict or lost their locks, and began again.",
+               m.retries);
+  page.histogram("cairn_transaction_duration_seconds",
+                 "Time of a transaction across ranges that did not fail, with its waits and retries.",
+                 m.duration.view());
+  page.counter("cairn_transaction_intents_settled_total",
+               "Intents whose outcome a leader here had to ask for, because no coordinator told it.", m.settled);
+  page.counter("cairn_transaction_lock_waits_total",
+               "Commands and transactions that waited here for a transaction across ranges.",
+               shard.own.replica.lock_waits);
+}
+
+void add_intents(MetricsText& page, const TransactionFacts& facts) {
+  page.gauge("cairn_transaction_open_records", "Intents and decisions of transactions in the ranges led here.",
+             number(facts.intents), "kind=\"intent\"");
+  page.gauge("cairn_transaction_open_records", "", number(facts.decisions), "kind=\"decision\"");
+  page.gauge("cairn_transaction_oldest_intent_seconds",
+             "How long this node has seen the oldest intent in the ranges that it leads; it looks every 2 s.",
+             number(facts.oldest_intent_ms) / 1000);
+}
+
 void add_shards(MetricsText& page, const NodeAdmin& node) {
   const std::vector<ShardFacts> shards = node.shards();
   for (const ShardFacts& shard : shards) {
@@ -227,6 +258,7 @@ void add_shards(MetricsText& page, const NodeAdmin& node) {
     add_convergent(page, shard);
     add_log(page, shard);
     add_consensus(page, shard);
+    add_transactions(page, shard);
     add_store_metrics(page, shard, node.keyspace().strategy);
   }
   page.set_common_label("");
@@ -416,6 +448,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_clients(page, s);
   add_commands(page, *s.stats);
   add_shards(page, *s.node);
+  add_intents(page, s.node->transactions());
   add_ranges(page, *s.node);
   add_keyspace_metrics(page, *s.node);
   const Footprint used = s.node->footprint();

@@ -39,6 +39,8 @@ void NodeWatch::look(const HostFacts& host) {
   own_.disk_bytes = node.disk_bytes();
   own_.disk_free_bytes = host.disk_free_bytes;
   own_.disk_size_bytes = host.disk_size_bytes;
+  node.watch_intents();
+  own_.transactions = node.transactions();
   node.set_facts(own_);
 
   for (const PeerView& peer : node.peers()) {

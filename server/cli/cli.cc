@@ -192,6 +192,7 @@ CliTable all_commands() {
   add_range_commands(table);
   add_keyspace_commands(table);
   add_job_commands(table);
+  add_transaction_commands(table);
   add_storage_commands(table);
   add_config_commands(table);
   add_recover_command(table);

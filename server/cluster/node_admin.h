@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -117,6 +118,10 @@ class NodeAdmin : NodePart {
   bool has_room() const;        // false: writes are refused because the disk is full
   bool has_memory() const;      // false: writes wait because flushes lag
 
+  // ---- transactions across ranges ----
+  TransactionFacts transactions() const;
+  void watch_intents();  // the age of an intent counts from the first of these calls that has seen it
+
   // ---- requests ----
   void set_facts(NodeFacts facts);  // for the other nodes
   // The status of a range as its leader confirms it; none: no leader answered.
@@ -158,6 +163,7 @@ class NodeAdmin : NodePart {
   const PlannerDriver& planner_;
   Scrubs& scrubs_;
   Survival& survival_;
+  std::map<std::string, Instant> intents_seen_;  // by the id of the transaction
 };
 
 }  // namespace cairn::server

@@ -238,6 +238,15 @@ InfoSections Node::info_sections() const {
   counters.emplace_back("pubsub_patterns", std::to_string(clients.patterns));
   counters.emplace_back("pubsubshard_channels", std::to_string(clients.shard_channels));
   counters.emplace_back("tracking_total_keys", std::to_string(clients.tracked_keys));
+  const TransactionFacts across = admin_.transactions();
+  for (const auto& [name, count] :
+       {std::pair("transactions_committed", across.committed), std::pair("transactions_read", across.read),
+        std::pair("transactions_failed", across.failed), std::pair("transaction_commits", across.commits),
+        std::pair("transaction_retries", across.retries), std::pair("transaction_intents_settled", across.settled),
+        std::pair("transaction_lock_waits", across.lock_waits), std::pair("transaction_intents", across.intents),
+        std::pair("transaction_decisions", across.decisions)}) {
+    counters.emplace_back(name, std::to_string(count));
+  }
   sections.push_back(fields("replication", {{"role", "master"},
                                             {"connected_slaves", "0"},
                                             {"master_failover_state", "no-failover"},

@@ -1,4 +1,5 @@
 """What an operator does with a cluster whose ranges live: requests to the admin API, and waiting for their end."""
+import contextlib
 import json
 import os
 import urllib.error
@@ -7,6 +8,7 @@ from typing import Any
 
 from cluster import Cluster, Node, expect, free_base, http_get, http_request, process_state, wait_for
 from network import Network
+from resp import Error
 
 
 def answering(cluster: Cluster | Network) -> list[Node]:
@@ -44,6 +46,18 @@ def create_keyspace(cluster: Cluster | Network, **body: Any) -> Any:
         status, keyspace, _ = call(node, "POST", "/v1/keyspaces", body)
     expect(status == 201, "POST %s answers %d %s" % (body, status, keyspace))
     return keyspace
+
+
+def contend(nodes: list[Node], command: list[Any]) -> None:
+    """A client of each node sends the command, all at the same time, and again."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(node.client_connection()) for node in nodes]
+        for _ in range(10):
+            for client in clients:
+                client.send(*command)
+            for client in clients:
+                reply = client.read()
+                expect(not isinstance(reply, Error), "%s: %s" % (command, reply))
 
 
 def in_zones(cluster: Cluster | Network, zones: list[str], replace_after: str = "30m") -> None:

@@ -5,21 +5,26 @@
   woken     So do clients that wait at several keys.
   faults    Lists and a bank show no anomaly while nodes are killed and paused, and ranges change. With --full: for 10 minutes.
   locks     Within 3 s of the death or pause of the node that coordinates transactions, their keys can be written.
+  shown     The admin API, the metrics, INFO, the command line and SLOWLOG show transactions, waits and the hottest locks.
+  stay      They show intents for as long as the range that decides them does not answer.
 
 The names of the checks have the sharding of the keyspace. Those with `whole` run only with --full."""
 import collections
 import itertools
+import json
 import random
 import signal
+import subprocess
 import threading
 import time
 
 import beside_redis
 from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGrammar
 from any_keys_load import Load
-from cluster import Cluster, Runner, expect, wait_for
-from operations import create_keyspace, get, order, reshape_at_random
+from cluster import BINARY, Cluster, Runner, expect, info, metrics, wait_for
+from operations import call, contend, create_keyspace, get, order, reshape_at_random
 from resp import Client, Error
+from run_admin import ask, check_against
 
 SIZES = (4, 40, 4, 600, 40, 7000)  # the last only with --full
 SPLIT_KEYS = ("b", "l", "sp", "w2")  # between the keys of the grammar
@@ -171,6 +176,80 @@ def locks(workspace, sharding, rounds):
     print("  all keys written after %s s" % " ".join("%.2f" % wait for wait in waits), flush=True)
 
 
+def transactions_text(node, *options):
+    command = [BINARY, "transactions", "--address", "127.0.0.1:%d" % node.admin, *options]
+    return subprocess.run(command, capture_output=True, text=True, timeout=30, check=True).stdout
+
+
+def shown(workspace):
+    cluster = start(workspace, "hash")
+    node = cluster.nodes[0]
+    own = lambda one: call(one, "GET", "/v1/node/transactions")[1]
+    script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+    with node.client_connection() as client:
+        client("CONFIG", "SET", "slowlog-log-slower-than", 1)
+        for words in (["MSET", "a", 1, "b", 2], ["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"], ["EVAL", script, 2, "a", "b"], ["MSETNX", "a", 0, "b", 0]):
+            client(*words)
+        slow = [b" ".join(entry[3]).decode() for entry in client("SLOWLOG", "GET", 100)]
+    expect({"MSET a 1 b 2", "EXEC", "EVAL %s 2 a b" % script} <= set(slow), "the slow log: %s" % slow)
+    first = own(node)
+    expect([first[name] for name in ("committed", "commits", "read", "failed")] == [3, 3, 1, 0], "the figures: %s" % first)
+    expect(first["duration_us"]["count"] == 4 and 0 < first["duration_us"]["p50"] <= first["duration_us"]["p99"], "the times: %s" % first)
+
+    def is_hot(key, name, shown_as):
+        contend(cluster.nodes, ["MSET", key, 1, key + b"2", 2, key + b"3", 3])
+        return any(lock.get(name, "").startswith(shown_as) for one in cluster.nodes for lock in own(one)["hot_locks"])
+    wait_for(lambda: is_hot(b"\x1b[1m", "key", "\x1b[1m"), "a wait for a key with a control character")
+    wait_for(lambda: is_hot(b"\xff", "key_escaped", "%FF"), "a wait for a key that is no text")
+
+    def at_rest():
+        answer = get(cluster, "/v1/transactions")
+        current = [one["figures"] for one in answer["nodes"]] == [own(one) for one in sorted(cluster.nodes, key=lambda one: int(info(one.client, "consensus")["node_id"]))]
+        return current and answer["together"]["intents"] + answer["together"]["decisions"] == 0 and answer
+    answer = wait_for(at_rest, "the figures of all nodes, without open records")
+    document = get(cluster, "/v1/openapi.json")
+    for path in ("/v1/transactions", "/v1/node/transactions"):
+        check_against(document, document["paths"][path]["get"], ask(node.admin, "GET", path), path)
+    together, pages = answer["together"], [metrics(one.admin) for one in cluster.nodes]
+    for field, metric, in_info in (("committed", 'cairn_transactions_total{outcome="committed"}', "transactions_committed"),
+                                   ("read", 'cairn_transactions_total{outcome="read"}', "transactions_read"),
+                                   ("commits", "cairn_transaction_commits_total", "transaction_commits"),
+                                   ("retries", "cairn_transaction_retries_total", "transaction_retries"),
+                                   ("lock_waits", "cairn_transaction_lock_waits_total", "transaction_lock_waits")):
+        sums = sum(page[metric] for page in pages), sum(int(info(port, "stats")[in_info]) for port in cluster.ports())
+        expect(sums == (together[field],) * 2, "%s is %d, and in the metrics and INFO %s" % (field, together[field], sums))
+    waits = [lock["waits"] for lock in together["hot_locks"]]
+    expect(waits == sorted(waits, reverse=True) and 0 < sum(waits) <= together["lock_waits"], "the hottest locks: %s" % together)
+    for text in (transactions_text(node), transactions_text(node, "--node", "all")):
+        expect("\\x1b[1m" in text and "\\xff" in text and "\x1b" not in text, "the keys at a terminal: %r" % text)
+    expect(json.loads(transactions_text(node, "--json")) == answer, "--json")
+    with node.client_connection() as client:
+        expect(client("CONFIG", "SET", "requirepass", "a password") == b"OK", "a password")
+    guarded = get(cluster, "/v1/transactions")
+    figures = [own(node), guarded["together"], *(one["figures"] for one in guarded["nodes"])]
+    expect(all(one["hot_locks"] is None for one in figures) and "no keys are shown" in transactions_text(node), "keys without a token: %s" % figures)
+
+
+def stay(workspace):
+    cluster = Cluster(workspace.path, 3, {"cluster.replication_factor": 1}).start()
+    node, victim = cluster.nodes[0], cluster.nodes[2]
+    oldest = lambda: max(metrics(one.admin)["cairn_transaction_oldest_intent_seconds"] for one in cluster.nodes[:2])
+    clients = [Coordinated(node.client, i) for i in range(36)]
+    wait_for(lambda: all(client.answered > 0 for client in clients), "transactions of every client")
+    victim.process.send_signal(signal.SIGSTOP)
+    try:
+        wait_for(lambda: oldest() > 0.5, "an intent that stays")
+        wait_for(lambda: (answer := get(cluster, "/v1/transactions"))["together"]["intents"] > 0 and len(answer["missing"]) == 1, "it, and the missing node")
+        expect("is not counted" in transactions_text(node), "the missing node on the command line")
+    finally:
+        for client in clients:
+            client.ending = True
+        victim.process.send_signal(signal.SIGCONT)
+    for client in clients:
+        client.join()
+    wait_for(lambda: oldest() == 0, "the end of the intents")
+
+
 def main():
     runner = Runner(__doc__)
     full = runner.arguments.full
@@ -183,6 +262,8 @@ def main():
         seconds = 600 if long and not runner.arguments.rounds else 0
         runner.check("any_keys_%s_faults" % sharding, lambda w: faults(w, sharding, runner.rounds(2, 6), seconds))
         runner.check("any_keys_%s_locks" % sharding, lambda w: locks(w, sharding, runner.rounds(2, 12)))
+    runner.check("any_keys_hash_shown", shown)
+    runner.check("any_keys_hash_stay", stay)
     runner.finish()
 
 

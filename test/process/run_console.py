@@ -11,6 +11,7 @@ import urllib.parse
 
 from browser import Browser
 from cluster import Cluster, Runner, expect, http_get, wait_for
+from operations import contend, get
 from run_admin import TOKEN, single
 
 SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
@@ -84,6 +85,10 @@ def shows_the_cluster(workspace):
             expect(client("ECHO", "slow one") == b"slow one", "ECHO")
             client("CONFIG", "SET", "slowlog-log-slower-than", "10000000")
         browser.until("document.querySelectorAll('#slow tbody tr').length > 0", "slow commands")
+        hot = ["MSET", "<b>stock</b>:1", 1, "<b>stock</b>:2", 2, "<b>stock</b>:3", 3]
+        wait_for(lambda: contend(cluster.nodes, hot) or get(cluster, "/v1/transactions")["together"]["hot_locks"], "a wait for a lock")
+        browser.until("document.querySelector('#hot-locks tbody').innerText.includes('<b>stock</b>:')", "the hottest lock, as text")
+        browser.until("/[1-9][0-9]* committed/.test(document.getElementById('transaction-figures').innerText)", "transactions")
         for dark in (False, True):
             browser.size(1280, 900, dark=dark)
             for selector in ("#verdict", "#verdict-more", ".tag.healthy", "#t-ops", ".tile h2", ".sub", ".count", "td", ".node dd", ".peak", ".parts li"):
@@ -103,6 +108,7 @@ def shows_the_cluster(workspace):
         name = "(127.0.0.1:%d)" % cluster.nodes[2].client
         expect(name + " does not answer" in browser.text("#messages"), "the message: %s" % browser.text("#messages"))
         browser.until("/Down since\\s+\\d/.test(document.querySelector('.node.down').innerText)", "since when it is down")
+        browser.until("document.getElementById('n-transactions').innerText.includes('without node')", "whose transactions are not counted")
         shoot(browser, workspace, "degraded")
         # Another one goes, and with it every leader.
         cluster.nodes[1].kill()

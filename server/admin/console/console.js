@@ -13,6 +13,7 @@ import { showMaps } from "/console/slots.js";
 import { age, boundsText, sentence } from "/console/text.js";
 import { forgetFigures, showFigures } from "/console/tiles.js";
 import { forgetTimeline, showTimeline } from "/console/timeline.js";
+import { showTransactions, transactionsFailed } from "/console/transactions.js";
 import { forgetTree, showTree } from "/console/tree.js";
 import "/console/series.js";
 
@@ -117,6 +118,7 @@ function insideFailed(error) {
 const tasks = [
   { run: askCluster, period: () => 2000, failed: clusterFailed },
   { view: "cluster", run: askFigures, period: () => 2000, failed: forgetFigures },
+  { view: "cluster", run: showTransactions, period: () => 2000, failed: transactionsFailed },
   {
     view: "cluster",
     run: askRanges,

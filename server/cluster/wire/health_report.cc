@@ -56,6 +56,35 @@ std::vector<RangeId> get_ranges(Decoder& in, uint64_t& left) {
 
 CopyState get_state(Decoder& in) { return static_cast<CopyState>(std::min(in.u8(), uint8_t{7})); }
 
+void put_transactions(std::string& out, const TransactionFacts& facts) {
+  for (const uint64_t number : {facts.committed, facts.read, facts.failed, facts.commits, facts.retries, facts.settled,
+                                facts.lock_waits, facts.intents, facts.decisions, facts.oldest_intent_ms}) {
+    put_varint(out, number);
+  }
+  put_varint(out, facts.durations.size());
+  for (const uint64_t count : facts.durations) put_varint(out, count);
+  put_varint(out, facts.hot_locks.size());
+  for (const TransactionFacts::HotLock& lock : facts.hot_locks) {
+    put_bytes(out, lock.keyspace);
+    put_bytes(out, lock.key);
+    put_varint(out, lock.waits);
+  }
+}
+
+TransactionFacts get_transactions(Decoder& in) {
+  TransactionFacts facts;
+  for (uint64_t* number : {&facts.committed, &facts.read, &facts.failed, &facts.commits, &facts.retries, &facts.settled,
+                           &facts.lock_waits, &facts.intents, &facts.decisions, &facts.oldest_intent_ms}) {
+    *number = in.varint();
+  }
+  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) facts.durations.push_back(in.varint());
+  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+    TransactionFacts::HotLock lock{std::string(in.bytes()), std::string(in.bytes()), in.varint()};
+    if (facts.hot_locks.size() < TransactionFacts::kHotLocksMax) facts.hot_locks.push_back(std::move(lock));
+  }
+  return facts;
+}
+
 void put_facts(std::string& out, const NodeFacts& facts) {
   put_bytes(out, facts.version);
   for (const uint64_t number : {facts.uptime_s, facts.commands_per_s, facts.memory_bytes, facts.disk_bytes,
@@ -63,6 +92,7 @@ void put_facts(std::string& out, const NodeFacts& facts) {
     put_varint(out, number);
   }
   put_varint(out, facts.level);
+  if (facts.transactions) put_transactions(out, *facts.transactions);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -73,6 +103,7 @@ NodeFacts get_facts(Decoder& in) {
     *number = in.varint();
   }
   facts.level = in.at_end() ? kFirstLevel : static_cast<uint32_t>(in.varint());
+  if (in.ok() && !in.at_end()) facts.transactions = get_transactions(in);
   return facts;
 }
 

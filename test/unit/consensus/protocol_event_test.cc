@@ -106,7 +106,7 @@ TEST_CASE("events: the three phases of ZAB name zxids") {
                      "discovery: hears that node 3 has accepted epoch 2",
                      "synchronization: sends its history up to zxid 1:2, and NEWLEADER as zxid 2:0", "leads epoch 2",
                      "has a quorum for epoch 2: all up to entry 4 is committed",
-                     "broadcast: a quorum has its history, up to zxid 2:0"});
+                     "broadcast: has brought a quorum to its history, up to zxid 2:0"});
   CHECK(has_told(told_by(g, 3, Protocol::kZab), "discovery: accepts epoch 2 of node 2; its history ends at zxid 1:2"));
 }
 

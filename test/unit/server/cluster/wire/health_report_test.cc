@@ -24,6 +24,8 @@ HealthReport sample() {
   report.lags.push_back({{300}, 12'345, 61'000});
   report.unwell.push_back({CopyState::kDamaged, {{2}}});
   report.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};
+  report.facts->transactions = {1, 2, 3, 4,      5,           6,
+                                7, 8, 9, 10'000, {0, 300, 1}, {{"default", "a\xff", 9}, {"carts", "", 2}}};
   return report;
 }
 
@@ -38,10 +40,14 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   earlier.facts.reset();
   const size_t known = earlier.encode().size();
   CHECK(HealthReport::decode(earlier.encode()) == earlier);
-  const auto without_level = HealthReport::decode(bytes.substr(0, bytes.size() - 1)).value_or(report);
+  earlier.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};  // nor of transactions
+  const size_t with_level = earlier.encode().size();
+  CHECK(HealthReport::decode(bytes.substr(0, with_level)) == earlier);
+  const auto without_level = HealthReport::decode(bytes.substr(0, with_level - 1)).value_or(report);
   CHECK(without_level.facts.value_or(NodeFacts()).level == kFirstLevel);
-  for (size_t i = 0; i + 1 < bytes.size(); ++i) {
-    if (i != known) CHECK_FALSE(HealthReport::decode(std::string_view(bytes).substr(0, i)));
+  for (size_t i = 0; i < bytes.size(); ++i) {
+    if (i != known && i != with_level - 1 && i != with_level)
+      CHECK_FALSE(HealthReport::decode(std::string_view(bytes).substr(0, i)));
   }
   CHECK(HealthReport::decode(HealthReport{}.encode()) == HealthReport{});
 }
