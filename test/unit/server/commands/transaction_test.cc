@@ -13,7 +13,7 @@ using cairn::test::SessionHarness;
 
 namespace {
 constexpr const char* kQueued = "+QUEUED\r\n";
-constexpr const char* kAborted = "-EXECABORT Transaction discarded because of previous errors.\r\n";
+constexpr const char* kDiscarded = "-EXECABORT Transaction discarded because of previous errors.\r\n";
 constexpr const char* kCross = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
 constexpr const char* kNull = "*-1\r\n";
 
@@ -73,7 +73,7 @@ TEST_CASE("errors while queueing abort EXEC, nested MULTI and WATCH do not") {
     CHECK(h({"SET", "a", "1"}) == kQueued);
     CHECK(h(bad).front() == '-');
     CHECK(h({"SET", "a", "1"}) == kQueued);
-    CHECK(h({"EXEC"}) == kAborted);
+    CHECK(h({"EXEC"}) == kDiscarded);
     CHECK(h({"EXEC"}) == "-ERR EXEC without MULTI\r\n");
   }
   CHECK(h.sink.rows.rows().empty());
@@ -94,13 +94,13 @@ TEST_CASE("one slot, or any keys in a whole keyspace") {
   CHECK(h({"SET", "{t}1", "1"}) == kQueued);
   CHECK(h({"MSET", "{t}2", "2", "{t}3", "3"}) == kQueued);
   CHECK(h({"SET", "x", "1"}) == kCross);
-  CHECK(h({"EXEC"}) == kAborted);
+  CHECK(h({"EXEC"}) == kDiscarded);
   CHECK(h({"WATCH", "a", "b"}) == kCross);
   CHECK(h({"WATCH", "a"}) == kOk);
   CHECK(h({"WATCH", "b"}) == kCross);
   CHECK(h({"MULTI"}) == kOk);
   CHECK(h({"SET", "b", "1"}) == kCross);
-  CHECK(h({"EXEC"}) == kAborted);
+  CHECK(h({"EXEC"}) == kDiscarded);
   CHECK(h({"WATCH", "b"}) == kOk);  // nothing else is watched any more
   h.sink.is_whole = true;
   CHECK(h({"WATCH", "a", "b", "c"}) == kOk);
@@ -117,7 +117,7 @@ TEST_CASE("MOVED inside a transaction aborts it") {
   h.sink.redirect = RedirectMode::kAlways;
   CHECK(h({"MULTI"}) == kOk);
   CHECK(h({"SET", "a", "1"}) == "-MOVED 15495 10.0.0.2:6380\r\n");
-  CHECK(h({"EXEC"}) == kAborted);
+  CHECK(h({"EXEC"}) == kDiscarded);
   CHECK(h({"WATCH", "a"}) == "-MOVED 15495 10.0.0.2:6380\r\n");
 }
 
@@ -262,7 +262,7 @@ TEST_CASE("transactions have limits") {
   for (int i = 0; i < 4; ++i) CHECK(h({"SET", "a", std::string(2'000, 'x')}) == kQueued);
   CHECK(h({"SET", "a", std::string(2'000, 'x')}) ==
         "-ERR transaction too large: the limit is 10000 bytes for all its commands and watched keys\r\n");
-  CHECK(h({"EXEC"}) == kAborted);
+  CHECK(h({"EXEC"}) == kDiscarded);
   for (int i = 0; i < 4; ++i) CHECK(h({"WATCH", "{a}" + std::string(2'000, 'x') + std::to_string(i)}) == kOk);
   CHECK(h({"WATCH", "{a}" + std::string(2'000, 'x')}).starts_with("-ERR transaction too large"));
   CHECK(h({"UNWATCH"}) == kOk);
