@@ -1,0 +1,18 @@
+// The reply of FT.INFO. Pure.
+#pragma once
+
+#include "server/commands/search/definition.h"
+
+namespace cairn::server::search {
+
+struct IndexFigures {
+  uint64_t documents = 0, failures = 0;
+  std::string failure = {}, failed_key = {};  // one of the failures
+  double share_built = 0;                     // from 0 to 1
+  bool building = true;
+  uint64_t lag_ms = 0;
+  std::string broken = {};  // Why the whole index has failed. Empty: it has not.
+};
+std::string info_reply(const Definition& index, const IndexFigures& figures, int proto);
+
+}  // namespace cairn::server::search
