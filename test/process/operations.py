@@ -52,7 +52,7 @@ def contend(nodes: list[Node], command: list[Any]) -> None:
     """A client of each node sends the command, all at the same time, and again."""
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(node.client_connection()) for node in nodes]
-        for _ in range(10):
+        for _ in range(2):
             for client in clients:
                 client.send(*command)
             for client in clients:

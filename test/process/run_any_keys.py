@@ -191,7 +191,7 @@ def shown(workspace):
         for words in (["MSET", "a", 1, "b", 2], ["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"], ["EVAL", script, 2, "a", "b"], ["MSETNX", "a", 0, "b", 0]):
             client(*words)
         slow = [b" ".join(entry[3]).decode() for entry in client("SLOWLOG", "GET", 100)]
-    expect({"MSET a 1 b 2", "EXEC", "EVAL %s 2 a b" % script} <= set(slow), "the slow log: %s" % slow)
+    expect({"MSET a 1 b 2", "EXEC INCR a INCR b", "EVAL %s 2 a b" % script} <= set(slow), "the slow log: %s" % slow)
     first = own(node)
     expect([first[name] for name in ("committed", "commits", "read", "failed")] == [3, 3, 1, 0], "the figures: %s" % first)
     expect(first["duration_us"]["count"] == 4 and 0 < first["duration_us"]["p50"] <= first["duration_us"]["p99"], "the times: %s" % first)
