@@ -234,10 +234,17 @@ def stay(workspace):
     cluster = Cluster(workspace.path, 3, {"cluster.replication_factor": 1}).start()
     node, victim = cluster.nodes[0], cluster.nodes[2]
     oldest = lambda: max(metrics(one.admin)["cairn_transaction_oldest_intent_seconds"] for one in cluster.nodes[:2])
-    clients = [Coordinated(node.client, i) for i in range(36)]
+    clients = [Coordinated(node.client, i) for i in range(12)]
     wait_for(lambda: all(client.answered > 0 for client in clients), "transactions of every client")
-    victim.process.send_signal(signal.SIGSTOP)
+
+    def paused_with_intents():
+        victim.process.send_signal(signal.SIGSTOP)
+        if all(get(cluster, "/v1/node/transactions")["intents"] > 0 for _ in range(30)):
+            return True
+        victim.process.send_signal(signal.SIGCONT)
+        return False
     try:
+        wait_for(paused_with_intents, "a pause between an intent and its decision")
         wait_for(lambda: oldest() > 0.5, "an intent that stays")
         wait_for(lambda: (answer := get(cluster, "/v1/transactions"))["together"]["intents"] > 0 and len(answer["missing"]) == 1, "it, and the missing node")
         expect("is not counted" in transactions_text(node), "the missing node on the command line")
