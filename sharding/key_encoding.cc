@@ -11,6 +11,7 @@ namespace cairn::sharding {
 namespace {
 constexpr char kHashRows = 0x01, kOrderedRows = 0x02;
 constexpr char kTokenKind = 'A';  // below every RowKind
+constexpr char kIndexKind = static_cast<char>(RowKind::kIndex);
 constexpr size_t kKeyspaceHeader = 4 + 1, kHeader = kKeyspaceHeader + 2 + 4;
 
 // Where the user key begins; npos: it is no row of a key.
@@ -200,7 +201,13 @@ bool is_token_row(std::string_view row_key) {
 
 std::string_view changed_key_of(std::string_view row_key) {
   const std::string_view prefix = key_prefix_of(row_key);
-  return row_key.substr(prefix.size()).starts_with(kTokenKind) ? std::string_view() : prefix;
+  const std::string_view rest = row_key.substr(prefix.size());
+  return rest.starts_with(kTokenKind) || rest.starts_with(kIndexKind) ? std::string_view() : prefix;
+}
+
+bool is_index_row(std::string_view row_key) {
+  const size_t kind_at = end_of_user_key(row_key, nullptr);
+  return kind_at < row_key.size() && row_key[kind_at] == kIndexKind;
 }
 
 std::string meta_row_behind(std::string_view row_key) {
@@ -208,7 +215,7 @@ std::string meta_row_behind(std::string_view row_key) {
   if (prefix.empty() || prefix.size() >= row_key.size()) return {};
   const auto kind = static_cast<RowKind>(row_key[prefix.size()]);
   const bool of_value = (kind >= RowKind::kMark && kind <= RowKind::kElement) || kind == RowKind::kBlock;
-  if (!of_value && row_key[prefix.size()] != kTokenKind) return {};
+  if (!of_value && kind != RowKind::kIndex && row_key[prefix.size()] != kTokenKind) return {};
   std::string meta(prefix);
   meta.push_back(static_cast<char>(RowKind::kMeta));
   return meta;

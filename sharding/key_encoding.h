@@ -26,6 +26,7 @@ enum class RowKind : uint8_t {
   kCollection = 'D',  // one row of a list, set, sorted set or stream: the version, then a name that the type chooses
   kMark = 'B',        // says that the key has rows beside its meta row; ends after its kind
   kBlock = 'G',       // a sealed block of a time series: the version, then its end time u64 BE
+  kIndex = 'I',       // a row of an index, and no part of the key's value (docs/internals/formats/indexes.md)
 };
 
 // Everything of a row key up to and including the terminated user key.
@@ -70,6 +71,7 @@ bool user_key_of_meta_row(std::string_view row_key, std::string& user_key);
 bool is_meta_row(std::string_view row_key);
 // Takes the bytes of any row key.
 bool is_block_row(std::string_view row_key);
+bool is_index_row(std::string_view row_key);  // likewise
 // Of any but a meta row: the meta row of its key, which comes behind all of them. Empty for every other row.
 std::string meta_row_behind(std::string_view row_key);
 // What append_key_prefix() made: all that the rows of a key begin with. Empty: not a row of a key.

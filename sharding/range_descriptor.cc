@@ -48,13 +48,17 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.decision.time_ms);
   put_u8(out, d.decision.by_operator ? 1 : 0);
   put_bytes(out, d.decision.text);
-  if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty() && d.accept_quorum == 0) return;
+  const bool has_tail = d.accept_quorum != 0 || d.index_version != 0;
+  if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty() && !has_tail) return;
   put_bytes(out, d.order.key);
   put_u8(out, d.order.fences ? 1 : 0);
   put_varint(out, d.number);
   put_varint(out, d.fenced.size());
   for (const std::string& prefix : d.fenced) put_bytes(out, prefix);
-  if (d.accept_quorum != 0) put_varint(out, d.accept_quorum);
+  if (has_tail) put_varint(out, d.accept_quorum);
+  if (d.index_version == 0) return;
+  put_varint(out, d.index_version);
+  put_bytes(out, d.indexes);
 }
 
 void get_later_fields(Decoder& in, RangeDescriptor& d) {
@@ -85,6 +89,10 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) d.fenced.emplace_back(in.bytes());
   }
   if (!in.at_end()) d.accept_quorum = static_cast<uint32_t>(in.varint());
+  if (!in.at_end()) {
+    d.index_version = in.varint();
+    d.indexes = in.bytes();
+  }
   if (d.order.kind == RangeOrder::Kind::kSplit && (slot >= kSlots || !splits_at(d, d.order.slot, d.order.key)))
     in.fail();
 }

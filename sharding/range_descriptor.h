@@ -26,7 +26,7 @@ struct RangeOrder {
   uint32_t slot = 0;    // kSplit: the first one of the new range
   RangeId other;        // kSplit: the new range. Else the neighbour that this range is to merge with, or 0
   std::string key;      // kSplit in an ordered keyspace: the first one of the new range
-  bool fences = false;  // the range may not know RangeDescriptor::fenced yet
+  bool fences = false;  // the range may not know RangeDescriptor::fenced or its indexes yet
   friend bool operator==(const RangeOrder&, const RangeOrder&) = default;
 };
 
@@ -65,6 +65,10 @@ struct RangeDescriptor {
   // It runs no command on keys with these prefixes: rules give them to other keyspaces. Sorted.
   std::vector<std::string> fenced = {};
   uint32_t accept_quorum = 0;  // of Multi-Paxos; 0: a majority
+  uint64_t index_version = 0;  // of `indexes`; 0: its keyspace has never had one
+  std::string indexes = {};    // the definitions that its writes follow; the server reads them
+
+  bool has_indexes() const { return indexes.size() > sizeof(uint32_t); }  // behind the last id that was given out
 
   // Its members may begin it with empty logs. In any other range a new replica needs a snapshot.
   bool is_first() const { return generation <= 1 && serial == 0; }

@@ -76,6 +76,7 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_node_routes(table, sources_);
   add_live_routes(table, sources_);
   add_transaction_routes(table, sources_);
+  add_index_routes(table, sources_);
   add_console_routes(table);
   describe(table, *texts);
   router_ = std::make_unique<Router>(std::move(table), *sources_.range_executor);

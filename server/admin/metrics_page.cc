@@ -107,6 +107,16 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
                forwarding.doubted);
   page.counter("cairn_resp_forward_lost_total", "Writes whose reply was lost, and whose outcome nobody could tell.",
                forwarding.lost);
+  const IndeterminateMetrics& unknown = shard.own.indeterminate;
+  for (const auto& [cause, count] : {std::pair("no_majority", &unknown.no_majority), std::pair("durability", &unknown.durability), std::pair("cannot_tell", &unknown.cannot_tell)}) {
+    page.counter("cairn_resp_indeterminate_total", "Replies INDETERMINATE to the clients of this node.", *count,
+                 label("cause", cause));
+  }
+  page.counter("cairn_index_queries_total", "Queries of the clients of this node.", shard.own.indexes.queries);
+  page.counter("cairn_index_steps_total", "Steps that build an index or empty an outbox, in ranges led here.",
+               shard.own.indexes.steps);
+  page.counter("cairn_index_published_total", "Documents whose terms a backfill or an outbox has published.",
+               shard.own.indexes.published);
   const auto& follower_reads = shard.follower_reads;
   page.counter("cairn_follower_reads_total", "Reads that a replica here answered while it followed.",
                follower_reads.served);

@@ -11,6 +11,9 @@
 #include "server/commands/databases.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/index/query_pages.h"
+#include "server/commands/index/status_page.h"
+#include "server/commands/index/tending.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
@@ -97,7 +100,8 @@ const CommandSpec* find_any_command(std::string_view name) {
                                             &series::kSamplePageCommand,
                                             &series::kDeliveryCommand,
                                             &series::kPlotCommand,
-                                            &kLockStep,
+                                            &indexing::kQueryPageCommand, &indexing::kQueryKeysCommand, &indexing::kDeletePageCommand,
+&indexing::kTermOwnersCommand, &indexing::kIndexStatusCommand, &indexing::kIndexPassCommand, &indexing::kIndexDrainCommand, &kLockStep,
                                             &kTryStep,
                                             &kRowsStep,
                                             &kReleaseStep,

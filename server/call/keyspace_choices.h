@@ -29,6 +29,12 @@ struct KeyspaceChoices {
     std::string prefix;
     KeyspaceId from, to;
   };
+  // The fields of a global index that is not ASYNC.
+  struct Published {
+    KeyspaceId keyspace;
+    std::vector<std::string> prefixes, fields = {};
+  };
+  std::vector<Published> published;
   std::map<uint32_t, KeyspaceId> by_number;  // without `default`
   std::vector<Rule> rules;                   // by prefix, so a longer one comes behind the one that it refines
   bool known = true;                         // false: the node has started, and has not read them yet

@@ -86,7 +86,8 @@ extern const CommandSpec kRowsStep;  // what these two become in the leader once
 // Releases the locks. +OK says that they were held until now, and that the rows that were read are committed.
 extern const CommandSpec kReleaseStep;
 extern const CommandSpec kRenewStep;  // a body says that a long script runs
-// Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent.
+// Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent. If the origin
+// knows of indexes, the version of its catalog follows in the place of the keys.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // it runs on a full disk too
 extern const CommandSpec kResolveStep;        // body: resolution()

@@ -119,6 +119,7 @@ enum CommandFlag : uint64_t {
   kFollowsRulesIfLatest = 1ull << 33,  // The same with the word LATEST.
   kTakesSamples = 1ull << 34,          // A time and a value follow each key, and each has an answer of its own.
   kOfTransaction = 1ull << 35,         // It is a step of a transaction across ranges.
+  kOfIndexes = 1ull << 36,             // It is an FT command of clients.
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.
@@ -145,6 +146,7 @@ enum AclCategory : uint32_t {
   kAclPubsub = 1u << 19,
   kAclScripting = 1u << 20,
   kAclTimeSeries = 1u << 21,
+  kAclSearch = 1u << 22,
 };
 
 // Which of the session's own commands this is (CommandPlace::kConnection).

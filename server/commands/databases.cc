@@ -35,6 +35,8 @@ namespace {
 constexpr std::string_view kSwapBesideRule =
     "ERR database 0 cannot be swapped while a prefix rule gives some of its keys to another keyspace";
 
+constexpr std::string_view kSwapBesideIndex = "ERR database 0 cannot be swapped while it has an index";
+
 // FLUSHDB gives a database an id that no row has had, so it deletes one prefix and nothing else.
 struct DatabaseIds {
   std::array<KeyspaceId, kDatabases> ids;
@@ -77,6 +79,7 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   if (!all) return EvalStatus::kNeedsRows;
   if (first == second) return answer_ok(ctx);
   if (std::min(first, second) == 0 && !ctx.rows.range->fenced.empty()) return fail(ctx, kSwapBesideRule);
+  if (std::min(first, second) == 0 && ctx.rows.range->has_indexes()) return fail(ctx, kSwapBesideIndex);
   std::swap(all->ids.at(first), all->ids.at(second));
   return change_databases(ctx, *all, only_database(first) | only_database(second));
 }

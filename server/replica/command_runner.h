@@ -48,7 +48,8 @@ class CommandRunner {
   bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                 WaitingCommand* waiting);
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
-  // `reply` says that the script leaves its slot (leaving.h), and gets the rest of that answer.
+  void tend_indexes_after(uint64_t batch);  // whose effects the overlay does not have
+  // `reply` says that the command leaves its slot (leaving.h), and gets the rest of that answer.
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 
   // Commands that wait
@@ -75,6 +76,7 @@ class CommandRunner {
   static bool counts_keys(const CommandCall& call);
   void count_keys(const CommandCall& call);
   void turn_time_back();
+  std::array<uint64_t, 3> index_state() const;
   void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);
   WaitingCommand* enqueue(const CommandCall& call, RespWriter& reply);
   bool bring_up_to_date(WaitingCommand& waiting);
@@ -98,6 +100,7 @@ class CommandRunner {
   StagedRows staged_rows_{replica_, *this, queues_, life_};
   Participant participant_;
   bool begun_ = false;
+  std::array<uint64_t, 3> tended_{};  // index_state() when the host was last told
   const WaitingCommand* evaluating_ = nullptr;  // null also for a command that has not had to wait
   std::map<uint64_t, OwnedCommand> counting_;   // those that wait for the number of keys, by their order
   bool running_ready_ = false;

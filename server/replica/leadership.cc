@@ -1,6 +1,7 @@
 #include "server/replica/leadership.h"
 
 #include "base/plant.h"
+#include "server/commands/index/tending.h"
 #include "server/replica/commit/move_steps.h"
 #include "storage/tablet/tablet.h"
 
@@ -91,7 +92,7 @@ void Leadership::pursue(const sharding::RangeDescriptor& row) {
   if (!directs() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
   if (row.generation != shape.generation) return;
   if (row.serial > shape.serial) {
-    if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced)
+    if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced || row.index_version != shape.index_version)
       return close_and_propose({ShapeEntry::Step::kTakeOrder, row});
     closing_ = false;
     return propose_shape({ShapeEntry::Step::kTakeOrder, row});
@@ -133,6 +134,8 @@ void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!directs()) return;
   runner_->begin_turn();
   runner_->staged_rows().remove(unfinished);
+  if (entry.step == ShapeEntry::Step::kSplit || entry.range.order.kind == OrderKind::kFreeze)
+    (void)runner_->evaluator().write([&](RowView& rows) { indexing::drop_cut_segments(rows, entry.range); });
   batches().propose_open();
   propose_shape(entry);
   closing_ = false;

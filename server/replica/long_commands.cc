@@ -8,7 +8,7 @@
 #include "base/plant.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
-#include "server/commands/scripting/leaving.h"
+#include "server/commands/leaving.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
 #include "server/replica/evaluation/detached_command.h"
@@ -71,7 +71,7 @@ void LongCommands::start(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
   const uint64_t versions = runner_.evaluator().version_counter(), seed = replica_.loop.random() | 1;
   const DetachedCommand::Facts facts{batches_.turn_ms(),    versions,          seed, replica_.audience, replica_.shape,
-                                     replica_.host.level(), replica_.retention};
+                                     replica_.host.level(), replica_.retention, runner_.evaluator().indexes()};
   const CommandCall call = waiting.command.call(argv);
   // Only the evaluation knows where the keys of several databases lie.
   const bool anywhere =
@@ -169,7 +169,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
     runner_.begin_turn();
     std::string bytes = std::move(command.reply());
     RespWriter reply(bytes, call.proto);
-    const bool leaves = runs_scripts(waiting) && leaves_slot(bytes);
+    const bool leaves = leaves_slot(bytes) && may_leave(*call.spec);
     if (leaves) runner_.send_back(call, bytes, &waiting);
     if (runner_.ended()) return true;
     const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
@@ -186,6 +186,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());
+  if (command.take_index_work()) runner_.tend_indexes_after(runner_.evaluator().batch_number());
   runner_.staged_rows().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   replica_.host.wrote(replica_.self, size);

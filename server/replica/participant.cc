@@ -5,6 +5,7 @@
 #include "base/plant.h"
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
+#include "server/commands/index/catalog.h"
 #include "server/commands/keys.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
@@ -287,11 +288,12 @@ bool Participant::take_share(const CommandCall& call, RespWriter& reply, Waiting
   const auto share = Share::decode(step.body);
   Holder* holder = holder_of(step);
   if (!share || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
-      holder->keys.empty())
+      holder->keys.empty() || misses_index(step))
     return say(reply, kLocksLost);
   runner_.evaluator().reserve_versions(share->last_version);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
   result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
   std::vector<std::string> others;
   for (Decoder in(share->others); !in.at_end();) others.emplace_back(in.bytes());
@@ -303,6 +305,19 @@ bool Participant::take_share(const CommandCall& call, RespWriter& reply, Waiting
     release(*holder);
   }
   return runner_.conclude(call, reply, start, result, waiting);
+}
+
+// The origin has older definitions than this range, and they may have made it publish too little or too much.
+bool Participant::misses_index(const TransactionStep& share) {
+  const auto indexes = runner_.evaluator().indexes();
+  if (!indexes || Decoder(share.keys.empty() ? "" : share.keys[0]).varint() >= indexes->version) return false;
+  if (indexes->has(search::Scope::kGlobal)) return true;
+  const auto effects = Share::decode(share.body).value_or(Share()).effects;
+  storage::BatchReader reader(effects);
+  for (storage::Op op{}; reader.next(op);) {
+    if (sharding::is_index_row(op.key)) return true;
+  }
+  return false;
 }
 
 bool Participant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {

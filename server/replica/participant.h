@@ -70,6 +70,7 @@ class Participant {
   bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
   bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  bool misses_index(const TransactionStep& share);
   bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool listen(const CommandCall& call, RespWriter& reply);
   std::string_view renew(const TransactionStep& step);

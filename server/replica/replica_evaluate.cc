@@ -9,7 +9,7 @@
 #include "server/commands/expire_due.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
-#include "server/commands/scripting/leaving.h"
+#include "server/commands/leaving.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
 #include "sharding/key_encoding.h"
@@ -35,10 +35,22 @@ void CommandRunner::begin_turn() {
     if (replica_.convergent()) replica_.host.row_steps().begins(replica_.self);
     participant_.begin();
   }
+  if (replica_.shape.index_version != 0 && std::exchange(tended_, index_state()) != index_state())
+    replica_.host.tend_indexes(replica_.range, true);
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
   if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&
       replica_.host.level() >= kCollectionsLevel)
     evaluator_.reserve_versions(kMarkedVersions);
+}
+
+// Other indexes, an order that cuts a segment, and a flush each need a pass.
+std::array<uint64_t, 3> CommandRunner::index_state() const {
+  return {replica_.shape.index_version, replica_.shape.serial + (replica_.shape.generation << 32),
+          evaluator_.epochs().last()};
+}
+
+void CommandRunner::tend_indexes_after(uint64_t batch) {
+  batches_.after(batch, [this] { replica_.host.tend_indexes(replica_.range, false); });
 }
 
 storage::WriteBatch& CommandRunner::open_batch() {
@@ -179,6 +191,7 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
       evaluator_.evaluate(call, reply, batches_.turn_ms(), waiting != nullptr ? &waiting->state : nullptr);
   replica_.metrics.evaluations.add_owned();
   const std::string_view batch = evaluator_.batch().bytes();
+  if (evaluator_.take_index_work()) replica_.host.tend_indexes(replica_.range, false);
   if (result.effect_bytes > 0)
     note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   return result;
@@ -196,7 +209,8 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
 bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                              WaitingCommand* waiting) {
   if (result.outcome == Evaluation::Outcome::kReplied) {
-    if ((call.spec->flags & kRunsScripts) != 0 && leaves_slot(std::string_view(reply.buffer()).substr(reply_start))) {
+    if (result.effect_bytes == 0 && leaves_slot(std::string_view(reply.buffer()).substr(reply_start)) &&
+        may_leave(*call.spec)) {
       send_back(call, reply.buffer(), waiting);
       return true;
     }
@@ -233,7 +247,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
   return false;
 }
 
-// The later commands of its connection have waited behind it, so none of them has begun.
+// The later commands of its connection that share a key with it have waited behind it. All that still wait go back too.
 void CommandRunner::send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting) {
   put_u32(reply, call.place.keyspace.value);
   put_u8(reply, static_cast<uint8_t>(call.target.consistency));
@@ -245,12 +259,16 @@ void CommandRunner::send_back(const CommandCall& call, std::string& reply, const
   std::vector<uint64_t> later;
   for (auto at = queues_.all().upper_bound(waiting->id); at != queues_.all().end(); ++at) {
     const ReplyTarget& target = at->second.command.target();
-    if (target.node == call.target.node && target.session() == call.target.session()) later.push_back(at->first);
+    if (target.node == call.target.node && target.session() == call.target.session() && !at->second.proposed)
+      later.push_back(at->first);
   }
   std::vector<OwnedCommand> commands;
   for (const uint64_t id : std::views::reverse(later)) {
-    commands.push_back(std::move(queues_.find(id)->command));
-    queues_.remove(*queues_.find(id));
+    WaitingCommand& other = *queues_.find(id);
+    staged_rows_.discard_chunks(other);
+    long_commands_.end(other);
+    commands.push_back(std::move(other.command));
+    queues_.remove(other);
   }
   std::vector<std::string_view> argv;
   for (const OwnedCommand& command : std::views::reverse(commands))

@@ -5,7 +5,7 @@
 #include "server/call/outcome.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
-#include "server/commands/scripting/leaving.h"
+#include "server/commands/leaving.h"
 #include "server/session/own_commands.h"
 
 namespace cairn::server {
@@ -121,8 +121,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   RespWriter reply(target, client_.proto);
   Instant served_at = 0;
   const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply);
-  const bool leaves =
-      replied && (spec.flags & kRunsScripts) != 0 && leaves_slot(std::string_view(target).substr(start));
+  const bool leaves = replied && leaves_slot(std::string_view(target).substr(start));
   if (!replied || leaves) {
     if (leaves) take_back_script(sequence, std::string_view(target).substr(start));
     // Nothing half-written may stay. (If the reply was delivered inside the call the slot is gone, and

@@ -99,7 +99,8 @@ std::optional<KeyPlace> CommandSender::atomic_place(const CommandSpec& spec, Arg
 }
 
 void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
-  if ((spec.flags & kWrite) != 0 && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
+  const bool flushes = (spec.flags & (kWrite | kOfIndexes)) == kWrite;
+  if (flushes && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return answer_error(error);
   const bool by_order = spec.form == CommandForm::kKeyInterval;
   KeyPlace place{by_order ? places_.of(argv[1]).keyspace : client_.selected.keyspace, 0, client_.selected.database};
@@ -111,7 +112,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
   if (spec.form == CommandForm::kAllKeyspaces) place = {};
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = open(spec, argv, place.keyspace);
-  if (spec.flags & kWrite) hub_.listeners.tracking.flushes(client_.id, sequence);
+  if (flushes) hub_.listeners.tracking.flushes(client_.id, sequence);
   if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault) {
     std::string& target = replies_.target(sequence);
     const size_t start = target.size();

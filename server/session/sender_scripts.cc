@@ -5,7 +5,7 @@
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/messages/publish.h"
-#include "server/commands/scripting/leaving.h"
+#include "server/commands/leaving.h"
 #include "server/commands/scripting/libraries.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"

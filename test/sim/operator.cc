@@ -129,6 +129,10 @@ std::string Operator::unrest_of(SimMachine& machine) const {
   }
   for (const auto& [id, row] : directory.ranges()) {
     if (directory.with_orders().contains(id)) return "an order is open: " + row.decision.text;
+    const server::IndexRecord& indexes = directory.indexes(row.keyspace_id).record;
+    const auto is_built = [](const auto& index) { return index.percent == server::IndexRecord::kBuilt; };
+    if (row.index_version != indexes.version || !std::ranges::all_of(indexes.indexes, is_built))
+      return "an index is under way";
     if (row.members.size() != directory.replication_factor(row.keyspace_id))
       return fmt::format("range {} has {} copies", id.value, row.members.size());
     const auto found = node.replicas().find(id);

@@ -71,7 +71,13 @@ inline std::vector<std::string_view> plants() {
           "set-keeps-other-expiry",
           "purge-takes-new-counter",
           "write-without-receipt",
-          "repeat-whatever-is-found"};
+          "repeat-whatever-is-found",
+          "global-term-waits",
+          "unique-unchecked",
+          "query-ignores-stale-keys",
+          "query-trusts-unbuilt",
+          "built-before-published",
+          "segment-outlives-cut"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a

@@ -81,6 +81,9 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     }
   } else if (mode == "transactions" || mode == "one-slot") {
     draw_transactions(choice, mode == "one-slot" || random.chance(0.1), random);
+  } else if (mode == "indexes") {
+    draw_transactions(choice, false, random);
+    if (choice.keyspace.sharding == server::Sharding::kRange) choice.keyspace.sharding = server::Sharding::kHash;
   } else {
     return std::nullopt;
   }

@@ -2,6 +2,7 @@
 
 #include "server/cluster/clients/blocked_clients.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/transactions/transactions.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {

@@ -6,10 +6,13 @@
 #include <set>
 
 #include "server/call/command_sink.h"
-#include "server/cluster/transactions/transactions.h"
+#include "server/cluster/router/range_router.h"
 #include "server/commands/collection/wait.h"
 
 namespace cairn::server {
+
+class GatheredRows;
+class Transactions;
 
 class BlockedAcross : ShardPart {
  public:

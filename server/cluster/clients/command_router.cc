@@ -7,6 +7,7 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
+#include "server/cluster/transactions/transactions.h"
 #include "server/cluster/wire/address.h"
 #include "server/commands/keys.h"
 #include "server/replica/commit/ack_gate.h"

@@ -9,6 +9,7 @@
 #include "server/cluster/clients/blocked_clients.h"
 #include "server/cluster/clients/copy_waits.h"
 #include "server/cluster/clients/series_clients.h"
+#include "server/cluster/indexes/index_clients.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/session/hub.h"
 #include "server/session/parts/large_commands.h"
@@ -93,7 +94,8 @@ class CommandRouter final : ShardPart, public CommandSink {
   BlockedClients blocked_{*this, ranges_, range_router_};
   BlockedAcross blocked_across_{*this, range_router_, transactions_};
   CopyWaits copy_waits_{loop_, range_router_};
-  SeriesClients series_{*this, ranges_, range_router_, hub_};
+  IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
+  SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};
   LargeCommands large_commands_;
   std::vector<std::pair<const storage::Tablet*, uint64_t>> expected_;  // scratch of expect()
   std::string expected_key_;

@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "server/call/outcome.h"
-#include "server/cluster/clients/ask_all.h"
+#include "server/cluster/router/ask_all.h"
 #include "server/cluster/clients/command_router.h"
 #include "server/cluster/clients/empty_database.h"
 #include "server/cluster/clients/keyspace_walk.h"
@@ -39,6 +39,7 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
         [this, target = call.target, refusal] { range_router_.deliver(target, "-" + std::string(refusal) + "\r\n"); });
   if (is_vacant(place.keyspace)) {
     if (is_series_search(spec)) return series_.execute(call);
+    if ((spec.flags & kOfIndexes) != 0) return indexes_.execute(call);
     return loop_.run_later([this, target = call.target, reply = reply_without_keys(spec, proto)] {
       range_router_.deliver(target, reply);
     });
@@ -95,6 +96,7 @@ void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
 
 void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   if (is_series_search(*call.spec)) return series_.execute(call);
+  if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
   if (call.spec->place == CommandPlace::kWalk)
     return run_walk(call,
                     [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
@@ -108,8 +110,15 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
 // DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys are gone already.
 void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
-  keyspaces.pop_back();
   const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
+  // A flush takes the indexes first: a global one would lose postings of keys that are written meanwhile.
+  if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
+    return indexes_.drop_named(keyspace, [=, this](std::string_view error) {
+      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, flushed);
+      range_router_.deliver(call.target, flushed ? kFlushedInPart : error);
+    });
+  }
+  keyspaces.pop_back();
   AskAll all{call, std::min(deadline, now() + node_.options.wait_for_leader), {}, {}};
   // The other keyspaces of a FLUSHALL may not know the consistency.
   Consistency& consistency = all.call.target.consistency;
@@ -126,6 +135,8 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = flushed || (!counts && !replies.empty());
+    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace))
+      indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});  // they were made meanwhile
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return ask_keyspaces(call, keyspaces, kNever, some);
     if (some && outcome_of(error) == Outcome::kRangeChanged) error = kFlushedInPart;

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/cluster/clients/range_walk.h"
+#include "server/cluster/router/range_walk.h"
 
 namespace cairn::server {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/cluster/clients/range_walk.h"
+#include "server/cluster/router/range_walk.h"
 #include "server/commands/generic/ordered_page.h"
 #include "sharding/range_map.h"
 

@@ -6,8 +6,9 @@
 
 #include "consensus/protocol.h"
 #include "server/call/outcome.h"
-#include "server/cluster/clients/ask_all.h"
-#include "server/cluster/clients/range_walk.h"
+#include "server/cluster/indexes/index_clients.h"
+#include "server/cluster/router/ask_all.h"
+#include "server/cluster/router/range_walk.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/series/search/delivery.h"
 #include "server/commands/series/search/key_page.h"
@@ -91,6 +92,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
     auto page = decode_bulk<series::KeyPage>(reply);
     if (!page || page->next <= cursor->left.from) return failure(kUnreadablePage);
     cursor->left.from = std::move(page->next);
+    if (!page->keys.empty()) owner_.indexes_.want_labels(call_.place.keyspace);
     for (std::string& key : page->keys) {
       if (choices_.keyspace_of(selected_, key) == call_.place.keyspace) cursor->keys.push_back(std::move(key));
     }

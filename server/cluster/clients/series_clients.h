@@ -13,6 +13,7 @@
 
 namespace cairn::server {
 
+class IndexClients;
 class RangeRouter;
 class Ranges;
 class SessionHub;
@@ -32,8 +33,8 @@ class SeriesClients : ShardPart {
   using Done = std::function<void(Result<T>)>;
   using Pages = std::vector<std::string>;  // see series::SamplePages
 
-  SeriesClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SessionHub& hub)
-      : ShardPart(part), ranges_(ranges), range_router_(range_router), hub_(hub) {}
+  SeriesClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, IndexClients& indexes, SessionHub& hub)
+      : ShardPart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
 
   // The call is one of kSearchCommands. Its reply is delivered in a later turn.
   void execute(const CommandCall& call);
@@ -57,6 +58,7 @@ class SeriesClients : ShardPart {
 
   Ranges& ranges_;
   RangeRouter& range_router_;
+  IndexClients& indexes_;
   SessionHub& hub_;
 };
 

@@ -67,6 +67,7 @@ class Adviser {
              fmt::format("{} `cairnd job show {}` has all reasons, and `cairnd job cancel` takes a job back.",
                          job.kind == Job::Kind::kDecommission
                              ? "Start or add a node, or keep fewer copies (`cairnd keyspace set`)."
+                         : job.kind == Job::Kind::kIndex ? "Mend one key, drop the index and make it again."
                              : "It goes on by itself when that is mended.",
                          job.id));
       }

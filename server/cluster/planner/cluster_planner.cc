@@ -317,7 +317,9 @@ SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
   for (const auto& [id, record] : change.keyspaces) {
     if (record) step.rows.emplace_back(keyspace_row_key(id), record->encode());
     if (!record) step.removed.insert(step.removed.end(), {keyspace_row_key(id), slot_map_row_key(id)});
+    if (!record && directory.all_indexes().contains(id)) step.removed.push_back(indexes_row_key(id));
   }
+  for (const auto& [id, record] : change.indexes) step.rows.emplace_back(indexes_row_key(id), record.encode());
   for (const auto& [keyspace, ranges] : ranges_after(change, facts)) {
     const auto next = sharding::next_slot_map(directory.slot_map(keyspace), ranges, states, kOwners);
     if (!next) continue;

@@ -219,6 +219,7 @@ void Director::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& 
     if (marks_differ(a.version_counter, b.version_counter))
       hindrance = "only one of the two has collections of the first format, so they cannot merge";
   }
+  if (left.index_version != right.index_version) hindrance = "the two do not have the same indexes yet";
   if (!hindrance.empty()) {
     for (const RangeDescriptor* row : {&left, &right}) edits.move(*row, sharding::nodes_of(row->members), hindrance);
     return;

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "consensus/quorum_rule.h"
+#include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/range_edits.h"
 #include "sharding/range_orders.h"
@@ -58,6 +59,9 @@ class Grant {
       case Request::Kind::kChangeKeyspace:
       case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
       case Request::Kind::kFillVacancy: return fill_vacancy(request_.serial, facts_);
+      case Request::Kind::kCreateIndex:
+      case Request::Kind::kDropIndex:
+      case Request::Kind::kTellOfIndex: return grant_index(request_, *facts_.directory);
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
     }

@@ -46,6 +46,21 @@ Job job_of_leaving(const NodeRecord& node, const PlannerFacts& facts) {
   return with_state(std::move(job));
 }
 
+Job job_of_index(KeyspaceId keyspace, const IndexRecord::Index& index, const Directory& directory) {
+  const search::Definition& definition = index.definition;
+  const std::string& name = directory.keyspace(keyspace).name;
+  Job job{.id = fmt::format("index-{}-{}", serial_of(keyspace), definition.id),
+          .kind = Job::Kind::kIndex,
+          .text = fmt::format("keyspace {} builds the index {}", is_default(keyspace) ? "default" : name,
+                              definition.of_labels() ? "of its labels" : sharding::quoted(definition.name)),
+          .serial = definition.id,
+          .done = index.percent,
+          .total = IndexRecord::kBuilt,
+          .keyspace = keyspace};
+  if (!index.failure.empty()) job.blocked_by = {"two keys have the same unique value, and FT.INFO names them"};
+  return with_state(std::move(job));
+}
+
 Job job_of_recovery(const PlannerFacts& facts) {
   Job job{.id = "recovery",
           .kind = Job::Kind::kRecovery,
@@ -61,7 +76,7 @@ Job job_of_recovery(const PlannerFacts& facts) {
 
 std::string_view to_string(Job::Kind kind) {
   constexpr std::array kNames{"recovery",      "decommission",    "move", "split", "merge",
-                              "snapshot_send", "snapshot_receive"};
+                              "snapshot_send", "snapshot_receive", "index"};
   return kNames.at(static_cast<size_t>(kind));
 }
 
@@ -82,6 +97,12 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
     if (record.leaves()) jobs.push_back(job_of_leaving(record, facts));
   }
   for (const RangeId range : directory.with_orders()) jobs.push_back(job_of_order(*directory.find_range(range), facts));
+  for (const auto& [keyspace, known] : directory.all_indexes()) {
+    for (const IndexRecord::Index& index : known.record.indexes) {
+      if (index.percent < IndexRecord::kBuilt || !index.failure.empty())
+        jobs.push_back(job_of_index(keyspace, index, directory));
+    }
+  }
   return jobs;
 }
 
@@ -96,6 +117,8 @@ Result<Request> cancellation(const Job& job) {
                  fmt::format("it is too late: node {} has left. Its machine can join again with an empty directory",
                              job.node.value)};
   }
+  if (job.kind == Job::Kind::kIndex)
+    return Request{.kind = Request::Kind::kDropIndex, .slot = job.keyspace.value, .serial = job.serial};
   if (job.kind == Job::Kind::kDecommission) return Request{.kind = Request::Kind::kResume, .node = job.node};
   return Request{.kind = Request::Kind::kMove, .range = job.range, .serial = job.serial};
 }

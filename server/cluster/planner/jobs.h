@@ -14,7 +14,7 @@ namespace cairn::server {
 struct PlannerFacts;
 
 struct Job {
-  enum class Kind : uint8_t { kRecovery, kDecommission, kMove, kSplit, kMerge, kSnapshotSend, kSnapshotReceive };
+  enum class Kind : uint8_t { kRecovery, kDecommission, kMove, kSplit, kMerge, kSnapshotSend, kSnapshotReceive, kIndex };
   enum class State : uint8_t { kRunning, kQueued, kBlocked, kDone };
   std::string id;
   Kind kind = Kind::kMove;
@@ -22,9 +22,10 @@ struct Job {
   std::string text = {};
   RangeId range = {};
   NodeId node = {};
-  uint64_t serial = 0;           // of the order, or the id of the snapshot
-  uint64_t done = 0, total = 1;  // bytes of a snapshot, else ranges
+  uint64_t serial = 0;           // of the order, or the id of the snapshot or index
+  uint64_t done = 0, total = 1;  // bytes of a snapshot, percent of an index, else ranges
   std::vector<std::string> blocked_by = {};
+  KeyspaceId keyspace = {};  // of an index
 
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
@@ -35,7 +36,7 @@ std::string job_id(RangeId range, uint64_t serial);  // of an order
 // The text of a decision ends so if its order takes the place of this job's.
 std::string taken_back_mark(std::string_view job);
 
-// A recovery, the nodes that leave or have left, and the orders of ranges.
+// A recovery, the nodes that leave or have left, the orders of ranges, and the indexes that are being built.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 
 // What to ask of the leader of group 0 to take one of these back. An error says why it is too late.

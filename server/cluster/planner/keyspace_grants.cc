@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/range_edits.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
@@ -225,6 +226,9 @@ class KeyspaceGrant {
     if (count >= kPrefixRulesMax) return objection("a cluster has at most {} prefix rules", kPrefixRulesMax);
     if (consensus::is_convergent(giver))
       return objection("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
+    if (const search::Definition* index = index_beside_rule(directory_, giver, prefix))
+      return objection("the prefix {} would take keys from the index {}", sharding::quoted(prefix),
+                       sharding::quoted(index->name));
     return giver;
   }
 
@@ -308,7 +312,8 @@ void follow_rules(const Directory& directory, RangeEdits& edits) {
       directory.with_orders(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
   for (const auto& [id, row] : directory.ranges()) {
     const std::vector<std::string>& wanted = fences[row.keyspace_id];
-    if (row.fenced == wanted || directory.with_orders().contains(id)) continue;
+    const bool follows = row.fenced == wanted && row.index_version == directory.indexes(row.keyspace_id).record.version;
+    if (follows || directory.with_orders().contains(id)) continue;
     if (under_way++ >= kFenceOrdersMax) return;
     edits.fence(row, wanted);
   }

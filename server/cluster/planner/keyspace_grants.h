@@ -24,7 +24,7 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
 // The same for Request::Kind::kFillVacancy. The change is empty if the number has a keyspace.
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);
 
-// Orders for the ranges whose fences are not those of the rules.
+// Orders for the ranges whose fences are not those of the rules, or whose indexes are not those of their keyspace.
 void follow_rules(const Directory& directory, RangeEdits& edits);
 bool fences_stand(const Directory& directory, KeyspaceId keyspace);  // all its ranges have those of the rules
 // A rule that waits for a search. First: its keyspace.

@@ -63,9 +63,10 @@ struct DirectoryChange {
   std::map<RangeId, std::optional<sharding::RangeDescriptor>> ranges;  // none: the row goes
   std::vector<NodeRecord> nodes;
   std::map<KeyspaceId, std::optional<KeyspaceRecord>> keyspaces;
+  std::map<KeyspaceId, IndexRecord> indexes;
   std::optional<ClusterRecord> cluster;
   std::vector<std::string> events;  // for people
-  bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty() && !cluster; }
+  bool empty() const { return ranges.empty() && nodes.empty() && keyspaces.empty() && indexes.empty() && !cluster; }
 };
 
 }  // namespace cairn::server

@@ -54,7 +54,11 @@ void RangeEdits::split(const RangeDescriptor& row, uint32_t slot, const std::str
 
 void RangeEdits::fence(const RangeDescriptor& row, const std::vector<std::string>& prefixes) {
   RangeDescriptor next = sharding::order_fences(row, prefixes);
-  next.decision = {facts_.wall_ms, false, fmt::format("the ranges of {} follow the prefix rules", row.keyspace)};
+  const KnownIndexes& indexes = facts_.directory->indexes(row.keyspace_id);
+  next.index_version = indexes.record.version;
+  next.indexes = indexes.catalog_bytes;
+  const std::string_view what = row.fenced != prefixes ? "the prefix rules" : "its indexes";
+  next.decision = {facts_.wall_ms, false, fmt::format("the ranges of {} follow {}", row.keyspace, what)};
   put(std::move(next));
 }
 

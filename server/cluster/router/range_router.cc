@@ -5,12 +5,13 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/outcome.h"
 #include "server/cluster/convergent/convergent.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/expire_due.h"
-#include "server/commands/scripting/leaving.h"
+#include "server/commands/leaving.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
 
@@ -19,6 +20,14 @@ namespace {
 constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
 constexpr std::string_view kShuttingDown = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
+
+void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) {
+  const Outcome outcome = outcome_of(reply);
+  if (outcome == Outcome::kShortOfCopies) metrics.durability.add_owned();
+  if (outcome != Outcome::kUnknown) return;
+  const bool silence = reply.contains("not answered in time") || reply.contains("too few replicas");
+  (silence ? metrics.no_majority : metrics.cannot_tell).add_owned();
+}
 }  // namespace
 
 RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
@@ -259,6 +268,7 @@ bool RangeRouter::awaited(const ReplyAddress& address) const {
 void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
     case ReplyTarget::Kind::kSession:
+      if (reply.starts_with('-')) count_indeterminate(reply, counters_.indeterminate);
       leaves_slot(reply) ? hold_behind(target, {}) : forwarding_.go_on_behind(target);
       return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
     case ReplyTarget::Kind::kPeer: hub_.peers->before_reply(target.node); return peer_commands_.answer(target, reply);

@@ -40,6 +40,15 @@ void SharedRows::follow_directory() {
       if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});
     }
   }
+  for (const auto& [id, known] : node_.directory.all_indexes()) {
+    for (const search::Definition& index : known.catalog->indexes) {
+      if (index.scope != search::Scope::kGlobal) continue;
+      KeyspaceChoices::Published& published = choices.published.emplace_back(id, index.prefixes);
+      for (const search::Field& field : index.fields) {
+        if (!field.no_index && field.type != search::FieldType::kGeo) published.fields.push_back(field.name);
+      }
+    }
+  }
   std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
   // A snapshot empties the directory for a moment.
   if (!node_.directory_loaded || !node_.directory.cluster()) return;
@@ -149,7 +158,7 @@ void SharedRows::try_change(Name name, Change change, ReplyDone done, int confli
 }
 
 void SharedRows::request(const Request& request, ReplyDone done) {
-  const auto answered = [this, everywhere = request.of_keyspace(), done = std::move(done)](std::string_view reply) {
+  const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(), done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
     if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
     catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/cluster/convergent/convergent.h"
+#include "server/cluster/indexes/index_tending.h"
 #include "server/cluster/ranges/repairs.h"
 #include "server/cluster/ranges/reshapes.h"
 #include "server/cluster/ranges/snapshots.h"
@@ -101,6 +102,8 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
   }
   gathering_.clear();
 }
+
+void ReplicaDriver::tend_indexes(RangeId range, bool all) { index_tending_.wake(range, all); }
 
 void ReplicaDriver::touch_those_with_orders() {
   for (const RangeId range : node_.directory.with_orders()) {

@@ -13,13 +13,14 @@
 
 namespace cairn::server {
 
+class IndexTending;
 class Snapshots;
 
 class ReplicaDriver final : ShardPart, public ReplicaHost {
  public:
   ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
                 WriteAdmission& admission, RangeRouter& range_router, Messaging& messaging, Convergent& convergent,
-                Snapshots& snapshots, Reshapes& reshapes, Repairs& repairs)
+                Snapshots& snapshots, Reshapes& reshapes, Repairs& repairs, IndexTending& index_tending)
       : ShardPart(part),
         host_(host),
         storage_(storage),
@@ -30,7 +31,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
         convergent_(convergent),
         snapshots_(snapshots),
         reshapes_(reshapes),
-        repairs_(repairs) {}
+        repairs_(repairs),
+        index_tending_(index_tending) {}
 
   bool any_touched() const { return !touched_.empty(); }
   void end_turns();  // of the replicas that were touched
@@ -61,6 +63,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) override {
     range_router_.doubt(call, range, doubt, std::move(reply));
   }
+  void tend_indexes(RangeId range, bool all) override;
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
@@ -89,6 +92,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   Snapshots& snapshots_;
   Reshapes& reshapes_;
   Repairs& repairs_;
+  IndexTending& index_tending_;
   uint64_t status_changes_ = 0;
   std::vector<RangeId> touched_;
   std::set<RangeId> gathering_;  // their effects are proposed when the running log write is done

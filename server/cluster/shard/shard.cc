@@ -53,6 +53,7 @@ void Shard::tick(Instant now) {
   range_router_.tick();
   router_.tick(now);
   transactions_.tick();
+  index_watch_.tick();
   convergent_.tick(now);
   messaging_.tick(now);
   purge_.tick(log().pinning_groups(node_.options.log_budget_bytes));

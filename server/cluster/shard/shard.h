@@ -6,6 +6,8 @@
 #include "server/cluster/clients/command_router.h"
 #include "server/cluster/clients/lent_sessions.h"
 #include "server/cluster/convergent/convergent.h"
+#include "server/cluster/indexes/index_tending.h"
+#include "server/cluster/indexes/index_watch.h"
 #include "server/cluster/ranges/log_purge.h"
 #include "server/cluster/ranges/repairs.h"
 #include "server/cluster/ranges/reshapes.h"
@@ -14,6 +16,7 @@
 #include "server/cluster/shard/disk_watch.h"
 #include "server/cluster/shard/replica_driver.h"
 #include "server/cluster/shard/replica_reports.h"
+#include "server/cluster/transactions/transactions.h"
 
 namespace cairn::server {
 
@@ -104,7 +107,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   ShardStorage storage_;
   WriteAdmission admission_{part_, storage_, ranges_, host_};
   ReplicaDriver driver_{part_,      host_,       storage_,   ranges_,   admission_, range_router_,
-                        messaging_, convergent_, snapshots_, reshapes_, repairs_};
+                        messaging_, convergent_, snapshots_, reshapes_, repairs_, index_tending_};
   Snapshots snapshots_{part_, storage_, ranges_, *this};
   Convergent convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};
@@ -113,6 +116,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   SessionHub hub_{node_.options.parameters};
   RangeRouter range_router_;
   Transactions transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
+  IndexTending index_tending_{part_, ranges_, range_router_, shared_rows_, transactions_};
+  IndexWatch index_watch_{part_, ranges_, range_router_, shared_rows_};
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_};
   LentSessions lent_sessions_{loop_, router_};

@@ -15,6 +15,7 @@ constexpr char kNodeRow = 'n';
 constexpr char kRangeRow = 'r';
 constexpr char kSlotMapRow = 's';
 constexpr char kKeyspaceRow = 'k';
+constexpr char kIndexesRow = 'x';
 constexpr char kLibrariesRow = 'f';
 constexpr char kEventClassesRow = 'e';
 constexpr size_t kDecisionsKept = 200;
@@ -38,6 +39,8 @@ std::string slot_map_row_key(KeyspaceId keyspace) {
   return is_default(keyspace) ? std::string(1, kSlotMapRow) : numbered(kSlotMapRow, keyspace.value);
 }
 std::string keyspace_row_key(KeyspaceId keyspace) { return numbered(kKeyspaceRow, keyspace.value); }
+
+std::string indexes_row_key(KeyspaceId keyspace) { return numbered(kIndexesRow, keyspace.value); }
 
 std::string ClusterRecord::encode() const {
   std::string out;
@@ -157,12 +160,30 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kRangeRow: return apply_range(RangeId{id}, value);
     case kSlotMapRow: return apply_slot_map({static_cast<uint32_t>(id)}, value);
     case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
+    case kIndexesRow: return apply_indexes({static_cast<uint32_t>(id)}, value);
     case kLibrariesRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;
     default: return false;
   }
+}
+
+bool Directory::apply_indexes(KeyspaceId id, std::optional<std::string_view> value) {
+  auto record = value ? IndexRecord::decode(*value) : std::nullopt;
+  if (value && !record) return false;
+  ++ranges_version_;
+  indexes_.erase(id);
+  if (!record) return true;
+  const auto catalog = std::make_shared<const indexing::Catalog>(record->catalog());
+  indexes_[id] = {std::move(*record), catalog, catalog->encode()};
+  return true;
+}
+
+const KnownIndexes& Directory::indexes(KeyspaceId id) const {
+  static const KnownIndexes none;
+  const auto found = indexes_.find(id);
+  return found == indexes_.end() ? none : found->second;
 }
 
 bool Directory::apply_range(RangeId id, std::optional<std::string_view> value) {

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "base/types.h"
+#include "server/cluster/state/index_record.h"
 #include "server/cluster/state/keyspace_record.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "sharding/range_descriptor.h"
@@ -70,6 +71,7 @@ std::string cluster_row_key();
 std::string node_row_key(NodeId node);
 std::string range_row_key(RangeId range);
 std::string keyspace_row_key(KeyspaceId keyspace = {});
+std::string indexes_row_key(KeyspaceId keyspace);
 std::string slot_map_row_key(KeyspaceId keyspace = {});
 
 struct RangeDecision {
@@ -93,7 +95,7 @@ class Directory {
   const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
   const sharding::RangeDescriptor* find_range(RangeId range) const;  // null: it has no row
-  uint64_t ranges_version() const { return ranges_version_; }  // rises with every change of ranges() or keyspaces()
+  uint64_t ranges_version() const { return ranges_version_; }  // rises with every change of ranges, keyspaces or indexes
   const std::set<RangeId>& with_orders() const { return with_orders_; }
   const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
   sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;
@@ -105,6 +107,8 @@ class Directory {
   const std::map<KeyspaceId, KeyspaceRecord>& keyspaces() const { return keyspaces_; }  // `default` among them
   const KeyspaceRecord& keyspace(KeyspaceId id = {}) const;                             // empty if there is none
   std::optional<KeyspaceId> keyspace_named(std::string_view name) const;
+  const std::map<KeyspaceId, KnownIndexes>& all_indexes() const { return indexes_; }
+  const KnownIndexes& indexes(KeyspaceId id) const;  // empty if it has never had one
   bool deleted(KeyspaceId id) const {
     return !keyspaces_.contains(id) && id != kCursorKeyspace && cluster_ && serial_of(id) <= cluster_->last_keyspace;
   }
@@ -128,6 +132,7 @@ class Directory {
   bool apply_range(RangeId id, std::optional<std::string_view> value);
   bool apply_slot_map(KeyspaceId id, std::optional<std::string_view> value);
   bool apply_keyspace(KeyspaceId id, std::optional<std::string_view> value);
+  bool apply_indexes(KeyspaceId id, std::optional<std::string_view> value);
   std::string own_cluster_;
   std::optional<ClusterRecord> cluster_;
   std::map<NodeId, NodeRecord> recorded_;  // nodes as their rows have them
@@ -138,6 +143,7 @@ class Directory {
   std::deque<RangeDecision> decisions_;  // by time
   std::map<KeyspaceId, sharding::SlotMap> slot_maps_;
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_{{KeyspaceId{}, KeyspaceRecord{}}};
+  std::map<KeyspaceId, KnownIndexes> indexes_;
   std::map<char, Shared> shared_;
   std::map<RangeId, NodeId> owners_;                     // of slot_maps_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made

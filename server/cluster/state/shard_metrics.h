@@ -24,11 +24,24 @@ struct TransactionMetrics {
   DurationHistogram duration;
 };
 
+struct IndexMetrics {
+  Counter queries;    // of the shard's connections
+  Counter steps;      // of tending, in ranges that are led here
+  Counter published;  // documents whose terms have left an outbox
+};
+
+// Replies INDETERMINATE to the shard's connections.
+struct IndeterminateMetrics {
+  Counter no_majority, durability, cannot_tell;
+};
+
 struct ShardMetrics {
   ByKeyspace<KeyspaceMetrics> keyspaces;  // these two are read on the loop only
   KeyspaceMetrics of_no_keyspace;         // of the system range, and of ranges that have left the directory
   ReplicaMetrics replica;
   TransactionMetrics transactions;
+  IndexMetrics indexes;
+  IndeterminateMetrics indeterminate;
   Counter commands;        // of the shard's connections that reached a range
   Counter commands_local;  // those of them that a replica here answered
   Counter frames;          // sent to other nodes for replication and for commands

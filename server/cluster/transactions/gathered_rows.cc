@@ -112,6 +112,8 @@ void GatheredRows::begin_evaluation() {
 
 RowResult GatheredRows::get(std::string_view row_key) {
   Key* key = key_of(row_key);
+  // Index rows come with the lock, for no meta row tells of them.
+  if (key != nullptr && !key->has_meta && sharding::is_index_row(row_key)) key->wanted_rows.emplace(row_key);
   if (key == nullptr || !key->has_meta) return {};
   if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
   if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
@@ -129,6 +131,8 @@ RowResult GatheredRows::get(std::string_view row_key) {
 
 RowState GatheredRows::page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
   Key* key = key_of(page.prefix);
+  if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix))
+    key->wanted_pages.emplace(encode_page(bounded(page)), page);
   if (key == nullptr || !key->has_meta || has_none(*key, page.prefix)) {
     end.complete = true;
     return RowState::kFound;

@@ -1,6 +1,8 @@
 #include "server/cluster/transactions/group_evaluation.h"
 
 #include "server/commands/databases.h"
+#include "server/commands/index/catalog.h"
+#include "server/commands/index/index_rows.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/data_entry.h"
@@ -38,6 +40,19 @@ GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts
   block_samples_min = facts_.options.block_samples_min;
   first_page_rows = facts_.options.first_page_rows;
   set_retention(facts_.retention);
+  catalog = facts_.indexes.get();
+  if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) upkeep_.emplace(static_cast<RowView&>(*this));
+}
+
+// The published terms of a document come with its lock.
+void GroupEvaluation::want(std::string_view key) {
+  const std::string_view prefix = rows_.want(key).prefix;
+  const auto writes = [](const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; };
+  if (!upkeep_ || std::ranges::none_of(commands_, writes)) return;
+  for (const search::Definition& index : catalog->indexes) {
+    if (index.scope == search::Scope::kGlobal && index.covers(key))
+      (void)rows_.get(indexing::record_key(prefix, indexing::Part::kPublished, index.id));
+  }
 }
 
 GroupEvaluation::Result GroupEvaluation::run(uint64_t now_ms, const Loop* loop) {
@@ -74,7 +89,9 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
     replies_[i].clear();
     RespWriter reply(replies_[i], call.proto);
     const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
-    const EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    if (upkeep_ && status == EvalStatus::kDone) status = upkeep_->finish_across_ranges(reply, 0);
+    if (upkeep_) upkeep_->forget();
     end_command();
     if (rows_.misses() > 0) continue;  // the later ones name their keys too
     if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
@@ -129,16 +146,21 @@ bool GroupEvaluation::has_marks(std::string_view key_prefix) const {
   return key != nullptr && key->versions >= kMarkedVersions;
 }
 
+bool GroupEvaluation::takes_write(std::string_view row_key, bool is_prefix) {
+  if (upkeep_) upkeep_->note(row_key, is_prefix);
+  return rows_.key_of(row_key) != nullptr;
+}
+
 void GroupEvaluation::put(std::string_view row_key, std::string_view value) {
-  if (rows_.key_of(row_key) != nullptr) own_->put(row_key, value);
+  if (takes_write(row_key)) own_->put(row_key, value);
 }
 
 void GroupEvaluation::remove(std::string_view row_key) {
-  if (rows_.key_of(row_key) != nullptr) own_->remove(row_key);
+  if (takes_write(row_key)) own_->remove(row_key);
 }
 
 void GroupEvaluation::remove_prefix(std::string_view prefix) {
-  if (rows_.key_of(prefix) != nullptr) own_->remove_prefix(prefix);
+  if (takes_write(prefix, true)) own_->remove_prefix(prefix);
 }
 
 ChunksWritten GroupEvaluation::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,

@@ -9,6 +9,7 @@
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
 #include "server/cluster/transactions/gathered_rows.h"
+#include "server/commands/index/upkeep.h"
 #include "server/replica/evaluation/own_rows.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "sharding/range_descriptor.h"
@@ -25,6 +26,7 @@ class GroupEvaluation final : private ReplicaView {
     Retention retention;
     ReplicaOptions options;
     uint64_t seed = 0;
+    std::shared_ptr<const indexing::Catalog> indexes = {};  // of the keyspace, as this node knows them
   };
   // The leader of a range has said the first, and the evaluation adds the rest.
   struct Part {
@@ -38,6 +40,8 @@ class GroupEvaluation final : private ReplicaView {
   GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts);
 
   GatheredRows& rows() { return rows_; }
+  void want(std::string_view key);  // before the first run
+  const indexing::Catalog* indexes() const { return catalog; }
   std::vector<Part>& parts() { return parts_; }  // by share
   void note_changed_watch() { watch_changed_ = true; }
 
@@ -57,6 +61,7 @@ class GroupEvaluation final : private ReplicaView {
   void share_out();
   Part* part_of(std::string_view row_key);  // null: its key is not locked yet
   bool guesses_too_long() const;
+  bool takes_write(std::string_view row_key, bool is_prefix = false);
 
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
@@ -99,6 +104,7 @@ class GroupEvaluation final : private ReplicaView {
   uint64_t guesses_ = 0;  // steps of scripts behind the first miss
   std::optional<SeededRandom> random_;
   std::optional<OwnRows> own_;
+  std::optional<indexing::Upkeep> upkeep_;  // with an index that is global and not ASYNC
 };
 
 }  // namespace cairn::server

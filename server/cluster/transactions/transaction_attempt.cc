@@ -5,6 +5,7 @@
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
+#include "server/commands/index/catalog.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 
@@ -44,7 +45,7 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, Settlement& settlement,
       renew_at_(loop.now() + kLockRenewal) {}
 
 void TransactionAttempt::start(const KeyNames& keys) {
-  for (const std::string& key : keys) evaluation_->rows().want(key);
+  for (const std::string& key : keys) evaluation_->want(key);
   gather();
 }
 
@@ -217,8 +218,11 @@ void TransactionAttempt::send_share(size_t share, ReplyDone done) {
   }
   const std::string body =
       Share{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}.encode();
-  sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.keys.front(), {plan_.id, sent.token, body, {}},
-               std::move(done));
+  std::string version;
+  if (const indexing::Catalog* indexes = evaluation_->indexes()) put_varint(version, indexes->version);
+  const std::string_view word = version;
+  sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.keys.front(),
+               {plan_.id, sent.token, body, Argv(&word, word.empty() ? 0 : 1)}, std::move(done));
 }
 
 // Forwarding has asked what became of a lost step. Where nobody could tell, the anchor may still have its decision.

@@ -260,6 +260,7 @@ GroupEvaluation::Facts Transactions::facts_of(KeyspaceId keyspace) const {
       {}, audience_, node_.level(), {record.retention_ms}, node_.options.replica, loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;
   facts.keyspace.number = record.number;
+  facts.indexes = node_.directory.indexes(keyspace).catalog;
   // So a script learns in its own words that a key is not its own. The leaders refuse such a key in any case.
   for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
     if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);

@@ -28,6 +28,10 @@ struct Request {
     kDeleteKeyspace,
     kSurvivors,    // `node` holds the replicas in `text` (recovery.h)
     kFillVacancy,  // the number `serial` gets a keyspace like `default`, unless it has one
+    // `slot` is the id of a keyspace.
+    kCreateIndex,  // `text` is its definition
+    kDropIndex,    // `serial` is its id; 0: all that have a name
+    kTellOfIndex,  // `serial` is its id. It has failed for the reason in `text`, or else is built to `node` percent
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -38,6 +42,7 @@ struct Request {
   std::string text = {};
 
   bool of_keyspace() const { return kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace; }
+  bool names_index() const { return kind == Kind::kCreateIndex || kind == Kind::kDropIndex; }
   std::string encode() const {
     std::string out;
     put_u8(out, static_cast<uint8_t>(kind));
@@ -57,7 +62,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kFillVacancy ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kTellOfIndex ? std::optional(r) : std::nullopt;
   }
 };
 

@@ -60,6 +60,7 @@ constexpr auto kCategoryNames = std::to_array<Named>({
     {kAclTransaction, "@transaction"},
     {kAclScripting, "@scripting"},
     {kAclTimeSeries, "@timeseries"},
+    {kAclSearch, "@search"},
 });
 
 template <size_t N>
@@ -274,8 +275,9 @@ void answer_list(Argv argv, RespWriter& reply) {
     return reply.error(kSyntaxError);
   }
   std::vector<std::string> names;
-  const bool of_series = equals_ignoring_case(kind, "MODULE") && equals_ignoring_case(pattern, "TIMESERIES");
-  if (by_category || of_series) names = commands_of_category(pattern).value_or(names);
+  const bool of_module = equals_ignoring_case(kind, "MODULE") &&
+                         (equals_ignoring_case(pattern, "TIMESERIES") || equals_ignoring_case(pattern, "SEARCH"));
+  if (by_category || of_module) names = commands_of_category(pattern).value_or(names);
   for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
     std::string name = full_name(*spec, sub);
     if (kind.empty() || (by_pattern && glob_matches(pattern, name, true))) names.push_back(std::move(name));

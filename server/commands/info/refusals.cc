@@ -28,6 +28,9 @@ constexpr std::string_view kNoModules = "ERR Cairn loads no modules; use EVAL or
 constexpr std::string_view kNoSketchTools =
     "ERR Cairn has no debugging commands for HyperLogLog; GET returns a sketch in the format of Redis";
 
+constexpr std::string_view kNoAliases = "ERR Cairn does not support aliases of indexes";
+constexpr std::string_view kNoDictionaries = "ERR Cairn does not support suggestions, synonyms and spelling";
+
 struct Refusal {
   std::string_view command, subcommand, error;
 };
@@ -53,6 +56,24 @@ constexpr Refusal kRefusals[] = {
     {"CLUSTER", "SETSLOT", kSlotsAreAssigned},
     {"DEBUG", "", "ERR Cairn has no DEBUG; use OBJECT, MEMORY USAGE, INFO, `cairnd status` or the admin API"},
     {"FAILOVER", "", kNoRoles},
+    {"FT.ALIASADD", "", kNoAliases},
+    {"FT.ALIASDEL", "", kNoAliases},
+    {"FT.ALIASUPDATE", "", kNoAliases},
+    {"FT.ALTER", "", "ERR Cairn does not support FT.ALTER; drop the index, and make it again"},
+    {"FT.CONFIG", "", "ERR Cairn does not support FT.CONFIG; every query has the dialect 2"},
+    {"FT.CURSOR", "", "ERR Cairn does not support FT.CURSOR; use LIMIT"},
+    {"FT.DICTADD", "", kNoDictionaries},
+    {"FT.DICTDEL", "", kNoDictionaries},
+    {"FT.DICTDUMP", "", kNoDictionaries},
+    {"FT.DROP", "", "ERR Cairn does not support FT.DROP; use FT.DROPINDEX"},
+    {"FT.HYBRID", "", "ERR Cairn does not support FT.HYBRID and VECTOR fields"},
+    {"FT.SPELLCHECK", "", kNoDictionaries},
+    {"FT.SUGADD", "", kNoDictionaries},
+    {"FT.SUGDEL", "", kNoDictionaries},
+    {"FT.SUGGET", "", kNoDictionaries},
+    {"FT.SUGLEN", "", kNoDictionaries},
+    {"FT.SYNDUMP", "", kNoDictionaries},
+    {"FT.SYNUPDATE", "", kNoDictionaries},
     {"LASTSAVE", "", kNoDumpFile},
     {"MEMORY", "MALLOC-STATS", "ERR Cairn has no report of its allocator; INFO memory has the allocator's numbers"},
     {"MEMORY", "PURGE", "ERR a node gives memory back by itself after 10 s without use; INFO memory shows it"},

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "base/lazy_queue.h"
 #include "server/commands/rows/level.h"
@@ -22,6 +23,10 @@ struct RangeDescriptor;
 }  // namespace cairn::sharding
 
 namespace cairn::server {
+
+namespace indexing {
+struct Catalog;
+}  // namespace indexing
 
 class Audience;
 class RowSteps;
@@ -76,6 +81,13 @@ class RowView {
   virtual RowState page(const storage::RowPage& page,
                         const std::function<bool(std::string_view key, std::string_view value)>& visit,
                         PageEnd& end) = 0;
+  // The keys of the rows of several pages, as they all were at one moment since the command came. False: some are
+  // missing.
+  struct PageKeys {
+    std::vector<std::string> keys;
+    PageEnd end;
+  };
+  virtual bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found);
   // The slot behind the last one of the range.
   virtual uint32_t slots_end() const { return 16384; }
 
@@ -168,6 +180,7 @@ class RowView {
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
   bool across_ranges = false;                        // it has the keys of all ranges in the keyspace of `range`
   uint32_t level = kBuildLevel;                      // of the cluster
+  const indexing::Catalog* catalog = nullptr;        // null: the keyspace has never had an index
   RowSteps* steps = nullptr;                         // in a convergent range
 
   // The keyspace says how time series are kept.

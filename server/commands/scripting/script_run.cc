@@ -5,7 +5,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/scripting/keyless_commands.h"
-#include "server/commands/scripting/leaving.h"
+#include "server/commands/leaving.h"
 #include "server/commands/scripting/script_calls.h"
 #include "sharding/slot.h"
 
@@ -147,8 +147,8 @@ class ScriptRun final : private lua::Host {
   }
 
   bool leave() {
-    refusal_ = kLeavesSlot;
-    put_u64(refusal_, call_.identity());
+    refusal_.clear();
+    write_leaving(refusal_, call_.identity());
     return false;
   }
 

@@ -11,6 +11,7 @@
 #include "server/commands/hash/hash_commands.h"
 #include "server/commands/hash/hash_expiry_commands.h"
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
+#include "server/commands/index/index_commands.h"
 #include "server/commands/list/list_commands.h"
 #include "server/commands/messages/message_commands.h"
 #include "server/commands/once.h"
@@ -54,6 +55,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"string", kSiblingCommands, kProtocolsLevel},
     {"timeseries", kSeriesCommands, kSeriesLevel},
     {"timeseries", kSearchCommands, kSeriesLevel},
+    {"search", kIndexCommands, kIndexesLevel},
     {"generic", kWaitCommands},
     {"generic", kGenericCommands},
     {"connection", kConnectionCommands},

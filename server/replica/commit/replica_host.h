@@ -76,6 +76,8 @@ class ReplicaHost {
   virtual void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) = 0;
   // The script goes back to its origin (leaving.h). Later commands of its connection must not run before it.
   virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
+  // Its indexes may need work; with `all` also a pass through its keys. It calls no replica.
+  virtual void tend_indexes(RangeId range, bool all) = 0;
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order

@@ -34,8 +34,9 @@ void FetchedRows::add(std::vector<std::string> rows, const std::vector<storage::
   for (size_t i = 0; i < rows.size() && i < result.rows.size(); ++i) {
     rows_[std::move(rows[i])] = std::move(result.rows[i]);
   }
+  ++fetches_;
   for (size_t i = 0; i < pages.size() && i < result.prefixes.size(); ++i) {
-    pages_[page_name(pages[i])] = std::move(result.prefixes[i]);
+    pages_[page_name(pages[i])] = {std::move(result.prefixes[i]), fetches_};
   }
 }
 
@@ -46,7 +47,16 @@ const std::optional<std::string>* FetchedRows::row(std::string_view key) const {
 
 const PageRows* FetchedRows::page(const storage::RowPage& page) const {
   const auto found = pages_.find(page_name(page));
-  return found == pages_.end() ? nullptr : &found->second;
+  return found == pages_.end() ? nullptr : &found->second.rows;
+}
+
+bool FetchedRows::brought_together(const std::vector<storage::RowPage>& pages) const {
+  std::optional<uint64_t> fetch;
+  return std::ranges::all_of(pages, [&](const storage::RowPage& page) {
+    const auto found = pages_.find(page_name(page));
+    if (found != pages_.end() && !fetch) fetch = found->second.fetch;
+    return found != pages_.end() && found->second.fetch == fetch;
+  });
 }
 
 RowResult CommittedRows::get(std::string_view row_key) {
@@ -80,9 +90,9 @@ bool CommittedRows::scan_memory(const storage::RowPage& page, const RowVisit& vi
 }
 
 RowState CommittedRows::visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
-  if (fetched_ == nullptr) {
+  if (fetched_ == nullptr || only_memory_) {
     if (visit_to_end(page, visit, end, [&](auto see) { return scan_memory(page, see); })) return RowState::kFound;
-    return miss(page);
+    return only_memory_ ? RowState::kNeedsRows : miss(page);
   }
   // The rows are collected first: a scan that breaks off for want of a block must not have visited anything.
   PageRows memory;
@@ -99,6 +109,30 @@ RowState CommittedRows::visit(const storage::RowPage& page, const RowVisit& visi
   end.reached = end.complete ? "" : rows->back().first;
   (void)std::all_of(rows->begin(), rows->end(), [&](const auto& row) { return visit(row.first, row.second); });
   return RowState::kFound;
+}
+
+bool CommittedRows::read_together(const std::vector<storage::RowPage>& pages, std::vector<RowView::PageKeys>& found,
+                                  const std::function<bool()>& read) {
+  only_memory_ = true;
+  const bool in_memory = read();
+  only_memory_ = false;
+  if (in_memory) return true;
+  if (fetched_ == nullptr || !fetched_->brought_together(pages)) {
+    for (const storage::RowPage& page : pages) (void)miss(page);
+    return false;
+  }
+  found.assign(pages.size(), {});
+  for (size_t i = 0; i < pages.size(); ++i) {
+    const auto take = [&keys = found[i].keys](std::string_view key, std::string_view /*value*/) {
+      keys.emplace_back(key);
+      return true;
+    };
+    (void)visit_to_end(pages[i], take, found[i].end, [&](auto see) {
+      for (const auto& [key, value] : *fetched_->page(pages[i])) see(key, value);
+      return true;
+    });
+  }
+  return true;
 }
 
 }  // namespace cairn::server

@@ -38,11 +38,16 @@ class FetchedRows {
   // Null: not fetched. Null inside: the row is absent.
   const std::optional<std::string>* row(std::string_view key) const;
   const PageRows* page(const storage::RowPage& page) const;
+  bool brought_together(const std::vector<storage::RowPage>& pages) const;  // by one fetch, which has one moment
 
  private:
   std::map<std::string, std::optional<std::string>, std::less<>> rows_;
-  std::map<std::string, PageRows, std::less<>> pages_;  // by name, equal for pages that ask for the same rows
-  uint64_t bytes_ = 0;
+  struct Page {
+    PageRows rows;
+    uint64_t fetch = 0;
+  };
+  std::map<std::string, Page, std::less<>> pages_;  // by name, equal for pages that ask for the same rows
+  uint64_t bytes_ = 0, fetches_ = 0;
 };
 
 // Not thread safe: on the loop of the tablet, which outlives it.
@@ -63,6 +68,9 @@ class CommittedRows {
   // Visits the rows of a page, in memory without copying them. kNeedsRows: to be fetched; what was visited is void
   // then.
   RowState visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
+  // `read()` visits the pages, or returns false. If some come from the disk, then all do, and by one fetch.
+  bool read_together(const std::vector<storage::RowPage>& pages, std::vector<RowView::PageKeys>& found,
+                     const std::function<bool()>& read);
   const FetchedRows* fetched() const { return fetched_; }
   bool misses() const { return !missing_.rows.empty() || !missing_.prefixes.empty(); }
 
@@ -79,6 +87,7 @@ class CommittedRows {
   storage::Tablet& tablet_;
   const FetchedRows* fetched_ = nullptr;
   storage::FetchRequest missing_;
+  bool only_memory_ = false;
   size_t large_missing_ = 0;  // of its pages, those that may be large
   std::vector<std::shared_ptr<const void>> pins_;
 };

@@ -70,6 +70,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       bulk_(options.bulk_piece_bytes) {
   range = &facts_.range;
   level = facts_.level;
+  catalog = facts_.indexes.get();
   set_retention(facts_.retention);
   block_samples_min = options.block_samples_min;
   audience = facts_.audience.get();
@@ -88,7 +89,8 @@ void DetachedCommand::evaluate() {
   RespWriter reply(reply_, call.proto);
   OwnRows own(facts_.version_counter + 1);
   own_ = &own;
-  const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
+  EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
+  if (status == EvalStatus::kDone && !leader_wanted_) status = upkeep_.finish_in_range(*call.spec, reply, 0);
   own_ = nullptr;
   drop_kept();
   if (status != EvalStatus::kDone || leader_wanted_) {

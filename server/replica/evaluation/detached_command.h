@@ -13,6 +13,7 @@
 
 #include "base/random.h"
 #include "server/call/command_call.h"
+#include "server/commands/index/upkeep.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/own_rows.h"
@@ -65,6 +66,7 @@ class DetachedCommand final : private ReplicaView {
     sharding::RangeDescriptor range;
     uint32_t level = kBuildLevel;
     Retention retention = {};
+    std::shared_ptr<const indexing::Catalog> indexes = {};
   };
 
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
@@ -86,21 +88,26 @@ class DetachedCommand final : private ReplicaView {
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // by its scripts
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
+  bool take_index_work() { return upkeep_.take_left_work(); }
   uint64_t last_version() const { return last_version_; }
   storage::WriteBatch& effects() { return effects_; }  // behind a header
 
  private:
   void evaluate();
   bool stopped() const;
+  std::string_view noted(std::string_view row_key, bool is_prefix = false) {
+    if (facts_.range.has_indexes()) upkeep_.note(row_key, is_prefix);
+    return row_key;
+  }
   void scan_committed(const storage::RowPage& page, const RowVisit& visit);
 
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
   bool may_be_exploded(std::string_view) override { return has_given_versions(last_version_); }
   bool has_marks(std::string_view) const override { return last_version_ >= kMarkedVersions; }
-  void put(std::string_view row_key, std::string_view value) override { own_->put(row_key, value); }
-  void remove(std::string_view row_key) override { own_->remove(row_key); }
-  void remove_prefix(std::string_view prefix) override { own_->remove_prefix(prefix); }
+  void put(std::string_view row_key, std::string_view value) override { own_->put(noted(row_key), value); }
+  void remove(std::string_view row_key) override { own_->remove(noted(row_key)); }
+  void remove_prefix(std::string_view prefix) override { own_->remove_prefix(noted(prefix, true)); }
   void clear_all() override { leader_wanted_ = true; }
   bool writes_bulk() const override { return true; }
   void copy_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, true); }
@@ -148,6 +155,7 @@ class DetachedCommand final : private ReplicaView {
   KeyLookups lookups_;
   storage::WriteBatch effects_, piece_;
   BulkRows bulk_;
+  indexing::Upkeep upkeep_{*this};
   OwnRows* own_ = nullptr;  // during the evaluation
 };
 

@@ -7,6 +7,7 @@
 #include "base/plant.h"
 #include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
+#include "server/commands/index/catalog.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/transaction.h"
 #include "sharding/token_keys.h"
@@ -74,7 +75,10 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   begin(state);
   work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
   Evaluation result;
-  const EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
+  if (bounds_.index_version != 0) (void)indexes();
+  EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
+  if (bounds_.has_indexes() && status == EvalStatus::kDone && may_write && batch_.count() != mark.count)
+    status = keep_indexes(*call.spec, reply, reply_start, mark.bytes);
   committed_.end();
   drop_kept();
   state_ = nullptr;
@@ -112,6 +116,21 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
   return result;
+}
+
+std::shared_ptr<const indexing::Catalog> Evaluator::indexes() {
+  if (bounds_.index_version != (indexes_ ? indexes_->version : 0)) {
+    indexes_ = indexing::Catalog::decode(bounds_.index_version, bounds_.indexes);
+    catalog = indexes_.get();
+  }
+  return indexes_;
+}
+
+EvalStatus Evaluator::keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start,
+                                   size_t effects_start) {
+  storage::BatchReader written(std::string_view(batch_.bytes()).substr(effects_start));
+  for (storage::Op op{}; written.next(op);) upkeep_.note(op.key, op.kind == storage::OpKind::kPrefixDelete);
+  return upkeep_.finish_in_range(spec, reply, reply_start);
 }
 
 bool Evaluator::certainly_lacks(std::string_view row_key) {

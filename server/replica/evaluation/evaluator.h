@@ -13,6 +13,7 @@
 #include "base/random.h"
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
+#include "server/commands/index/upkeep.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/data_epochs.h"
@@ -121,6 +122,8 @@ class Evaluator final : private ReplicaView {
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
+  std::shared_ptr<const indexing::Catalog> indexes();  // of the range as it is now
+  bool take_index_work() { return upkeep_.take_left_work(); }
   // Only effects that stay in a batch count.
   const DataEpochs& epochs() const { return epochs_; }
 
@@ -128,6 +131,9 @@ class Evaluator final : private ReplicaView {
   // RowView (evaluator_rows.cc)
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
+  bool keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
+    return committed_.read_together(pages, found, [&] { return RowView::keys_of_one_moment(pages, found); });
+  }
   uint32_t slots_end() const override { return bounds_.last_slot + 1; }
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;
@@ -160,6 +166,7 @@ class Evaluator final : private ReplicaView {
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
                  bool may_write = true);
   void begin(EvaluationState* state);
+  EvalStatus keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void note_changes(std::string_view operations);
   BatchPosition batch_end() const { return {batch_number_, batch_.bytes().size()}; }
   uint64_t newest_batch() const { return batch_.empty() ? batch_number_ - 1 : batch_number_; }
@@ -171,6 +178,8 @@ class Evaluator final : private ReplicaView {
   CommittedRows committed_;
   Overlay overlay_;
   WatchTable watched_;
+  std::shared_ptr<const indexing::Catalog> indexes_;
+  indexing::Upkeep upkeep_{*this};
   storage::WriteBatch batch_;
   uint64_t batch_number_ = 1;  // of batch_
   uint64_t version_counter_ = 0;

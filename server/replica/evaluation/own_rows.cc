@@ -27,7 +27,8 @@ void count_in(RowView::Effects& effects, size_t bytes) {
 
 std::string_view version_prefix_of(std::string_view row_key) {
   const size_t key_bytes = sharding::key_prefix_of(row_key).size(), end = key_bytes + 1 + sizeof(uint64_t);
-  return key_bytes == 0 || row_key.size() < end ? std::string_view() : row_key.substr(0, end);
+  if (key_bytes == 0 || row_key.size() < end) return {};
+  return row_key[key_bytes] == static_cast<char>(sharding::RowKind::kIndex) ? "" : row_key.substr(0, end);
 }
 
 bool OwnRows::is_fresh(std::string_view row_key) const {

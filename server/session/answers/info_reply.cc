@@ -11,7 +11,8 @@
 namespace cairn::server {
 namespace {
 
-constexpr int kTimeSeriesVersion = 11206;  // of RedisTimeSeries, 1.12.6
+// The versions of RedisTimeSeries and RediSearch whose replies these commands give.
+constexpr std::array<std::pair<std::string_view, int>, 2> kModules{{{"timeseries", 11206}, {"search", 21005}}};
 
 struct Section {
   std::string_view name;
@@ -98,16 +99,18 @@ void append_section(std::string& text, std::string_view title, const Fields& fie
 }  // namespace
 
 void write_modules(RespWriter& reply) {
-  reply.array(1);
-  reply.map(4);
-  reply.bulk("name");
-  reply.bulk("timeseries");
-  reply.bulk("ver");
-  reply.integer(kTimeSeriesVersion);
-  reply.bulk("path");
-  reply.bulk("");
-  reply.bulk("args");
-  reply.array(0);
+  reply.array(kModules.size());
+  for (const auto& [name, version] : kModules) {
+    reply.map(4);
+    reply.bulk("name");
+    reply.bulk(name);
+    reply.bulk("ver");
+    reply.integer(version);
+    reply.bulk("path");
+    reply.bulk("");
+    reply.bulk("args");
+    reply.array(0);
+  }
 }
 
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats) {
@@ -118,9 +121,11 @@ std::string info_text(InfoSections sections, Argv wanted, bool whole, const Comm
   fill_in(section_of(sections, "persistence"), "loading", "0");
   fill_in(section_of(sections, "replication"), "role", "master");
   fill_in(section_of(sections, "cluster"), "cluster_enabled", whole ? "0" : "1");
-  fill_in(
-      section_of(sections, "modules"), "module",
-      "name=timeseries,ver=" + std::to_string(kTimeSeriesVersion) + ",api=1,filters=0,usedby=[],using=[],options=[]");
+  for (const auto& [name, version] : kModules) {
+    section_of(sections, "modules")
+        .emplace_back("module", "name=" + std::string(name) + ",ver=" + std::to_string(version) +
+                                    ",api=1,filters=0,usedby=[],using=[],options=[]");
+  }
   if (stats != nullptr) add_stats(sections, *stats);
 
   const auto asked = [&](std::string_view name) {

@@ -32,9 +32,25 @@ std::optional<KeyPlace> KeyPlaces::of_keys(const CommandSpec& spec, Argv argv) c
     one_keyspace = one_keyspace && patterns_stay_in_keyspace(spec, argv, place->keyspace);
     one = one && one_keyspace && (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
   }
+  if (one && !choices_.published.empty() && joins_ranges(place->keyspace) && sets_published(spec, argv, place->keyspace))
+    return KeyPlace(place->keyspace, kAcrossRanges);
   if (one) return place;
   return one_keyspace && joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges))
                                                        : std::nullopt;
+}
+
+// The leader would most likely send it back. As transactions from the start, those of a pipeline run as one group.
+bool KeyPlaces::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
+  if (spec.name != "HSET" && spec.name != "HMSET") return false;
+  return std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
+    const auto covers = [&](const std::string& prefix) { return argv[1].starts_with(prefix); };
+    if (index.keyspace != keyspace || !(index.prefixes.empty() || std::ranges::any_of(index.prefixes, covers)))
+      return false;
+    for (size_t i = 2; i < argv.size(); i += 2) {
+      if (std::ranges::find(index.fields, argv[i]) != index.fields.end()) return true;
+    }
+    return false;
+  });
 }
 
 bool KeyPlaces::joins_ranges(KeyspaceId keyspace) const {

@@ -30,6 +30,7 @@ class KeyPlaces {
   }
 
  private:
+  bool sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
   bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
 
   const ClientState& client_;

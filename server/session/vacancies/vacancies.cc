@@ -64,7 +64,7 @@ std::optional<Vacancies::Need> Vacancies::need_of(const Invocation& command) con
   if (!is_vacant(client_.selected.keyspace) || spec.place == CommandPlace::kHome) return std::nullopt;
   if (spec.session == SessionCommand::kWatch) return client_.selected.number;
   if (spec.place == CommandPlace::kConnection && (command.flags() & kInRange) == 0) return std::nullopt;
-  if (spec.place == CommandPlace::kEverywhere) return 0;  // FLUSHDB too
+  if (spec.place == CommandPlace::kEverywhere && spec.name != "FT.CREATE") return 0;  // FLUSHDB too
   const bool waits = (spec.flags & kBlocking) != 0 && wait_of(spec, command.argv);
   return waits || writes_or_scripts(spec, command.subcommand) ? client_.selected.number : 0;
 }

@@ -18,6 +18,7 @@ enum Dimension : uint8_t {
   kProtocol,
   kSharding,
   kKeys,
+  kIndex,
   kDurability,
   kSize,
   kMeanwhile,

@@ -41,6 +41,10 @@ constexpr auto kLikenesses = std::to_array<KnownLikeness>({
     {"CAIRN.SIBLINGS", Likeness::kAny},
     {"CAIRN.RESOLVE", Likeness::kAny},
     {"CLUSTERSCAN", Likeness::kAny},
+    {"FT.EXPLAIN", Likeness::kInShape},  // they tell of ranges
+    {"FT.EXPLAINCLI", Likeness::kInShape},
+    {"FT.PROFILE", Likeness::kInShape},
+    {"FT.INFO", Likeness::kInShape},
 });
 
 Likeness likeness_of(const server::CommandSpec& spec, const server::SubcommandSpec* subcommand) {

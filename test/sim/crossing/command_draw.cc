@@ -118,6 +118,8 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"timeseries", "label", "$label"},
     {"timeseries", "label-value", "a|b"},
     {"timeseries", "filter", "l0=a|l0=(a,b)|l0=(a,b)|l1!=b"},
+    {"search", "index", kIndexName},
+    {"FT.TAGVALS", "field", "a|b"},
     {"", "member", kMembers},
     {"sorted-set", "string", "-|+|[a|(c|[b"},
     {"sorted-set", "double", "0|1|2.5|-inf|+inf|3"},
@@ -262,6 +264,16 @@ Command CommandDraw::draw(const CommandSpec& spec, const std::string& only_key) 
                                                                : kScript;
     const std::string used = only_key.empty() ? key_for("string") : only_key;
     words.insert(words.end(), {program, "1", used, "0", "2", std::string(pick("GET|INCR|STRLEN")), used});
+    return Command(std::move(words));
+  }
+  if (spec.group == "search" && spec.arity < -2 && spec.name != "FT.CREATE") {
+    const std::string query(pick("*|@a:{0}|@a:{1}|@b:{1} @n:[0 5]|ismissing(@a)|-@b:{abc}|@n:[2 2]|@c:{x}"));
+    words.emplace_back(kIndexName);
+    if (spec.name == "FT.PROFILE") words.insert(words.end(), {"SEARCH", "QUERY"});
+    words.push_back(query);
+    const bool groups = spec.name == "FT.AGGREGATE";
+    if (groups) words.insert(words.end(), {"GROUPBY", "1", "@a", "REDUCE", "COUNT", "0"});
+    if (!groups) words.insert(words.end(), {"RETURN", "2", "a", "n"});
     return Command(std::move(words));
   }
   std::string_view grammar = spec.arguments;

@@ -29,6 +29,8 @@ struct Vocable {
   std::string_view of, what, choices;
 };
 
+inline constexpr std::string_view kIndexName = "crossing";
+
 class CommandDraw {
  public:
   struct Setting {

@@ -35,6 +35,22 @@ std::string difference_of_keys(Connection& subject, Connection& plain, const std
   return first_difference(subject, plain, reads);
 }
 
+std::string difference_of_index(Connection& subject) {
+  if (subject.require({"FT._LIST"}).items.empty()) return {};
+  std::vector<Words> queries;
+  for (const char* query : {"*", "@a:{0}", "@a:{1}", "@b:{1}", "@n:[-5 5]", "ismissing(@a)"}) {
+    queries.push_back({"FT.SEARCH", std::string(kIndexName), query, "NOCONTENT"});
+    queries.push_back({"FT.SEARCH", std::string(kIndexName), query, "NOCONTENT", "BYSCAN"});
+  }
+  const std::vector<Reply> replies = subject.ask_all(queries);
+  for (size_t i = 0; i < queries.size(); i += 2) {
+    if (replies[i].error() || !Command(queries[i]).agree(replies[i], replies[i + 1]))
+      return fmt::format("afterwards {} answers {}; by scan: {}", to_text(queries[i]), to_text(replies[i]),
+                         to_text(replies[i + 1]));
+  }
+  return {};
+}
+
 std::set<std::string> keys_of(Connection& connection) {
   std::set<std::string> keys;
   for (const Reply& key : connection.require({"KEYS", "*"}).items) keys.insert(key.text);
@@ -58,7 +74,8 @@ std::string difference_in(Stage& stage, uint32_t number, uint32_t plain_number, 
     if (++looks == 20) return "DBSIZE goes on counting keys that KEYS does not list";
   }
   if (chosen != nullptr) std::erase_if(expected, [&](const std::string& key) { return !chosen->contains(key); });
-  return difference_of_keys(*subject, *plain, expected);
+  const std::string difference = difference_of_keys(*subject, *plain, expected);
+  return difference.empty() && stage.indexed() ? difference_of_index(*subject) : difference;
 }
 }  // namespace
 

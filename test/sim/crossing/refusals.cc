@@ -70,7 +70,7 @@ bool concerns_other_keyspace(const Attempt& attempt) {
 bool has_whole_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::on_all_keys); }
 bool has_node_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::of_node); }
 bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
-bool has_stranger_rule(const Attempt& attempt) { return attempt.stage.stranger_has_rule(); }
+bool keeps_database(const Attempt& attempt) { return attempt.stage.stranger_has_rule() || attempt.stage.indexed(); }
 bool asked_for_map(const Attempt& attempt) {
   return attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY");
 }
@@ -87,7 +87,7 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"CROSSSLOT ", &has_keys_apart},
     {"the series of a rule need one slot", &has_series_apart},
     {"a key of another keyspace", &has_keys_apart},
-    {"database 0 cannot be swapped", &has_stranger_rule},
+    {"database 0 cannot be swapped", &keeps_database},
     {"SWAPDB is not allowed in cluster mode", &lacks_databases},
     {"cannot be expressed as a merge", &is_no_merge},
     {"a convergent keyspace holds no time series", &is_convergent},

@@ -30,6 +30,7 @@ std::array<Axis, kDimensions> all_axes() {
   for (const auto sharding : {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange})
     axes[kSharding].values.push_back({to_string(sharding)});
   axes[kKeys] = {"keys", {{"one slot", 3}, {"any slots", 2}}};
+  axes[kIndex] = {"index", {{"none", 2}, {"local"}, {"global"}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
   axes[kSize] = {"size", {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"all tiny", 2}}};
   axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
@@ -51,6 +52,10 @@ const std::vector<Exclusion> kExclusions{
     {kMeanwhile, "SWAPDB", kSharding, "!whole", "databases need the sharding whole"},
     {kProtocol, "quorum|sites", kSharding, "range", "a convergent keyspace is not ordered"},
     {kProtocol, "quorum|sites", kKeys, "any slots", "a convergent keyspace has no transactions"},
+    {kProtocol, "quorum|sites", kIndex, "!none", "a convergent keyspace has no indexes"},
+    {kSharding, "range", kIndex, "!none", "an ordered keyspace has no indexes"},
+    {kSharding, "whole", kIndex, "global", "a whole keyspace has no global indexes"},
+    {kPlace, "database", kIndex, "!none", "only database 0 has indexes"},
     {kProtocol, "quorum|sites", kDurability, "!quorum", "a durability needs one leader"},
     {kProtocol, "quorum|sites", kMeanwhile, "transfer", "a convergent range has no leader"},
     {kProtocol, "quorum|sites", kLevel, "STRONG", "STRONG needs one leader"},

@@ -178,6 +178,19 @@ std::unique_ptr<Connection> Stage::connect_plain(uint32_t selected) {
   return connection;
 }
 
+void Stage::keep_index() {
+  if (!indexed()) return;
+  const auto create = [&](Connection& connection, const std::string& scope) {
+    if (!connection.require({"FT._LIST"}).items.empty()) return false;
+    connection.require({"FT.CREATE", std::string(kIndexName), "PREFIX", "1", commands_.key(""), "SCOPE", scope,
+                        "SCHEMA", "a", "TAG", "INDEXMISSING", "b", "TAG", "1", "AS", "n", "NUMERIC"});
+    return true;
+  };
+  if (create(*connect_plain(plain_number()), "LOCAL")) plain_.settle();
+  if (create(*connect(number_), indexed_globally() ? "GLOBAL" : "LOCAL")) subject_.settle();
+  if (subject_.world().now() < plain_.world().now()) subject_.run_for(plain_.world().now() - subject_.world().now());
+}
+
 void Stage::wipe() {
   connect(0)->require({"FLUSHALL"});
   connect_plain(0)->require({"FLUSHALL"});

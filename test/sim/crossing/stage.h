@@ -45,6 +45,9 @@ class Stage {
   std::unique_ptr<Connection> connect(uint32_t selected);  // to any node but the one that is to be avoided
   void avoid(const SimMachine* machine) { avoided_ = machine; }
   std::unique_ptr<Connection> connect_plain(uint32_t selected);
+  bool indexed() const { return !life_.is(kIndex, "none"); }
+  bool indexed_globally() const { return life_.is(kIndex, "global"); }
+  void keep_index();  // makes the life's index in both, if a command has taken it
   void wipe();  // deletes all keys of both
   KeyspaceId create(server::KeyspaceRecord record);
 

@@ -120,7 +120,7 @@ Manner Trial::manner_for(const Commands& unit) {
   // A script needs no names where it finds its range without them.
   const bool finds_range = form_.selects ? stage_.whole() : selected_ == stage_.number() && !stage_.ordered();
   if (finds_range && random.chance(0.4)) manner.declared.clear();
-  several_ranges_ |= !stage_.whole() && (stage_.any_slots() || stage_.ordered() || choices_.is(kEnding, "foreign key") ||
+  several_ranges_ |= !stage_.whole() && (stage_.indexed_globally() || stage_.any_slots() || stage_.ordered() || choices_.is(kEnding, "foreign key") ||
  (manner.declared.empty() && (form_.name == "script" || form_.name == "function")));
   return manner;
 }
@@ -212,7 +212,7 @@ bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   if (meanwhile_->has(Meanwhile::kKills) || stage_.random().chance(0.7)) return true;
   const std::string& key = watch.front().words().back();
   const Command swap({"SWAPDB", std::to_string(stage_.number()), std::to_string(Stage::kSpareDatabase)});
-  const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !meanwhile_->has(Meanwhile::kAddsKeys) &&
+  const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !stage_.indexed() && !meanwhile_->has(Meanwhile::kAddsKeys) &&
                      stage_.random().chance(0.5);
   Line other{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
   const Allowance allowed = allowance();
@@ -298,7 +298,9 @@ void Trial::run() {
       waiting = {&server::command_table()[stage_.random().below(server::command_table().size())]};
   }
   Commands first = draw_round();
+  stage_.keep_index();
   prepare_rows(usual, first);
+  if (choices_.is(kRows, "none")) stage_.keep_index();
 
   std::optional<Listeners> listeners;
   std::optional<Happening> happening;

@@ -31,5 +31,6 @@ std::unique_ptr<Activity> make_twins(Activity::Tools tools);
 std::unique_ptr<Activity> make_herds(Activity::Tools tools);
 std::unique_ptr<Activity> make_queues(Activity::Tools tools);
 std::unique_ptr<Activity> make_census(Activity::Tools tools);
+std::unique_ptr<Activity> make_documents(Activity::Tools tools);
 
 }  // namespace cairn::sim::transactions

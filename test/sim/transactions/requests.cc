@@ -13,7 +13,10 @@
 namespace cairn::sim::transactions {
 namespace {
 constexpr size_t kProblemsMax = 6, kRequestsShown = 14, kWordShown = 28, kReplyShown = 200;
-constexpr std::string_view kNoSuchKey = "ERR no such key";
+// Clients do not know what the others have done.
+constexpr auto kErrorsOfRaces =
+    std::to_array<std::string_view>({"ERR no such key", "Index already exists", "Unknown index name",
+                                     "Unknown Index name", "ERR unique index global: the value of u "});
 // What a fault may cause. Any other error is a violation, as CROSSSLOT is, or one that tells of a conflict.
 constexpr auto kErrorsOfFaults =
     std::to_array<std::string_view>({"INDETERMINATE ", "CLUSTERDOWN ", "BUSY ", "MISCONF ",
@@ -108,7 +111,7 @@ void Requests::check_errors(size_t request, std::string_view reply) {
   const bool alone = reply.starts_with('-');
   for (auto head = server::take_head(reply); head.type != 0; head = server::take_head(reply)) {
     const auto begins = [&](std::string_view start) { return head.text.starts_with(start); };
-    if (head.type != '-' || begins(kNoSuchKey) || (alone && std::ranges::any_of(kErrorsOfFaults, begins))) continue;
+    if (head.type != '-' || std::ranges::any_of(kErrorsOfRaces, begins) || (alone && std::ranges::any_of(kErrorsOfFaults, begins))) continue;
     return complain(fmt::format("no fault explains the error '{}'\n    {}", head.text, describe(request)));
   }
 }

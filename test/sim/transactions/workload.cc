@@ -1,4 +1,4 @@
-// The modes `transactions` and `one-slot`: clients whose requests have several keys, with faults that are aimed at
+// The modes `transactions`, `one-slot` and `indexes`: clients whose requests have several keys, with faults that are aimed at
 // them.
 #include <algorithm>
 
@@ -18,14 +18,15 @@ class TransactionWorkload final : public ProtocolWorkload {
     Random& random = stage_.world.random;
     const Activity::Tools tools{random, stage_.world, keys_, requests_};
     // The fewer activities a life has, the more clients meet in each. The lists get two shares of them.
-    seats_.assign(2, activities_.emplace_back(make_lists(tools)).get());
+    const bool indexes = stage_.choice.keyspace.name == "indexes";
+    seats_.assign(2, activities_.emplace_back(indexes ? make_documents(tools) : make_lists(tools)).get());
     for (const auto make : {&make_bank, &make_twins, &make_herds, &make_queues, &make_census}) {
-      if (random.chance(0.5)) seats_.push_back(activities_.emplace_back(make(tools)).get());
+      if (!indexes && random.chance(0.5)) seats_.push_back(activities_.emplace_back(make(tools)).get());
     }
     rush(random.between(300, 2000) * kMillisecond);
     // An ordered keyspace begins with one range.
     const bool ordered = stage_.choice.keyspace.sharding == server::Sharding::kRange;
-    if (ordered || random.chance(0.3)) keep_reshaping(random.between(100, 600) * kMillisecond);
+    if (ordered || random.chance(indexes ? 0.6 : 0.3)) keep_reshaping(random.between(100, 600) * kMillisecond);
   }
 
   void drive(SimClient& client) override {

@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "server/commands/index/index_rows.h"
+#include "server/commands/index/stored_document.h"
 
 namespace cairn::server::series {
 namespace {
@@ -122,6 +124,16 @@ bool Filter::decode(std::string_view encoded) {
     if ((matcher.pattern && pattern == nullptr) || instructions > kInstructionsMax) return false;
   }
   std::ranges::stable_partition(tests_, [](const Test& test) { return test.pattern == nullptr; });  // the cheap ones
+  using Kind = search::Lookup::Kind;
+  search::Lookup each{Kind::kEach};
+  for (const auto& [matcher, pattern] : tests_) {
+    if (matcher.negated || matcher.pattern || matcher.values.empty() || matcher.values.front().empty()) continue;
+    search::Lookup& either = each.parts.emplace_back(search::Lookup{Kind::kEither});
+    for (const std::string& value : matcher.values)
+      either.parts.push_back({Kind::kTerm, indexing::label_term(matcher.label, value)});
+    either.parts.push_back({Kind::kTerm, std::string(indexing::kLeftOutTerm)});
+  }
+  if (!each.parts.empty()) lookup_ = std::move(each);
   return in.ok();
 }
 

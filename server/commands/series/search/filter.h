@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/commands/search/terms.h"
 #include "server/commands/series/access.h"
 
 namespace re2 {
@@ -45,6 +46,7 @@ class Filter {
 
   uint64_t cost(const Labels& labels) const;  // of passes(), in units of a WorkBudget
   bool passes(const Labels& labels) const;
+  const search::Lookup& lookup() const { return lookup_; }  // in the index of labels
 
  private:
   struct Test {
@@ -55,6 +57,7 @@ class Filter {
 
   std::string encoded_;
   std::vector<Test> tests_;
+  search::Lookup lookup_;
 };
 
 }  // namespace cairn::server::series

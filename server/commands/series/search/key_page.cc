@@ -3,18 +3,17 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "server/commands/index/candidates.h"
+#include "server/commands/index/catalog.h"
+#include "server/commands/index/index_rows.h"
 #include "server/commands/series/search/filter.h"
 #include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
-#include "storage/rows/row_page.h"
 
 namespace cairn::server::series {
 namespace {
 constexpr uint64_t kKeyPageWork = 8192;  // units of a WorkBudget; then the page ends
-constexpr uint64_t kRowsOfStep = 256;
-constexpr uint64_t kBytesOfStep = uint64_t{256} << 10;
-constexpr uint64_t kMetaBytesOfStep = 64;  // type, expiry and numbers
 constexpr size_t kKeyspaceIdBytes = 4, kSlotAt = 5;
 
 // The rows of a database have another id than their keyspace, and a FLUSHDB changes it.
@@ -24,7 +23,7 @@ std::string with_id(KeyspaceId id, std::string_view row_key) {
   return changed.append(row_key.substr(std::min(kKeyspaceIdBytes, row_key.size())));
 }
 
-// A walk goes through the meta rows in steps, and reads the labels of the series among them. The rows that a step
+// A walk goes through the series that the index of labels names, or else through all, and reads their labels. The rows that a step
 // misses are fetched together.
 class KeyWalk {
  public:
@@ -49,7 +48,7 @@ class KeyWalk {
     bool complete = true;
     for (size_t i = 0; i < metas.size(); ++i) {
       if (i > 0 && work_ >= kKeyPageWork) {
-        next = metas[i];
+        next = metas[i].substr(0, metas[i].size() - 1);
         break;
       }
       complete = look_at(metas[i]) && complete;
@@ -60,26 +59,23 @@ class KeyWalk {
   }
 
   bool list_series(std::vector<std::string>& metas, std::string& next) {
-    storage::RowPage rows;
-    sharding::append_keyspace_prefix(rows.prefix, ctx_.keyspace);
-    rows.start_after = left_.from;
-    rows.start_included = true;
-    rows.bound = left_.to;
-    rows.rows_max = std::min(kRowsOfStep, ctx_.rows.first_page_rows);
-    rows.bytes_max = kBytesOfStep;
-    rows.value_bytes_max = kMetaBytesOfStep;
-    rows.skip = &sharding::meta_row_behind;
-    rows.written_from_ms = storage::kNoBlocks;
-    const auto take = [&](std::string_view row_key, std::string_view value) {
-      work_ += 2 * WorkBudget::of_scanned(row_key.size());
-      MetaRow meta;
-      if (decode_meta_row(value, meta) && meta.type() == ValueType::kSeries) metas.emplace_back(row_key);
-      return true;
-    };
-    RowView::PageEnd end;
-    if (ctx_.rows.page(rows, take, end) != RowState::kFound) return false;
-    next = end.complete ? left_.to : end.reached + '\0';
+    const indexing::Catalog* catalog = ctx_.rows.catalog;
+    const indexing::Wanted wanted{ValueType::kSeries, catalog != nullptr ? catalog->of_labels() : nullptr,
+                                  &filter_.lookup()};
+    const std::string end = position_in(left_.to);
+    const auto found = indexing::find_candidates(ctx_, wanted, position_in(left_.from), end);
+    if (!found) return false;
+    work_ += found->work;
+    for (const std::string& position : found->positions)
+      metas.push_back(indexing::row_at(ctx_.keyspace, position) + static_cast<char>(sharding::RowKind::kMeta));
+    next = found->next == end ? left_.to : indexing::row_at(ctx_.keyspace, found->next);
     return true;
+  }
+
+  // The end of a keyspace lies behind its prefix.
+  std::string position_in(std::string_view row_key) const {
+    if (row_key.starts_with(indexing::row_at(ctx_.keyspace, ""))) return std::string(indexing::position_of(row_key));
+    return is_ordered(ctx_.keyspace) ? std::string() : indexing::position_of_slot(sharding::kSlots);
   }
 
   // False: rows are missing. A series that cannot be read is named too, so that the second step tells why.

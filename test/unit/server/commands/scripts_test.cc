@@ -9,7 +9,7 @@ namespace {
 
 const std::string kLibrary = "#!lua name=lib\nredis.register_function('answer', function() return ";
 
-TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first key is, and stays in that slot") {
+TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first key is, or across ranges") {
   for (test::HarnessNode* node : nodes) {
     Session& session = client(*node);
     for (const std::string key : {"a", "b", "c", "d"}) {
@@ -17,8 +17,8 @@ TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first 
       CHECK(ask(session, {"EVAL", "return redis.call('INCR', ARGV[1])", "0", key}) == ":1\r\n");
       CHECK(ask(session, {"GET", key}) == "$1\r\n1\r\n");
     }
-    CHECK(ask(session, {"EVAL", "redis.call('INCR', 'a') redis.pcall('INCR', 'b')", "0"}).contains("same slot"));
-    CHECK(ask(session, {"GET", "a"}) == "$1\r\n1\r\n");
+    CHECK(ask(session, {"EVAL", "redis.call('INCR', 'a') redis.pcall('INCR', 'b')", "0"}) == "$-1\r\n");
+    CHECK(ask(session, {"MGET", "a", "b"}) == "*2\r\n$1\r\n2\r\n$1\r\n2\r\n");
     CHECK(ask(session, {"EVAL", "return redis.call('KEYS', '*')", "0"}).contains("sharding: whole"));
   }
 }

@@ -1,9 +1,9 @@
-#include "server/cluster/clients/ask_all.h"
+#include "server/cluster/router/ask_all.h"
 
 #include <deque>
 
 #include "server/call/outcome.h"
-#include "server/cluster/clients/range_walk.h"
+#include "server/cluster/router/range_walk.h"
 #include "server/cluster/ranges/ranges.h"
 #include "sharding/key_encoding.h"
 

@@ -1,4 +1,4 @@
-#include "server/cluster/clients/range_walk.h"
+#include "server/cluster/router/range_walk.h"
 
 #include <algorithm>
 

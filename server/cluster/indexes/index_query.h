@@ -1,0 +1,59 @@
+// One query at the node of its connection: which ranges it asks, and how their pages become the reply.
+#pragma once
+
+#include <map>
+
+#include "server/cluster/indexes/index_status.h"
+#include "server/commands/search/question.h"
+
+namespace cairn::server {
+
+// The exact terms that every hit has. A global index finds its documents by any one of them; the unique ones are first.
+std::vector<std::string> required_terms(const search::Question& question);
+
+// Its callbacks keep it alive. Thread safety: on the range loop.
+class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
+ public:
+  struct Plan {
+    std::shared_ptr<const search::Question> question;
+    std::string encoded;
+    bool by_terms = false;  // the index is global, and built
+    bool profiles = false, deletes = false;
+  };
+
+  // `done` gets the reply once, in a later turn.
+  IndexQuery(const IndexAsker& asker, const CommandCall& call, Plan plan, ReplyDone done);
+  void start();
+
+ private:
+  struct Asked {
+    uint64_t pages = 0, documents = 0;
+    bool by_scan = false;
+  };
+  using Keys = std::shared_ptr<const std::vector<std::string>>;  // by slot
+
+  void ask_next_term();
+  void ask_keys(std::vector<std::string> keys);
+  void ask_ranges();
+  void ask(const CommandSpec& spec, std::function<AskAll::Part(const sharding::RangeMap::Span&)> part_for);
+  AskAll::Part page(const std::string& from, const std::string& to);
+  AskAll::Part page(const Keys& keys, size_t first, size_t end);
+  std::string take(std::string_view reply, std::string& next, uint64_t& keys);  // the result is an error
+  void make_reply();
+  std::string with_profile(const std::string& reply) const;
+  void end(std::string_view reply);
+
+  const IndexAsker asker_;
+  const CommandCall call_;  // without arguments
+  const Plan plan_;
+  ReplyDone done_;
+  const std::unique_ptr<search::ReplyMaker> maker_;
+  const Instant began_;
+  TimerId timeout_ = 0;
+  std::vector<std::string> terms_;  // still to be tried, the next one last
+  std::string_view way_ = "all ranges";
+  std::vector<RangeId> asked_for_terms_;
+  std::map<uint64_t, Asked> asked_;  // by range
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,55 @@
+#include "server/cluster/indexes/index_status.h"
+
+#include "server/call/outcome.h"
+#include "server/cluster/router/range_walk.h"
+#include "server/commands/index/index_rows.h"
+
+namespace cairn::server {
+namespace {
+
+struct StatusChain {
+  std::shared_ptr<indexing::StatusPage> all;
+  std::string index;
+  bool counts = false;
+
+  AskAll::Part part(const std::string& from, const std::string& to) const {
+    if (from >= to) return {};
+    return {&indexing::kIndexStatusCommand,
+            {index, from, to, counts ? "counts" : ""},
+            static_cast<uint16_t>(indexing::slot_at(from)),
+            [self = *this, from, to](std::string_view reply) -> AskAll::Part {
+              const auto page = decode_bulk<indexing::StatusPage>(reply);
+              if (!page || page->next <= from) return {.error = std::string(kUnreadableIndexPage)};
+              self.all->add(*page);
+              return self.part(page->next, to);
+            }};
+  }
+};
+
+}  // namespace
+
+AskAll::Part page_of_span(const sharding::RangeMap::Span& span,
+                          const std::function<AskAll::Part(std::string from, std::string to)>& page) {
+  return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
+}
+
+AskAll question_for(const IndexAsker& asker, const CommandSpec& page, const CommandCall& call) {
+  AskAll all{{&page, {}, call.place, 2, call.target}, asker.loop.now() + kRangesChangeMax, {}, {}, true};
+  if (all.call.target.consistency == Consistency::kSession) all.call.target.consistency = Consistency::kDefault;
+  return all;
+}
+
+void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
+                      IndexStatusDone done) {
+  const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index), counts};
+  AskAll all = question_for(asker, indexing::kIndexStatusCommand, call);
+  all.part_for = [chain](const sharding::RangeMap::Span& span) {
+    return page_of_span(span, [&](const std::string& from, const std::string& to) { return chain.part(from, to); });
+  };
+  all.done = [chain, done = std::move(done)](const std::vector<std::string>& /*replies*/, std::string_view error) {
+    done(*chain.all, error);
+  };
+  ask_all(asker.loop, asker.ranges, asker.router, std::move(all));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,29 @@
+// Asks all ranges of a keyspace how far an index is.
+#pragma once
+
+#include "server/cluster/router/ask_all.h"
+#include "server/commands/index/status_page.h"
+
+namespace cairn::server {
+
+// What a question about an index needs of its shard.
+struct IndexAsker {
+  const Loop& loop;
+  const Ranges& ranges;
+  RangeRouter& router;
+};
+
+inline constexpr std::string_view kUnreadableIndexPage =
+    "-ERR internal error: the answer of a range could not be read\r\n";
+
+// `call` has the keyspace, and whom the answer is for. `done` runs in a later turn; the error is a whole reply.
+using IndexStatusDone = std::function<void(const indexing::StatusPage& all, std::string_view error)>;
+void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
+                      IndexStatusDone done);
+
+// A chain of pages goes through the slots of each range. `page` makes the part that begins at a position.
+AskAll::Part page_of_span(const sharding::RangeMap::Span& span,
+                          const std::function<AskAll::Part(std::string from, std::string to)>& page);
+AskAll question_for(const IndexAsker& asker, const CommandSpec& page, const CommandCall& call);
+
+}  // namespace cairn::server

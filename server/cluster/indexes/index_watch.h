@@ -1,0 +1,26 @@
+// The leader of group 0 follows the indexes that are being built, and writes down how far they are.
+#pragma once
+
+#include "server/cluster/indexes/index_status.h"
+
+namespace cairn::server {
+
+class SharedRows;
+
+// Thread safety: on the range loop.
+class IndexWatch : ShardPart {
+ public:
+  IndexWatch(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, SharedRows& shared_rows)
+      : ShardPart(part), ranges_(ranges), range_router_(range_router), shared_rows_(shared_rows) {}
+  void tick();
+
+ private:
+  void look_at(KeyspaceId keyspace, uint32_t index, uint8_t known_percent);
+
+  Ranges& ranges_;
+  RangeRouter& range_router_;
+  SharedRows& shared_rows_;
+  std::map<std::pair<KeyspaceId, uint32_t>, Instant> next_look_;  // kNever: one is under way
+};
+
+}  // namespace cairn::server

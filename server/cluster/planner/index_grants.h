@@ -1,0 +1,18 @@
+// Indexes that come, fail and go (docs/using/search.md). Pure.
+#pragma once
+
+#include "base/result.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/wire/requests.h"
+
+namespace cairn::server {
+
+inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // of one keyspace
+
+// As grant(), for the requests about an index. The message of an error is the text of a client's reply.
+Result<DirectoryChange> grant_index(const Request& request, const Directory& directory);
+
+// An index of the keyspace that would lose keys to a rule with this prefix. Null: there is none.
+const search::Definition* index_beside_rule(const Directory& directory, KeyspaceId keyspace, std::string_view prefix);
+
+}  // namespace cairn::server

@@ -1,0 +1,30 @@
+// Which keys of a range a query has to read.
+#pragma once
+
+#include "server/commands/command.h"
+#include "server/commands/rows/row_format.h"
+#include "server/commands/search/terms.h"
+
+namespace cairn::server::indexing {
+
+// Positions are those of index_rows.h. They stay the same when ranges split or merge, and whether an index is built or
+// not. So a walk that goes on at `next` meets each key once.
+struct Candidates {
+  std::vector<std::string> positions;  // sorted; of all keys below `next` that may match
+  std::string next;
+  uint64_t work = 0;     // units of a WorkBudget
+  bool by_scan = false;  // they were found without the index
+};
+
+struct Wanted {
+  ValueType type = ValueType::kHash;
+  const search::Definition* index = nullptr;  // null: all keys of the type are read
+  const search::Lookup* lookup = nullptr;
+};
+
+// One step from `from` on, towards `to`; both lie in the range. An empty `to` is the end of an ordered keyspace.
+// None: rows are missing.
+std::optional<Candidates> find_candidates(EvalContext& ctx, const Wanted& wanted, std::string_view from,
+                                          std::string_view to);
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,26 @@
+// The indexes of a keyspace, as each of its ranges has them in its descriptor. Pure.
+#pragma once
+
+#include <memory>
+
+#include "server/commands/search/definition.h"
+
+namespace cairn::server::indexing {
+
+struct Catalog {
+  uint64_t version = 0;  // rises with every change; 0: the keyspace has never had an index
+  uint32_t last_id = 0;
+  std::vector<search::Definition> indexes = {};  // by id
+
+  const search::Definition* find(uint32_t id) const;  // null: there is none
+  const search::Definition* of_labels() const;        // likewise
+  // A higher id belongs to an index that this catalog does not know yet.
+  bool has_dropped(uint32_t id) const { return id <= last_id && find(id) == nullptr; }
+  bool has(search::Scope scope) const;
+
+  std::string encode() const;  // without the version
+  // Null: the version is 0. Definitions that cannot be read are left out.
+  static std::shared_ptr<const Catalog> decode(uint64_t version, std::string_view bytes);
+};
+
+}  // namespace cairn::server::indexing

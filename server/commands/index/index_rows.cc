@@ -1,0 +1,125 @@
+#include "server/commands/index/index_rows.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr size_t kKeyspaceBytes = 5;
+constexpr std::string_view kTermKey = "\x01term:", kEndOfTerm("\0\1", 2);
+constexpr char kIndexKind = static_cast<char>(sharding::RowKind::kIndex);
+}  // namespace
+
+std::string part_of(std::string_view key_prefix, Part part) {
+  constexpr size_t kUsualRest = 64;
+  std::string row_key;
+  row_key.reserve(key_prefix.size() + kUsualRest);
+  row_key.append(key_prefix).push_back(kIndexKind);
+  row_key.push_back(static_cast<char>(part));
+  return row_key;
+}
+
+std::string record_key(std::string_view key_prefix, Part part, uint32_t index) {
+  std::string row_key = part_of(key_prefix, part);
+  put_big_u32(row_key, index);
+  return row_key;
+}
+
+std::string term_key(uint32_t index, std::string_view term) {
+  return fmt::format("{}{}:{:016x}", kTermKey, index, hash64(term));
+}
+
+std::optional<uint32_t> index_of_row(std::string_view row_key) {
+  const std::string_view key_prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(key_prefix.size());
+  if (key_prefix.empty() || rest.size() < 2 || rest[0] != kIndexKind) return std::nullopt;
+  const auto part = static_cast<Part>(rest[1]);
+  if (part == Part::kRecord || part == Part::kPublished) 
+    return rest.size() == 2 + sizeof(uint32_t) ? std::optional(get_big_u32(&rest[2])) : std::nullopt;
+  const std::string name = part == Part::kOwner ? name_of_key(key_prefix) : "";
+  if (!name.starts_with(kTermKey)) return std::nullopt;
+  uint32_t index = 0;
+  std::from_chars(&name[kTermKey.size()], &name[name.size()], index);
+  return index;
+}
+
+std::string prefix_of_key(KeyspaceId keyspace, std::string_view key) {
+  std::string key_prefix;
+  sharding::append_key_prefix(key_prefix, keyspace, sharding::key_slot(key), key);
+  return key_prefix;
+}
+
+std::string name_of_key(std::string_view key_prefix) {
+  std::string name;
+  (void)sharding::user_key_of_meta_row(key_prefix, name);  // it has the name before it misses the kind
+  return name;
+}
+
+std::string_view position_of(std::string_view key_prefix) {
+  return key_prefix.substr(std::min(kKeyspaceBytes, key_prefix.size()));
+}
+
+std::string position_of_slot(uint32_t slot) {
+  std::string position;
+  put_big_u16(position, static_cast<uint16_t>(slot));
+  return position;
+}
+
+uint32_t slot_at(std::string_view position) { return position.size() < 2 ? 0 : get_big_u16(position.data()); }
+
+std::string row_at(KeyspaceId keyspace, std::string_view position) {
+  std::string row_key;
+  sharding::append_keyspace_prefix(row_key, keyspace);
+  return row_key += position;
+}
+
+Segment::Segment(KeyspaceId keyspace, const sharding::RangeDescriptor& range, uint32_t slot)
+    : first_slot_(std::max(range.first_slot, slot / kSegmentSlots * kSegmentSlots)),
+      end_slot_(std::min(range.last_slot + 1, (slot / kSegmentSlots + 1) * kSegmentSlots)),
+      key_prefix_(sharding::slot_bound(keyspace, first_slot_)) {
+  put_big_u32(key_prefix_, 0);  // which is not the hash of the empty name
+  key_prefix_ += kEndOfTerm;
+}
+
+std::string Segment::all_rows() const { return key_prefix_ + kIndexKind; }
+
+std::string Segment::postings_from(uint32_t index, std::string_view term) const {
+  std::string row_key = postings(index);
+  for (const char byte : term) {
+    row_key.push_back(byte);
+    if (byte == '\0') row_key.push_back('\xFF');
+  }
+  return row_key;
+}
+
+std::string Segment::postings(uint32_t index, std::string_view term) const {
+  std::string row_key = postings_from(index, term);
+  row_key += kEndOfTerm;
+  return row_key;
+}
+
+std::string_view position_in_posting(std::string_view rest) {
+  const size_t end = rest.find(kEndOfTerm);
+  return end == std::string_view::npos ? "" : rest.substr(end + kEndOfTerm.size());
+}
+
+std::string Head::encode() const {
+  std::string row(1, kIndexKind);  // no type of a meta row
+  put_varint(row, built);
+  put_varint(row, version);
+  return row += cursor;
+}
+
+Head Head::decode(std::string_view row) {
+  if (row.empty()) return {};
+  Decoder in(row.substr(1));
+  return {static_cast<uint32_t>(in.varint()), in.varint(), std::string(in.rest())};
+}
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,86 @@
+// The rows of indexes (docs/internals/formats/indexes.md). Pure.
+//
+// A key is named here by what all its rows begin with (sharding::append_key_prefix()). Its *position* is that without
+// the keyspace, so the order of positions is the order of rows.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/types.h"
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}
+
+namespace cairn::server::indexing {
+
+inline constexpr uint32_t kSegmentSlots = 256;
+inline constexpr size_t kIndexedKeyBytesMax = 1024;
+// A document has one of these beside the terms of its fields.
+inline constexpr std::string_view kTakenTerm = "\xF0", kLeftOutTerm = "\xF1";
+
+// What follows the kind of an index row. The values are stored.
+enum class Part : char {
+  // Among the rows of a document: the terms that it has postings for.
+  kRecord = 'r',
+  kPublished = 'g',
+  // Among those of a term's key
+  kOwner = 't',
+  // In a segment
+  kHead = 'h',
+  kPosting = 'p',
+  kStale = 's',   // keys whose postings are out of date
+  kOutbox = 'o',  // keys whose terms are not published yet
+};
+std::string part_of(std::string_view key_prefix, Part part);
+std::string record_key(std::string_view key_prefix, Part part, uint32_t index);
+
+// The global postings of a term lie under a key that has no value, so they follow its slot and take its locks.
+std::string term_key(uint32_t index, std::string_view term);
+// Of a record or of a global posting: its index. None: it is another row.
+std::optional<uint32_t> index_of_row(std::string_view row_key);
+
+std::string prefix_of_key(KeyspaceId keyspace, std::string_view key);
+std::string name_of_key(std::string_view key_prefix);
+std::string_view position_of(std::string_view key_prefix);
+std::string position_of_slot(uint32_t slot);
+uint32_t slot_at(std::string_view position);
+std::string row_at(KeyspaceId keyspace, std::string_view position);
+// It lies behind all rows of the key, and before the next key.
+inline std::string behind(std::string_view position) { return std::string(position) + '\xFF'; }
+
+// The slots of a range that share their postings. Its rows lie under a key that no client can name.
+class Segment {
+ public:
+  Segment(KeyspaceId keyspace, const sharding::RangeDescriptor& range, uint32_t slot);
+
+  uint32_t first_slot() const { return first_slot_; }
+  uint32_t end_slot() const { return end_slot_; }
+
+  std::string all_rows() const;
+  std::string rows(Part part) const { return part_of(key_prefix_, part); }
+  std::string postings(uint32_t index) const { return record_key(key_prefix_, Part::kPosting, index); }
+  std::string postings(uint32_t index, std::string_view term) const;  // a position follows
+  // It lies before the postings of this term and of all greater ones.
+  std::string postings_from(uint32_t index, std::string_view term) const;
+
+ private:
+  uint32_t first_slot_, end_slot_;
+  std::string key_prefix_;
+};
+// `rest` is what follows Segment::postings(index) in the key of a posting.
+std::string_view position_in_posting(std::string_view rest);
+
+// A *pass* goes through the keys of a segment once, after the catalog has changed.
+struct Head {
+  uint32_t built = 0;    // indexes up to this id have all their rows
+  uint64_t version = 0;  // of the catalog, for the present pass
+  std::string cursor;    // a position, with the rest of a row key. Empty: the pass has ended
+
+  std::string encode() const;
+  static Head decode(std::string_view row);  // an absent row is empty
+};
+
+}  // namespace cairn::server::indexing

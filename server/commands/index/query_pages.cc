@@ -1,0 +1,193 @@
+#include "server/commands/index/query_pages.h"
+
+#include <algorithm>
+
+#include "server/commands/index/candidates.h"
+#include "server/commands/index/catalog.h"
+#include "server/commands/index/index_rows.h"
+#include "server/commands/index/stored_document.h"
+#include "server/commands/search/question.h"
+#include "server/commands/transaction.h"
+#include "server/resp/number.h"
+#include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
+#include "storage/rows/row_page.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr uint64_t kQueryPageWork = 8192;  // units of a WorkBudget; then the page ends
+constexpr size_t kQueryPageBytes = 1U << 20;
+constexpr size_t kQuestionsKept = 8;
+constexpr std::string_view kUnreadableQuestion = "ERR internal error: a range could not read the query";
+
+// Each thread keeps the last few, because a query brings its words with every page. Null: the bytes are malformed.
+std::shared_ptr<const search::Question> question_of(std::string_view encoded) {
+  thread_local std::vector<std::pair<std::string, std::shared_ptr<const search::Question>>> kept;  // the latest last
+  const auto known = std::ranges::find(kept, encoded, [](const auto& one) { return std::string_view(one.first); });
+  if (known != kept.end()) {
+    std::rotate(known, known + 1, kept.end());
+    return kept.back().second;
+  }
+  std::vector<std::string_view> words;
+  const auto index = read_words(encoded, words) && words.size() > 2 ? search::Definition::decode(words[0]) : std::nullopt;
+  if (!index) return nullptr;
+  auto question = search::Question::parse(*index, Argv(words).subspan(1));
+  if (!question) return nullptr;
+  if (kept.size() == kQuestionsKept) kept.erase(kept.begin());
+  return kept.emplace_back(encoded, std::move(*question)).second;
+}
+
+// It goes on behind a document that is not in memory, so that one fetch brings them all.
+class PageWalk {
+ public:
+  PageWalk(EvalContext& ctx, const search::Question& question, std::string_view hint, bool deletes)
+      : ctx_(ctx), question_(question), maker_(question.page_maker(hint)), deletes_(deletes) {}
+
+  void walk(std::string_view from, std::string_view to) {
+    const Wanted wanted{ValueType::kHash, question_.by_scan() ? nullptr : &question_.index(), &question_.lookup()};
+    for (page_.next = from; page_.next < to && !full();) {
+      std::optional<Candidates> found = find_candidates(ctx_, wanted, page_.next, to);
+      if (!found) {
+        complete_ = complete_ && page_.next != from;  // else the next page begins here
+        return;
+      }
+      page_.by_scan = page_.by_scan || found->by_scan;
+      for (const std::string& position : found->positions) {
+        read(row_at(ctx_.keyspace, position));
+        if (!full()) continue;
+        found->next = behind(position);
+        break;
+      }
+      work_ += found->work;
+      page_.next = std::move(found->next);
+    }
+  }
+
+  void read_keys(Argv keys) {
+    for (const std::string_view key : keys) {
+      if (full() || !ctx_.rows.range->contains_slot(sharding::key_slot(key))) return;
+      read(prefix_of_key(ctx_.keyspace, key));
+      ++page_.keys;
+    }
+  }
+
+  EvalStatus finish() {
+    if (!complete_ || ctx_.rows.work.exceeded()) return EvalStatus::kNeedsRows;
+    Result<std::string> result = corrupt_ ? Error{ErrorCode::kCorruption, std::string(kCorruptRow)} : maker_->finish();
+    if (!result) return fail(ctx_, result.error().message);
+    page_.range = ctx_.rows.range->id.value;
+    page_.result = std::move(*result);
+    return answer(ctx_, page_.encode());
+  }
+
+ private:
+  bool full() const { return work_ >= kQueryPageWork || maker_->bytes() >= kQueryPageBytes; }
+
+  // A key that another command holds may be half-way through a change.
+  void read(std::string key_prefix) {
+    const std::string key = name_of_key(key_prefix);
+    ++work_;
+    if (!question_.index().covers(key) || key.size() > kIndexedKeyBytesMax) return;
+    work_ += 3 * WorkBudget::kRow;
+    ++page_.documents;
+    if (!ctx_.rows.use_key(key)) return void(complete_ = false);
+    StoredDocument document(ctx_.rows, std::move(key_prefix));
+    document.delete_what_is_due();
+    if (document.is(ValueType::kHash)) deletes_ ? erase(document) : void(work_ += maker_->offer(document));
+    complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
+    corrupt_ = corrupt_ || document.state() == StoredDocument::State::kCorrupt;
+  }
+
+  void erase(StoredDocument& document) {
+    work_ += 8 * WorkBudget::kRow;
+    if (!document.terms(question_.index()).failure.empty()) return;
+    KeyAccess key(ctx_, document.key());
+    key.load() == KeyState::kNeedsRows ? void(complete_ = false) : key.erase();
+  }
+
+  EvalContext& ctx_;
+  const search::Question& question_;
+  const std::unique_ptr<search::PageMaker> maker_;
+  const bool deletes_;
+  QueryPage page_;
+  uint64_t work_ = 0;
+  bool complete_ = true, corrupt_ = false;
+};
+
+template <bool kDeletes>
+EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
+  const auto question = argv.size() == 5 ? question_of(argv[1]) : nullptr;
+  if (question == nullptr) return fail(ctx, kUnreadableQuestion);
+  if (!ctx.rows.range->contains_slot(slot_at(argv[3]))) return fail(ctx, kRangeReshaped);
+  PageWalk walk(ctx, *question, argv[2], kDeletes);
+  walk.walk(argv[3], std::min(std::string(argv[4]), position_of_slot(ctx.rows.range->last_slot + 1)));
+  return walk.finish();
+}
+
+EvalStatus evaluate_query_keys(EvalContext& ctx, Argv argv) {
+  const auto question = argv.size() > 3 ? question_of(argv[1]) : nullptr;
+  if (question == nullptr) return fail(ctx, kUnreadableQuestion);
+  if (!ctx.rows.range->contains_slot(sharding::key_slot(argv[3]))) return fail(ctx, kRangeReshaped);
+  PageWalk walk(ctx, *question, argv[2], false);
+  walk.read_keys(argv.subspan(3));
+  return walk.finish();
+}
+
+EvalStatus evaluate_term_owners(EvalContext& ctx, Argv argv) {
+  int64_t id = 0;
+  if (argv.size() != 3 || !parse_integer(argv[2], id)) return fail(ctx, kUnreadableQuestion);
+  const storage::RowPage page{.prefix = part_of(prefix_of_key(ctx.keyspace, argv[1]), Part::kOwner),
+                              .start_after = {},
+                              .rows_max = kTermOwnersMax + 1};
+  std::vector<std::string> owners;
+  const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
+    owners.emplace_back(row_key.substr(page.prefix.size()));
+    return true;
+  };
+  RowView::PageEnd end;
+  if (ctx.rows.page(page, take, end) != RowState::kFound) return EvalStatus::kNeedsRows;
+  if (!end.complete || ctx.rows.catalog == nullptr || ctx.rows.catalog->find(static_cast<uint32_t>(id)) == nullptr)
+    return answer(ctx, std::nullopt);
+  ctx.reply.array(owners.size());
+  for (const std::string& owner : owners) ctx.reply.bulk(owner);
+  return EvalStatus::kDone;
+}
+
+constexpr CommandSpec with_keys(CommandSpec spec, int first, int last) {
+  spec.first_key = first;
+  spec.last_key = last;
+  spec.step = 1;
+  return spec;
+}
+}  // namespace
+
+std::string encode_question(const search::Definition& index, Argv argv) {
+  std::string out;
+  put_bytes(out, index.encode());
+  append_words(out, argv);
+  return out;
+}
+
+std::string QueryPage::encode() const {
+  std::string out;
+  put_bytes(out, next);
+  for (const uint64_t number : {keys, range, documents}) put_varint(out, number);
+  put_u8(out, by_scan ? 1 : 0);
+  return out += result;
+}
+
+std::optional<QueryPage> QueryPage::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  QueryPage page{std::string(in.bytes()), in.varint(), in.varint(), in.varint(), in.u8() != 0, std::string(in.rest())};
+  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
+}
+
+const CommandSpec kQueryPageCommand =
+    internal_command("\x01QUERYPAGE", 5, kReadOnly | kWorksLong, &evaluate_query_page<false>);
+const CommandSpec kQueryKeysCommand =
+    with_keys(internal_command("\x01QUERYKEYS", -4, kReadOnly | kWorksLong, &evaluate_query_keys), 3, -1);
+const CommandSpec kDeletePageCommand = internal_command("\x01QUERYDEL", 5, kWrite, &evaluate_query_page<true>);
+const CommandSpec kTermOwnersCommand =
+    with_keys(internal_command("\x01OWNERS", 3, kReadOnly, &evaluate_term_owners), 1, 1);
+
+}  // namespace cairn::server::indexing

@@ -1,0 +1,36 @@
+// What the node of a connection asks the ranges for one query. A page is short, and goes on where the last one ended.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/commands/command.h"
+#include "server/commands/search/definition.h"
+
+namespace cairn::server::indexing {
+
+std::string encode_question(const search::Definition& index, Argv argv);
+
+struct QueryPage {
+  std::string next;   // the position at which the next page begins
+  uint64_t keys = 0;  // of those that were named: so many are done
+  uint64_t range = 0, documents = 0;
+  bool by_scan = false;
+  std::string result = {};  // of a search::PageMaker
+
+  std::string encode() const;
+  static std::optional<QueryPage> decode(std::string_view bytes);
+};
+
+// Their arguments begin with the question and the hint, and their reply is a bulk string with a QueryPage.
+extern const CommandSpec kQueryPageCommand;   // two positions follow
+extern const CommandSpec kQueryKeysCommand;   // keys follow, by slot
+extern const CommandSpec kDeletePageCommand;  // as kQueryPageCommand; it deletes all documents of the index
+
+inline constexpr size_t kTermOwnersMax = 256;
+// Its arguments are the key of a term and the id of its index. Its reply is an array of keys; nil: they are too many, or
+// the index is gone.
+extern const CommandSpec kTermOwnersCommand;
+
+}  // namespace cairn::server::indexing

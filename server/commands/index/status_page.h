@@ -1,0 +1,26 @@
+// How far an index is in a range, and what it holds there.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "server/commands/command.h"
+
+namespace cairn::server::indexing {
+
+struct StatusPage {
+  std::string next = {};  // the position at which the next page begins
+  uint64_t slots_built = 0, slots_passed = 0;  // `slots_passed` also counts the done part of a segment
+  uint64_t documents = 0, failures = 0, lag_ms = 0;
+  std::string failed_key = {}, failure = {};
+
+  void add(const StatusPage& other);
+  std::string encode() const;
+  static std::optional<StatusPage> decode(std::string_view bytes);
+};
+
+// Its arguments are the id of the index, two positions, and a word unless it shall count nothing. Its reply is a bulk
+// string with a StatusPage.
+extern const CommandSpec kIndexStatusCommand;
+
+}  // namespace cairn::server::indexing

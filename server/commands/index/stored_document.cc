@@ -1,0 +1,128 @@
+#include "server/commands/index/stored_document.h"
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/commands/hash/hash_elements.h"
+#include "server/commands/index/index_rows.h"
+#include "server/commands/series/series_format.h"
+#include "sharding/key_encoding.h"
+
+namespace cairn::server::indexing {
+namespace {
+constexpr size_t kBytesOfWorkUnit = 16;  // of a text that is cut into words
+
+class NoFields final : public search::Document {
+ public:
+  std::string_view key() const override { return {}; }
+  std::optional<std::string_view> value(std::string_view /*field*/) override { return std::nullopt; }
+  void visit_fields(const FieldVisit& /*visit*/) override {}
+};
+
+void sort_terms(std::vector<std::string>& terms) {
+  std::ranges::sort(terms);
+  terms.erase(std::ranges::unique(terms).begin(), terms.end());
+}
+}  // namespace
+
+std::string label_term(std::string_view name, std::string_view value) {
+  std::string label, term(1, '\1');
+  put_bytes(label, name);
+  put_big_u64(term, hash64(label += value));
+  return term;
+}
+
+StoredDocument::StoredDocument(RowView& rows, std::string key_prefix)
+    : key_prefix_(std::move(key_prefix)),
+      key_(name_of_key(key_prefix_)),
+      ctx_{rows, reply_, {get_big_u32(key_prefix_.data())}, static_cast<uint16_t>(slot_at(position_of(key_prefix_)))} {
+  read_meta();
+}
+
+void StoredDocument::read_meta() {
+  const RowResult row = ctx_.rows.get(key_prefix_ + static_cast<char>(sharding::RowKind::kMeta));
+  if (row.state == RowState::kNeedsRows) state_ = State::kNeedsRows;
+  fields_.clear();
+  found_ = row.state == RowState::kFound && decode_meta_row(row.value, meta_) &&
+           (meta_.encoding != Encoding::kInlineHash || decode_fields(meta_.payload, fields_));
+  if (row.state == RowState::kFound && !found_) state_ = State::kCorrupt;
+}
+
+void StoredDocument::delete_what_is_due() {
+  if (!found_ || !(meta_.is_due(ctx_.rows.now_ms()) || has_due_fields(ctx_, meta_))) return;
+  KeyAccess key(ctx_, key_);
+  take(load_key(ctx_, key));
+  if (state_ == State::kRead) read_meta();
+}
+
+void StoredDocument::take(Answered answered) {
+  if (answered && state_ == State::kRead)
+    state_ = answered == EvalStatus::kNeedsRows ? State::kNeedsRows : State::kCorrupt;
+}
+
+bool StoredDocument::belongs_to(const search::Definition& index) const {
+  return index.of_labels() ? is(ValueType::kSeries) : is(ValueType::kHash) && index.covers(key_);
+}
+
+std::optional<std::string_view> StoredDocument::value(std::string_view field) {
+  if (!meta_.is_exploded()) {
+    const auto found = std::ranges::find(fields_, field, &HashField::name);
+    return found == fields_.end() ? std::nullopt : std::optional(found->value);
+  }
+  std::string row_key;
+  sharding::append_element_key(row_key, ctx_.keyspace, ctx_.slot, key_, meta_.version, field);
+  const RowResult row = ctx_.rows.get(row_key);
+  if (row.state == RowState::kNeedsRows) take(EvalStatus::kNeedsRows);
+  if (row.state != RowState::kFound) return std::nullopt;
+  ElementValue element;
+  if (!decode_element(meta_.encoding, row.value, element)) take(EvalStatus::kRefused);
+  if (element.chunked && !reads_long_values_ && state_ == State::kRead) state_ = State::kHasLongValue;
+  if (!ctx_.rows.work.spend(element.size() / kBytesOfWorkUnit)) take(EvalStatus::kNeedsRows);
+  std::string_view text;
+  if (state_ == State::kRead) take(element_text(ctx_, key_prefix_, meta_.version, element, text));
+  return state_ == State::kRead ? std::optional(text) : std::nullopt;
+}
+
+void StoredDocument::visit_fields(const FieldVisit& visit) {
+  for (const HashField& field : fields_) visit(field.name, field.value);
+  if (!meta_.is_exploded()) return;
+  HashRows hash(key_prefix_, meta_);
+  std::vector<std::pair<std::string, std::string>> all;
+  take(visit_elements(
+      ctx_, hash, Values::kRead, [&](size_t /*count*/) { all.clear(); },
+      [&](std::string_view name, std::string_view value) { all.emplace_back(name, value); }));
+  if (state_ != State::kRead) return;
+  for (const auto& [name, value] : all) visit(name, value);
+}
+
+std::vector<std::string> StoredDocument::label_terms() {
+  const RowResult row =
+      ctx_.rows.get(sharding::version_prefix(key_prefix_, sharding::RowKind::kCollection, meta_.version) + 'l');
+  if (row.state == RowState::kNeedsRows) take(EvalStatus::kNeedsRows);
+  series::Settings settings;
+  if (row.state != RowState::kFound || !settings.decode(row.value) || key_.size() > kIndexedKeyBytesMax)
+    return {std::string(kLeftOutTerm)};
+  std::vector<std::string> terms;
+  terms.reserve(settings.labels.size());
+  for (const series::Label& label : settings.labels) terms.push_back(label_term(label.name, label.value));
+  sort_terms(terms);
+  return terms;
+}
+
+search::DocumentTerms StoredDocument::terms(const search::Definition& index) {
+  if (!belongs_to(index)) return {};
+  if (index.of_labels()) return {label_terms(), {}};
+  search::DocumentTerms found = key_.size() <= kIndexedKeyBytesMax
+                                    ? search::terms_of(index, *this)
+                                    : search::DocumentTerms{{}, "the key has more than 1024 bytes"};
+  // A field is missing from the moment of its expiry, and not only when somebody has deleted it.
+  if (meta_.first_due.ms != 0 && found.failure.empty()) {
+    NoFields none;
+    std::ranges::move(search::terms_of(index, none).terms, std::back_inserter(found.terms));
+    sort_terms(found.terms);
+  }
+  found.terms.emplace_back(found.failure.empty() ? kTakenTerm : kLeftOutTerm);
+  return found;
+}
+
+}  // namespace cairn::server::indexing

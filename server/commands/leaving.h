@@ -1,0 +1,31 @@
+// A script that meets a key of another slot changes nothing, and its leader sends it back. So does a write that brings
+// a new term for a global index. Either then runs as a transaction across ranges
+// (docs/internals/decisions/across-ranges.md).
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/codec.h"
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+// No reply of RESP begins so. The identity of a script (u64) follows. The leader adds keyspace (u32), consistency (u8),
+// protocol (u8) and the words of the call, which may be an EXEC. So the node of the connection need not keep them.
+inline constexpr char kLeavesSlot = 'L';
+inline bool leaves_slot(std::string_view reply) { return reply.starts_with(kLeavesSlot); }
+inline void write_leaving(std::string& reply, uint64_t script = 0) {
+  reply.push_back(kLeavesSlot);
+  put_u64(reply, script);
+}
+
+// It is a whole command of a client that can make a hash.
+inline bool writes_for_client(const CommandSpec& spec) {
+  const bool whole = is_internal(spec.name) ? is_exec(spec) || (spec.flags & kRunsScripts) != 0
+                                            : spec.place == CommandPlace::kRange && (spec.flags & kBlocking) == 0;
+  return whole && (spec.flags & kWrite) != 0;
+}
+inline bool may_leave(const CommandSpec& spec) { return (spec.flags & kRunsScripts) != 0 || writes_for_client(spec); }
+
+}  // namespace cairn::server

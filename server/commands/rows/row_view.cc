@@ -1,0 +1,19 @@
+#include "server/commands/rows/row_view.h"
+
+#include "storage/rows/row_page.h"
+
+namespace cairn::server {
+
+bool RowView::keys_of_one_moment(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) {
+  found.assign(pages.size(), {});
+  for (size_t i = 0; i < pages.size(); ++i) {
+    const auto take = [&keys = found[i].keys](std::string_view key, std::string_view /*value*/) {
+      keys.emplace_back(key);
+      return true;
+    };
+    if (page(pages[i], take, found[i].end) != RowState::kFound) return false;
+  }
+  return true;
+}
+
+}  // namespace cairn::server
