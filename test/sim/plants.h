@@ -72,6 +72,15 @@ inline std::vector<std::string_view> plants() {
           "purge-takes-new-counter",
           "write-without-receipt",
           "repeat-whatever-is-found",
+          "serve-before-intents",
+          "scan-ignores-intent",
+          "abort-without-fence",
+          "lock-not-confirmed",
+          "split-with-intent",
+          "follower-ignores-intent",
+          "decision-dropped-early",
+          "across-skips-watch",
+          "pending-decision-counts",
           "global-term-waits",
           "unique-unchecked",
           "query-ignores-stale-keys",
@@ -82,7 +91,7 @@ inline std::vector<std::string_view> plants() {
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
 // time the majorities of a joint configuration overlap by themselves. No checker looks at the order within a pipeline,
-// which reroute-without-drain breaks. The last six need orders of events that these lives hardly have.
+// which reroute-without-drain breaks. The last seven need orders of events that these lives hardly have.
 inline std::vector<std::string_view> rare_plants() {
   return {"commit-old-term",
           "joint-one-majority",
@@ -95,16 +104,7 @@ inline std::vector<std::string_view> rare_plants() {
           "flush-takes-other-database",
           "write-passes-read",
           "start-collects-live-table",
-          "serve-before-intents",
-          "clear-drops-intent",
-          "scan-ignores-intent",
-          "abort-without-fence",
-          "lock-not-confirmed",
-          "split-with-intent",
-          "follower-ignores-intent",
-          "decision-dropped-early",
-          "across-skips-watch",
-          "pending-decision-counts"};
+          "clear-drops-intent"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {
