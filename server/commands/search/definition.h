@@ -31,8 +31,8 @@ struct Field {
 };
 
 struct Definition {
-  uint32_t id = 0;         // from 1; a keyspace never gives it again
-  std::string name = {};   // empty: it is the index of the labels of time series, which has no fields
+  uint32_t id = 0;        // from 1; a keyspace never gives it again
+  std::string name = {};  // empty: it is the index of the labels of time series, which has no fields
   Scope scope = Scope::kLocal;
   std::vector<std::string> prefixes = {};                   // of its keys; none: all
   std::optional<std::vector<std::string>> stop_words = {};  // sorted; none: the usual ones
@@ -40,6 +40,7 @@ struct Definition {
 
   bool of_labels() const { return name.empty(); }
   bool covers(std::string_view key) const;
+  std::optional<size_t> field_called(std::string_view alias) const;
   std::string encode() const;
   static std::optional<Definition> decode(std::string_view bytes);
   friend bool operator==(const Definition&, const Definition&) = default;

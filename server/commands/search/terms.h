@@ -4,13 +4,15 @@
 #include <string>
 #include <vector>
 
+#include "server/commands/geo/geometry.h"
 #include "server/commands/search/definition.h"
 #include "server/commands/search/document.h"
 
 namespace cairn::server::search {
 
-inline constexpr size_t kTermsMax = 10'000;   // of one document
-inline constexpr size_t kTermBytesMax = 272;  // A longer one is cut, and ends with a hash of the whole.
+inline constexpr size_t kTermsMax = 10'000;                  // of one document
+inline constexpr size_t kTermBytesMax = 272;                 // A longer one is cut, and ends with a hash of the whole.
+inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;  // of the indexed values of one document together
 
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {
@@ -18,6 +20,9 @@ struct DocumentTerms {
   std::string failure;             // Why the index leaves the document out. It has no terms then.
 };
 DocumentTerms terms_of(const Definition& index, Document& document);
+
+// Whether terms_of() succeeds, mostly without making terms. `values` has one for each field. Adds to `work`, in 0.1 us.
+bool can_be_indexed(const Definition& index, std::span<const std::optional<std::string_view>> values, uint64_t& work);
 
 bool is_unique(const Definition& index, std::string_view term);  // no other document may have it
 
@@ -34,5 +39,11 @@ struct Lookup {
   std::string from = {}, to = {};
   std::vector<Lookup> parts = {};
 };
+
+std::string missing_term(size_t field);
+std::string piece_term(size_t field, std::string_view piece);  // of a tag or word
+std::string number_term(size_t field, double number);
+Lookup prefix_lookup(size_t field, std::string_view prefix);
+Lookup circle_lookup(size_t field, GeoPoint center, double meters);
 
 }  // namespace cairn::server::search

@@ -1,0 +1,50 @@
+// The query of FT.SEARCH and FT.AGGREGATE as a tree (docs/using/search-queries.md).
+#pragma once
+
+#include <map>
+
+#include "server/commands/search/terms.h"
+#include "server/commands/search/words.h"
+
+namespace cairn::server::search {
+
+inline constexpr size_t kQueryBytesMax = 64U << 10, kClausesMax = 4096, kNestingMax = 128;
+
+struct Clause {
+  enum class Kind : uint8_t {
+    kEach,    // of `parts`; without any, every document
+    kEither,  // of `parts`; without any, no document
+    kNot,     // its one part
+    kMissing,
+    kExact,  // This and the next three compare `text` with each tag or word.
+    kPrefix,
+    kSuffix,
+    kInfix,
+    kPhrase,   // the texts of `parts`
+    kNumbers,  // from `low` to `high`
+    kCircle,   // `high` meters around `center`
+  };
+  Kind kind = Kind::kEach;
+  size_t field = 0;
+  std::string text = {};
+  std::vector<Clause> parts = {};
+  double low = 0, high = 0;
+  bool low_open = false, high_open = false;
+  GeoPoint center = {};
+};
+
+using Params = std::map<std::string_view, std::string_view>;
+
+struct QueryOptions {
+  Params params;
+  uint64_t dialect = 1;
+  uint64_t text_fields = ~uint64_t{0};  // a bit for each that INFIELDS names
+  bool keep_stop_words = false;
+  std::vector<Words> filters;  // the arguments of each FILTER and GEOFILTER
+};
+
+Clause parse_query(const Definition& index, std::string_view text, const QueryOptions& options, Failure& failure);
+Lookup lookup_of(const Definition& index, const Clause& query);
+void explain_clause(const Definition& index, const Clause& clause, size_t depth, std::string& out);
+
+}  // namespace cairn::server::search

@@ -1,0 +1,36 @@
+// Reads a query or an expression byte by byte.
+#pragma once
+
+#include "server/commands/search/text.h"
+#include "server/commands/search/words.h"
+
+namespace cairn::server::search {
+
+// After a failure the text has ended.
+class Scanner {
+ public:
+  Scanner(std::string_view text, Failure& failure) : text_(text), failure_(failure) {}
+
+  std::string_view rest() const { return failure_.failed() ? std::string_view() : text_.substr(at_); }
+  bool more() const { return !rest().empty(); }
+  char peek(size_t ahead = 0) const { return ahead < rest().size() ? rest()[ahead] : '\0'; }
+  char previous() const { return at_ > 0 ? text_[at_ - 1] : '\0'; }
+  std::string_view skip(size_t bytes);
+  void skip_blanks();
+  bool take_here(std::string_view token);
+  bool take(std::string_view token);  // behind blanks
+  void expect(std::string_view token);
+  void syntax_error();
+
+  // These leave backslashes in, and never end at a byte behind one.
+  std::string_view word();
+  std::string_view until(std::string_view ends);
+  std::string_view quotation();  // Requires: the next byte is the quote.
+
+ private:
+  std::string_view text_;
+  size_t at_ = 0;
+  Failure& failure_;
+};
+
+}  // namespace cairn::server::search

@@ -1,0 +1,35 @@
+// What a row of FT.AGGREGATE holds.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace cairn::server::search {
+
+struct Value {
+  enum class Kind : uint8_t { kNumber = 1, kText, kList, kMissing = 0xFF };  // the first byte of its encoding
+  Kind kind = Kind::kMissing;
+  double number = 0;
+  std::string text = {};  // of a list: the encodings of its items, which are numbers and texts
+
+  static Value of_number(double number) { return {Kind::kNumber, number == 0 ? 0 : number}; }  // never -0
+  static Value of_text(std::string_view text) { return {Kind::kText, 0, std::string(text)}; }
+  bool missing() const { return kind == Kind::kMissing; }
+  bool is_true() const { return kind == Kind::kNumber ? number != 0 : !text.empty(); }
+  std::optional<double> as_number() const;  // also of a text
+  // The encodings of a list's items, or of the value itself. None of a missing one.
+  std::vector<std::string> items() const;
+};
+using Row = std::vector<Value>;
+
+// One encoding serves to send, compare and sort. None is the beginning of another. Numbers sort before texts, and a
+// missing value last, also if `descending`.
+void put_value(std::string& out, const Value& value, bool descending = false);
+void put_text(std::string& out, std::string_view text);
+// Takes at least a byte, if there is one. What is no ascending encoding gives a missing value.
+Value take_value(std::string_view& in);
+
+}  // namespace cairn::server::search

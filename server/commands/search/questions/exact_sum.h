@@ -1,0 +1,33 @@
+// A sum of doubles without rounding, so that it does not depend on the order of its terms.
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "base/codec.h"
+
+namespace cairn::server::search {
+
+class ExactSum {
+ public:
+  // Both require a finite number.
+  void add(double number);
+  void add_square(double number);
+  long double value() const;
+  // Of `count` numbers: count * (sum of their squares) - (their sum)^2.
+  static long double spread(uint64_t count, const ExactSum& sum, const ExactSum& squares);
+
+  void write(std::string& out) const;
+  void merge(Decoder& in);
+  size_t bytes() const { return 64 * places_.size(); }
+
+ private:
+  using Wide = __int128;
+  void add_scaled(Wide integer, int exponent) { places_[exponent >> 5] += integer << (exponent & 31); }
+  // After carrying: places and their digits, which may be negative, from the lowest.
+  std::vector<std::pair<int, int32_t>> digits() const;
+
+  std::map<int, Wide> places_;  // Each counts 2^(32 * place). There is room for 2^40 terms without a carry.
+};
+
+}  // namespace cairn::server::search

@@ -1,0 +1,49 @@
+// What the value of a field means: tags, words, a number or a point. Stored terms depend on all of this.
+#pragma once
+
+#include "server/commands/geo/geometry.h"
+#include "server/commands/search/definition.h"
+
+namespace cairn::server::search {
+
+inline bool is_blank(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
+inline bool is_word_byte(char c) {
+  return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || (c >= '0' && c <= '9') || c == '_' || (c & 0x80) != 0;
+}
+std::string_view trimmed(std::string_view text);
+std::string unescaped(std::string_view text);  // A backslash keeps the byte behind it.
+
+// To small letters and to capitals, by a fixed table for UTF-8. Other bytes stay.
+void fold_case(std::span<char> text);
+void raise_case(std::span<char> text);
+
+std::optional<double> number_in(std::string_view text);  // decimal or infinite; never NaN
+std::string number_text(double number);                  // the shortest that reads back
+std::optional<GeoPoint> point_in(std::string_view text);
+
+void put_ordered(std::string& out, double number);  // 8 bytes that sort as the numbers do
+double ordered_number(const char* bytes);
+// The first string behind all that begin with `prefix`. Empty: there is none.
+std::string behind_prefix(std::string_view prefix);
+
+// The tags of a TAG value or the words of a TEXT value, as they are indexed. They are views into `buffer`.
+class Pieces {
+ public:
+  Pieces(const Definition& index, const Field& field, std::string_view value, std::string& buffer)
+      : index_(index), field_(field), text_(buffer.assign(value)) {}
+
+  bool next(std::string_view& piece);
+  // The rest, each once. It stops when it has more than `most`.
+  std::vector<std::string_view> distinct(size_t most);
+
+ private:
+  std::span<char> next_tag();
+  std::span<char> next_word();
+
+  const Definition& index_;
+  const Field& field_;
+  std::string& text_;
+  size_t at_ = 0;
+};
+
+}  // namespace cairn::server::search

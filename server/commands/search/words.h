@@ -1,0 +1,59 @@
+// Reading the words of an FT command, and the texts of its errors.
+#pragma once
+
+#include <initializer_list>
+
+#include "server/commands/search/definition.h"
+
+namespace cairn::server::search {
+
+inline constexpr size_t kCommandBytesMax = size_t{1} << 20, kCommandWordsMax = 16'384;
+
+bool is_keyword(std::string_view word, std::string_view keyword);  // in any case; `keyword` is in upper case
+// The keyword that `word` is. Empty: none of them.
+std::string_view keyword_among(std::string_view word, std::initializer_list<std::string_view> keywords);
+// A user's text for a message: in quotes, cut short, and without control characters.
+std::string cited(std::string_view text);
+
+// Keeps the first error. Parsers go on with harmless values after it, and end their loops.
+class Failure {
+ public:
+  bool failed() const { return !message_.empty(); }
+  Error error() const { return {ErrorCode::kInvalidArgument, message_}; }
+
+  void fail(std::string_view message);
+  void fail(std::string_view before, std::string_view users_text, std::string_view behind = {});
+  void refuse(std::string_view feature);
+  void limit(size_t count, size_t most, std::string_view what);  // fails if `count` is above `most`
+
+ private:
+  std::string message_;
+};
+
+class WordReader {
+ public:
+  WordReader(Words words, Failure& failure);
+
+  Failure& failure() const { return failure_; }
+  bool more() const { return at_ < words_.size() && !failure_.failed(); }
+  Words rest() const { return words_.subspan(at_); }
+  bool take(std::string_view keyword);
+  bool take_any(std::initializer_list<std::string_view> keywords);
+  bool take_descending() { return !take("ASC") && take("DESC"); }
+
+  // These fail if the words are not there.
+  std::string_view word();
+  Words words(uint64_t count);
+  uint64_t count();
+  double number();
+  Words list() { return words(count()); }
+  // Fails at the next word, which the caller does not know. It may be one of the features that Cairn lacks.
+  void reject(std::initializer_list<std::string_view> features = {});
+
+ private:
+  Words words_;
+  size_t at_ = 0;
+  Failure& failure_;
+};
+
+}  // namespace cairn::server::search
