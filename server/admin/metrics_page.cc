@@ -108,7 +108,9 @@ void add_sessions(MetricsText& page, const ShardFacts& shard) {
   page.counter("cairn_resp_forward_lost_total", "Writes whose reply was lost, and whose outcome nobody could tell.",
                forwarding.lost);
   const IndeterminateMetrics& unknown = shard.own.indeterminate;
-  for (const auto& [cause, count] : {std::pair("no_majority", &unknown.no_majority), std::pair("durability", &unknown.durability), std::pair("cannot_tell", &unknown.cannot_tell)}) {
+  for (const auto& [cause, count] :
+       {std::pair("no_majority", &unknown.no_majority), std::pair("durability", &unknown.durability),
+        std::pair("cannot_tell", &unknown.cannot_tell)}) {
     page.counter("cairn_resp_indeterminate_total", "Replies INDETERMINATE to the clients of this node.", *count,
                  label("cause", cause));
   }

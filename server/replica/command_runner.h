@@ -100,7 +100,7 @@ class CommandRunner {
   StagedRows staged_rows_{replica_, *this, queues_, life_};
   Participant participant_;
   bool begun_ = false;
-  std::array<uint64_t, 3> tended_{};  // index_state() when the host was last told
+  std::array<uint64_t, 3> tended_{};            // index_state() when the host was last told
   const WaitingCommand* evaluating_ = nullptr;  // null also for a command that has not had to wait
   std::map<uint64_t, OwnedCommand> counting_;   // those that wait for the number of keys, by their order
   bool running_ready_ = false;

@@ -70,8 +70,14 @@ void LongCommands::start(WaitingCommand& waiting) {
   runner_.begin_turn();
   std::vector<std::string_view> argv;
   const uint64_t versions = runner_.evaluator().version_counter(), seed = replica_.loop.random() | 1;
-  const DetachedCommand::Facts facts{batches_.turn_ms(),    versions,          seed, replica_.audience, replica_.shape,
-                                     replica_.host.level(), replica_.retention, runner_.evaluator().indexes()};
+  const DetachedCommand::Facts facts{batches_.turn_ms(),
+                                     versions,
+                                     seed,
+                                     replica_.audience,
+                                     replica_.shape,
+                                     replica_.host.level(),
+                                     replica_.retention,
+                                     runner_.evaluator().indexes()};
   const CommandCall call = waiting.command.call(argv);
   // Only the evaluation knows where the keys of several databases lie.
   const bool anywhere =

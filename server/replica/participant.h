@@ -92,7 +92,7 @@ class Participant {
   uint64_t tokens_ = 0;
   uint64_t whole_waiter_ = 0;  // the waiting command that wants the whole range; later ones wait behind it
   bool begun_ = false;
-  bool released_ = false;      // held commands may be able to run
+  bool released_ = false;  // held commands may be able to run
   Instant drains_until_ = 0;
   Duration drain_time_ = 0;
 };

@@ -4,8 +4,8 @@
 
 #include "server/call/outcome.h"
 #include "server/commands/keys.h"
-#include "server/commands/messages/publish.h"
 #include "server/commands/leaving.h"
+#include "server/commands/messages/publish.h"
 #include "server/session/own_commands.h"
 
 namespace cairn::server {

@@ -57,7 +57,9 @@ class Life {
   }
 
   bool with_keyspaces() const { return options_.mode == "keyspaces"; }
-  bool with_transactions() const { return options_.mode == "transactions" || options_.mode == "one-slot" || options_.mode == "indexes"; }
+  bool with_transactions() const {
+    return options_.mode == "transactions" || options_.mode == "one-slot" || options_.mode == "indexes";
+  }
 
   bool run_until(Instant limit, const std::function<bool()>& done) {
     while (world_.now() < limit) {

@@ -3,12 +3,12 @@
 #include <memory>
 
 #include "server/call/outcome.h"
-#include "server/cluster/router/ask_all.h"
 #include "server/cluster/clients/command_router.h"
 #include "server/cluster/clients/empty_database.h"
 #include "server/cluster/clients/keyspace_walk.h"
 #include "server/cluster/clients/ordered_walk.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/ask_all.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"

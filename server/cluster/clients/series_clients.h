@@ -33,7 +33,8 @@ class SeriesClients : ShardPart {
   using Done = std::function<void(Result<T>)>;
   using Pages = std::vector<std::string>;  // see series::SamplePages
 
-  SeriesClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, IndexClients& indexes, SessionHub& hub)
+  SeriesClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, IndexClients& indexes,
+                SessionHub& hub)
       : ShardPart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
 
   // The call is one of kSearchCommands. Its reply is delivered in a later turn.

@@ -50,7 +50,8 @@ const IndexRecord& IndexClients::record_of(KeyPlace place) const {
 void IndexClients::execute(const CommandCall& call, bool is_current) {
   const std::string_view name = call.spec->name;
   if (name == "FT.CREATE") return create(call);
-  const Index* index = call.argv.size() > 1 && !call.argv[1].empty() ? record_of(call.place).find(call.argv[1]) : nullptr;
+  const Index* index =
+      call.argv.size() > 1 && !call.argv[1].empty() ? record_of(call.place).find(call.argv[1]) : nullptr;
   if (!is_current && (index == nullptr || !index->failure.empty() || name == "FT.DROPINDEX")) {
     return shared_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
@@ -91,7 +92,8 @@ void IndexClients::create(const CommandCall& call) {
 void IndexClients::drop(const CommandCall& call, const Index& index) {
   const bool deletes = call.argv.size() == 3 && equals_ignoring_case(call.argv[2], "DD");
   if (!deletes && call.argv.size() > 2) return refuse(call, kSyntaxError);
-  const Request dropped{.kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.definition.id};
+  const Request dropped{
+      .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.definition.id};
   if (!deletes) return request(dropped, delivery(call));
   const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
   auto question = search::Question::parse(index.definition, words);
@@ -116,7 +118,7 @@ void IndexClients::inform(const CommandCall& call, const Index& index) {
   if (!index.failure.empty())
     return answer(call, search::info_reply(index.definition, {.building = false, .broken = index.failure}, call.proto));
   const auto tell = [index, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
-                                                                           std::string_view error) {
+                                                                          std::string_view error) {
     if (!error.empty()) return deliver(error);
     // A global index counts as built when this node uses its terms.
     const bool built = all.slots_built == sharding::kSlots &&
@@ -157,7 +159,8 @@ void IndexClients::explain(const CommandCall& call, const Index& index) {
 void IndexClients::query(const CommandCall& call, const Index& index) {
   counters_.indexes.queries.add_owned();
   const std::vector<std::string_view> words = words_of_question(*call.spec, call.argv);
-  if (words.empty()) return refuse(call, "ERR FT.PROFILE takes: index SEARCH|AGGREGATE [LIMITED] QUERY query [options]");
+  if (words.empty())
+    return refuse(call, "ERR FT.PROFILE takes: index SEARCH|AGGREGATE [LIMITED] QUERY query [options]");
   auto question = search::Question::parse(index.definition, words);
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words), finds_by_terms(index),
@@ -176,7 +179,8 @@ void IndexClients::drop_named(KeyspaceId keyspace, ReplyDone done) {
 
 // With databases the index would forbid SWAPDB.
 void IndexClients::want_labels(KeyspaceId keyspace) {
-  if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole())) return;
+  if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole()))
+    return;
   if (node_.directory.indexes(keyspace).record.find("") != nullptr || !labels_asked_.insert(keyspace).second) return;
   loop_.run_after(kLabelsAskedFor, [this, keyspace] { labels_asked_.erase(keyspace); });
   request({.kind = Request::Kind::kCreateIndex, .slot = keyspace.value, .text = search::Definition().encode()},

@@ -1,5 +1,6 @@
 #include "server/cluster/indexes/index_tending.h"
 
+#include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/shared_rows.h"
@@ -11,10 +12,10 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::array<size_t, 2> kStepsAtOnce{4, 2};   // of drains, and of passes
-constexpr Duration kGatherFor = 10 * kMillisecond;    // writes, for one publication
+constexpr std::array<size_t, 2> kStepsAtOnce{4, 2};  // of drains, and of passes
+constexpr Duration kGatherFor = 10 * kMillisecond;   // writes, for one publication
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
-constexpr Duration kStepTimeMax = kSecond;  // for a leader; then other ranges have their turn
+constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn
 constexpr uint64_t kOwnLine = uint64_t{1} << 62;  // no connection has such an id
 }  // namespace
 

@@ -68,7 +68,7 @@ class Adviser {
                          job.kind == Job::Kind::kDecommission
                              ? "Start or add a node, or keep fewer copies (`cairnd keyspace set`)."
                          : job.kind == Job::Kind::kIndex ? "Mend one key, drop the index and make it again."
-                             : "It goes on by itself when that is mended.",
+                                                         : "It goes on by itself when that is mended.",
                          job.id));
       }
     }

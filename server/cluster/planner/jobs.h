@@ -14,7 +14,16 @@ namespace cairn::server {
 struct PlannerFacts;
 
 struct Job {
-  enum class Kind : uint8_t { kRecovery, kDecommission, kMove, kSplit, kMerge, kSnapshotSend, kSnapshotReceive, kIndex };
+  enum class Kind : uint8_t {
+    kRecovery,
+    kDecommission,
+    kMove,
+    kSplit,
+    kMerge,
+    kSnapshotSend,
+    kSnapshotReceive,
+    kIndex
+  };
   enum class State : uint8_t { kRunning, kQueued, kBlocked, kDone };
   std::string id;
   Kind kind = Kind::kMove;

@@ -3,8 +3,8 @@
 #include <deque>
 
 #include "server/call/outcome.h"
-#include "server/cluster/router/range_walk.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/range_walk.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::server {

@@ -158,7 +158,8 @@ void SharedRows::try_change(Name name, Change change, ReplyDone done, int confli
 }
 
 void SharedRows::request(const Request& request, ReplyDone done) {
-  const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(), done = std::move(done)](std::string_view reply) {
+  const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(),
+                         done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
     if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
     catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });

@@ -107,7 +107,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   ShardStorage storage_;
   WriteAdmission admission_{part_, storage_, ranges_, host_};
   ReplicaDriver driver_{part_,      host_,       storage_,   ranges_,   admission_, range_router_,
-                        messaging_, convergent_, snapshots_, reshapes_, repairs_, index_tending_};
+                        messaging_, convergent_, snapshots_, reshapes_, repairs_,   index_tending_};
   Snapshots snapshots_{part_, storage_, ranges_, *this};
   Convergent convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};

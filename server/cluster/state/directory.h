@@ -95,7 +95,9 @@ class Directory {
   const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
   const std::map<RangeId, sharding::RangeDescriptor>& ranges() const { return ranges_; }
   const sharding::RangeDescriptor* find_range(RangeId range) const;  // null: it has no row
-  uint64_t ranges_version() const { return ranges_version_; }  // rises with every change of ranges, keyspaces or indexes
+  uint64_t ranges_version() const {
+    return ranges_version_;
+  }  // rises with every change of ranges, keyspaces or indexes
   const std::set<RangeId>& with_orders() const { return with_orders_; }
   const std::deque<RangeDecision>& decisions() const { return decisions_; }  // the last ones that this process has seen
   sharding::Rebalancing rebalancing(KeyspaceId id = {}) const;

@@ -100,7 +100,7 @@ class PostingSearch {
     for (const Lookup& part : lookup.parts) {
       std::optional<Candidates> next = combine(part);
       if (lookup.kind == Lookup::Kind::kEither) {
-        result && next ? unite(*result, *next) : result.reset();
+        result&& next ? unite(*result, *next) : result.reset();
       } else if (next) {
         result ? intersect(*result, *next) : void(result = std::move(next));
       }

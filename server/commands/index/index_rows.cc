@@ -40,7 +40,7 @@ std::optional<uint32_t> index_of_row(std::string_view row_key) {
   const std::string_view key_prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(key_prefix.size());
   if (key_prefix.empty() || rest.size() < 2 || rest[0] != kIndexKind) return std::nullopt;
   const auto part = static_cast<Part>(rest[1]);
-  if (part == Part::kRecord || part == Part::kPublished) 
+  if (part == Part::kRecord || part == Part::kPublished)
     return rest.size() == 2 + sizeof(uint32_t) ? std::optional(get_big_u32(&rest[2])) : std::nullopt;
   const std::string name = part == Part::kOwner ? name_of_key(key_prefix) : "";
   if (!name.starts_with(kTermKey)) return std::nullopt;

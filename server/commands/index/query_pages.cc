@@ -29,7 +29,8 @@ std::shared_ptr<const search::Question> question_of(std::string_view encoded) {
     return kept.back().second;
   }
   std::vector<std::string_view> words;
-  const auto index = read_words(encoded, words) && words.size() > 2 ? search::Definition::decode(words[0]) : std::nullopt;
+  const auto index =
+      read_words(encoded, words) && words.size() > 2 ? search::Definition::decode(words[0]) : std::nullopt;
   if (!index) return nullptr;
   auto question = search::Question::parse(*index, Argv(words).subspan(1));
   if (!question) return nullptr;

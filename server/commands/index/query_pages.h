@@ -29,8 +29,8 @@ extern const CommandSpec kQueryKeysCommand;   // keys follow, by slot
 extern const CommandSpec kDeletePageCommand;  // as kQueryPageCommand; it deletes all documents of the index
 
 inline constexpr size_t kTermOwnersMax = 256;
-// Its arguments are the key of a term and the id of its index. Its reply is an array of keys; nil: they are too many, or
-// the index is gone.
+// Its arguments are the key of a term and the id of its index. Its reply is an array of keys; nil: they are too many,
+// or the index is gone.
 extern const CommandSpec kTermOwnersCommand;
 
 }  // namespace cairn::server::indexing

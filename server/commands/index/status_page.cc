@@ -45,7 +45,8 @@ class StatusWalk {
       return true;
     };
     RowView::PageEnd end;
-    const storage::RowPage page{.prefix = segment.rows(Part::kOutbox), .start_after = {}, .rows_max = kOutboxRowsLookedAt};
+    const storage::RowPage page{
+        .prefix = segment.rows(Part::kOutbox), .start_after = {}, .rows_max = kOutboxRowsLookedAt};
     complete_ = ctx_.rows.page(page, take, end) == RowState::kFound && complete_;
   }
 

@@ -178,7 +178,8 @@ class Tending {
     if (waits) ask_to_publish(document, unpublished);
     // The keys behind one that waits come again too.
     if (built == UINT32_MAX || step_.keys.empty()) {
-      if (!entries.refresh(segment, start_, built)) rows_.put(segment.rows(Part::kStale).append(position_of(key_prefix)), {});
+      if (!entries.refresh(segment, start_, built))
+        rows_.put(segment.rows(Part::kStale).append(position_of(key_prefix)), {});
       if (unpublished.terms > 0) put_in_outbox(rows_, segment, position_of(key_prefix));
     }
     complete_ = complete_ && entries.complete();
@@ -192,7 +193,8 @@ class Tending {
     KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobal);
     const KeyEntries::Unpublished unpublished = entries.unpublished();
     complete_ = complete_ && entries.complete();
-    unpublished.terms > 0 ? ask_to_publish(document, unpublished) : rows_.remove(segment.rows(Part::kOutbox) + position);
+    unpublished.terms > 0 ? ask_to_publish(document, unpublished)
+                          : rows_.remove(segment.rows(Part::kOutbox) + position);
   }
 
   void ask_to_publish(const StoredDocument& document, const KeyEntries::Unpublished& unpublished) {

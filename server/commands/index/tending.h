@@ -10,7 +10,7 @@
 namespace cairn::server::indexing {
 
 struct TendingStep {
-  std::string next;                   // the position of the next step. Empty: the range is done
+  std::string next;                    // the position of the next step. Empty: the range is done
   std::vector<std::string> keys = {};  // whose terms must be published before it
 
   std::string encode() const;

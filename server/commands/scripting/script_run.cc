@@ -3,9 +3,9 @@
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/leaving.h"
 #include "server/commands/messages/audience.h"
 #include "server/commands/scripting/keyless_commands.h"
-#include "server/commands/leaving.h"
 #include "server/commands/scripting/script_calls.h"
 #include "sharding/slot.h"
 

@@ -32,7 +32,8 @@ std::optional<KeyPlace> KeyPlaces::of_keys(const CommandSpec& spec, Argv argv) c
     one_keyspace = one_keyspace && patterns_stay_in_keyspace(spec, argv, place->keyspace);
     one = one && one_keyspace && (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
   }
-  if (one && !choices_.published.empty() && joins_ranges(place->keyspace) && sets_published(spec, argv, place->keyspace))
+  if (one && !choices_.published.empty() && joins_ranges(place->keyspace) &&
+      sets_published(spec, argv, place->keyspace))
     return KeyPlace(place->keyspace, kAcrossRanges);
   if (one) return place;
   return one_keyspace && joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges))

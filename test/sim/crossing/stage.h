@@ -48,7 +48,7 @@ class Stage {
   bool indexed() const { return !life_.is(kIndex, "none"); }
   bool indexed_globally() const { return life_.is(kIndex, "global"); }
   void keep_index();  // makes the life's index in both, if a command has taken it
-  void wipe();  // deletes all keys of both
+  void wipe();        // deletes all keys of both
   KeyspaceId create(server::KeyspaceRecord record);
 
  private:

@@ -78,8 +78,8 @@ Allowance Trial::allowance() const {
       .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
-                     (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() || stage_.any_slots() ||
-                      form_.unit == Form::Unit::kPipeline),
+                     (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
+                      stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
       .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
                     choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
       .lost_watch = !choices_.is(kMeanwhile, "nothing") || loads,
@@ -120,8 +120,10 @@ Manner Trial::manner_for(const Commands& unit) {
   // A script needs no names where it finds its range without them.
   const bool finds_range = form_.selects ? stage_.whole() : selected_ == stage_.number() && !stage_.ordered();
   if (finds_range && random.chance(0.4)) manner.declared.clear();
-  several_ranges_ |= !stage_.whole() && (stage_.indexed_globally() || stage_.any_slots() || stage_.ordered() || choices_.is(kEnding, "foreign key") ||
- (manner.declared.empty() && (form_.name == "script" || form_.name == "function")));
+  several_ranges_ |=
+      !stage_.whole() &&
+      (stage_.indexed_globally() || stage_.any_slots() || stage_.ordered() || choices_.is(kEnding, "foreign key") ||
+       (manner.declared.empty() && (form_.name == "script" || form_.name == "function")));
   return manner;
 }
 
@@ -212,8 +214,8 @@ bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   if (meanwhile_->has(Meanwhile::kKills) || stage_.random().chance(0.7)) return true;
   const std::string& key = watch.front().words().back();
   const Command swap({"SWAPDB", std::to_string(stage_.number()), std::to_string(Stage::kSpareDatabase)});
-  const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !stage_.indexed() && !meanwhile_->has(Meanwhile::kAddsKeys) &&
-                     stage_.random().chance(0.5);
+  const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !stage_.indexed() &&
+                     !meanwhile_->has(Meanwhile::kAddsKeys) && stage_.random().chance(0.5);
   Line other{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
   const Allowance allowed = allowance();
   judge_.allow({.doubt = allowed.doubt, .anything = allowed.anything});

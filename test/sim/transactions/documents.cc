@@ -85,14 +85,15 @@ class Documents final : public Activity {
   void look_for_steady(SimClient& client) {
     const std::array<std::string, 3> queries{"@c:{red|blue}", "@s:{steady}", "*"};
     const Words words = search(random().chance(0.5) ? "local" : "global", queries.at(random().below(queries.size())));
-    tools_.requests.send(client, words, Kind::kRead, [=, this, wanted = steady_](Outcome outcome, std::string_view reply) {
-      const Words found = texts_in(reply);
-      for (const std::string& key : outcome == Outcome::kOk ? wanted : std::set<std::string>()) {
-        if (const auto count = std::ranges::count(found, key); count != 1)
-          return tools_.requests.complain(fmt::format("{} {} finds {} {} times", words[1], words[2], key, count),
-                                          {key, words[1]});
-      }
-    });
+    tools_.requests.send(
+        client, words, Kind::kRead, [=, this, wanted = steady_](Outcome outcome, std::string_view reply) {
+          const Words found = texts_in(reply);
+          for (const std::string& key : outcome == Outcome::kOk ? wanted : std::set<std::string>()) {
+            if (const auto count = std::ranges::count(found, key); count != 1)
+              return tools_.requests.complain(fmt::format("{} {} finds {} {} times", words[1], words[2], key, count),
+                                              {key, words[1]});
+          }
+        });
   }
 
   // Each is written once, in one of several ways, and is looked for at once through another node.

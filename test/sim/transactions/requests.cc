@@ -111,7 +111,9 @@ void Requests::check_errors(size_t request, std::string_view reply) {
   const bool alone = reply.starts_with('-');
   for (auto head = server::take_head(reply); head.type != 0; head = server::take_head(reply)) {
     const auto begins = [&](std::string_view start) { return head.text.starts_with(start); };
-    if (head.type != '-' || std::ranges::any_of(kErrorsOfRaces, begins) || (alone && std::ranges::any_of(kErrorsOfFaults, begins))) continue;
+    if (head.type != '-' || std::ranges::any_of(kErrorsOfRaces, begins) ||
+        (alone && std::ranges::any_of(kErrorsOfFaults, begins)))
+      continue;
     return complain(fmt::format("no fault explains the error '{}'\n    {}", head.text, describe(request)));
   }
 }

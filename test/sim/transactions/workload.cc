@@ -1,5 +1,5 @@
-// The modes `transactions`, `one-slot` and `indexes`: clients whose requests have several keys, with faults that are aimed at
-// them.
+// The modes `transactions`, `one-slot` and `indexes`: clients whose requests have several keys, with faults that are
+// aimed at them.
 #include <algorithm>
 
 #include "test/sim/protocol_workload.h"

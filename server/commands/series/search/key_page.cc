@@ -23,8 +23,8 @@ std::string with_id(KeyspaceId id, std::string_view row_key) {
   return changed.append(row_key.substr(std::min(kKeyspaceIdBytes, row_key.size())));
 }
 
-// A walk goes through the series that the index of labels names, or else through all, and reads their labels. The rows that a step
-// misses are fetched together.
+// A walk goes through the series that the index of labels names, or else through all, and reads their labels. The rows
+// that a step misses are fetched together.
 class KeyWalk {
  public:
   KeyWalk(EvalContext& ctx, const Filter& filter, Stretch stretch, KeyPage& page)

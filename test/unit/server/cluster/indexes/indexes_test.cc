@@ -66,8 +66,8 @@ TEST_CASE_METHOD(Indexed, "a taken unique value undoes the whole command, script
   const std::string taken = "-ERR unique index i: the value of u belongs to another key\r\n";
   CHECK(last_reply(session, {{"HSET", "d3", "x", "1", "u", "a"}}) == taken);
   CHECK(last_reply(session, {{"MULTI"}, {"SET", "{d3}x", "1"}, {"HSETNX", "d3", "u", "a"}, {"EXEC"}}) == taken);
-  CHECK(last_reply(session, {{"EVAL", "redis.call('SET', '{d3}x', 1) redis.pcall('HSET', 'd3', 'u', 'b')", "1", "d3"}}) ==
-        taken);
+  CHECK(last_reply(session, {{"EVAL", "redis.call('SET', '{d3}x', 1) redis.pcall('HSET', 'd3', 'u', 'b')", "1",
+                              "d3"}}) == taken);
   CHECK(last_reply(session, {{"EXISTS", "d3", "{d3}x"}}) == ":0\r\n");
   CHECK(last_reply(session, {{"MULTI"}, {"HSET", "d1", "u", "b"}, {"HSET", "d2", "u", "a"}, {"EXEC"}}) ==
         "*2\r\n:0\r\n:0\r\n");
