@@ -181,10 +181,10 @@ def ordered(workspace):
     expect(scan_all(clients, "TYPE", "hash", "COUNT", 999) == [b"a\x00hash", b"bb!"], "SCAN TYPE")
     expect(client("KEYS", b"b\xff*") == sorted(key for key in model if key.startswith(b"b\xff")), "KEYS with a prefix")
     expect(client("DBSIZE") == len(model) and client("RANDOMKEY") in model, "DBSIZE and RANDOMKEY")
-    answers(client, ("SCAN 12345", "invalid cursor"), ("MSET {a}1 1 {a}2 2", "ordered"), ("CAIRN.RANGE a b LIMIT", "syntax"),
+    answers(client, ("SCAN 12345", "invalid cursor"), ("MSET {a}1 1 {a}2 2", b"OK"), ("DEL {a}1 {a}2", 2), ("CAIRN.RANGE a b LIMIT", "syntax"),
             ("CAIRN.RANGE a b LIMIT -1", "below 0"), ("CAIRN.RANGE b a", []), ("HLEN bb!", 2000), ("EXISTS long bb! none", 2),
             ("MULTI", b"OK"), ("INCR z", b"QUEUED"), ("INCR z", b"QUEUED"), ("EXEC", [1, 2]), ("DEL z", 1))
-    expect("one key" in client("EVAL", "redis.call('GET', 'b')", 1, "a"), "a script with a second key")
+    expect(client("EVAL", "return redis.call('HLEN', 'bb!')", 1, "a") == 2000, "a script with a second key")
     clients[1].send("BLPOP", "zz", 0)
     expect(client("RPUSH", "zz", 1) == 1 and clients[1].read() == [b"zz", b"1"], "BLPOP")
 
