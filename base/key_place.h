@@ -12,6 +12,7 @@ namespace cairn {
 inline constexpr uint32_t kRetentionKeyspace = 1U << 25;
 inline constexpr uint32_t kProtocolUnit = 1U << 26;  // three bits: a consensus::Protocol
 inline constexpr uint32_t kWholeKeyspace = 1U << 29, kOrderedKeyspace = 1U << 30;
+inline constexpr uint32_t kCompoundKeyspace = kWholeKeyspace | kOrderedKeyspace;  // it is neither whole nor ordered
 // In row keys only: the id stands for a database of `default`.
 inline constexpr uint32_t kDatabaseOfDefault = 1U << 31;
 constexpr uint32_t serial_of(KeyspaceId keyspace) { return keyspace.value & (kRetentionKeyspace - 1); }
@@ -19,8 +20,12 @@ constexpr bool has_retention(KeyspaceId keyspace) {
   return (keyspace.value & (kDatabaseOfDefault | kRetentionKeyspace)) == kRetentionKeyspace;
 }
 constexpr bool is_default(KeyspaceId keyspace) { return keyspace.value == 0; }
-constexpr bool is_ordered(KeyspaceId keyspace) { return keyspace.value >> 30 == 1; }
-// Holds the positions of SCANs in ordered keyspaces. No client can select it.
+// 0 for the sharding hash, and for `default`.
+constexpr uint32_t sharding_bits(KeyspaceId keyspace) { return keyspace.value & ~(kWholeKeyspace - 1); }
+constexpr bool is_ordered(KeyspaceId keyspace) { return sharding_bits(keyspace) == kOrderedKeyspace; }
+// It has slots like a hash keyspace, and the keys of one tag lie in their order.
+constexpr bool is_compound(KeyspaceId keyspace) { return sharding_bits(keyspace) == kCompoundKeyspace; }
+// Holds the positions of SCANs in ordered and compound keyspaces. No client can select it.
 inline constexpr KeyspaceId kCursorKeyspace{kWholeKeyspace};
 
 // sharding::RangeMap finds its range; in an ordered keyspace together with the key.

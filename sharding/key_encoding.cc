@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "base/key_place.h"
+#include "sharding/slot.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::sharding {
@@ -50,12 +51,16 @@ size_t end_of_user_key(std::string_view row_key, std::string* unescaped) {
 }
 }  // namespace
 
+uint32_t key_hash(KeyspaceId keyspace, std::string_view user_key) {
+  return hash32(is_compound(keyspace) ? tag_or_key(user_key) : user_key);
+}
+
 void append_key_prefix(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key) {
   out.reserve(out.size() + kHeader + user_key.size() + 3);
   append_keyspace_prefix(out, keyspace);
   if (!is_ordered(keyspace)) {
     put_big_u16(out, slot);
-    put_big_u32(out, hash32(user_key));
+    put_big_u32(out, key_hash(keyspace, user_key));
   }
   append_escaped(out, user_key);
 }
@@ -126,10 +131,26 @@ std::string ordered_end(KeyspaceId keyspace) {
   return out;
 }
 
+std::string tag_bound(KeyspaceId keyspace, std::string_view tag, std::string_view user_key) {
+  std::string out = slot_bound(keyspace, key_slot(tag));
+  put_big_u32(out, hash32(tag));
+  append_escaped(out, user_key);
+  out.resize(out.size() - 2);
+  return out;
+}
+
+std::string tag_end(KeyspaceId keyspace, std::string_view tag) {
+  std::string out = tag_bound(keyspace, tag, {});
+  out.resize(out.find_last_not_of('\xFF') + 1);
+  ++out.back();
+  return out;
+}
+
 std::optional<std::string> key_of_bound(std::string_view bound) {
-  if (bound.size() < kKeyspaceHeader || bound[4] != kOrderedRows) return std::nullopt;
+  const bool in_tag = bound.size() >= kHeader && is_compound({get_big_u32(bound.data())});
+  if (!in_tag && (bound.size() < kKeyspaceHeader || bound[4] != kOrderedRows)) return std::nullopt;
   std::string key;
-  for (size_t at = kKeyspaceHeader; at < bound.size(); ++at) {
+  for (size_t at = in_tag ? kHeader : kKeyspaceHeader; at < bound.size(); ++at) {
     const char byte = bound[at];
     if (byte == '\0' && (++at == bound.size() || bound[at] != '\xFF')) break;
     key.push_back(byte);

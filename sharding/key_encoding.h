@@ -4,6 +4,7 @@
 //                     [kind u8][version u64 BE][hash32 of the element BE][element]
 //                     or   [kind u8][owner u64 BE, of an element's value][version u64 BE][number u32 BE]
 //   ordered keyspace  [keyspace u32 BE][0x02][user key, escaped and terminated], and the same behind it
+//   compound keyspace as a hash keyspace, with the hash32 of the key's tag
 //
 // A meta row ends after its kind; element rows have version, hash and element, chunk rows version and number. Those of
 // an element's value have the version of the collection, their owner, before their own.
@@ -28,6 +29,8 @@ enum class RowKind : uint8_t {
   kBlock = 'G',       // a sealed block of a time series: the version, then its end time u64 BE
 };
 
+// What follows the slot in the rows of the key.
+uint32_t key_hash(KeyspaceId keyspace, std::string_view user_key);
 // Everything of a row key up to and including the terminated user key.
 void append_key_prefix(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key);
 void append_meta_key(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key);
@@ -50,7 +53,12 @@ std::string slot_bound(KeyspaceId keyspace, uint32_t slot);
 // The bound of ranges in an ordered keyspace: the rows of this key and of greater ones lie from there on.
 std::string key_bound(KeyspaceId keyspace, std::string_view user_key);
 std::string ordered_end(KeyspaceId keyspace);  // the bound behind all keys
-// The user key of a bound, or of a row key of an ordered keyspace, also if that is cut short. None: ordered_end().
+// The same among the keys of one tag in a compound keyspace. The bound of the empty key is the prefix of all their
+// rows. Other keys with the same slot and hash lie among them.
+std::string tag_bound(KeyspaceId keyspace, std::string_view tag, std::string_view user_key);
+std::string tag_end(KeyspaceId keyspace, std::string_view tag);
+// The user key of a bound, or of a row key of an ordered or compound keyspace, also if that is cut short. None:
+// ordered_end(), or the bound of a slot.
 std::optional<std::string> key_of_bound(std::string_view bound);
 
 struct DecodedKey {

@@ -35,13 +35,20 @@ uint16_t crc16(std::string_view s) {
 }
 }  // namespace
 
-uint16_t key_slot(std::string_view user_key) {
+std::string_view hash_tag(std::string_view user_key) {
   const size_t open = user_key.find('{');
-  if (open != std::string_view::npos) {
-    const size_t close = user_key.find('}', open + 1);
-    if (close != std::string_view::npos && close > open + 1) user_key = user_key.substr(open + 1, close - open - 1);
-  }
-  return static_cast<uint16_t>(crc16(user_key) & (kSlots - 1));
+  if (open == std::string_view::npos) return {};
+  const size_t close = user_key.find('}', open + 1);
+  return close == std::string_view::npos ? std::string_view() : user_key.substr(open + 1, close - open - 1);
+}
+
+std::string_view tag_or_key(std::string_view user_key) {
+  const std::string_view tag = hash_tag(user_key);
+  return tag.empty() ? user_key : tag;
+}
+
+uint16_t key_slot(std::string_view user_key) {
+  return static_cast<uint16_t>(crc16(tag_or_key(user_key)) & (kSlots - 1));
 }
 
 }  // namespace cairn::sharding

@@ -9,6 +9,7 @@
 
 #include "base/checksum.h"
 #include "server/commands/command.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -37,7 +38,7 @@ class RowOrder {
 inline RowOrder order_of_keys(const EvalContext& ctx, Argv keys, size_t step = 1) {
   return {ctx.rows.events != 0 ? 0 : keys.size() / step, [&](size_t i) {
             const std::string_view key = keys[i * step];
-            return uint64_t{sharding::key_slot(key)} << 32 | hash32(key);
+            return uint64_t{sharding::key_slot(key)} << 32 | sharding::key_hash(ctx.keyspace, key);
           }};
 }
 // The same of the fields of one hash.

@@ -4,6 +4,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/collection/wait.h"
 #include "server/commands/databases.h"
+#include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
 #include "server/resp/number.h"
 #include "server/session/sender.h"
@@ -102,9 +103,10 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv) {
   if ((spec.flags & kWrite) != 0 && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return answer_error(error);
   const bool by_order = spec.form == CommandForm::kKeyInterval;
-  KeyPlace place{by_order ? places_.of(argv[1]).keyspace : client_.selected.keyspace, 0, client_.selected.database};
-  if (by_order && !is_ordered(place.keyspace))
-    return answer_error("ERR CAIRN.RANGE needs a keyspace with the sharding range: SELECT one");
+  KeyPlace place{by_order ? places_.of_bounds(argv[1], argv[2]) : client_.selected.keyspace, 0,
+                 client_.selected.database};
+  if (const std::string_view error = by_order ? bounds_error(place.keyspace, argv[1], argv[2]) : ""; !error.empty())
+    return answer_error(error);
   if (spec.form == CommandForm::kClusterScan && is_ordered(place.keyspace))
     return answer_error("ERR an ordered keyspace has no slots: use SCAN or CAIRN.RANGE");
   if (!run_alone(spec, argv)) return;

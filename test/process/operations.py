@@ -6,7 +6,7 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from cluster import Cluster, Node, expect, free_base, http_get, http_request, process_state, wait_for
+from cluster import Cluster, Node, expect, free_base, http_get, http_request, metrics, process_state, wait_for
 from network import Network
 from resp import Error
 
@@ -46,6 +46,12 @@ def create_keyspace(cluster: Cluster | Network, **body: Any) -> Any:
         status, keyspace, _ = call(node, "POST", "/v1/keyspaces", body)
     expect(status == 201, "POST %s answers %d %s" % (body, status, keyspace))
     return keyspace
+
+
+def reads_of_ranges(cluster: Cluster) -> float:
+    """How often the leader of some range has answered a read, on the nodes that run."""
+    return float(sum(value for node in answering(cluster) for name, value in metrics(node.admin).items()
+                     if name.startswith("cairn_consensus_reads_total")))
 
 
 def contend(nodes: list[Node], command: list[Any]) -> None:

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Keyspaces are created, chosen, changed and deleted; ordered ones keep their order; `whole` has databases as Redis has."""
+"""Keyspaces are created, chosen, changed and deleted; ordered and compound ones keep their order;
+`whole` has databases as Redis has."""
 import concurrent.futures
 import glob
 import itertools
@@ -10,8 +11,8 @@ import threading
 import urllib.parse
 
 from beside_redis import redis_port
-from cluster import Cluster, Runner, expect, info, wait_for
-from operations import call, create_keyspace, get, join, post, rest, wait_whole
+from cluster import Cluster, Runner, expect, info, slot_of, wait_for
+from operations import call, create_keyspace, get, join, order, post, reads_of_ranges, rest, wait_whole
 from resp import Client
 
 
@@ -27,8 +28,8 @@ def answers(client, *pairs):
         expect(isinstance(got, str) and wanted in got if isinstance(wanted, str) else got == wanted, "%s answers %r" % (command, got))
 
 
-def scan_all(clients, *options):
-    cursor, keys = b"0", []
+def scan_all(clients, *options, cursor=b"0"):
+    keys = []
     for client in itertools.cycle(clients):
         cursor, page = client("SCAN", cursor, *options)
         keys += page
@@ -72,6 +73,7 @@ def life(workspace):
             ("POST", "", {"name": "system"}, 409, "reserved"), ("POST", "", {"name": "x", "number": 7}, 409, "has the number"),
             ("POST", "", {"name": "x", "sharding": "ring"}, 400, "sharding"), ("POST", "", {"ranges": 1}, 400, "name"),
             ("POST", "", {"name": "x", "sharding": "range", "rebalancing": "proportional"}, 409, "has none"),
+            ("POST", "", {"name": "x", "sharding": "compound", "consensus": "quorum"}, 409, "hash or whole"),
             ("POST", "", {"name": "x", "sharding": "whole", "ranges": 2}, 409, "at most 1"),
             ("DELETE", "/default", None, 409, "stays"), ("DELETE", "/x", None, 404, "no keyspace"), ("GET", "/one/keys", None, 409, "order")):
         refused(cluster, method, path, body, status, words)
@@ -197,6 +199,104 @@ def ordered(workspace):
     answers(client, ("FLUSHDB", b"OK"), ("DBSIZE", 0), ("RANDOMKEY", None), ("SELECT 0", b"OK"), ("CAIRN.RANGE a b", "sharding range"))
 
 
+class Tagged:
+    """The keys of a compound keyspace, and what CAIRN.RANGE has to say of them."""
+    # The first two have one slot and one hash, and the last two one slot.
+    TAGS = [b"23212703", b"27308578", b"a{\x00", b"7", next(b"%d" % n for n in itertools.count(8) if slot_of(b"%d" % n) == slot_of("7"))]
+
+    def __init__(self, seed):
+        self.chance, self.values = random.Random(seed), {tag: {} for tag in self.TAGS}
+
+    def key(self, tag):
+        return self.chance.choice([b"", b"t:", b"\xff"]) + b"{%s}" % tag + bytes(self.chance.choices(b"\x00ab\xff", k=self.chance.randrange(6)))
+
+    def write(self, client, count):
+        commands = []
+        for tag in self.chance.choices(self.TAGS, k=count):
+            key, value, dice = self.key(tag), b"%d" % self.chance.randrange(10 ** 6), self.chance.random()
+            commands.append(("SET", key, value) if dice < 0.7 else ("DEL", key) if dice < 0.9 else ("SET", key, value, "PXAT", 1))
+            self.values[tag].pop(key, None)
+            if dice < 0.7:
+                self.values[tag][key] = value
+        errors = [reply for reply in client.pipeline(commands) if isinstance(reply, str)]
+        expect(not errors, "writes are refused: %s" % errors[:1])
+
+    def look(self, client):
+        tag, reverse, limit = self.chance.choice(self.TAGS), self.chance.random() < 0.5, self.chance.choice([1, 7, 5000])
+        low, high = sorted([self.key(tag), self.key(tag)])
+        start, end = self.chance.choice([(low, high), (low, b""), (b"", high)])
+        keys = sorted((key for key in self.values[tag] if start <= key and (not end or key < end)), reverse=reverse)[:limit]
+        got = client("CAIRN.RANGE", start or "-", end or "+", *["REV"][:reverse], "LIMIT", limit, "WITHVALUES")
+        expect(got == [part for key in keys for part in (key, self.values[tag][key])], "CAIRN.RANGE %r %r: %r" % (start, end, got[:200]))
+
+
+def compound(workspace):
+    cluster = Cluster(workspace.path, settings={"cluster.balance": False}).start()
+    number, model = create_keyspace(cluster, name="tagged", sharding="compound", ranges=4, prefixes=["t:"])["number"], Tagged(1)
+    clients = [node.client_connection() for node in cluster.nodes]
+    for client in clients:
+        wait_for(lambda: client("SELECT", number) == b"OK", "the keyspace")
+    model.write(clients[0], 4000)
+
+    def range_of(tag):
+        return next(r for r in get(cluster, "/v1/ranges?keyspace=tagged") if r["slots"][0] <= slot_of(tag) <= r["slots"][1])
+
+    def asks_one_range():
+        """Each range that is asked answers a read. The other tags make no page end early, and few reads are the nodes' own."""
+        before = reads_of_ranges(cluster)
+        for client in itertools.islice(itertools.cycle(clients), 100):
+            expect(client("CAIRN.RANGE", "t:{7}", "+") == sorted(key for key in model.values[b"7"] if key >= b"t:{7}"), "the keys of a tag")
+        reads = reads_of_ranges(cluster) - before
+        expect(100 <= reads < 150, "ranges have answered %d reads for 100 commands" % reads)
+
+    def work_during(action):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            acting = pool.submit(action)
+            for client in itertools.cycle(clients):
+                model.write(client, 5)
+                model.look(model.chance.choice(clients))
+                if acting.done():
+                    break
+            acting.result()
+        asks_one_range()
+
+    asks_one_range()
+    post(cluster, "/v1/storage/flush")
+    for tag in (b"7", model.TAGS[0]):
+        left = range_of(tag)["id"]
+        work_during(lambda: order(cluster, "/v1/ranges/%d/split?slot=%d" % (left, slot_of(tag) + 1)))
+        work_during(lambda: order(cluster, "/v1/ranges/%d/split?slot=%d" % (left, slot_of(tag))))
+        expect(range_of(tag)["slots"] == [slot_of(tag)] * 2, "the tag has a range of its own")
+        work_during(lambda: order(cluster, "/v1/ranges/%d/merge" % left))
+
+    # A SCAN that stands within a tag outlives the leader too.
+    cursor, scanned = clients[0]("SCAN", 0, "COUNT", 100)
+    expect(int(cursor) >> 52 == 1 and len(scanned) <= 101, "the cursor %s, behind %d keys" % (cursor, len(scanned)))
+    port = int(wait_for(lambda: range_of(b"7")["leader"], "a leader")["client_addr"].rsplit(":", 1)[1])
+    victim = cluster.ports().index(port)
+    cluster.nodes[victim].kill()
+    clients.pop(victim).close()
+    for client in clients * 50:
+        model.look(client)
+    asks_one_range()
+    everything = sorted(key for values in model.values.values() for key in values)
+    expect(sorted(scanned + scan_all(clients, "COUNT", 100, cursor=cursor)) == everything == sorted(clients[0]("KEYS", "*")), "all keys")
+
+    client, alive = clients[0], cluster.nodes[victim - 1]
+    answers(client, ("MSET t:{x}1 a t:{y}1 b t:{x}2 c x d", b"OK"), ("CAIRN.RANGE t:{x} + WITHVALUES", [b"t:{x}1", b"a", b"t:{x}2", b"c"]),
+            ("CAIRN.RANGE - +", "user:{7}:a"), ("CAIRN.RANGE t:{x} t:{y}", "same {tag}"), ("READONLY", b"OK"),
+            ("CAIRN.WITH STRONG CAIRN.RANGE t:{y} +", [b"t:{y}1"]), ("READWRITE", b"OK"))
+    with alive.client_connection() as by_rule:
+        answers(by_rule, ("CAIRN.RANGE t:{x}2 +", [b"t:{x}2"]), ("CAIRN.RANGE - t:{x}2", [b"t:{x}1"]), ("CAIRN.RANGE {x} +", "or compound"))
+    path, keys = "/v1/keyspaces/tagged/keys?limit=1&reverse=true&start=" + urllib.parse.quote("t:{x}"), []
+    while path:
+        _, page, headers = call(alive, "GET", path)
+        keys += [item["key"] for item in page]
+        path = headers.get("Link", "<>").split(">")[0][1:]
+    expect(keys == ["t:{x}2", "t:{x}1"], "the keys over HTTP: %s" % keys)
+    expect(call(alive, "GET", "/v1/keyspaces/tagged/keys")[0] == 400, "no tag over HTTP")
+
+
 def cluster_ranges(cluster):
     return get(cluster, "/v1/ranges?keyspace=sorted")
 
@@ -253,6 +353,7 @@ def main():
     runner.check("prefixes", prefixes)
     runner.check("rule_under_writes", lambda w: rule_under_writes(w, runner.rounds(12, 120)))
     runner.check("ordered", ordered)
+    runner.check("compound", compound)
     runner.check("databases", lambda w: databases(w, runner.rounds(3000, 50000)))
     runner.finish()
 

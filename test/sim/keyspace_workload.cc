@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 
 #include "server/resp/reply_parser.h"
 
@@ -10,6 +11,16 @@ namespace cairn::sim {
 namespace {
 constexpr uint64_t kKeyspaceClient = 1000;  // in the history
 constexpr std::string_view kContested = "p:0", kInDatabase = "d:0";
+constexpr std::string_view kOrderedHead = "o:";
+// The first two tags have one slot and one hash, so their rows lie among each other.
+constexpr std::array<std::string_view, 3> kTaggedHeads{"g:{23212703}", "g:{27308578}", "g:{a}"};
+
+std::string numbered_key(std::string_view head, uint64_t number) { return fmt::format("{}{:02}", head, number); }
+
+bool has_active_rule(const server::Directory& directory, const std::string& name) {
+  const auto id = directory.keyspace_named(name);
+  return id && std::ranges::any_of(directory.keyspace(*id).rules, &server::PrefixRule::active);
+}
 
 server::ReplyHead next_head(std::string_view& reply) {
   server::ReplyHead head;
@@ -18,7 +29,7 @@ server::ReplyHead next_head(std::string_view& reply) {
 }
 }  // namespace
 
-std::string KeyspaceWorkload::ordered_key(uint64_t number) { return fmt::format("o:{:02}", number); }
+std::string KeyspaceWorkload::ordered_key(uint64_t number) { return numbered_key(kOrderedHead, number); }
 
 void KeyspaceWorkload::manage() {
   world_.after(world_.exponential(300 * kMillisecond), [this] {
@@ -34,12 +45,15 @@ void KeyspaceWorkload::manage() {
 void KeyspaceWorkload::ask_for_keyspace(server::Node& node) {
   using Kind = server::Request::Kind;
   const server::Directory& directory = node.directory();
-  if (const auto id = directory.keyspace_named("ordered"))
-    ordered_ = ordered_ || std::ranges::any_of(directory.keyspace(*id).rules, &server::PrefixRule::active);
+  ordered_ = ordered_ || has_active_rule(directory, "ordered");
+  compound_ = compound_ || has_active_rule(directory, "compound");
   databases_ = databases_ || directory.whole();
   server::KeyspaceRecord record{
       .strategy = {}, .name = "ordered", .sharding = server::Sharding::kRange, .rules = {{"o:"}}};
-  if (ordered_) {
+  if (ordered_ && !compound_ && world_.random.chance(0.5)) {
+    record = {
+        .strategy = {}, .name = "compound", .sharding = server::Sharding::kCompound, .ranges = 2, .rules = {{"g:"}}};
+  } else if (ordered_) {
     const bool contested = world_.random.chance(0.7);
     record = {.strategy = {}, .name = contested ? "contested" : "passing", .ranges = 1};
     if (contested) record.rules = {{"p:"}};
@@ -61,8 +75,10 @@ void KeyspaceWorkload::drive(SimClient& client) {
     if (dice < 15) return use_register(client, std::string(kContested), kind);
     if (dice < 25 && databases_) return use_register(client, std::string(kInDatabase), kind);
     if (!ordered_) return;
-    if (dice < 85) return use_register(client, ordered_key(first), kind);
-    read_in_order(client, first, random.between(first + 1, kOrderedKeys), random.chance(0.5));
+    const std::string_view head =
+        compound_ && random.chance(0.4) ? kTaggedHeads.at(random.below(kTaggedHeads.size())) : kOrderedHead;
+    if (dice < 85) return use_register(client, numbered_key(head, first), kind);
+    read_in_order(client, head, first, random.between(first + 1, kOrderedKeys), random.chance(0.5));
   });
 }
 
@@ -103,10 +119,12 @@ void KeyspaceWorkload::use_register(SimClient& client, const std::string& key, O
 }
 
 // It reads every key of its interval once, also those that it does not show.
-void KeyspaceWorkload::read_in_order(SimClient& client, uint64_t first, uint64_t end, bool reverse) {
+void KeyspaceWorkload::read_in_order(SimClient& client, std::string_view head, uint64_t first, uint64_t end,
+                                     bool reverse) {
   const size_t begin = history_.size();
-  for (uint64_t i = first; i < end; ++i) begin_operation(OpKind::kRead, ordered_key(reverse ? first + end - 1 - i : i));
-  std::vector<std::string> words{"CAIRN.RANGE", ordered_key(first), ordered_key(end), "WITHVALUES"};
+  for (uint64_t i = first; i < end; ++i)
+    begin_operation(OpKind::kRead, numbered_key(head, reverse ? first + end - 1 - i : i));
+  std::vector<std::string> words{"CAIRN.RANGE", numbered_key(head, first), numbered_key(head, end), "WITHVALUES"};
   if (reverse) words.emplace_back("REV");
   const bool sent = client.ask(words, [this, begin, behind = history_.size()](std::string_view reply) {
     bool read = false;
@@ -127,7 +145,10 @@ void KeyspaceWorkload::read_in_order(SimClient& client, uint64_t first, uint64_t
 void KeyspaceWorkload::read_back(SimClient& client) {
   use_register(client, std::string(kContested), OpKind::kRead);
   if (databases_) use_register(client, std::string(kInDatabase), OpKind::kRead);
-  if (ordered_) read_in_order(client, 0, kOrderedKeys, true);
+  if (ordered_) read_in_order(client, kOrderedHead, 0, kOrderedKeys, true);
+  for (const std::string_view head : kTaggedHeads) {
+    if (compound_) read_in_order(client, head, 0, kOrderedKeys, false);
+  }
 }
 
 }  // namespace cairn::sim

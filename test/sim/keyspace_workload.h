@@ -1,5 +1,6 @@
 // Keyspaces that come and go under faults. Their keys are registers of the history, whichever keyspace has them just
-// now: in an ordered keyspace, under a prefix that a rule takes while they are written, and in a second database.
+// now: in an ordered keyspace, in the tags of a compound one, under a prefix that a rule takes while they are written,
+// and in a second database.
 #pragma once
 
 #include <memory>
@@ -28,7 +29,7 @@ class KeyspaceWorkload {
  private:
   void ask_for_keyspace(server::Node& node);
   void use_register(SimClient& client, const std::string& key, OpKind kind);
-  void read_in_order(SimClient& client, uint64_t first, uint64_t end, bool reverse);
+  void read_in_order(SimClient& client, std::string_view head, uint64_t first, uint64_t end, bool reverse);
   size_t begin_operation(OpKind kind, const std::string& key);
   bool end_operation(size_t index, std::string_view reply);  // false: it has no result
 
@@ -36,7 +37,8 @@ class KeyspaceWorkload {
   std::vector<std::unique_ptr<SimMachine>>& machines_;
   std::vector<Operation>& history_;
   bool stopped_ = false;
-  bool ordered_ = false;  // some node has seen the rule of the ordered keyspace active
+  bool ordered_ = false;   // some node has seen the rule of the ordered keyspace active
+  bool compound_ = false;  // and that of the compound one
   bool databases_ = false;
   std::vector<std::string> problems_;
 };

@@ -13,8 +13,8 @@ const chosenBy = (choice, name) => (choice.origin === "keyspace" ? choice[name] 
 const FIELDS = [
   { name: "name", label: "Name", fixed: true, required: true },
   { name: "consensus", label: "Consensus", fixed: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
-  { name: "sharding", label: "Sharding", fixed: true, choices: ["hash", "whole", "range"] },
-  { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16", applies: (k) => k.sharding === "hash" },
+  { name: "sharding", label: "Sharding", fixed: true, choices: ["hash", "whole", "range", "compound"] },
+  { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16", applies: (k) => ["hash", "compound"].includes(k.sharding) },
   { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
   { name: "replication_factor", label: "Copies", most: 7, usual: "as the cluster" },
   {

@@ -6,6 +6,7 @@
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
 #include "server/cluster/node_admin.h"
+#include "server/commands/generic/ordered_page.h"
 
 namespace cairn::server {
 namespace {
@@ -57,10 +58,20 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
   if (const auto refused = refuse_without_token(s)) return done(refused->reply());
   const auto id = s.node->directory().keyspace_named(*call->text("name"));
   if (!id) return done(no_keyspace("name").reply());
-  if (!is_ordered(*id))
-    return done(Problem{.status = 409, .detail = "its sharding is not range, so its keys have no order"}.reply());
+  if (!is_ordered(*id) && !is_compound(*id)) {
+    return done(
+        Problem{.status = 409, .detail = "its sharding is not range or compound, so its keys have no order"}.reply());
+  }
   std::vector<std::string> words{"CAIRN.RANGE", text_of(*call, "start"), text_of(*call, "end"), "LIMIT",
                                  std::to_string(call->number("limit").value_or(kUsualKeys))};
+  if (is_compound(*id) && tag_of_bounds(words[1], words[2]).empty()) {
+    return done(
+        Problem{.status = 400,
+                .detail = "in a compound keyspace start and end need the same {tag}, or one of them is left out",
+                .field = "start",
+                .hint = "For example, start is user:{7}:a and end is user:{7}:m."}
+            .reply());
+  }
   if (is_chosen(*call, "reverse")) words.emplace_back("REV");
   if (is_chosen(*call, "values")) words.emplace_back("WITHVALUES");
   s.node->walk(*id, words,
@@ -78,7 +89,7 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
       {.method = "GET",
        .path = "/v1/keyspaces/{name}/keys",
        .id = "listKeys",
-       .summary = "Keys of an ordered keyspace, in their order",
+       .summary = "Keys of an ordered keyspace, or of one tag in a compound one, in their order",
        .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"},
                       {.name = "start", .kind = ParameterKind::kBytes, .help = "the lowest key", .example = "a"},
                       {.name = "end", .kind = ParameterKind::kBytes, .help = "only keys below it", .example = "b"},
@@ -94,7 +105,7 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Key"}})", "One page"},
                    {403, kProblemJson, "Problem", "Clients need a password, and the API has no token"},
                    {404, kProblemJson, "Problem", "No such keyspace"},
-                   {409, kProblemJson, "Problem", "The keyspace is not ordered"}},
+                   {409, kProblemJson, "Problem", "The keyspace is neither ordered nor compound"}},
        .run = [&sources](const CallPointer& call, const AdminDone& done) { list_keys(sources, call, done); }});
 }
 

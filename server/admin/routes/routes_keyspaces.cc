@@ -254,7 +254,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   if (record.name.empty()) return done(Problem{.status = 400, .detail = "the name is empty", .field = "name"}.reply());
   record.number = body.value("number", 0U);
   record.ranges = body.value("ranges", 0U);
-  for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange}) {
+  for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
     if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
   }
   take_choices(body, record);

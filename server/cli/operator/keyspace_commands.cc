@@ -41,7 +41,7 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
   options.insert(
       options.begin(),
       {{choice("--consensus", "how it replicates", {"raft", "multipaxos", "zab", "quorum", "sites"}), "/consensus"},
-       {choice("--sharding", "how its keys spread", {"hash", "whole", "range"}), "/sharding"},
+       {choice("--sharding", "how its keys spread", {"hash", "whole", "range", "compound"}), "/sharding"},
        {{"--ranges", "N", "that it begins with"}, "/ranges"},
        {{"--number", "N", "for SELECT"}, "/number"},
        {{"--sloppy-quorum", "", "other nodes stand in for silent ones"}, "/sloppy_quorum"},
@@ -215,7 +215,7 @@ void add_keyspace_commands(CliTable& table) {
                           CAIRN_TRY_VOID(call.order("DELETE", keyspace_path(call), true));
                           return {};
                         }),
-       operator_command("keyspace keys", "list keys of an ordered keyspace",
+       operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
                         {name,
                          {"--start", "KEY", "the lowest one"},
                          {"--end", "KEY", "only those below it"},

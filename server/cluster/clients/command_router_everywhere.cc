@@ -82,7 +82,7 @@ void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
                         });
     });
   };
-  if (is_ordered(call.place.keyspace))
+  if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval)
     return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done))->start(call.argv, ranges_.map());
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
   if (asks_for_share(call)) slots = advertised_slots(node_.directory, node_.identity.node);

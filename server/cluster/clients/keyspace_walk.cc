@@ -1,7 +1,9 @@
 #include "server/cluster/clients/keyspace_walk.h"
 
 #include <algorithm>
+#include <array>
 
+#include "base/codec.h"
 #include "server/call/outcome.h"
 #include "sharding/slot.h"
 
@@ -15,9 +17,10 @@ constexpr std::string_view kTooManyKeys =
 void KeyspaceWalk::start(Argv argv, Slots slots) {
   slots_ = std::move(slots);
   set_out(argv);
-  if (cursor_ < kScanCursorEnd) return ask();
+  const bool kept = is_kept_cursor(cursor_);
+  if (kept ? is_compound(place_.keyspace) : cursor_ < kScanCursorEnd) return ask();
   cursor_ = 0;
-  loop_.run_later([this, self = shared_from_this()] { finish(); });
+  loop_.run_later([this, self = shared_from_this(), kept] { kept ? fail(kInvalidCursor) : finish(); });
 }
 
 uint64_t KeyspaceWalk::from(uint64_t cursor) const {
@@ -48,7 +51,7 @@ void KeyspaceWalk::set_out(Argv argv) {
   }
   if (form_ == CommandForm::kRandomKey) {
     cursor_ = begin_ = random_position();
-    count_ = kRandomPage;
+    count_ = is_compound(place_.keyspace) ? kScanPageKeysMax : kRandomPage;  // no position lies within a tag
     return;
   }
   ScanOptions options;
@@ -60,31 +63,50 @@ void KeyspaceWalk::set_out(Argv argv) {
     (void)parse_scan_cursor(argv[1], cursor_);
     (void)parse_scan_options(argv.subspan(2), true, options);
   }
-  cursor_ = from(std::min(cursor_, kScanCursorEnd - 1));
+  // SCAN takes any number where none is kept.
+  const bool any_number = form_ == CommandForm::kScan && !is_compound(place_.keyspace);
+  if (any_number || !is_kept_cursor(cursor_)) cursor_ = from(std::min(cursor_, kScanCursorEnd - 1));
   count_ = options.count;
   filter_by(options);
 }
 
 void KeyspaceWalk::ask() {
+  if (is_kept_cursor(cursor_)) return find_position(cursor_, [this](std::string_view position) { resumed(position); });
   const std::string cursor = std::to_string(cursor_);
   const std::string count = std::to_string(std::min(count_, kScanPageKeysMax));
-  const std::string_view argv[] = {kScanRangeCommand.name, cursor, count, pattern_, type_};
-  send(argv, {place_.keyspace, static_cast<uint16_t>(cursor_ >> 32), place_.database},
-       [this](std::string_view reply) { page(reply); });
+  const std::array<std::string_view, 6> argv{kScanRangeCommand.name, cursor, count, pattern_, type_, after_};
+  send(Argv(argv).first(is_compound(place_.keyspace) ? 6 : 5),
+       {place_.keyspace, slot_of_cursor(cursor_), place_.database}, [this](std::string_view reply) { page(reply); });
+}
+
+void KeyspaceWalk::resumed(std::string_view position) {
+  Decoder in(position);
+  cursor_ = in.varint();
+  after_ = in.bytes();
+  in.ok() && cursor_ < kScanCursorEnd ? ask() : fail(kInvalidCursor);
 }
 
 void KeyspaceWalk::page(std::string_view reply) {
-  const ReplyHead whole = take_head(reply), looked_at = take_head(reply), cursor = take_head(reply),
-                  keys = take_head(reply);
+  const bool compound = is_compound(place_.keyspace);
+  const ReplyHead whole = take_head(reply), looked_at = take_head(reply), cursor = take_head(reply);
+  const std::string_view after = compound ? take_head(reply).text : std::string_view();
+  const ReplyHead keys = take_head(reply);
   uint64_t position = 0;
-  if (whole.type != '*' || whole.number != 3 || looked_at.type != ':' || cursor.type != '$' || keys.type != '*' ||
-      !parse_scan_cursor(cursor.text, position).empty() || (position != 0 && position <= cursor_)) {
+  if (whole.type != '*' || whole.number != (compound ? 4 : 3) || looked_at.type != ':' || cursor.type != '$' ||
+      keys.type != '*' || !parse_scan_cursor(cursor.text, position).empty() ||
+      (after.empty() ? position != 0 && position <= cursor_ : after <= after_)) {
     return fail(kBadPage);
   }
-  const uint64_t next_cursor = position == 0 ? kScanCursorEnd : from(position);
-  cursor_ = next_cursor == kScanCursorEnd ? 0 : next_cursor;
+  const auto seen = static_cast<uint64_t>(looked_at.number);
+  // To end before the tag saves a write.
+  if (has_looked_ && after_.empty() && !after.empty() && seen >= count_) return finish();
+  after_ = after;
+  if (after_.empty()) {
+    const uint64_t next_cursor = position == 0 ? kScanCursorEnd : from(position);
+    cursor_ = next_cursor == kScanCursorEnd ? 0 : next_cursor;
+  }
   take_keys(reply, keys.children);
-  more(static_cast<uint64_t>(looked_at.number));
+  more(seen);
 }
 
 // A page goes up to the end of a range: with SLOT, keys of the next slots may be in it.
@@ -103,17 +125,29 @@ void KeyspaceWalk::take_keys(std::string_view keys, uint64_t count) {
 }
 
 void KeyspaceWalk::more(uint64_t looked_at) {
+  const bool end = cursor_ == 0 && after_.empty();
   if (form_ == CommandForm::kRandomKey) {
-    const bool end = cursor_ == 0;
     if (found_ > 0 || (wrapped_ && (end || cursor_ > begin_))) return finish();
     wrapped_ = wrapped_ || end;
     if (end) cursor_ = from(0);
     return ask();
   }
-  if (cursor_ == 0) return finish();
+  if (end) return finish();
   if (form_ == CommandForm::kKeys) return keys_.size() > kReplyMax ? fail(kTooManyKeys) : ask();
   count_ -= std::min(count_, looked_at);
-  scan_goes_on(count_, keys_.size()) ? ask() : finish();
+  has_looked_ = has_looked_ || looked_at > 0;
+  if (scan_goes_on(count_, keys_.size())) return ask();
+  after_.empty() ? finish() : finish_in_tag();
+}
+
+void KeyspaceWalk::finish_in_tag() {
+  std::string position;
+  put_varint(position, cursor_);
+  put_bytes(position, after_);
+  keep_position(slot_of_cursor(cursor_), position, [this](uint64_t cursor) {
+    cursor_ = cursor;
+    finish();
+  });
 }
 
 void KeyspaceWalk::finish() {

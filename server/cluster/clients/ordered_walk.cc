@@ -9,9 +9,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kOrderedItemBytes = 80;           // what a key takes here beside its bytes
-constexpr uint64_t kCursorsEnd = uint64_t{1} << 53;  // some clients keep them in doubles
-constexpr std::string_view kCursorLifeSeconds = "3600";
+constexpr uint64_t kOrderedItemBytes = 80;  // what a key takes here beside its bytes
 
 bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
 }  // namespace
@@ -19,7 +17,7 @@ bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
   set_out(argv);
-  if (cursor_ != 0) return send_words({"GET", cursor_key()}, kCursorKeyspace, &OrderedWalk::resumed);
+  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { resumed(position); });
   loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
 }
 
@@ -43,35 +41,35 @@ void OrderedWalk::set_out(Argv argv) {
       left_.limit = options.count;
       filter_by(options);
       break;
-    default: (void)parse_key_interval(argv, left_);  // CAIRN.RANGE
+    default:  // CAIRN.RANGE
+      (void)parse_key_interval(argv, left_);
+      if (is_compound(place_.keyspace)) tag_ = tag_of_bounds(argv[1], argv[2]);
   }
 }
 
-std::string OrderedWalk::cursor_key() const {
-  return std::to_string(place_.keyspace.value) + ":" + std::to_string(cursor_);
-}
-
 // The first argument is the key, or what stands for it.
-void OrderedWalk::send_words(const std::vector<std::string>& words, KeyspaceId keyspace, Step next) {
+void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
-  send(argv, {keyspace, sharding::key_slot(words[1])}, [this, next](std::string_view reply) { (this->*next)(reply); });
+  send(argv, {place_.keyspace, sharding::key_slot(words[1])},
+       [this, next](std::string_view reply) { (this->*next)(reply); });
 }
 
-void OrderedWalk::resumed(std::string_view reply) {
-  const ReplyHead position = take_head(reply);
-  if (!is_text(position)) return fail("ERR invalid cursor: in an ordered keyspace a cursor holds for an hour");
-  left_.start = position.text;
+void OrderedWalk::resumed(std::string_view position) {
+  left_.start = position;
   ask();
 }
 
 void OrderedWalk::ask() {
-  std::string place = left_.start;
-  if (left_.reverse) {
+  std::string place = tag_.empty() ? left_.start : tag_;
+  if (tag_.empty() && left_.reverse) {
     const auto* last = map_->span_below(place_.keyspace, left_.end ? sharding::key_bound(place_.keyspace, *left_.end)
                                                                    : sharding::ordered_end(place_.keyspace));
     if (last != nullptr) place = sharding::key_of_bound(last->start_key).value_or("");
   }
-  send_words(ordered_page_words(place, left_, pattern_, type_), place_.keyspace, &OrderedWalk::page);
+  // Pages grow while keys are passed over, or a small LIMIT would take a page for each key that has expired.
+  KeyInterval asked = left_;
+  asked.limit = std::max(left_.limit, passed_);
+  send_words(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::page);
 }
 
 void OrderedWalk::page(std::string_view reply) {
@@ -79,8 +77,10 @@ void OrderedWalk::page(std::string_view reply) {
   const ReplyHead looked_at = take_head(reply), next = take_head(reply), items = take_head(reply);
   const size_t before = items_.size();
   if (items.type == 0 || !take_items(reply, items.children)) return fail(kBadPage);
-  left_.limit -= std::min(
-      left_.limit, form_ == CommandForm::kScan ? static_cast<uint64_t>(looked_at.number) : items_.size() - before);
+  const auto seen = static_cast<uint64_t>(looked_at.number);
+  const uint64_t taken = items_.size() - before;
+  if (form_ == CommandForm::kKeyInterval) passed_ += seen - std::min(seen, taken);
+  left_.limit -= std::min(left_.limit, form_ == CommandForm::kScan ? seen : taken);
   ended_ = !is_text(next);
   if (!ended_ && left_.reverse) left_.end = next.text;
   if (!ended_ && !left_.reverse) left_.start = next.text;
@@ -88,7 +88,7 @@ void OrderedWalk::page(std::string_view reply) {
 }
 
 bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
-  for (uint64_t left = left_.values ? count / 2 : count; left > 0; --left) {
+  for (uint64_t left = std::min(left_.limit, left_.values ? count / 2 : count); left > 0; --left) {
     const ReplyHead key = take_head(items), value = left_.values ? take_head(items) : ReplyHead();
     if (key.type == 0 || (left_.values && value.type == 0)) return false;
     Item& item = items_.emplace_back(std::string(key.text));
@@ -105,7 +105,7 @@ void OrderedWalk::ask_long_values() {
         "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key");
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
   if (complete_ == items_.size()) return more();
-  send_words({"GET", items_[complete_].key}, place_.keyspace, &OrderedWalk::long_value);
+  send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
 }
 
 // The key may have changed since its page was read.
@@ -126,12 +126,13 @@ void OrderedWalk::more() {
   if (ended_) return finish();
   if (form_ != CommandForm::kScan) return left_.empty() ? finish() : ask();
   if (scan_goes_on(left_.limit, bytes_)) return ask();
-  cursor_ = 1 + loop_.random() % (kCursorsEnd - 1);
-  send_words({"SET", cursor_key(), left_.start, "EX", std::string(kCursorLifeSeconds)}, kCursorKeyspace,
-             &OrderedWalk::finish);
+  keep_position(static_cast<uint16_t>(loop_.random() % sharding::kSlots), left_.start, [this](uint64_t cursor) {
+    cursor_ = cursor;
+    finish();
+  });
 }
 
-void OrderedWalk::finish(std::string_view /*unused*/) {
+void OrderedWalk::finish() {
   std::string bytes;
   RespWriter reply(bytes, proto_);
   if (form_ == CommandForm::kRandomKey) {

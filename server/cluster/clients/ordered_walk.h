@@ -1,4 +1,5 @@
 // CAIRN.RANGE, SCAN, KEYS and RANDOMKEY in an ordered keyspace: asks one range after another for pages of keys.
+// CAIRN.RANGE in a compound keyspace: asks the range of its tag.
 #pragma once
 
 #include <optional>
@@ -25,19 +26,20 @@ class OrderedWalk final : public RangeWalk {
   using Step = void (OrderedWalk::*)(std::string_view reply);
 
   void set_out(Argv argv);
-  void send_words(const std::vector<std::string>& words, KeyspaceId keyspace, Step next);
-  void resumed(std::string_view reply);
+  void send_words(const std::vector<std::string>& words, Step next);
+  void resumed(std::string_view position);
   void ask() override;
   void page(std::string_view reply);
   bool take_items(std::string_view items, uint64_t count);
   void ask_long_values();
   void long_value(std::string_view reply);
   void more();
-  void finish(std::string_view unused = {});
-  std::string cursor_key() const;
+  void finish();
 
   const sharding::RangeMap* map_ = nullptr;
-  KeyInterval left_;  // to be looked at
+  std::string tag_;      // in a compound keyspace
+  KeyInterval left_;     // to be looked at
+  uint64_t passed_ = 0;  // CAIRN.RANGE: keys that were looked at and not shown
   bool ended_ = false;
   bool from_first_ = true;  // RANDOMKEY: it has begun with the first key
   uint64_t cursor_ = 0;

@@ -1,14 +1,17 @@
 #include "server/cluster/clients/range_walk.h"
 
 #include <algorithm>
+#include <array>
 
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
+#include "sharding/slot.h"
 
 namespace cairn::server {
 namespace {
 constexpr Duration kScanTimeMax = 100 * kMillisecond;  // after it SCAN begins no further page
 constexpr uint64_t kScanBytesMax = 4U << 20;           // of keys: the same
+constexpr std::string_view kCursorLifeSeconds = "3600";
 }  // namespace
 
 RangeWalk::RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done)
@@ -30,6 +33,31 @@ void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
     ask_until_ = changed ? std::min(ask_until_, loop_.now() + kRangesChangeMax) : kNever;
     if (changed && loop_.now() < ask_until_) return void(loop_.run_after(kRangesChangePause, [self] { self->ask(); }));
     reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(reply) : next(reply);
+  });
+}
+
+std::string RangeWalk::cursor_key(uint64_t cursor) const {
+  return std::to_string(place_.keyspace.value) + ":" + std::to_string(cursor);
+}
+
+void RangeWalk::keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t)> next) {
+  const uint64_t cursor = kept_cursor(slot, loop_.random());
+  const std::string key = cursor_key(cursor);
+  const std::array<std::string_view, 6> argv{"SET", key, position, "NX", "EX", kCursorLifeSeconds};
+  send(argv, {kCursorKeyspace, sharding::key_slot(key)},
+       [this, slot, position, cursor, next = std::move(next)](std::string_view reply) {
+         reply.starts_with('+') ? next(cursor) : keep_position(slot, position, next);
+       });
+}
+
+void RangeWalk::find_position(uint64_t cursor, ReplyDone next) {
+  const std::string key = cursor_key(cursor);
+  const std::array<std::string_view, 2> argv{"GET", key};
+  send(argv, {kCursorKeyspace, sharding::key_slot(key)}, [this, next = std::move(next)](std::string_view reply) {
+    const ReplyHead position = take_head(reply);
+    if (position.type == '$' && position.number >= 0) return next(position.text);
+    fail(is_ordered(place_.keyspace) ? "ERR invalid cursor: in an ordered keyspace a cursor holds for an hour"
+                                     : "ERR invalid cursor: within a tag a cursor holds for an hour");
   });
 }
 

@@ -2,6 +2,7 @@
 // a cursor by slot, and OrderedWalk has one by key.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -31,6 +32,10 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   virtual void ask() = 0;  // for the page at the cursor
   // `next` gets the reply. An error ends the walk instead, and after a change of the range ask() is called again.
   void send(Argv argv, KeyPlace place, ReplyDone next);
+  // A position that no number can hold stays in the keyspace `cursors` for an hour. `next` gets a cursor of that slot.
+  void keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t cursor)> next);
+  // `next` gets the position. A cursor without one ends the walk instead.
+  void find_position(uint64_t cursor, ReplyDone next);
   void filter_by(const ScanOptions& options);
   bool scan_goes_on(uint64_t keys_left, uint64_t bytes);
   void fail(std::string_view error);
@@ -43,6 +48,8 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   std::string pattern_ = "*", type_;
 
  private:
+  std::string cursor_key(uint64_t cursor) const;
+
   const Ask ask_;
   const Consistency consistency_;
   Instant scan_until_ = kNever, ask_until_ = kNever;

@@ -23,6 +23,16 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
+uint32_t id_bits_of(Sharding sharding) {
+  switch (sharding) {
+    case Sharding::kHash: break;
+    case Sharding::kWhole: return kWholeKeyspace;
+    case Sharding::kRange: return kOrderedKeyspace;
+    case Sharding::kCompound: return kCompoundKeyspace;
+  }
+  return 0;
+}
+
 // Gives new ranges to the nodes that have the fewest of their keyspace, and then the fewest of all.
 class NewPlaces {
  public:
@@ -85,7 +95,11 @@ class KeyspaceGrant {
       return objection("a cluster has at most {} keyspaces", kKeyspacesMax);
     ClusterRecord& cluster = edits_.change.cluster.emplace(*directory_.cluster());
     CAIRN_TRY_VOID(choose_number(cluster));
-    const bool hash = wanted_.sharding == Sharding::kHash, ordered = wanted_.sharding == Sharding::kRange;
+    const bool compound = wanted_.sharding == Sharding::kCompound, ordered = wanted_.sharding == Sharding::kRange;
+    const bool hash = compound || wanted_.sharding == Sharding::kHash;
+    if (compound && directory_.level() < kIndexesLevel)
+      return objection("the sharding compound needs level {}; docs/operating/upgrading.md tells when the level rises",
+                       kIndexesLevel);
     if (wanted_.ranges > (hash ? kNewRangesMax : 1))
       return objection("it can begin with at most {} ranges", hash ? kNewRangesMax : 1);
     if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
@@ -95,15 +109,12 @@ class KeyspaceGrant {
     }
     if (cluster.last_keyspace + 1 >= kRetentionKeyspace) return objection("the cluster has used all ids of keyspaces");
     const KeyspaceId id{++cluster.last_keyspace | static_cast<uint32_t>(protocol) * kProtocolUnit |
-                        (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) |
-                        (ordered ? kOrderedKeyspace
-                         : hash  ? 0
-                                 : kWholeKeyspace)};
+                        (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) | id_bits_of(wanted_.sharding)};
     KeyspaceRecord record = wanted_;
     record.rules.clear();
     CAIRN_TRY_VOID(choose(id, record));
     CAIRN_TRY_VOID(add(id, record));
-    if (ordered && !directory_.keyspaces().contains(kCursorKeyspace))
+    if ((ordered || compound) && !directory_.keyspaces().contains(kCursorKeyspace))
       CAIRN_TRY_VOID(
           add(kCursorKeyspace,
               {.strategy = {}, .name = std::string(kCursorsName), .sharding = Sharding::kWhole, .ranges = 1}));

@@ -20,7 +20,7 @@ void get_identity(Decoder& in, KeyspaceRecord& r) {
         {std::string(in.bytes()), {static_cast<uint32_t>(in.varint())}, static_cast<PrefixRule::State>(in.u8())});
     if (r.rules.back().state > PrefixRule::State::kActive) in.fail();
   }
-  if (r.sharding > Sharding::kRange) in.fail();
+  if (r.sharding > Sharding::kCompound) in.fail();
 }
 
 void put_replication(std::string& out, const Replication& r) {
@@ -49,7 +49,7 @@ void get_replication(Decoder& in, Replication& r) {
 }  // namespace
 
 std::string_view to_string(Sharding sharding) {
-  constexpr std::array<std::string_view, 3> kNames{"hash", "whole", "range"};
+  constexpr std::array<std::string_view, 4> kNames{"hash", "whole", "range", "compound"};
   return kNames.at(static_cast<size_t>(sharding));
 }
 

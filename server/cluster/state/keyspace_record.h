@@ -19,7 +19,7 @@ enum class Compression : uint8_t;
 
 namespace cairn::server {
 
-enum class Sharding : uint8_t { kHash, kWhole, kRange };
+enum class Sharding : uint8_t { kHash, kWhole, kRange, kCompound };
 std::string_view to_string(Sharding sharding);
 
 // The keys with this prefix belong to the keyspace that has the rule.

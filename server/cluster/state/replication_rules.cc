@@ -24,7 +24,8 @@ std::string one_leader_objection(const Replication& chosen, uint32_t copies) {
 
 std::string convergent_objection(const KeyspaceRecord& record, uint32_t copies, const Directory& directory) {
   const Replication& chosen = record.replication;
-  if (record.sharding == Sharding::kRange) return "the consensus quorum and sites need the sharding hash or whole";
+  if (record.sharding == Sharding::kRange || record.sharding == Sharding::kCompound)
+    return "the consensus quorum and sites need the sharding hash or whole";
   if (chosen.gate && *chosen.gate != AckGate())
     return "a durability needs one leader; here write_quorum says how many disks have a write";
   if (std::max(chosen.read_quorum, chosen.write_quorum) > copies)

@@ -132,8 +132,8 @@ inline constexpr auto kGenericCommands = std::to_array<CommandSpec>({
 inline constexpr auto kOrderedCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.RANGE", .arity = -3, .flags = kReadOnly, .form = CommandForm::kKeyInterval, .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kWalk,
      .arguments = "start end [REV] [LIMIT count:int] [WITHVALUES]",
-     .summary = "Keys of an ordered keyspace, in their order", .since = "7.0.0",
-     .differs = "Not in Redis. [Ordered keyspaces](keyspaces.md#ordered-keyspaces)"},
+     .summary = "Keys of an ordered keyspace, or of one tag, in their order", .since = "7.0.0",
+     .differs = "Not in Redis. [Ordered](keyspaces.md#ordered-keyspaces) and [compound](keyspaces.md#compound-keyspaces) keyspaces"},
 });
 // clang-format on
 

@@ -7,6 +7,7 @@
 #include "server/resp/number.h"
 #include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {
@@ -19,14 +20,14 @@ constexpr size_t kOrderedPageWords = 8;
 
 class OrderedPage {
  public:
-  OrderedPage(EvalContext& ctx, const KeyInterval& interval, const ScanOptions& options)
-      : ctx_(ctx), range_(*ctx.rows.range), interval_(interval), options_(options), writer_(items_, 2) {}
+  // `tag`: empty in an ordered keyspace.
+  OrderedPage(EvalContext& ctx, std::string_view tag, const KeyInterval& interval, const ScanOptions& options)
+      : ctx_(ctx), range_(*ctx.rows.range), tag_(tag), interval_(interval), options_(options), writer_(items_, 2) {}
 
   EvalStatus read() {
-    const std::string start = sharding::key_bound(ctx_.keyspace, interval_.start);
-    const std::string end =
-        interval_.end ? sharding::key_bound(ctx_.keyspace, *interval_.end) : sharding::ordered_end(ctx_.keyspace);
-    if (interval_.reverse && end > range_.end_key) return fail(ctx_, kRangeReshaped);
+    const std::string start = bound_at(interval_.start), end = interval_.end ? bound_at(*interval_.end) : open_end();
+    if (tag_.empty() ? interval_.reverse && end > range_.end_key : !range_.contains(start))
+      return fail(ctx_, kRangeReshaped);
     RowView::PageEnd page_end;
     const auto take = [this](std::string_view key, std::string_view value) { return add(key, value); };
     if (ctx_.rows.page(page_of(start, end), take, page_end) != RowState::kFound) return EvalStatus::kNeedsRows;
@@ -47,9 +48,16 @@ class OrderedPage {
   }
 
  private:
+  std::string bound_at(std::string_view key) const {
+    return tag_.empty() ? sharding::key_bound(ctx_.keyspace, key) : sharding::tag_bound(ctx_.keyspace, tag_, key);
+  }
+  std::string open_end() const {
+    return tag_.empty() ? sharding::ordered_end(ctx_.keyspace) : sharding::tag_end(ctx_.keyspace, tag_);
+  }
+
   storage::RowPage page_of(const std::string& start, const std::string& end) const {
     storage::RowPage page;
-    sharding::append_keyspace_prefix(page.prefix, ctx_.keyspace);
+    page.prefix = bound_at({});
     page.reverse = interval_.reverse;
     page.start_after = page.reverse ? end : start;  // no row has the key of a bound
     page.bound = page.reverse ? start : end;
@@ -64,7 +72,7 @@ class OrderedPage {
   bool add(std::string_view row_key, std::string_view value) {
     if (!sharding::is_meta_row(row_key)) return true;
     if (++looked_at_ == wanted_) last_ = row_key;
-    if (is_shown(ctx_, options_, row_key, value, key_)) {
+    if (is_shown(ctx_, options_, row_key, value, key_) && (tag_.empty() || sharding::hash_tag(key_) == tag_)) {
       writer_.bulk(key_);
       if (interval_.values) add_value(value);
       shown_ += interval_.values ? 2 : 1;
@@ -80,6 +88,7 @@ class OrderedPage {
 
   EvalContext& ctx_;
   const sharding::RangeDescriptor& range_;
+  const std::string_view tag_;
   const KeyInterval& interval_;
   const ScanOptions& options_;
   const uint64_t wanted_ = rows_to_look_at(options_);
@@ -90,19 +99,20 @@ class OrderedPage {
 
 EvalStatus evaluate_ordered_page(EvalContext& ctx, Argv argv) {
   int64_t count = 0;
-  if (argv.size() != kOrderedPageWords || !parse_integer(argv[5], count) || count < 1 || !is_ordered(ctx.keyspace))
-    return fail(ctx, kSyntaxError);
+  if (argv.size() != kOrderedPageWords || !parse_integer(argv[5], count) || count < 1) return fail(ctx, kSyntaxError);
+  const std::string_view tag = is_compound(ctx.keyspace) ? argv[1] : std::string_view();
+  if (tag.empty() && !is_ordered(ctx.keyspace)) return fail(ctx, kSyntaxError);
   KeyInterval interval{std::string(argv[2]), std::nullopt, argv[4].contains('r'), argv[4].contains('v')};
   if (argv[4].contains('e')) interval.end = argv[3];
   ScanOptions options{.count = static_cast<uint64_t>(count), .pattern = argv[6], .type = {}, .slot = {}};
   if (!argv[7].empty()) options.type = argv[7];
-  return OrderedPage(ctx, interval, options).read();
+  return OrderedPage(ctx, tag, interval, options).read();
 }
 }  // namespace
 
 std::string_view parse_key_interval(Argv argv, KeyInterval& interval) {
-  if (argv[1] != "-") interval.start = argv[1];
-  if (argv[2] != "+" && !argv[2].empty()) interval.end = argv[2];
+  if (!is_open_start(argv[1])) interval.start = argv[1];
+  if (!is_open_end(argv[2])) interval.end = argv[2];
   for (size_t at = 3; at < argv.size(); ++at) {
     if (equals_ignoring_case(argv[at], "REV")) {
       interval.reverse = true;
@@ -117,6 +127,20 @@ std::string_view parse_key_interval(Argv argv, KeyInterval& interval) {
     }
   }
   return {};
+}
+
+std::string_view tag_of_bounds(std::string_view start, std::string_view end) {
+  const std::string_view of_start = sharding::hash_tag(start), of_end = sharding::hash_tag(end);
+  if (is_open_start(start)) return of_end;
+  return is_open_end(end) || of_start == of_end ? of_start : std::string_view();
+}
+
+std::string_view bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end) {
+  if (is_ordered(keyspace)) return {};
+  if (!is_compound(keyspace)) return "ERR CAIRN.RANGE needs a keyspace with the sharding range or compound: SELECT one";
+  if (!tag_of_bounds(start, end).empty()) return {};
+  return "ERR in a compound keyspace both bounds need the same {tag}, or one has a tag and the other is open: "
+         "CAIRN.RANGE user:{7}:a user:{7}:m, or CAIRN.RANGE user:{7}:a +";
 }
 
 std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,

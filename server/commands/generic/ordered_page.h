@@ -1,4 +1,5 @@
-// Keys of an ordered keyspace in their order: the arguments of CAIRN.RANGE, and the page of one range.
+// Keys in their order, of an ordered keyspace or of one tag in a compound one: the arguments of CAIRN.RANGE, and the
+// page of one range.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +24,16 @@ struct KeyInterval {
 // `argv`: the whole command. Empty, or the error.
 std::string_view parse_key_interval(Argv argv, KeyInterval& interval);
 
-// The words for the leader of the range that holds `place`. `interval.limit`: of the keys that it looks at.
+// These take the bounds as the command has them.
+inline bool is_open_start(std::string_view start) { return start.empty() || start == "-"; }
+inline bool is_open_end(std::string_view end) { return end.empty() || end == "+"; }
+// The tag of both bounds, or of the one that is not open. Empty: there is no such tag.
+std::string_view tag_of_bounds(std::string_view start, std::string_view end);
+// Why the keyspace has no order between them; empty: it has.
+std::string_view bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end);
+
+// The words for the leader of the range that holds `place`, which in a compound keyspace is the tag.
+// `interval.limit`: of the keys that it looks at.
 std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
                                             std::string_view pattern, std::string_view type);
 

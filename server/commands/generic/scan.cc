@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 #include <functional>
+#include <utility>
 #include <vector>
 
 #include "base/codec.h"
@@ -31,7 +32,7 @@ constexpr size_t kPatternAtOnceMax = 64;
 // ---- walking in the order of a hash ----
 
 // Rows under `prefix` are sorted by the big-endian number of `width` bytes behind it. Those of one number come
-// together.
+// together, unless they are the keys of a tag.
 struct Walk {
   std::string prefix;
   size_t width = 4;
@@ -40,6 +41,8 @@ struct Walk {
   uint64_t rows = 10;     // to look at, more or less
   uint64_t value_bytes_max = ~0ull;
   std::string (*skip)(std::string_view) = nullptr;
+  bool by_tags = false;
+  std::string after;  // the last row that was looked at, if more of its tag may follow
 };
 
 uint64_t number_of(const Walk& walk, std::string_view row_key) {
@@ -61,8 +64,9 @@ std::string first_row(const Walk& walk, uint64_t number) {
 }
 
 // Collects rows from the position on and moves it behind them. A page may end among the rows of one number: those are
-// left for the next call, unless it began with them, which would bring them for ever. Of `found`, add() takes a row,
-// mark() says that those of another number follow, and cut() drops what came since.
+// left for the next call, unless it began with them, which would bring them for ever. Then it reads on, or within a
+// tag it says where it has stopped. Of `found`, add() takes a row, mark() says that those of another number follow, and
+// cut() drops what came since.
 template <class Found>
 RowState walk_rows(RowView& view, Walk& walk, Found& found) {
   if (walk.position >= walk.end) return RowState::kFound;
@@ -70,6 +74,10 @@ RowState walk_rows(RowView& view, Walk& walk, Found& found) {
   page.prefix = walk.prefix;
   page.start_after = first_row(walk, walk.position);
   page.start_included = true;  // the row of an empty field has no more than this
+  if (std::string after = std::exchange(walk.after, {}); after > page.start_after) {
+    page.start_after = std::move(after);
+    page.start_included = false;
+  }
   page.rows_max = walk.rows + 1;
   page.bytes_max = kPageBytesMax;
   page.value_bytes_max = walk.value_bytes_max;
@@ -96,6 +104,10 @@ RowState walk_rows(RowView& view, Walk& walk, Found& found) {
     if (reached > walk.position) {
       walk.position = reached;
       if (last == reached) found.cut();
+      return state;
+    }
+    if (walk.by_tags) {
+      walk.after = std::move(end.reached);
       return state;
     }
     page.start_after = std::move(end.reached);
@@ -176,8 +188,9 @@ class KeysFound {
   size_t marked_bytes_ = 0;
 };
 
-// One page, from `cursor` on, which goes to the next one; at the end of all slots it is 0.
-RowState walk_keys(EvalContext& ctx, const ScanOptions& options, uint64_t& cursor, KeysFound& found) {
+// One page, from `cursor` and `after` on, which go to the next one; at the end of all slots they are 0 and empty.
+RowState walk_keys(EvalContext& ctx, const ScanOptions& options, uint64_t& cursor, std::string& after,
+                   KeysFound& found) {
   Walk walk;
   sharding::append_keyspace_prefix(walk.prefix, ctx.keyspace);
   walk.width = 6;
@@ -186,7 +199,10 @@ RowState walk_keys(EvalContext& ctx, const ScanOptions& options, uint64_t& curso
   walk.rows = rows_to_look_at(options);
   walk.value_bytes_max = kMetaBytesRead;
   walk.skip = &sharding::meta_row_behind;
+  walk.by_tags = is_compound(ctx.keyspace);
+  walk.after = std::move(after);
   const RowState state = walk_rows(ctx.rows, walk, found);
+  after = std::move(walk.after);
   cursor = walk.position >= kScanCursorEnd ? 0 : walk.position;
   return state;
 }
@@ -195,17 +211,21 @@ EvalStatus scan_range(EvalContext& ctx, Argv argv) {
   ScanOptions options;
   uint64_t cursor = 0;
   int64_t count = 0;
-  if (argv.size() != 5 || !parse_scan_cursor(argv[1], cursor).empty() || !parse_integer(argv[2], count)) {
+  const bool compound = is_compound(ctx.keyspace);
+  if (argv.size() != (compound ? 6U : 5U) || !parse_scan_cursor(argv[1], cursor).empty() ||
+      !parse_integer(argv[2], count)) {
     return fail(ctx, kSyntaxError);
   }
   options.count = static_cast<uint64_t>(std::max<int64_t>(count, 1));
   options.pattern = argv[3];
   if (!argv[4].empty()) options.type = argv[4];
   KeysFound found(ctx, options);
-  if (walk_keys(ctx, options, cursor, found) != RowState::kFound) return EvalStatus::kNeedsRows;
-  ctx.reply.array(3);
+  std::string after(compound ? argv[5] : std::string_view());
+  if (walk_keys(ctx, options, cursor, after, found) != RowState::kFound) return EvalStatus::kNeedsRows;
+  ctx.reply.array(compound ? 4 : 3);
   ctx.reply.integer(static_cast<int64_t>(found.rows()));
   ctx.reply.bulk(std::to_string(cursor));
+  if (compound) ctx.reply.bulk(after);
   found.write(ctx.reply);
   return EvalStatus::kDone;
 }
@@ -218,9 +238,12 @@ EvalStatus scan_at_once(EvalContext& ctx, Argv argv) {
   if (options.count > kCountAtOnceMax || (options.pattern && options.pattern->size() > kPatternAtOnceMax)) {
     return EvalStatus::kNeedsRows;
   }
+  if (is_compound(ctx.keyspace) && is_kept_cursor(cursor)) return EvalStatus::kNeedsRows;
   cursor = std::min(cursor, kScanCursorEnd - 1);
   KeysFound found(ctx, options);
-  if (walk_keys(ctx, options, cursor, found) != RowState::kFound) return EvalStatus::kNeedsRows;
+  std::string after;
+  if (walk_keys(ctx, options, cursor, after, found) != RowState::kFound || !after.empty())
+    return EvalStatus::kNeedsRows;
   if (cursor != 0 && found.rows() < options.count) return EvalStatus::kNeedsRows;  // it goes on in the next range
   ctx.reply.array(2);
   ctx.reply.bulk(std::to_string(cursor));
@@ -308,7 +331,7 @@ bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row
 
 std::string cluster_scan_cursor(uint64_t cursor) {
   if (cursor == 0) return "0";
-  return "0-{" + std::string(tag_of_slot(static_cast<uint16_t>(cursor >> 32))) + "}-" + std::to_string(cursor);
+  return "0-{" + std::string(tag_of_slot(slot_of_cursor(cursor))) + "}-" + std::to_string(cursor);
 }
 
 std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& parsed) {
@@ -336,7 +359,8 @@ std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& pa
   if (at != behind || error != std::errc()) return kInvalidCursor;
   const uint16_t slot = sharding::key_slot(text);
   if (position == 0) position = uint64_t{slot} << 32;  // as Valkey goes to the next node: the beginning of the slot
-  if (position >> 32 != slot || slot != parsed.slot.value_or(slot)) return kInvalidCursor;
+  if (position >= kScanCursorEnd && !is_kept_cursor(position)) return kInvalidCursor;
+  if (slot_of_cursor(position) != slot || slot != parsed.slot.value_or(slot)) return kInvalidCursor;
   cursor = position;
   return {};
 }
@@ -370,7 +394,7 @@ EvalStatus evaluate_hscan(EvalContext& ctx, Argv argv) {
   return answer_fields(ctx, 0, fields, options.names_only);
 }
 
-const CommandSpec kScanRangeCommand = internal_command("\x01SCAN", 5, kReadOnly | kForOneReplica, &scan_range);
+const CommandSpec kScanRangeCommand = internal_command("\x01SCAN", -5, kReadOnly | kForOneReplica, &scan_range);
 const CommandSpec kScanAtOnceCommand = internal_command("\x01SCANNOW", -2, kReadOnly, &scan_at_once);
 
 }  // namespace cairn::server

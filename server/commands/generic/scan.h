@@ -1,7 +1,8 @@
 // SCAN and its kin: cursors, options, and the page of one range.
 //
 // A cursor is a position in the order of rows, and nothing is kept for it: slot << 32 | hash32 of the key for SCAN,
-// hash32 of the field for HSCAN (docs/internals/decisions/scan-cursors.md).
+// hash32 of the field for HSCAN (docs/internals/decisions/scan-cursors.md). In a compound keyspace all keys of a tag
+// have one position, so a page that ends among them names its last row too, and that is kept under a drawn cursor.
 #pragma once
 
 #include <string>
@@ -12,6 +13,14 @@
 namespace cairn::server {
 
 inline constexpr uint64_t kScanCursorEnd = uint64_t{16384} << 32;  // behind every position of a key
+// The bit of a cursor whose position is kept. All stay below 2^53, because some clients keep them in doubles.
+inline constexpr uint64_t kKeptCursor = uint64_t{1} << 52;
+inline constexpr uint64_t kSlotOfCursor = kScanCursorEnd - (uint64_t{1} << 32);  // its bits
+constexpr uint16_t slot_of_cursor(uint64_t cursor) { return static_cast<uint16_t>((cursor & kSlotOfCursor) >> 32); }
+constexpr bool is_kept_cursor(uint64_t cursor) { return cursor / kKeptCursor == 1; }
+constexpr uint64_t kept_cursor(uint16_t slot, uint64_t random) {
+  return kKeptCursor | (random % kKeptCursor & ~kSlotOfCursor) | uint64_t{slot} << 32;
+}
 
 // True: `key` is the user key of a meta row that is to be shown. A key that is due is left to those who ask for it.
 bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row_key, std::string_view row_value,
@@ -28,7 +37,8 @@ std::string_view scan_error(const CommandSpec& spec, Argv argv);
 
 // The page of one range, sent to its leader by the node that walks over all ranges. Arguments: cursor, count, pattern,
 // type (empty: any). Reply: array of the number of keys that were looked at, the next cursor (0: no slot is left), and
-// the keys.
+// the keys. In a compound keyspace a last argument is the row behind which the page begins, and the reply has the next
+// such row before its keys. It is empty between tags; otherwise the cursor has stayed, even if it is 0.
 extern const CommandSpec kScanRangeCommand;
 
 // SCAN itself, if one page of one range is its whole answer; kNeedsRows where it is not, or where many keys would have

@@ -14,6 +14,7 @@ inline constexpr uint32_t kSeriesLevel = 7;       // time series; the retention 
 inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer; commands of Redis 8; cluster ports
 inline constexpr uint32_t kOnceLevel = 9;         // entries have the receipts of forwarded writes
 inline constexpr uint32_t kTogetherLevel = 10;    // transactions across ranges
-inline constexpr uint32_t kBuildLevel = kTogetherLevel;
+inline constexpr uint32_t kIndexesLevel = 11;     // secondary indexes; the sharding compound
+inline constexpr uint32_t kBuildLevel = kIndexesLevel;
 
 }  // namespace cairn::server

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "consensus/protocol.h"
+#include "server/commands/generic/ordered_page.h"
 #include "server/commands/keys.h"
 
 namespace cairn::server {
@@ -35,6 +36,12 @@ std::optional<KeyPlace> KeyPlaces::of_keys(const CommandSpec& spec, Argv argv) c
   if (one) return place;
   return one_keyspace && joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges))
                                                        : std::nullopt;
+}
+
+// The start chooses. If it is open, the end may name a tag of a compound keyspace.
+KeyspaceId KeyPlaces::of_bounds(std::string_view start, std::string_view end) const {
+  const KeyspaceId by_start = of(start).keyspace, by_end = of(end).keyspace;
+  return is_open_start(start) && !is_ordered(by_start) && is_compound(by_end) ? by_end : by_start;
 }
 
 bool KeyPlaces::joins_ranges(KeyspaceId keyspace) const {

@@ -19,11 +19,12 @@ class KeyPlaces {
   }
   // None: they cannot be used together. The slot may be kAcrossRanges.
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const;
-  bool joins_ranges(KeyspaceId keyspace) const;  // by transactions
+  KeyspaceId of_bounds(std::string_view start, std::string_view end) const;  // of CAIRN.RANGE
+  bool joins_ranges(KeyspaceId keyspace) const;                              // by transactions
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
   bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }
   bool is_whole(KeyspaceId keyspace) const {
-    return is_default(keyspace) ? sink_.whole() : (keyspace.value & kWholeKeyspace) != 0;
+    return is_default(keyspace) ? sink_.whole() : sharding_bits(keyspace) == kWholeKeyspace;
   }
   bool together(KeyPlace a, KeyPlace b) const {
     return a.keyspace == b.keyspace && (a.slot == b.slot || is_whole(a.keyspace));

@@ -76,7 +76,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"", "pattern", "*|*|a*|*1"},
     {"", "cursor", "0"},
     {"", "type", "string|hash|list"},
-    {"CAIRN.RANGE", "start", "-"},
+    {"CAIRN.RANGE", "start", "-|$key-prefix"},
     {"CAIRN.RANGE", "end", "+"},
     {"bitmap", "operation", "AND|OR|XOR|NOT|ONE|DIFF|DIFF1|ANDOR"},
     {"bitmap", "encoding", "u8|i5|u16"},
@@ -186,6 +186,7 @@ std::string CommandDraw::expand(std::string_view word) {
   if (word == "$earlier-time") return std::to_string(random_.below(newest_sample_ + 1) * kSampleStepMs);
   if (word == "$label") return fmt::format("l{}", ++serial_ % 3);
   if (word == "$pattern" || word == "$field-pattern") return key(word == "$pattern" ? "string*" : "hash*->a");
+  if (word == "$key-prefix") return key("");
   if (word == "$payload") return payloads_[random_.below(payloads_.size())];
   if (word == "$database") return std::string(pick(setting_.databases));
   if (word == "$library") return kLibrary;

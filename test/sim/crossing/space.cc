@@ -27,7 +27,8 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kPlace] = {"place", {{"default", 2}, {"database"}, {"keyspace", 4}, {"prefix rule", 2}}};
   axes[kProtocol] = {"protocol", values_of(consensus::kProtocolNames)};
   axes[kSharding] = {"sharding", {}};
-  for (const auto sharding : {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange})
+  for (const auto sharding :
+       {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange, server::Sharding::kCompound})
     axes[kSharding].values.push_back({to_string(sharding)});
   axes[kKeys] = {"keys", {{"one slot", 3}, {"any slots", 2}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
@@ -46,10 +47,10 @@ std::array<Axis, kDimensions> all_axes() {
 
 const std::vector<Exclusion> kExclusions{
     {kPlace, "default|database", kProtocol, "!raft", "the keyspace default uses Raft"},
-    {kPlace, "default", kSharding, "range", "the keyspace default is not ordered"},
+    {kPlace, "default", kSharding, "range|compound", "the keyspace default is not ordered"},
     {kPlace, "database", kSharding, "!whole", "databases need the sharding whole"},
     {kMeanwhile, "SWAPDB", kSharding, "!whole", "databases need the sharding whole"},
-    {kProtocol, "quorum|sites", kSharding, "range", "a convergent keyspace is not ordered"},
+    {kProtocol, "quorum|sites", kSharding, "range|compound", "a convergent keyspace is not ordered"},
     {kProtocol, "quorum|sites", kKeys, "any slots", "a convergent keyspace has no transactions"},
     {kProtocol, "quorum|sites", kDurability, "!quorum", "a durability needs one leader"},
     {kProtocol, "quorum|sites", kMeanwhile, "transfer", "a convergent range has no leader"},

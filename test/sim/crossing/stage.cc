@@ -88,7 +88,7 @@ Cluster& Stage::plain() {
 }
 
 KeyspaceId Stage::create(server::KeyspaceRecord record) {
-  if (record.sharding != server::Sharding::kHash) record.ranges = 1;
+  if (record.sharding == server::Sharding::kWhole || record.sharding == server::Sharding::kRange) record.ranges = 1;
   subject_.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()});
   const KeyspaceId id = *subject_.directory().keyspace_named(record.name);
   if (const uint32_t given = subject_.directory().keyspace(id).number; given == 0 || given > kNeighbour)

@@ -1,9 +1,10 @@
-// Ordered keyspaces: their rows, bounds and maps.
+// Ordered and compound keyspaces: their rows, bounds and maps.
 #include <algorithm>
 #include <catch2/catch.hpp>
 
 #include "sharding/range_map.h"
 #include "sharding/range_orders.h"
+#include "sharding/slot.h"
 
 namespace cairn::sharding {
 namespace {
@@ -30,6 +31,47 @@ TEST_CASE("the rows of an ordered keyspace lie in the order of their keys, and n
     }
   }
   CHECK_FALSE(key_of_bound(ordered_end(kSorted)));
+}
+
+TEST_CASE("the rows of one tag lie in the order of their keys, within their slot") {
+  constexpr KeyspaceId kTagged{kCompoundKeyspace | 3};
+  for (const std::string& tag : {"7"s, "a{b"s, "\0"s}) {
+    const std::string braced = "{" + tag + "}";
+    const uint16_t slot = key_slot(braced);
+    CHECK(slot_bound(kTagged, slot) < tag_bound(kTagged, tag, ""));
+    CHECK(tag_end(kTagged, tag) <= slot_bound(kTagged, slot + 1U));
+    std::vector<std::string> keys;
+    for (const std::string& part : awkward_keys()) keys.insert(keys.end(), {part + braced, braced + part});
+    for (const std::string& key : keys) {
+      std::string meta, element;
+      append_meta_key(meta, kTagged, slot, key);
+      append_element_key(element, kTagged, slot, key, 1, "field");
+      CHECK(hash_tag(key) == tag);
+      CHECK(decode_row_key(element).value_or(DecodedKey()).slot == slot);
+      CHECK(key_of_bound(element) == key);
+      CHECK(meta.starts_with(tag_bound(kTagged, tag, "")));
+      CHECK(meta < tag_end(kTagged, tag));
+      for (const std::string& other : keys) {
+        CHECK((meta < tag_bound(kTagged, tag, other)) == (key < other));
+        CHECK((element < tag_bound(kTagged, tag, other)) == (key < other));
+      }
+    }
+  }
+  // Other tests take these two for tags that collide.
+  CHECK(tag_bound(kTagged, "23212703", "") == tag_bound(kTagged, "27308578", ""));
+  CHECK(key_hash(kTagged, "{}a") == key_hash({3}, "{}a"));
+  CHECK(key_hash(kTagged, "{7}a") != key_hash({3}, "{7}a"));
+  CHECK_FALSE(key_of_bound(slot_bound(kTagged, 5)));
+}
+
+TEST_CASE("the id of a keyspace tells one sharding") {
+  for (const uint32_t rest : {1U, kWholeKeyspace - 1}) {
+    for (const uint32_t bits : {0U, kWholeKeyspace, kOrderedKeyspace, kCompoundKeyspace}) {
+      CHECK(is_ordered({bits | rest}) == (bits == kOrderedKeyspace));
+      CHECK(is_compound({bits | rest}) == (bits == kCompoundKeyspace));
+      CHECK_FALSE(is_compound({kDatabaseOfDefault | bits | rest}));
+    }
+  }
 }
 
 TEST_CASE("a map finds the ranges of an ordered keyspace by key, and the newer of two that overlap") {
