@@ -83,7 +83,7 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     draw_transactions(choice, mode == "one-slot" || random.chance(0.1), random);
   } else if (mode == "indexes") {
     draw_transactions(choice, false, random);
-    if (choice.keyspace.sharding == server::Sharding::kRange) choice.keyspace.sharding = server::Sharding::kHash;
+    if (choice.keyspace.sharding == server::Sharding::kRange) choice.keyspace.sharding = server::Sharding::kCompound;
   } else {
     return std::nullopt;
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "consensus/protocol.h"
+#include "server/commands/generic/ordered_page.h"
 #include "server/commands/keys.h"
 
 namespace cairn::server {
@@ -52,6 +53,12 @@ bool KeyPlaces::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId ke
     }
     return false;
   });
+}
+
+// The start chooses. If it is open, the end may name a tag of a compound keyspace.
+KeyspaceId KeyPlaces::of_bounds(std::string_view start, std::string_view end) const {
+  const KeyspaceId by_start = of(start).keyspace, by_end = of(end).keyspace;
+  return is_open_start(start) && !is_ordered(by_start) && is_compound(by_end) ? by_end : by_start;
 }
 
 bool KeyPlaces::joins_ranges(KeyspaceId keyspace) const {
