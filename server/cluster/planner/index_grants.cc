@@ -73,7 +73,7 @@ class IndexGrant {
   Result<void> check_keyspace(const search::Definition& wanted) const {
     if (is_ordered(keyspace_) || consensus::is_convergent(keyspace_) || keyspace_ == kCursorKeyspace)
       return refuse("ERR Cairn does not support indexes in an ordered or a convergent keyspace");
-    const bool whole = is_default(keyspace_) ? directory_.whole() : (keyspace_.value & kWholeKeyspace) != 0;
+    const bool whole = is_default(keyspace_) ? directory_.whole() : sharding_bits(keyspace_) == kWholeKeyspace;
     if (whole && wanted.scope != search::Scope::kLocal)
       return refuse("ERR Cairn does not support SCOPE GLOBAL in a keyspace with the sharding whole");
     for (const auto& [id, other] : directory_.keyspaces()) {

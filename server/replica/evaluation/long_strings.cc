@@ -55,6 +55,7 @@ void OpenChunks::applied_put(std::string_view row_key, std::string_view value) {
     case sharding::RowKind::kElement:
       if (decode_element(Encoding::kExplodedHash, value, element) && element.chunked) prefixes_.erase(element.version);
       break;
+    case sharding::RowKind::kIndex:
     case sharding::RowKind::kMark:
     case sharding::RowKind::kBlock:
     case sharding::RowKind::kCollection: break;
