@@ -68,8 +68,8 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
     return done(
         Problem{.status = 400,
                 .detail = "in a compound keyspace start and end need the same {tag}, or one of them is left out",
-                .field = "start",
-                .hint = "For example, start is user:{7}:a and end is user:{7}:m."}
+                .hint = "For example, start is user:{7}:a and end is user:{7}:m.",
+                .field = "start"}
             .reply());
   }
   if (is_chosen(*call, "reverse")) words.emplace_back("REV");
