@@ -40,8 +40,9 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
       sharding::append_key_prefix(prefixes.emplace_back(), call.place.keyspace, sharding::key_slot(key), key);
   };
   for_each_key(*call.spec, call.argv, add);
+  const bool walks = prefixes.empty();
   std::ranges::for_each(partners, add);
-  return unnamed_keys || prefixes.empty() || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
+  return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 }  // namespace
 

@@ -102,11 +102,12 @@ std::optional<Participant::Obstacle> Participant::obstacle(const CommandCall& ca
 std::optional<Participant::Obstacle> Participant::locked_key(const CommandCall& call, const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   const bool reads = only_reads(call);
+  const bool shares = reads && (waiting == nullptr || waiting->partners.empty());  // see RowView::use_key()
   bool names_keys = false;
   std::optional<Obstacle> found;
   const auto look_at = [&](std::string_view key) {
     names_keys = true;
-    const Holder* holder = locks_.in_the_way(key, reads);
+    const Holder* holder = locks_.in_the_way(key, shares);
     if (holder != nullptr && (!found || holder->intent_since < found->since))
       found = {holder->intent_since, std::string(key)};
   };

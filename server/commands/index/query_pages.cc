@@ -84,15 +84,15 @@ class PageWalk {
  private:
   bool full() const { return work_ >= kQueryPageWork || maker_->bytes() >= kQueryPageBytes; }
 
-  // A key that another command holds may be half-way through a change.
+  // One row in memory is read at one moment. For more, for the disk, or to delete what is due, the page holds the key.
   void read(std::string key_prefix) {
     const std::string key = name_of_key(key_prefix);
     ++work_;
     if (!question_.index().covers(key) || key.size() > kIndexedKeyBytesMax) return;
     work_ += 3 * WorkBudget::kRow;
     ++page_.documents;
-    if (!ctx_.rows.use_key(key)) return void(complete_ = false);
     StoredDocument document(ctx_.rows, std::move(key_prefix));
+    if ((deletes_ || !document.is_one_live_row()) && !ctx_.rows.use_key(key)) return void(complete_ = false);
     document.delete_what_is_due();
     if (document.is(ValueType::kHash)) deletes_ ? erase(document) : void(work_ += maker_->offer(document));
     complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
