@@ -16,6 +16,7 @@ SECTION is one of
     before        SET, GET and HSET, 50 clients, pipeline 1 and 16, beside an older cairnd (--before BINARY), in pairs of runs
     forwarded     SET, GET and INCR on three nodes, at the leader and through another node, beside an older cairnd (--before BINARY)
     any-keys      MSET, EXEC, a script and MGET on keys of several ranges, beside keys that lie together
+    indexes       queries and writes with local and global indexes, and GET during a backfill
     all
 
 The servers of a section run side by side and take turns, round by round; a figure is the median of its rounds, and only
@@ -35,6 +36,7 @@ import time
 
 import any_keys_sections
 import connection_sections
+import index_sections
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
 from cluster import Cluster, Demo, Workspace, free_base, wait_for  # noqa: E402
@@ -338,7 +340,7 @@ class Bench:
     def section(self, name):
         print("%s:" % name, flush=True)
         try:
-            for module in (connection_sections, any_keys_sections):
+            for module in (connection_sections, any_keys_sections, index_sections):
                 if name in module.SECTIONS:
                     return module.SECTIONS[name](self)
             {"etcd-set": self.etcd_set, "etcd-latency": self.etcd_latency, "pipeline": self.pipeline, "one-node": self.one_node,
@@ -352,7 +354,7 @@ class Bench:
             print("| %s | %s | %s | %s |" % (what, value, bar, "met" if met else "MISSED"))
 
 
-SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys")
+SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys", "indexes")
 WITH_OPTIONS = ("before", "forwarded")  # not part of "all"
 
 

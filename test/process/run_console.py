@@ -89,6 +89,13 @@ def shows_the_cluster(workspace):
         wait_for(lambda: contend(cluster.nodes, hot) or get(cluster, "/v1/transactions")["together"]["hot_locks"], "a wait for a lock")
         browser.until("document.querySelector('#hot-locks tbody').innerText.includes('<b>stock</b>:')", "the hottest lock, as text")
         browser.until("/[1-9][0-9]* committed/.test(document.getElementById('transaction-figures').innerText)", "transactions")
+        with cluster.nodes[0].client_connection() as client:
+            client("HSET", "person:1", "city", "Oslo", "name", "<i>Ada</i>")
+            expect(client("FT.CREATE", "<b>people</b>", "PREFIX", 1, "person:", "SCHEMA", "city", "TAG") == b"OK", "FT.CREATE")
+        browser.until("document.querySelector('#indexes tbody').innerText.includes('<b>people</b>')", "the index, as text")
+        browser.value("document.getElementById('query-words').value = '@city:{oslo}', document.getElementById('query-form').requestSubmit()")
+        browser.until("document.querySelector('#query-hits tbody').innerText.includes('name=<i>Ada</i>')", "the hit, as text")
+        browser.until("document.querySelectorAll('#query-ranges .read').length === 1", "the range that has read it")
         for dark in (False, True):
             browser.size(1280, 900, dark=dark)
             for selector in ("#verdict", "#verdict-more", ".tag.healthy", "#t-ops", ".tile h2", ".sub", ".count", "td", ".node dd", ".peak", ".parts li"):

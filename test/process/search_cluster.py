@@ -123,7 +123,7 @@ class Keyspace:
             node = nodes[self.turn % len(nodes)]
         client = Connection(node.client, 60)
         self.connections.append(client)
-        if self.number:
+        if self.number and client("SELECT", self.number) != "OK":
             wait_for(lambda: client("SELECT", self.number) == "OK", "the keyspace %s at node %d" % (self.name, node.number))
         if proto == 3:
             client.must("HELLO", 3)

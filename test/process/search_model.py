@@ -202,7 +202,7 @@ class Query:
         return "(%s)" % clause.query if clause.binds < binds or self.chance.random() < 0.2 else clause.query
 
     def literal(self, value, written=None):
-        if self.chance.random() > 0.15:
+        if self.chance.random() > 0.15 or re.search(r"[a-z]-", value):  # a parameter is cut into words
             return written or value
         self.parameters += ["p%d" % len(self.parameters), value]
         return "$" + self.parameters[-2]

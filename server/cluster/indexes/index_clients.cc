@@ -52,7 +52,7 @@ void IndexClients::execute(const CommandCall& call, bool is_current) {
   if (name == "FT.CREATE") return create(call);
   const Index* index =
       call.argv.size() > 1 && !call.argv[1].empty() ? record_of(call.place).find(call.argv[1]) : nullptr;
-  if (!is_current && (index == nullptr || !index->failure.empty() || name == "FT.DROPINDEX")) {
+  if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
     return shared_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
       reply.starts_with('-') ? asker_.router.deliver(command.target(), reply) : execute(command.call(argv), true);
@@ -60,8 +60,8 @@ void IndexClients::execute(const CommandCall& call, bool is_current) {
   }
   if (name == "FT._LIST") return list(call);
   // Clients compare these words.
-  if (index == nullptr) return refuse(call, name == "FT.DROPINDEX" ? "Unknown Index name" : "Unknown index name");
-  if (name == "FT.DROPINDEX") return drop(call, *index);
+  if (index == nullptr) return refuse(call, name.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name");
+  if (name.starts_with("FT.DROP")) return drop(call, *index);
   if (name == "FT.INFO") return inform(call, *index);
   if (!index->failure.empty())
     return refuse(call, "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
@@ -73,25 +73,15 @@ void IndexClients::create(const CommandCall& call) {
   const Result<search::Definition> index = search::parse_definition(call.argv);
   if (!index) return refuse(call, index.error().message);
   if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
-  const KeyspaceId keyspace = call.place.keyspace;
-  const bool waits = index->scope == search::Scope::kGlobal;
-  request({.kind = Request::Kind::kCreateIndex, .slot = keyspace.value, .text = index->encode()},
-          [this, keyspace, waits, deliver = delivery(call)](std::string_view reply) {
-            if (!waits || reply.starts_with('-')) return deliver(reply);
-            const auto all_have_it = [this, keyspace, version = node_.directory.indexes(keyspace).record.version] {
-              return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
-                const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
-                return row.index_version >= version && !row.order.fences;
-              });
-            };
-            loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_have_it,
-                             [deliver] { deliver("+OK\r\n"); });
-          });
+  request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
+          delivery(call), index->scope == search::Scope::kGlobal);
 }
 
 void IndexClients::drop(const CommandCall& call, const Index& index) {
-  const bool deletes = call.argv.size() == 3 && equals_ignoring_case(call.argv[2], "DD");
-  if (!deletes && call.argv.size() > 2) return refuse(call, kSyntaxError);
+  const bool older = call.spec->name == "FT.DROP", has_option = call.argv.size() > 2 && !call.argv[2].empty();
+  if (call.argv.size() > 3 || (has_option && !equals_ignoring_case(call.argv[2], older ? "KEEPDOCS" : "DD")))
+    return refuse(call, kSyntaxError);
+  const bool deletes = has_option != older;
   const Request dropped{
       .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.definition.id};
   if (!deletes) return request(dropped, delivery(call));
@@ -187,11 +177,22 @@ void IndexClients::want_labels(KeyspaceId keyspace) {
           [](std::string_view /*reply*/) {});
 }
 
-void IndexClients::request(const Request& request, ReplyDone done) {
-  shared_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+// With databases the ranges are always awaited, because they decide about SWAPDB.
+void IndexClients::request(const Request& request, ReplyDone done, bool awaits_ranges) {
+  const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
+  awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
+  shared_rows_.request(request, [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
     std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
     if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
-    loop_.run_later([done, text] { done(text); });
+    if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
+    const auto all_follow = [this, keyspace, version = node_.directory.indexes(keyspace).record.version] {
+      return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
+        const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
+        return row.index_version >= version && !row.order.fences;
+      });
+    };
+    loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
+                     [this, done, text] { loop_.run_later([done, text] { done(text); }); });
   });
 }
 

@@ -34,7 +34,7 @@ class IndexClients : ShardPart {
   void inform(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
   void query(const CommandCall& call, const Index& index);
-  void request(const Request& request, ReplyDone done);  // `done` gets the reply for a client
+  void request(const Request& request, ReplyDone done, bool awaits_ranges = false);  // the reply is for a client
   ReplyDone delivery(const CommandCall& call);
   void answer(const CommandCall& call, std::string reply);
   void refuse(const CommandCall& call, std::string_view error);

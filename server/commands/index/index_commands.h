@@ -29,6 +29,7 @@ inline constexpr auto kIndexCommands = std::to_array<CommandSpec>({
     index_command("FT.CREATE", -5, kWrite | kDenyOom,
                   "index [PREFIX prefixes={count:int prefix...}] [SCOPE scope=(LOCAL|GLOBAL)] [ASYNC] SCHEMA field...",
                   "Makes an index of hashes"),
+    index_command("FT.DROP", -2, kWrite, "index [KEEPDOCS]", "The older form of FT.DROPINDEX; it deletes the hashes"),
     index_command("FT.DROPINDEX", -2, kWrite, "index [DD]", "Removes an index, and with DD its hashes"),
     index_command("FT.EXPLAIN", -3, kReadOnly, "index query [option]...", "Tells how a query is understood"),
     index_command("FT.EXPLAINCLI", -3, kReadOnly, "index query [option]...", "The same as a list of lines"),

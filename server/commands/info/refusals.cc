@@ -65,7 +65,6 @@ constexpr Refusal kRefusals[] = {
     {"FT.DICTADD", "", kNoDictionaries},
     {"FT.DICTDEL", "", kNoDictionaries},
     {"FT.DICTDUMP", "", kNoDictionaries},
-    {"FT.DROP", "", "ERR Cairn does not support FT.DROP; use FT.DROPINDEX"},
     {"FT.HYBRID", "", "ERR Cairn does not support FT.HYBRID and VECTOR fields"},
     {"FT.SPELLCHECK", "", kNoDictionaries},
     {"FT.SUGADD", "", kNoDictionaries},
