@@ -69,7 +69,7 @@ def local(bench: Any) -> None:
         before = Load(port, GET).run(10, 3, rate=5000)["p99_ms"]
         began = time.monotonic()
         create(client, "large")
-        meanwhile = Load(port, GET).run(10, 1.5, rate=5000)["p99_ms"]
+        meanwhile = Load(port, GET).run(10, 3, rate=5000)["p99_ms"]
         expect(not is_built(client, "large"), "the backfill has ended before the measurement")
         await_index(client, "large")
         print("  p99 of GET: %.3g / %.3g ms; the backfill takes %.1f s" % (meanwhile, before, time.monotonic() - began))

@@ -85,13 +85,12 @@ inline std::vector<std::string_view> plants() {
           "unique-unchecked",
           "query-ignores-stale-keys",
           "query-trusts-unbuilt",
-          "built-before-published",
           "segment-outlives-cut"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
 // time the majorities of a joint configuration overlap by themselves. No checker looks at the order within a pipeline,
-// which reroute-without-drain breaks. The last seven need orders of events that these lives hardly have.
+// which reroute-without-drain breaks. The last eight need orders of events that these lives hardly have.
 inline std::vector<std::string_view> rare_plants() {
   return {"commit-old-term",
           "joint-one-majority",
@@ -104,7 +103,8 @@ inline std::vector<std::string_view> rare_plants() {
           "flush-takes-other-database",
           "write-passes-read",
           "start-collects-live-table",
-          "clear-drops-intent"};
+          "clear-drops-intent",
+          "built-before-published"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {

@@ -12,8 +12,9 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::array<size_t, 2> kStepsAtOnce{4, 2};  // of drains, and of passes
+constexpr std::array<size_t, 2> kStepsAtOnce{4, 1};  // of drains, and of passes
 constexpr Duration kGatherFor = 10 * kMillisecond;   // writes, for one publication
+constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
 constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn
 constexpr uint64_t kOwnLine = uint64_t{1} << 62;  // no connection has such an id
@@ -66,12 +67,18 @@ void IndexTending::step(Name name) {
                          {replica->keyspace(), static_cast<uint16_t>(replica->shape().first_slot)},
                          2,
                          {{}, Consistency::kQuorum}};
-  range_router_.ask(
-      call, name.first,
-      [this, name](std::string_view reply) {
-        loop_.run_later([this, name, reply = std::string(reply)] { stepped(name, reply); });
-      },
-      loop_.now() + kStepTimeMax);
+  auto done = [this, name, began = loop_.now()](std::string_view reply) {
+    Task next = [this, name, reply = std::string(reply)] { stepped(name, reply); };
+    const Duration rest = name.second && has_served_others() ? (loop_.now() - began) * kRestOfPass : 0;
+    rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(std::min(rest, kRestMax), std::move(next)));
+  };
+  range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
+}
+
+// Since the last step of a pass, which may have taken two evaluations itself.
+bool IndexTending::has_served_others() {
+  const uint64_t evaluations = counters_.replica.evaluations.get();
+  return evaluations - std::exchange(evaluations_, evaluations) > 2;
 }
 
 void IndexTending::stepped(Name name, std::string_view reply) {

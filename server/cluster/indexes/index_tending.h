@@ -39,6 +39,7 @@ class IndexTending : ShardPart {
   void queue(Name name, Duration pause);
   void run_queued();
   void step(Name name);
+  bool has_served_others();
   void stepped(Name name, std::string_view reply);
   void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
   void go_on(Name name, std::string next, Duration pause = 0);
@@ -51,7 +52,7 @@ class IndexTending : ShardPart {
   std::map<Name, Chore> chores_;
   std::array<std::deque<Name>, 2> queued_;  // drains, and passes
   std::array<size_t, 2> running_{};
-  uint64_t publications_ = 0;
+  uint64_t publications_ = 0, evaluations_ = 0;
 };
 
 }  // namespace cairn::server

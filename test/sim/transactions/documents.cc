@@ -23,7 +23,8 @@ class Documents final : public Activity {
     if (dice < 25) return change_steady(client);
     if (dice < 45) return write_fresh(client);
     if (dice < 65) return churn(client);
-    dice < 80 ? race(client) : look_for_steady(client);
+    if (dice < 80) return race(client);
+    if (dice < 88) look_for_steady(client);
   }
 
   void release_blocked(SimClient& client) override {
@@ -42,7 +43,7 @@ class Documents final : public Activity {
  private:
   using Kind = Requests::Kind;
   static constexpr std::array<std::string_view, 3> kIndexes{"local", "global", "async"};
-  static constexpr uint64_t kSteady = 24, kChurned = 12, kRacers = 6, kFreshMax = 60;
+  static constexpr uint64_t kSteady = 24, kChurned = 12, kRacers = 6, kFreshMax = 100;
 
   Random& random() const { return tools_.random; }
   std::string colour() const { return random().chance(0.5) ? "red" : "blue"; }
@@ -98,7 +99,7 @@ class Documents final : public Activity {
 
   // Each is written once, in one of several ways, and is looked for at once through another node.
   void write_fresh(SimClient& client) {
-    if (serial_ == kFreshMax) return look_for_steady(client);
+    if (serial_ == kFreshMax) return;
     const std::string serial = std::to_string(1000 + ++serial_), key = "doc:fresh" + serial, draft = "draft" + serial;
     const auto written = [=, this](Outcome outcome, std::string_view) {
       if (outcome != Outcome::kOk) return;

@@ -65,12 +65,15 @@ TEST_CASE("PING, ECHO, SELECT, TIME, QUIT") {
 TEST_CASE("HELLO") {
   SessionHarness h;
   const std::string tail = bulk("id") + ":42\r\n" + bulk("mode") + bulk("cluster") + bulk("role") + bulk("master") +
-                           bulk("modules") + "*1\r\n";
-  const std::string module = bulk("name") + bulk("timeseries") + bulk("ver") + ":11206\r\n" + bulk("path") + bulk("") +
-                             bulk("args") + "*0\r\n";
+                           bulk("modules") + "*2\r\n";
+  const auto modules = [](const std::string& map) {
+    const std::string rest = bulk("path") + bulk("") + bulk("args") + "*0\r\n";
+    return map + bulk("name") + bulk("timeseries") + bulk("ver") + ":11206\r\n" + rest + map + bulk("name") +
+           bulk("search") + bulk("ver") + ":21005\r\n" + rest;
+  };
   const std::string head = bulk("server") + bulk("redis") + bulk("version") + bulk("7.0.15") + bulk("proto");
-  CHECK(h({"HELLO"}) == "*14\r\n" + head + ":2\r\n" + tail + "*8\r\n" + module);
-  CHECK(h({"HELLO", "3"}) == "%7\r\n" + head + ":3\r\n" + tail + "%4\r\n" + module);
+  CHECK(h({"HELLO"}) == "*14\r\n" + head + ":2\r\n" + tail + modules("*8\r\n"));
+  CHECK(h({"HELLO", "3"}) == "%7\r\n" + head + ":3\r\n" + tail + modules("%4\r\n"));
   CHECK(h({"GET", "x"}) == "_\r\n");
   CHECK(h({"HELLO", "4"}) == "-NOPROTO unsupported protocol version\r\n");
   CHECK(h({"HELLO", "a"}) == "-ERR Protocol version is not an integer or out of range\r\n");
