@@ -37,7 +37,7 @@ struct SharedSettings {
   Duration listener_output_soft_time = 60 * kSecond;
   bool close_if_indeterminate = false;
   bool cross_range_parts = false;  // no transactions across ranges: MGET and DEL go in parts, others get CROSSSLOT
-  std::string second_password;  // accepted like requirepass; empty: there is none
+  std::string second_password;     // accepted like requirepass; empty: there is none
 
   uint64_t latency_threshold_ms() const { return latency_threshold / kMillisecond; }
   // For the slow log or the latency monitor.

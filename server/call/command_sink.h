@@ -105,7 +105,7 @@ class CommandSink {
 
   // The keys of a multi-key command may be in any slots and run as one command (`sharding: whole`).
   virtual bool whole() const = 0;
-  virtual uint32_t level() const { return kBuildLevel; }  // of the cluster
+  virtual uint32_t level() const { return kBuildLevel; }     // of the cluster
   virtual bool runs_across_ranges() const { return false; }  // execute() takes kAcrossRanges
   virtual RedirectMode redirect_mode() const = 0;
   // Advertised owner of a place; `moved_to` = "host:port". True if that is this node.

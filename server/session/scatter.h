@@ -27,7 +27,7 @@ class Scatter {
   Accounts& accounts_;
   const CommandSpec* spec_ = nullptr;
   std::optional<KeyPlace> held_;  // of a transaction that waits for earlier replies
-  const char* input_ = nullptr;  // where the input was at the beginning
+  const char* input_ = nullptr;   // where the input was at the beginning
   uint64_t parent_ = 0;
   uint32_t part_ = 0;
   size_t next_ = 0;  // in order_

@@ -101,7 +101,7 @@ class CommandSender {
   std::optional<Consistency> with_;
   WrittenSlots written_;
   std::map<uint64_t, std::string> leaving_;  // by sequence: what follows kLeavesSlot, until earlier replies have come
-  std::string moved_to_;  // scratch
+  std::string moved_to_;                     // scratch
 };
 
 // A command takes about so much memory.

@@ -190,7 +190,7 @@ class Forwarding {
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   std::map<uint64_t, Key> requests_;
   std::set<std::pair<uint64_t, uint64_t>> scripts_;  // session and sequence of those that others wait behind
-  std::set<uint64_t> closed_;              // connections whose clients have closed their side
+  std::set<uint64_t> closed_;                        // connections whose clients have closed their side
   std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others
   uint64_t next_request_ = 1;
   uint64_t floor_ = 1;  // no write with a lower request is without an answer

@@ -12,8 +12,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::array<size_t, 2> kStepsAtOnce{4, 1};  // of drains, and of passes
-constexpr Duration kGatherFor = 10 * kMillisecond;   // writes, for one publication
+constexpr std::array<size_t, 2> kStepsAtOnce{4, 1};                // of drains, and of passes
+constexpr Duration kGatherFor = 10 * kMillisecond;                 // writes, for one publication
 constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
 constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn

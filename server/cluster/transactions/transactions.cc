@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/checksum.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
@@ -14,6 +15,7 @@
 #include "server/session/hub.h"
 #include "server/session/parts/command_stats.h"
 #include "sharding/slot.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
@@ -74,12 +76,18 @@ bool Transactions::read_at_once(const CommandCall& call, RespWriter& reply) {
   if (audience_->events() != 0 || call.argv.size() > kGroupMax) return false;
   const Argv keys = call.argv.subspan(1);
   std::array<std::pair<Replica*, uint16_t>, kGroupMax> places;
+  std::array<uint64_t, kGroupMax> hashes{};
+  std::string row_key;
   for (size_t i = 0; i < keys.size(); ++i) {
     const KeyPlace place{call.place.keyspace, sharding::key_slot(keys[i])};
     Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, keys[i]) : ranges_.at(place);
     if (replica == nullptr || !replica->leads()) return false;
     places.at(i) = {replica, place.slot};
+    row_key.clear();
+    sharding::append_meta_key(row_key, place.keyspace, place.slot, keys[i]);
+    replica->tablet().expect_place(hashes.at(i) = hash64(row_key));
   }
+  for (size_t i = 0; i < keys.size(); ++i) places.at(i).first->tablet().expect_row(hashes.at(i));
   const size_t start = reply.size();
   const bool counts = call.spec->name != "MGET";
   if (!counts) reply.array(keys.size());

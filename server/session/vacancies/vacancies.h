@@ -21,7 +21,7 @@ class Vacancies {
   struct Input {
     uint64_t command_end = 0;
     uint64_t received = 0;
-    bool ended = false;  // the client sends no more
+    bool ended = false;      // the client sends no more
     bool has_token = false;  // the command writes that, even if it only reads
   };
 
