@@ -65,7 +65,7 @@ def ranges_asked(cluster: Cluster, client: Client, in_order: bool, keys: list[st
 
 
 def measure(cluster: Cluster, way: str, name: str, keys: list[str]) -> list[str]:
-    number = create_keyspace(cluster, name="measured", **WAYS[way])["number"]
+    number = create_keyspace(cluster, name="measured", number=20, **WAYS[way])["number"]
     if way == "range":
         split_evenly(cluster, keys[:len(keys) // 2])
     with cluster.nodes[0].client_connection() as client:
@@ -84,7 +84,7 @@ def main() -> None:
     parser.add_argument("--keys", type=int, default=10_000, help="a range is asked once for each 1,000 keys that a scan reads in it")
     sets = key_sets(parser.parse_args().keys)
     workspace = Workspace("sharding")
-    cluster = Cluster(workspace.path, 1, {"cluster.balance": False})
+    cluster = Cluster(workspace.path, 1)
     try:
         cluster.start()
         print("| | sequential | tagged | skewed | ranges asked for one tag |\n| --- | --- | --- | --- | --- |")

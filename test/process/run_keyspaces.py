@@ -232,7 +232,7 @@ class Tagged:
 
 def compound(workspace):
     cluster = Cluster(workspace.path, settings={"cluster.balance": False}).start()
-    number, model = create_keyspace(cluster, name="tagged", sharding="compound", ranges=4, prefixes=["t:"])["number"], Tagged(1)
+    number, model = create_keyspace(cluster, name="tagged", number=20, sharding="compound", ranges=4, prefixes=["t:"])["number"], Tagged(1)
     clients = [node.client_connection() for node in cluster.nodes]
     for client in clients:
         wait_for(lambda: client("SELECT", number) == b"OK", "the keyspace")
