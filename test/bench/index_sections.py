@@ -86,7 +86,7 @@ def local(bench: Any) -> None:
 
 def scopes(bench: Any) -> None:
     port = bench.cairn(3, {"cluster.balance": False, "cluster.ranges": 64})[0].port
-    names = {"local": [], "global": ["SCOPE", "GLOBAL"], "async": ["SCOPE", "GLOBAL", "ASYNC"]}
+    names: dict[str, list[str]] = {"local": [], "global": ["SCOPE", "GLOBAL"], "async": ["SCOPE", "GLOBAL", "ASYNC"]}
     with Client(port, 120) as client:
         for name, scope in names.items():
             fill(client, name, 20_000)

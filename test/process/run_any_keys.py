@@ -184,7 +184,9 @@ def transactions_text(node, *options):
 def shown(workspace):
     cluster = start(workspace, "hash")
     node = cluster.nodes[0]
-    own = lambda one: call(one, "GET", "/v1/node/transactions")[1]
+
+    def own(one):
+        return call(one, "GET", "/v1/node/transactions")[1]
     script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
     with node.client_connection() as client:
         client("CONFIG", "SET", "slowlog-log-slower-than", 1)
@@ -204,7 +206,8 @@ def shown(workspace):
 
     def at_rest():
         answer = get(cluster, "/v1/transactions")
-        current = [one["figures"] for one in answer["nodes"]] == [own(one) for one in sorted(cluster.nodes, key=lambda one: int(info(one.client, "consensus")["node_id"]))]
+        by_id = sorted(cluster.nodes, key=lambda one: int(info(one.client, "consensus")["node_id"]))
+        current = [one["figures"] for one in answer["nodes"]] == [own(one) for one in by_id]
         return current and answer["together"]["intents"] + answer["together"]["decisions"] == 0 and answer
     answer = wait_for(at_rest, "the figures of all nodes, without open records")
     document = get(cluster, "/v1/openapi.json")
@@ -233,7 +236,9 @@ def shown(workspace):
 def stay(workspace):
     cluster = Cluster(workspace.path, 3, {"cluster.replication_factor": 1}).start()
     node, victim = cluster.nodes[0], cluster.nodes[2]
-    oldest = lambda: max(metrics(one.admin)["cairn_transaction_oldest_intent_seconds"] for one in cluster.nodes[:2])
+
+    def oldest():
+        return max(metrics(one.admin)["cairn_transaction_oldest_intent_seconds"] for one in cluster.nodes[:2])
     clients = [Coordinated(node.client, i) for i in range(12)]
     wait_for(lambda: all(client.answered > 0 for client in clients), "transactions of every client")
 

@@ -9,6 +9,7 @@ from load import Load
 from operations import call, get, join, order, wait_whole
 from run_failover import check_history
 
+LEVEL = 11
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
@@ -23,7 +24,7 @@ def level_of(node):
 
 
 def has_level(node):
-    return level_of(node) == 9
+    return level_of(node) == LEVEL
 
 
 class ConvergentRows:
@@ -138,7 +139,7 @@ def upgrade(workspace):
 
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
-        expect(not any(map(has_level, cluster.nodes)), "level 9 in a mixed cluster")
+        expect(not any(map(has_level, cluster.nodes)), "the new level in a mixed cluster")
         if old_level >= 3:
             check_group(node)
             reply = ask(node, "ZRANK", "ranks", "a", "WITHSCORE")
@@ -147,8 +148,8 @@ def upgrade(workspace):
             reply = ask(first, "LPUSH", "list", "a")
             expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
     replace(second, BINARY)
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 9 on all nodes")
-    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at level 9")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+    expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH at the new level")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
     for node in cluster.nodes * 2 * (old_level >= 3):
         check_group(node)
@@ -159,7 +160,7 @@ def upgrade(workspace):
     order(cluster, "/v1/ranges/1/split")
     order(cluster, "/v1/ranges/2/merge")
     wait_whole(cluster)
-    expect(errors_since("level 9, a join, a split and a merge") == 0, "errors after the last stop")
+    expect(errors_since("the new level, a join, a split and a merge") == 0, "errors after the last stop")
     if convergent:
         convergent.check_old(third)
         convergent.check_new()
@@ -167,7 +168,7 @@ def upgrade(workspace):
     load.stop()
 
     third.terminate()
-    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of level 9")
+    expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of the new level")
     third.start(binary=BINARY).wait_ready()
     late = Node(workspace.sub("late"), free_base(), 5, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
     expect(late.process.wait(20) != 0 and "newer version" in late.tail(), "the released build joins: " + late.tail())
@@ -176,7 +177,7 @@ def upgrade(workspace):
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
-    wait_for(lambda: all(map(has_level, cluster.nodes)), "level 9 on all nodes")
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
 
 
 def main():

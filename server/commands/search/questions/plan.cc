@@ -256,9 +256,13 @@ class PlanParser {
     // As in RediSearch, a LIMIT right before it counts as one behind it.
     const bool limited = std::exchange(lone_limit_, false) && stage().steps.empty();
     if (limited) plan_.stages.pop_back();
-    WordReader keys(step_arguments(), failure_);
+    const Words arguments = step_arguments();
+    // node-redis counts MAX and its number among the arguments.
+    const bool inside = arguments.size() > 2 && ascii_lower(arguments[arguments.size() - 2]) == "max";
+    WordReader keys(arguments.first(arguments.size() - (inside ? 2 : 0)), failure_);
     stage().by = sort_keys(keys);
-    const uint64_t most = in_.take("MAX") ? in_.count() : 0;
+    WordReader last(arguments.last(inside ? 1 : 0), failure_);
+    const uint64_t most = inside ? last.count() : in_.take("MAX") ? in_.count() : 0;
     failure_.limit(most, kRowsMax, "rows in the MAX of a SORTBY");
     if (!limited) stage().to = most > 0 ? most : kUsualRows;
     sorting_ = limited ? std::nullopt : std::optional(plan_.stages.size() - 1);
