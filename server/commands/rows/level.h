@@ -15,6 +15,7 @@ inline constexpr uint32_t kCostsLevel = 8;        // pending entries by consumer
 inline constexpr uint32_t kOnceLevel = 9;         // entries have the receipts of forwarded writes
 inline constexpr uint32_t kTogetherLevel = 10;    // transactions across ranges
 inline constexpr uint32_t kIndexesLevel = 11;     // secondary indexes; the sharding compound
-inline constexpr uint32_t kBuildLevel = kIndexesLevel;
+inline constexpr uint32_t kUsersLevel = 12;       // stored users; the TLS ports of nodes
+inline constexpr uint32_t kBuildLevel = kUsersLevel;
 
 }  // namespace cairn::server
