@@ -34,6 +34,9 @@ void set_slowlog_time(C& c, Duration time) { c.sessions.slowlog_slower_than = ti
 Duration slowlog_time(const C& c) { return std::min<Duration>(c.sessions.slowlog_slower_than, kSlowlogOff); }
 
 constexpr KeySpec kKeys[] = {
+    {"acl.max_staleness", KeyKind::kDuration, "[0, 1000h]",
+     "time for which a node goes on with its last users while group 0 does not answer it; 0: no limit",
+     NUMBER(sessions.users_staleness_max), 0, 1000 * 3600 * kSecond, kReload},
     {"admin.advertise", KeyKind::kAddress, "HOST:PORT",
      "admin address other nodes and people use; default: admin.listen", TEXT(admin_advertise)},
     {"admin.hosts", KeyKind::kText, "names",

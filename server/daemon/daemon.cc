@@ -94,6 +94,7 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   static_cast<config::NodeSettings&>(options) = config.node;
   options.data_dir = config.data_dir;
   options.addresses = {config.peer_advertise, config.client_advertise, config.admin_advertise};
+  options.asks_for_users = true;
   options.bootstrap = flags.bootstrap;
   options.initial_nodes = flags.initial_nodes;
   options.join = flags.join;

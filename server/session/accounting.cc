@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/acl/secrets.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server {
@@ -33,11 +34,11 @@ void pack_transaction(const std::vector<QueuedCommand>& commands, std::string& o
 
 void pack_for_log(const Account& account, std::string& out) {
   if (account.commands != nullptr) return pack_transaction(*account.commands, out);
-  if (account.spec->session != SessionCommand::kConfig || account.argv.size() < 4) {
-    return pack_arguments(account.argv, out);
+  if (account.spec->place != CommandPlace::kConnection) return pack_arguments(account.argv, out);
+  std::vector<std::string_view> shown(account.argv.begin(), account.argv.end());
+  for (size_t i = 0; i < shown.size(); ++i) {
+    if (acl::is_secret(account.argv, i)) shown[i] = acl::kRedacted;
   }
-  std::vector<std::string_view> shown(account.argv.begin(), account.argv.end());  // CONFIG SET may hold a password
-  for (size_t i = 3; i < shown.size(); i += 2) shown[i] = "(redacted)";
   pack_arguments(shown, out);
 }
 }  // namespace

@@ -2,13 +2,23 @@
 
 #include <algorithm>
 
+#include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/session.h"
+#include "server/session/users/guard.h"
 
 namespace cairn::server {
 
 bool has_databases(const CommandSink& sink) { return sink.whole() && sink.level() >= kOrdersLevel; }
+
+acl::NodePasswords node_passwords(CommandSink& sink) {
+  return {sink.requirepass(), sink.hub().settings.second_password};
+}
+
+Guard guard_of(ClientState& client, CommandSink& sink) {
+  return {client, sink.hub().users, sink.hub().keyspaces, node_passwords(sink)};
+}
 
 bool has_vacancies(CommandSink& sink) {
   return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kTogetherLevel;
@@ -70,6 +80,36 @@ std::vector<Session*> SessionHub::in_order() const {
   for (const auto& [id, session] : sessions_) out.push_back(session);
   std::sort(out.begin(), out.end(), [](const Session* a, const Session* b) { return a->id() < b->id(); });
   return out;
+}
+
+void SessionHub::script_has_run(std::string_view calls) {
+  const ScriptCalls script = ScriptCalls::decode(calls);
+  if (stats != nullptr) stats->count_script_calls(script);
+  for (const auto& [reason, object] : script.denials.each)
+    note_denial({reason, "lua", object, script.denials.user, {}}, find(script.denials.session));
+}
+
+void SessionHub::follow_users() {
+  for (Session* session : in_order()) {
+    if (session->follow_users() && output_ready) output_ready(session->id());
+  }
+}
+
+void SessionHub::note_denial(DenialLog::Entry entry, const Session* session) {
+  const bool login = entry.reason == "auth";
+  (login ? users.failed_logins : users.denials).add();
+  if (users.audit) {
+    // What names no user may be a password in the wrong place.
+    const bool known = users.table()->find(entry.user) != nullptr;
+    const std::string object = login ? "" : entry.reason + " " + entry.object;
+    users.audit({login ? "login" : "denial", known ? std::string_view(entry.user) : "(unknown)",
+                 session != nullptr ? std::string_view(session->client().peer_address) : "", object,
+                 login ? "WRONGPASS" : "NOPERM"});
+  }
+  if (session == nullptr) return;
+  entry.client = session->client_line();
+  entry.at = session->now();
+  users.log.add(std::move(entry));
 }
 
 void SessionHub::pause(PauseMode mode, Instant until, Instant now) {

@@ -28,10 +28,16 @@
 #include "server/session/parts/script_cache.h"
 #include "server/session/parts/script_reach.h"
 #include "server/session/parts/slow_log.h"
+#include "server/session/users/users.h"
 
 namespace cairn::server {
 
+namespace acl {
+struct NodePasswords;
+}
+struct ClientState;
 class CommandSink;
+class Guard;
 class Session;
 
 // The parameters of CONFIG GET and SET. Thread safety: on the range loop.
@@ -77,6 +83,7 @@ class SessionHub {
   InputMemory input_memory;
   ClusterClients cluster_clients;
   Listeners listeners{*this};
+  Users users;
   ScriptCache scripts;
   ScriptReach script_reach;
   KeyspaceChoices keyspaces;  // as the directory has them
@@ -102,6 +109,12 @@ class SessionHub {
   Session* find(uint64_t id) const;
   void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
   std::vector<Session*> in_order() const;                                                // by id
+  void script_has_run(std::string_view calls);  // as ScriptCalls::encode() writes them
+
+  // The table of users has changed. Connections lose what it no longer allows.
+  void follow_users();
+  // For ACL LOG, the metrics and the audit log. `session` is null if it has gone.
+  void note_denial(DenialLog::Entry entry, const Session* session);
 
   // Commands wait from now on: writes, or all but those about connections. A pause replaces the one before.
   void pause(PauseMode mode, Instant until, Instant now);
@@ -122,6 +135,9 @@ class SessionHub {
   PauseMode pause_ = PauseMode::kNone;
   uint64_t pause_number_ = 0;  // tells a timer whether its pause is still the one
 };
+
+acl::NodePasswords node_passwords(CommandSink& sink);
+Guard guard_of(ClientState& client, CommandSink& sink);
 
 // True: SELECT takes the numbers up to 15 that have no keyspace.
 bool has_vacancies(CommandSink& sink);

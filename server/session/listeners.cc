@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "server/commands/acl/judge.h"
+#include "server/commands/acl/secrets.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/session.h"
 
@@ -26,12 +28,6 @@ void append_quoted(std::string& out, std::string_view word) {
     }
   }
   out += '"';
-}
-
-// The place from which on the words may be passwords.
-size_t first_secret(Argv argv) {
-  if (equals_ignoring_case(argv[0], "AUTH") || equals_ignoring_case(argv[0], "MIGRATE")) return 1;
-  return equals_ignoring_case(argv[0], "HELLO") ? 2 : argv.size();
 }
 
 }  // namespace
@@ -62,15 +58,23 @@ void Listeners::forget(uint64_t session) {
   tracking.closed(session);
 }
 
+bool Listeners::allows(const ClientState& client, const acl::User& user) const {
+  const std::string_view monitor = "MONITOR";
+  if (client.monitor && acl::judge(user.selectors, look_up(Argv(&monitor, 1)), acl::Scene(0))) return false;
+  return std::ranges::all_of(std::array{Topic::kChannel, Topic::kPattern, Topic::kShardChannel}, [&](Topic topic) {
+    return std::ranges::all_of(subscriptions_.of(client.id, topic),
+                               [&](std::string_view name) { return user.may_hear(name, topic == Topic::kPattern); });
+  });
+}
+
 void Listeners::show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv) {
   std::string line = fmt::format("+{}.{:06} [{} {}]", wall_us / 1'000'000, wall_us % 1'000'000, database, client);
-  const size_t secret = first_secret(argv);
   for (size_t i = 0; i < argv.size(); ++i) {
     if (line.size() + argv[i].size() > kShownBytesMax) {
       append_quoted(line, fmt::format("... ({} more arguments)", argv.size() - i));
       break;
     }
-    append_quoted(line, i < secret ? argv[i] : "(redacted)");
+    append_quoted(line, acl::is_secret(argv, i) ? acl::kRedacted : argv[i]);
   }
   post({.kind = Notice::Kind::kCommand, .data = std::move(line += "\r\n")});
 }

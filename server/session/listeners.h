@@ -13,6 +13,10 @@
 #include "sharding/slot.h"
 
 namespace cairn::server {
+namespace acl {
+struct User;
+}
+struct ClientState;
 
 // Thread safety: on the range loop.
 class Listeners {
@@ -24,6 +28,7 @@ class Listeners {
   void unsubscribe(uint64_t session, Topic topic, std::string_view name);
   void monitor(uint64_t session);
   void forget(uint64_t session);  // all that it listens to
+  bool allows(const ClientState& client, const acl::User& user) const;  // that he listens to all of it
 
   const Subscriptions& subscriptions() const { return subscriptions_; }
   bool monitored() const { return !monitors_.empty(); }

@@ -14,7 +14,10 @@ class Scatter {
   void begin(const CommandSpec& spec, Argv argv, std::string_view input);
   bool under_way() const { return spec_ != nullptr; }
   void go_on(Argv argv, std::string_view input);  // `argv` as in begin()
-  void cancel() { spec_ = nullptr; }
+  void cancel() {
+    spec_ = nullptr;
+    held_.reset();
+  }
 
  private:
   Argv keys_of(const CommandSpec& spec, Argv argv);

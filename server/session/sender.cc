@@ -26,10 +26,12 @@ bool CommandSender::deliver_in_place(uint64_t sequence, std::string_view bytes, 
   }
   if (barrier_.kind < Barrier::Kind::kBlocked || barrier_.sequence != sequence)
     return replies_.deliver(sequence, bytes, at);
-  if (const Barrier::Rewrite rewrite = std::exchange(barrier_, {Barrier::Kind::kAlone}).rewrite) {
-    const std::optional<std::string> reply = rewrite(sequence, bytes);
+  const Barrier ended = std::exchange(barrier_, {Barrier::Kind::kAlone});
+  if (ended.rewrite) {
+    const std::optional<std::string> reply = ended.rewrite(sequence, bytes);
     return reply && deliver(sequence, *reply, at);
   }
+  if (!ended.denial.empty() && bytes.starts_with("-UNBLOCKED")) bytes = ended.denial;
   accounts_.unblocked(replies_.trace(sequence), bytes);
   if (bytes.starts_with('-') && bytes.substr(1).starts_with(kClientClosed))
     client_.closing = true;  // what it sent next counted on an element

@@ -17,7 +17,7 @@ struct Barrier {
     kAcross,     // The node keeps transactions across ranges in order, so further ones may join them.
     kHeld,       // `spec` waits with its `words` too, and then runs alone.
     kAlone,      // A command runs that may touch any key, or changes what later ones mean.
-    kBlocked,    // The command of `sequence` blocks the connection.
+    kBlocked,    // `spec` with its `words` has `sequence`, and blocks the connection.
     kRewritten,  // The reply of `sequence` passes `rewrite`.
   };
   // It returns what the client gets, or nothing if another reply will come.
@@ -28,6 +28,7 @@ struct Barrier {
   std::vector<std::string> words = {};
   uint64_t sequence = 0;
   Rewrite rewrite = {};
+  std::string denial = {};  // the reply of a blocked command that is being withdrawn
 };
 
 // Thread safety: none; part of its session, which it only shows to the connection's own commands.
@@ -44,6 +45,7 @@ class CommandSender {
 
   const KeyPlaces& places() const { return places_; }
   Barrier::Kind barrier() const { return barrier_.kind; }
+  const Barrier& waiting() const { return barrier_; }
   Barrier lift_barrier() { return std::exchange(barrier_, {}); }
   // CAIRN.WITH has chosen this for the command that runs.
   std::optional<Consistency> with() const { return with_; }
@@ -55,6 +57,7 @@ class CommandSender {
   void send_to_range(const Invocation& command);
   void send_everywhere(const CommandSpec& spec, Argv argv);
   void send_blocking(const CommandSpec& spec, Argv argv);
+  void deny_blocked(std::string_view error);  // An element that was popped already is delivered.
   void send_swap(const CommandSpec& spec, Argv argv);
   void send_script(const CommandSpec& spec, Argv argv);
   void send_message(const CommandSpec& spec, Argv argv);

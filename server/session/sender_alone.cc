@@ -41,7 +41,7 @@ void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
   if ((!for_copies && redirected(spec, *place)) || !run_alone(spec, argv)) return;
   const uint64_t sequence = replies_.open(bytes_of(argv));
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
-  barrier_ = {.kind = Barrier::Kind::kBlocked, .sequence = sequence};
+  barrier_ = {Barrier::Kind::kBlocked, &spec, {argv.begin(), argv.end()}, sequence};
   std::string text;
   RespWriter reply(text, client_.proto);
   if (for_copies) {
@@ -57,6 +57,12 @@ void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
     sink_.execute(spec, argv, *place, slot_for(spec, sequence), client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);
+}
+
+void CommandSender::deny_blocked(std::string_view error) {
+  if (barrier_.kind != Barrier::Kind::kBlocked || !barrier_.denial.empty()) return;
+  RespWriter(barrier_.denial, client_.proto).error(error);
+  sink_.unblock(client_.id, Unblock::kError);
 }
 
 bool CommandSender::run_alone(const CommandSpec& spec, Argv argv) {

@@ -2,6 +2,7 @@
 #include <charconv>
 
 #include "server/call/internal_commands.h"
+#include "server/commands/acl/user.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
@@ -42,7 +43,7 @@ std::string_view check_key_count(Argv argv, bool function) {
 }
 
 // `words` point into `argv`, `header` and the hub.
-Result<const CommandSpec*> resolve_script(SessionHub& hub, const KeyPlaces& places, const CommandSpec& spec, Argv argv,
+Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& client, const KeyPlaces& places, const CommandSpec& spec, Argv argv,
                                           const Selection& selected, KeyspaceId keyspace, uint8_t options,
                                           std::string& header, std::vector<std::string_view>& words) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
@@ -66,7 +67,13 @@ Result<const CommandSpec*> resolve_script(SessionHub& hub, const KeyPlaces& plac
   const CommandSpec* carrier = (options & ScriptCall::kOnlyReads) != 0 ? &kScriptReadingCommand
                                : (found.flags & lua::kAllowOom) != 0   ? &kScriptDeletingCommand
                                                                        : &kScriptCommand;
-  header = ScriptCall{options, found.program, confined ? hub.keyspaces.prefixes_of(selected, keyspace) : ""}.header();
+  const std::string prefixes = confined ? hub.keyspaces.prefixes_of(selected, keyspace) : "";
+  ScriptCall call{options, found.program, prefixes};
+  if (client.login.restricted) {
+    call.options |= ScriptCall::kRestricted;
+    call.rights = {client.login.user->name, client.login.user->encoded_selectors, client.id};
+  }
+  header = call.header();
   words.reserve(argv.size() + 1);
   words = {carrier->name, header, found.program.text};
   words.insert(words.end(), argv.begin() + 2, argv.end());
@@ -88,7 +95,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   std::string header;
   std::vector<std::string_view> words;
   const Account account{{&spec, nullptr, argv}};
-  const auto carrier = resolve_script(hub_, places_, spec, argv, places_.selection(),
+  const auto carrier = resolve_script(hub_, client_, places_, spec, argv, places_.selection(),
                                       place ? place->keyspace : places_.selection().keyspace,
                                       unplaced ? ScriptCall::kUnplaced : 0, header, words);
   if (!carrier) return answer_error(carrier.error().message);
@@ -172,7 +179,7 @@ std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace 
   (void)read_words(command.words, argv);
   std::string header, out;
   const auto carrier =
-      resolve_script(hub_, places_, *command.spec, argv, command.selected, place.keyspace, 0, header, words);
+      resolve_script(hub_, client_, places_, *command.spec, argv, command.selected, place.keyspace, 0, header, words);
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/commands/key_access.h"
+#include "server/session/users/guard.h"
 
 namespace cairn::server {
 
@@ -24,12 +25,14 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
   client_.peer_address = std::move(options_.peer_address);
   client_.local_address = std::move(options_.local_address);
   client_.cluster_port = options_.cluster_port;
-  client_.authenticated = sink_.requirepass().empty();
+  guard_of(client_, sink_).begin();
 }
 
 // No command that has had its reply goes through the input again, where it could wait and get a second one.
 void Session::take_over(ClientState client, const Queued& queued) {
   client_ = std::move(client);
+  client_.login.generation = 0;
+  if (!follow_login()) return;
   for (const std::vector<std::string>& words : queued) {
     const std::vector<std::string_view> argv(words.begin(), words.end());
     client_.skip_next = !client_.replies_off;
@@ -147,6 +150,7 @@ void Session::on_close() {
 void Session::process() {
   if (processing_ || yields_) return;  // a reply came while a command was being handed over, or others come first
   processing_ = true;
+  users_checked_ = false;
   leave_room();
   if (has_work() && may_run()) accounts_.begin_work();
   while (has_work() && (may_run() || scatter_.under_way())) {
@@ -173,11 +177,8 @@ void Session::process() {
 // One command.
 bool Session::step() {
   if (sender_.barrier() != Barrier::Kind::kNone && replies_.empty()) {
-    if (const Barrier lifted = sender_.lift_barrier(); lifted.kind == Barrier::Kind::kHeld) {
-      const std::vector<std::string_view> argv(lifted.words.begin(), lifted.words.end());
-      dispatch({lifted.spec, nullptr, argv});
-      return true;
-    }
+    if (sender_.barrier() == Barrier::Kind::kHeld) return run_held();
+    sender_.lift_barrier();
   }
   parser_.set_authenticated(client_.authenticated);
   const RequestParser::Step step = parser_.next(input_.view());

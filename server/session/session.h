@@ -125,12 +125,15 @@ class Session {
   size_t memory_bytes() const {
     return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
   }
-  bool authenticated() const { return client_.authenticated || sink_.requirepass().empty(); }
+  bool authenticated() const { return client_.authenticated || default_is_open(); }
+  // The table of users has changed. True: the connection has output, or wants to close.
+  bool follow_users();
   bool of_cluster_client() const { return is_cluster_client(client_, sink_); }
   // The slot of the channel has gone to another node. A cluster client subscribes there, so it is unsubscribed here.
   void channel_moved(const std::string& channel);
   bool read_only() const { return client_.read_only; }  // READONLY was sent: reads may be served by followers
   Instant last_input() const { return accounts_.last_input(); }
+  Instant now() const { return sink_.now(); }
   Instant created() const { return created_; }
   // One line of CLIENT LIST, without the line end.
   std::string client_line() const;
@@ -158,6 +161,11 @@ class Session {
   void refuse_room();
   // session_admission.cc
   bool admit(Argv argv);
+  bool default_is_open() const;
+  std::string_view await_users(const CommandSpec& spec);
+  bool follow_login();
+  std::string denial_of(const Invocation& sent);
+  bool run_held();
   bool needs_shared_values(const CommandSpec& spec, Argv argv) const;
   std::string_view await_keyspace(const Invocation& command, bool has_token);
   std::string objection(const Invocation& command) const;
@@ -187,6 +195,7 @@ class Session {
   bool client_ended_ = false;
   bool yields_ = false;
   bool may_block_ = true;
+  bool users_checked_ = false;  // in this call of process()
   const CommandSpec* last_command_ = nullptr;
   const SubcommandSpec* last_subcommand_ = nullptr;
 };

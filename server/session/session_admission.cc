@@ -2,10 +2,12 @@
 #include <algorithm>
 
 #include "server/call/tokens.h"
+#include "server/commands/acl/user_table.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/info/refusals.h"
 #include "server/session/parts/wording.h"
 #include "server/session/session.h"
+#include "server/session/users/guard.h"
 
 namespace cairn::server {
 namespace {
@@ -102,6 +104,92 @@ std::string Session::objection(const Invocation& command) const {
   return {};
 }
 
+bool Session::default_is_open() const {
+  const acl::User& user = *hub_.users.table()->default_user();
+  return user.enabled && user.is_open(node_passwords(sink_));
+}
+
+// False: its user was deleted. Commands that were handed over get their replies, and then the connection ends.
+bool Session::follow_login() {
+  if (client_.login.generation == hub_.users.generation() || guard_of(client_, sink_).follow_table()) return true;
+  client_.closing = true;
+  return false;
+}
+
+// Postpones the command until the node knows its users. Returns why it is refused, or nothing.
+std::string_view Session::await_users(const CommandSpec& spec) {
+  Users& users = hub_.users;
+  // A node that knows of no users answers what concerns only itself.
+  const bool logs_in = spec.session == SessionCommand::kAuth || spec.session == SessionCommand::kHello;
+  const bool local = spec.place == CommandPlace::kConnection && (spec.flags & kListens) == 0;
+  if (users.store == nullptr || (!users.stored() && local && !(logs_in && hub_.keyspaces.known))) return {};
+  if (!users_checked_) {
+    const UserStore::Standing standing = users.store->standing();
+    postponed_ = standing == UserStore::Standing::kAsking;
+    if (postponed_) return {};
+    if (standing == UserStore::Standing::kOutdated) {
+      return hub_.keyspaces.known
+                 ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"
+                 : "CLUSTERDOWN this node is not a member of its cluster yet";
+    }
+    users_checked_ = true;
+  }
+  if (!follow_login()) return "NOAUTH the user of this connection was deleted";
+  if (client_.login.provisional) guard_of(client_, sink_).confirm();
+  return {};
+}
+
+// Requires: the login is restricted. Empty: the user may run it.
+std::string Session::denial_of(const Invocation& sent) {
+  const std::optional<acl::Denial> denial = guard_of(client_, sink_).judge(sent);
+  if (!denial) return {};
+  hub_.note_denial({std::string(denial->reason_name()), client_.transaction.open() ? "multi" : "toplevel",
+                    denial->object, client_.login.user->name, {}},
+                   this);
+  return denial->reply();
+}
+
+bool Session::follow_users() {
+  if (client_.closing) return false;
+  const std::shared_ptr<const acl::User> before = client_.login.user;
+  const bool exists = follow_login();
+  const acl::User& user = *client_.login.user;
+  const bool same = user.encoded_selectors == before->encoded_selectors;
+  if (exists && !client_.login.restricted && same) return false;
+  if (!exists || (client_.login.restricted && !hub_.listeners.allows(client_, user))) {
+    hub_.listeners.forget(id());
+    on_close();
+    sender_.deny_blocked("NOPERM the user of this connection was deleted");
+    return true;
+  }
+  if (!same) hub_.listeners.tracking.forget_cache(*this);
+  if (const Barrier& barrier = sender_.waiting(); barrier.kind == Barrier::Kind::kBlocked && client_.login.restricted) {
+    const std::vector<std::string_view> argv(barrier.words.begin(), barrier.words.end());
+    if (const std::string error = denial_of({barrier.spec, nullptr, argv}); !error.empty()) sender_.deny_blocked(error);
+  }
+  return true;
+}
+
+// A command that has waited for earlier ones begins now, so it needs the present rules.
+bool Session::run_held() {
+  std::string error(hub_.users.in_doubt() ? await_users(*sender_.waiting().spec) : "");
+  if (postponed_) return false;
+  const Barrier held = sender_.lift_barrier();
+  const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
+  const std::string_view name = held.spec->name;  // EXEC has no words
+  if (error.empty() && client_.login.restricted)
+    error = denial_of({held.spec, nullptr, argv.empty() ? Argv(&name, 1) : Argv(argv)});
+  if (error.empty()) {
+    dispatch({held.spec, nullptr, argv});
+    return true;
+  }
+  scatter_.cancel();
+  const bool was_exec = client_.transaction.open();
+  if (was_exec) client_.transaction.end();
+  sender_.answer_error(was_exec ? "EXECABORT Transaction discarded because of: " + error : error);
+  return true;
+}
+
 // FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
 // refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
 // key.
@@ -118,6 +206,7 @@ bool Session::needs_shared_values(const CommandSpec& spec, Argv argv) const {
 // Postpones the command while group 0 is asked for its keyspace. Returns why it is refused, or nothing.
 std::string_view Session::await_keyspace(const Invocation& command, bool has_token) {
   if (!objection(command).empty() || !has_vacancies(sink_) || hub_.shared == nullptr) return {};
+  if (client_.login.restricted && guard_of(client_, sink_).judge(look_up(parser_.argv()))) return {};
   vacancies_.follow_keyspaces([this](const Invocation& queued) {
     replies_.set_muted(true);  // It has had its QUEUED.
     transactions_.queue(queued);
@@ -154,7 +243,11 @@ bool Session::admit(Argv argv) {
   if (once) command = *once;
   const CommandSpec* spec = command.spec;
   std::string_view refusal;  // if it would have to wait, and cannot
-  if (spec != nullptr && hub_.paused() && objection(command).empty() &&
+  if (spec != nullptr && hub_.users.in_doubt()) refusal = await_users(*spec);
+  if (postponed_) return false;
+  if (!refusal.empty()) {
+    spec = nullptr;  // It waits for nothing else.
+  } else if (spec != nullptr && hub_.paused() && objection(command).empty() &&
       ((once && hub_.pauses(kExecCommand)) || is_paused(hub_, client_, command))) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
@@ -206,6 +299,10 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
   };
   if (!refusal.empty()) return reject(refusal);
   if (const std::string error = objection(command); !error.empty()) return reject(error);
+  if (client_.login.restricted) {
+    if (const std::string error = denial_of(sender_.with() ? look_up(parser_.argv()) : sent); !error.empty())
+      return reject(error);
+  }
   if (const CommandSpec* newest = once && sent.spec->level > spec->level ? sent.spec : spec;
       newest->level > kFirstLevel && newest->level > sink_.level()) {
     return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"

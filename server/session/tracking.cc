@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/acl/user.h"
 #include "server/commands/transaction.h"
 #include "server/session/session.h"
 
@@ -33,6 +34,29 @@ std::vector<std::string_view> sorted_keys(const Tracking::Change& change) {
 Argv with_prefix(Argv sorted, std::string_view prefix) {
   const auto first = std::ranges::lower_bound(sorted, prefix);
   return {first, std::partition_point(first, sorted.end(), [&](auto key) { return key.starts_with(prefix); })};
+}
+
+// A broadcast names only keys that the user may read. A change does not say its database, so a key that he may read in
+// some databases stands for all keys. None: it is nothing to him.
+std::optional<Argv> readable(const Session& session, Argv keys, std::vector<std::string_view>& kept) {
+  const Login& login = session.client().login;
+  if (keys.empty() || !login.restricted) return keys.empty() ? std::nullopt : std::optional(keys);
+  kept.clear();
+  for (const std::string_view key : keys) {
+    if (login.user->may_read(key, true)) {
+      kept.push_back(key);
+    } else if (login.user->may_read(key, false)) {
+      return Argv();
+    }
+  }
+  return kept.empty() ? std::nullopt : std::optional(Argv(kept));
+}
+
+// As a notice names him.
+std::string user_of(const Session* session) {
+  return session == nullptr || session->client().login.user->name == acl::kDefaultName
+             ? ""
+             : session->client().login.user->name;
 }
 
 size_t hash_of_key(std::string_view key) { return std::hash<std::string_view>()(key); }
@@ -78,7 +102,7 @@ void Tracking::start(uint64_t session, Mode mode) {
   }
   if (is_remote(mode.redirect)) {
     hub_.peers->tell(node_of_session(mode.redirect),
-                     {.kind = Notice::Kind::kRedirect, .sender = session, .number = mode.redirect});
+                     {.kind = Notice::Kind::kRedirect, .name = user_of(hub_.find(session)), .sender = session, .number = mode.redirect});
   }
   modes_[session] = std::move(mode);
   hub_.peers->listen(Topic::kChanges, {}, modes_.size());
@@ -134,9 +158,12 @@ void Tracking::take(const Notice& notice) {
     case Notice::Kind::kAllChanged:
       for (const uint64_t target : targets_) redirected(target, {});
       return all_changed();
+    case Notice::Kind::kRightsChanged:
+      if (Session* session = tracks(notice.number) ? hub_.find(notice.number) : nullptr) invalidate(*session, {}, true);
+      return;
     case Notice::Kind::kRedirectBroken: return redirect_broken(notice.sender, notice.number);
     case Notice::Kind::kRedirect:
-      if (hub_.find(notice.number) == nullptr) return answer_broken();
+      if (const Session* target = hub_.find(notice.number); target == nullptr || user_of(target) != notice.name) return answer_broken();
       targets_.insert(notice.number);
       return;
     default:
@@ -157,12 +184,14 @@ void Tracking::changed(const Change& change) {
   for (const std::string& key : change.keys) tell_readers(key, change);
   if (prefixes_.empty()) return;
   const std::vector<std::string_view> all = sorted_keys(change);
+  std::vector<std::string_view> kept;
   for (const auto& [prefix, sessions] : prefixes_) {
     const Keys keys = with_prefix(all, prefix);
     if (keys.empty()) continue;
     for (const uint64_t id : sessions) {
       Session* session = hub_.find(id);
-      if (session != nullptr && !is_spared(id, change)) invalidate(*session, keys, true);
+      if (session == nullptr || is_spared(id, change)) continue;
+      if (const auto named = readable(*session, keys, kept)) invalidate(*session, *named, true);
     }
   }
 }
@@ -182,9 +211,11 @@ bool Tracking::tell_writer(const Change& change) {
     return true;
   }
   const std::vector<std::string_view> all = sorted_keys(change);
+  std::vector<std::string_view> kept;
   for (const std::string& prefix : mode->prefixes) {
-    if (const Keys keys = with_prefix(all, prefix); !keys.empty())
-      session->push_behind(last_read_of(*mode, keys), invalidation(3, keys));
+    const Keys keys = with_prefix(all, prefix);
+    if (const auto named = readable(*session, keys, kept))
+      session->push_behind(last_read_of(*mode, keys), invalidation(3, *named));
   }
   return true;
 }
@@ -228,6 +259,10 @@ void Tracking::tell_readers(const std::string& key, const Change& change) {
   if (!entry->second.empty()) return;
   key_bytes_ -= key.size();
   readers_.erase(entry);
+}
+
+void Tracking::forget_cache(const Session& session) {
+  if (tracks(session.id())) hub_.listeners.post({.kind = Notice::Kind::kRightsChanged, .number = session.id()});
 }
 
 void Tracking::all_changed() {

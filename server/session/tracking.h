@@ -61,6 +61,7 @@ class Tracking {
   void flushes(uint64_t session, uint64_t sequence) {  // and this one to change all keys
     if (Mode* mode = find(session)) mode->flush = sequence;
   }
+  void forget_cache(const Session& session);  // Its user has other rights now, or is another one.
   void take(const Notice& notice);
   void changed(const Change& change);
   // A connection hears of its own write before its next reply, so these two are called at once, also during a command.

@@ -85,7 +85,8 @@ inline std::vector<std::string_view> plants() {
           "unique-unchecked",
           "query-ignores-stale-keys",
           "query-trusts-unbuilt",
-          "segment-outlives-cut"};
+          "segment-outlives-cut",
+          "users-without-lease"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a

@@ -161,6 +161,7 @@ void Health::send(Instant now) {
 void Health::tell(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
+  if (own_.facts) own_.facts->users = shards_.of(kSystemRange).user_row().facts();
   own_at_ = now;
   next_survey_ = now + kReportEvery;
   summary_.reset();
@@ -189,6 +190,7 @@ void Health::on_frame(const PeerIdentity& from, std::string_view frame) {
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
+  if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
   peer.report = std::move(*report);
   summary_.reset();
 }

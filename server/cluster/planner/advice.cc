@@ -27,6 +27,7 @@ class Adviser {
     tell_jobs();
     tell_addresses();
     tell_zones();
+    tell_stale_users();
     tell_versions();
     return std::move(out_);
   }
@@ -136,6 +137,14 @@ class Adviser {
   static std::string loss_text(std::string_view zone, const std::vector<RangeId>& ranges) {
     return fmt::format("if zone {} is lost, range {} {} no majority", zone, ranges.front().value,
                        ranges.size() == 1 ? "has" : fmt::format("and {} more have", ranges.size() - 1));
+  }
+
+  void tell_stale_users() {
+    for (const AdviceFacts::Node& node : facts_.nodes) {
+      if (!node.stale_users) continue;
+      warn("users_stale", fmt::format("node {} gets no answer from group 0, and goes on with its last users", node.id.value),
+           "Bring back its link, or a majority of group 0. Until then a change of users does not reach it.");
+    }
   }
 
   void tell_versions() {

@@ -19,6 +19,7 @@ struct AdviceFacts {
     bool stays = true;
     std::string version = {};  // empty: not known
     uint32_t level = 0;        // that its build can read
+    bool stale_users = false;
   };
   struct Range {
     RangeId id;

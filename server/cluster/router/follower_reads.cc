@@ -195,8 +195,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
       seen_[{call.target.id, replica.range()}] = replica.applied();
     metrics_.lookups.add(lookups);
     for (const Notice& notice : view.notices) {
-      if (notice.kind == Notice::Kind::kScriptCalls && hub_.stats != nullptr)
-        hub_.stats->count_script_calls(notice.data);
+      if (notice.kind == Notice::Kind::kScriptCalls) hub_.script_has_run(notice.data);
     }
     return status;
   }

@@ -38,7 +38,7 @@ struct FollowerReadMetrics {
 
 class FollowerReads : ShardPart {
  public:
-  FollowerReads(const ShardPart& part, RangeRouter& router, Ranges& ranges, const SessionHub& hub)
+  FollowerReads(const ShardPart& part, RangeRouter& router, Ranges& ranges, SessionHub& hub)
       : ShardPart(part), router_(router), ranges_(ranges), hub_(hub) {}
 
   // True: reads of this connection for this range are under way: what it sends now must come through offer().
@@ -97,7 +97,7 @@ class FollowerReads : ShardPart {
 
   RangeRouter& router_;
   Ranges& ranges_;
-  const SessionHub& hub_;
+  SessionHub& hub_;
   std::map<Key, Stream> streams_;
   std::map<RangeId, Reads> gathered_;
   std::map<RangeId, Reads> waiting_;  // for the replica to apply what they need

@@ -166,8 +166,7 @@ void Messaging::deliver(Notice notice) {
         listeners.show(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua", words);
       return;
     case Notice::Kind::kScriptCalls:
-      if (hub_.stats != nullptr) hub_.stats->count_script_calls(notice.data);
-      return;
+      return hub_.script_has_run(notice.data);
     case Notice::Kind::kAllChanged:
     case Notice::Kind::kRedirect:
     case Notice::Kind::kRedirectedKey:

@@ -42,6 +42,7 @@ void SharedRows::follow_directory() {
   }
   for (const auto& [id, known] : node_.directory.all_indexes()) {
     for (const search::Definition& index : known.catalog->indexes) {
+      choices.index_prefixes[{id, index.name}] = index.prefixes;
       if (index.scope != search::Scope::kGlobal) continue;
       KeyspaceChoices::Published& published = choices.published.emplace_back(id, index.prefixes);
       for (const search::Field& field : index.fields) {
@@ -56,6 +57,7 @@ void SharedRows::follow_directory() {
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
+  followed();
 }
 
 void SharedRows::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {

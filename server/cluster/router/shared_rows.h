@@ -26,7 +26,9 @@ class SharedRows final : ShardPart, public SharedValues {
   void learn_keyspaces(ReplyDone done) override;
   void fill_vacancy(uint32_t number, ReplyDone done) override;
 
+  bool has_lease() const { return loop_.now() < lease_end_; }
   void follow_directory();
+  std::function<void()> followed = [] {};  // a whole directory
   // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
   void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
 

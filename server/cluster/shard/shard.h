@@ -13,6 +13,7 @@
 #include "server/cluster/ranges/reshapes.h"
 #include "server/cluster/ranges/snapshots.h"
 #include "server/cluster/router/shared_rows.h"
+#include "server/cluster/router/user_row.h"
 #include "server/cluster/shard/disk_watch.h"
 #include "server/cluster/shard/replica_driver.h"
 #include "server/cluster/shard/replica_reports.h"
@@ -46,6 +47,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   Convergent& convergent() { return convergent_; }
   Repairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
+  const UserRow& user_row() const { return user_row_; }
   SharedRows& shared_rows() { return shared_rows_; }
   ReplicaReports& reports() { return reports_; }
   LentSessions& lent_sessions() { return lent_sessions_; }
@@ -103,6 +105,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   Relay relay_{part_};
   Messaging messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
   SharedRows shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
+  UserRow user_row_{part_, shared_rows_, hub_};
   DiskWatch disk_watch_{*env_.writer, *env_.clock};
   ShardStorage storage_;
   WriteAdmission admission_{part_, storage_, ranges_, host_};

@@ -18,6 +18,7 @@ constexpr char kKeyspaceRow = 'k';
 constexpr char kIndexesRow = 'x';
 constexpr char kLibrariesRow = 'f';
 constexpr char kEventClassesRow = 'e';
+constexpr char kUsersRow = 'u';
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -162,6 +163,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
     case kIndexesRow: return apply_indexes({static_cast<uint32_t>(id)}, value);
     case kLibrariesRow:
+    case kUsersRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;

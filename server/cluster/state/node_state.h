@@ -45,6 +45,7 @@ struct NodeState final : consensus::LivenessView {
   LeavingPeers leaving;
   AgreedTime time;
   FullDisks full;
+  std::map<NodeId, uint64_t> users_versions;  // of the peers' tables, as they have reported them
   const size_t shards;
 
   size_t shard_number(RangeId range) const { return range.value % shards; }  // that has or gets the range's replica

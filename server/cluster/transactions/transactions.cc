@@ -292,7 +292,7 @@ void Transactions::ended(uint64_t number, End how) {
     if (attempt->wrote()) metrics.groups.add_owned();
     counters_.replica.lookups.add(attempt->evaluation().lookups());
     for (const std::string& calls : attempt->evaluation().script_calls()) {
-      if (hub_.stats != nullptr) hub_.stats->count_script_calls(calls);
+      hub_.script_has_run(calls);
     }
   }
   for (size_t i = 0; i < group.members.size(); ++i) {

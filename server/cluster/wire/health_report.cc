@@ -92,7 +92,11 @@ void put_facts(std::string& out, const NodeFacts& facts) {
     put_varint(out, number);
   }
   put_varint(out, facts.level);
-  if (facts.transactions) put_transactions(out, *facts.transactions);
+  const bool has_users = facts.users.version != 0;
+  if (facts.transactions || has_users) put_transactions(out, facts.transactions.value_or(TransactionFacts()));
+  if (!has_users) return;
+  put_varint(out, facts.users.version);
+  put_u8(out, facts.users.stale ? 1 : 0);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -104,6 +108,7 @@ NodeFacts get_facts(Decoder& in) {
   }
   facts.level = in.at_end() ? kFirstLevel : static_cast<uint32_t>(in.varint());
   if (in.ok() && !in.at_end()) facts.transactions = get_transactions(in);
+  if (in.ok() && !in.at_end()) facts.users = {in.varint(), in.u8() != 0};
   return facts;
 }
 

@@ -26,6 +26,12 @@ struct TransactionFacts {
   friend bool operator==(const TransactionFacts&, const TransactionFacts&) = default;
 };
 
+struct UsersFacts {
+  uint64_t version = 0;  // of its table; 0: it has no stored users
+  bool stale = false;    // group 0 does not answer it
+  friend bool operator==(const UsersFacts&, const UsersFacts&) = default;
+};
+
 struct NodeFacts {
   std::string version;
   uint64_t uptime_s = 0;
@@ -36,6 +42,7 @@ struct NodeFacts {
   uint64_t disk_size_bytes = 0;
   uint32_t level = kBuildLevel;                       // the highest that its build can read
   std::optional<TransactionFacts> transactions = {};  // none: an earlier version
+  UsersFacts users = {};
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

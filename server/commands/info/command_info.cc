@@ -352,16 +352,21 @@ std::vector<std::string_view> acl_categories() {
   return out;
 }
 
-std::optional<std::vector<std::string>> commands_of_category(std::string_view category) {
-  for (const auto& [bit, name] : kCategoryNames) {
-    if (ascii_lower(category) != name.substr(1)) continue;
-    std::vector<std::string> out;
-    for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
-      if (((sub != nullptr ? sub->categories : spec->categories) & bit) != 0) out.push_back(full_name(*spec, sub));
-    }
-    return out;
+std::optional<uint32_t> find_category(std::string_view name) {
+  for (const auto& [bit, known] : kCategoryNames) {
+    if (ascii_lower(name) == known.substr(1)) return static_cast<uint32_t>(bit);
   }
   return std::nullopt;
+}
+
+std::optional<std::vector<std::string>> commands_of_category(std::string_view category) {
+  const std::optional<uint32_t> bit = find_category(category);
+  if (!bit) return std::nullopt;
+  std::vector<std::string> out;
+  for (const auto& [spec, sub, words] : with_subcommands(command_table())) {
+    if (((sub != nullptr ? sub->categories : spec->categories) & *bit) != 0) out.push_back(full_name(*spec, sub));
+  }
+  return out;
 }
 
 std::string full_name(const CommandSpec& spec, const SubcommandSpec* subcommand) {

@@ -27,6 +27,7 @@ std::string odd_arguments(std::string_view container, std::string_view subcomman
 void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply);
 // ACL CAT: the names of all categories, and the commands of one in lower case; nullopt: no such category.
 std::vector<std::string_view> acl_categories();
+std::optional<uint32_t> find_category(std::string_view name);  // its AclCategory
 std::optional<std::vector<std::string>> commands_of_category(std::string_view category);
 // CLIENT HELP and the like.
 void answer_help(const CommandSpec& spec, RespWriter& reply);

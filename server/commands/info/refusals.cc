@@ -18,12 +18,6 @@ constexpr std::string_view kFeedsNobody =
 constexpr std::string_view kNoDumpFile =
     "ERR Cairn writes no RDB or append-only file, and every acknowledged write is on disk already; to back up, stop "
     "all nodes and copy their data directories";
-constexpr std::string_view kOneUser =
-    "ERR there is only the user 'default', who may do everything; set its password with CONFIG SET requirepass on "
-    "every node";
-constexpr std::string_view kNoUserFile =
-    "ERR there is no ACL file; the password is `requirepass` in the configuration, which CONFIG REWRITE writes and "
-    "SIGHUP reads";
 constexpr std::string_view kNoModules = "ERR Cairn loads no modules; use EVAL or FUNCTION LOAD for logic in the server";
 constexpr std::string_view kNoSketchTools =
     "ERR Cairn has no debugging commands for HyperLogLog; GET returns a sketch in the format of Redis";
@@ -35,12 +29,7 @@ struct Refusal {
   std::string_view command, subcommand, error;
 };
 constexpr Refusal kRefusals[] = {
-    {"ACL", "DELUSER", kOneUser},
-    {"ACL", "GENPASS", "ERR Cairn makes no passwords for clients; use cairn-make-secrets or `openssl rand -hex 32`"},
-    {"ACL", "LOAD", kNoUserFile},
-    {"ACL", "LOG", "ERR Cairn keeps no ACL log; INFO errorstats counts WRONGPASS and NOAUTH"},
-    {"ACL", "SAVE", kNoUserFile},
-    {"ACL", "SETUSER", kOneUser},
+    {"ACL", "LOAD", "ERR the cluster stores its users itself; to read an ACL file, run `cairnd acl import FILE`"},
     {"BGREWRITEAOF", "", kNoDumpFile},
     {"BGSAVE", "", kNoDumpFile},
     {"CLUSTER", "ADDSLOTS", kSlotsAreAssigned},

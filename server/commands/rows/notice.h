@@ -40,11 +40,12 @@ struct Notice {
     kConfirmed = 20,  // that answer
     kScript = 21,     // SCRIPT LOAD of `data`
     kScriptsFlushed = 22,
-    kRedirect = 23,        // the connection `sender` has its invalidations sent to the connection `number`
+    kRedirect = 23,        // the connection `sender` of the user `name` has its invalidations sent to `number`
     kRedirectedKey = 24,   // one of them, for the key `name`
     kRedirectedAll = 25,   // and one for all keys
     kRedirectBroken = 26,  // there is no connection `number`
     kRedirectedKeys = 27,  // as kRedirectedKey, for the words in `data`
+    kRightsChanged = 28,  // for the connection `number`; it never leaves its node
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
   static constexpr uint16_t kMoreKeys = 0xFFFE;  // As the slot of kChanged: the next one is of the same write.

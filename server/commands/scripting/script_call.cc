@@ -29,6 +29,11 @@ std::string ScriptCall::header() const {
   put_u8(out, options);
   put_bytes(out, program.sha);
   put_bytes(out, program.function);
+  if ((options & kRestricted) != 0) {
+    put_bytes(out, rights.user);
+    put_bytes(out, rights.selectors);
+    put_varint(out, rights.session);
+  }
   return out += prefixes;
 }
 
@@ -50,6 +55,7 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   const Argv rest = argv.subspan(kKeyCountAt + 1);
   Decoder in(argv[1]);
   ScriptCall call{in.u8(), {argv[2], in.bytes(), in.bytes()}};
+  if ((call.options & kRestricted) != 0) call.rights = {in.bytes(), in.bytes(), in.varint()};
   if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
   call.prefixes = in.rest();
   call.keys = rest.first(static_cast<size_t>(keys));

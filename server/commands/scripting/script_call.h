@@ -26,11 +26,18 @@ struct ScriptCall {
     kFailed = 8,     // the text is an error to answer; for a place in a transaction
     kConfined = 16,  // its client has selected another keyspace: it may use only keys with one of `prefixes`
     kMayLeave = 32,  // at a key of another slot it answers kLeavesSlot
+    kRestricted = 64,  // it has `rights`
   };
   uint8_t options = 0;
   lua::Program program;
   std::string_view prefixes = {};  // each behind its length
   Argv keys = {}, arguments = {};
+  // Of a user who may not do everything.
+  struct Rights {
+    std::string_view user = {}, selectors = {};  // as acl::encode_selectors() writes them
+    uint64_t session = 0;
+  };
+  Rights rights = {};
 
   bool may_use(std::string_view key) const;
   uint64_t identity() const;  // of its program; calls with a {tag} have one of their own

@@ -42,6 +42,14 @@ std::string ScriptCalls::encode() const {
     put_bytes(out, kind);
     put_varint(out, number);
   }
+  if (denials.each.empty()) return out;
+  put_bytes(out, "");
+  put_bytes(out, denials.user);
+  put_varint(out, denials.session);
+  for (const auto& [reason, object] : denials.each) {
+    put_bytes(out, reason);
+    put_bytes(out, object);
+  }
   return out;
 }
 
@@ -57,8 +65,11 @@ ScriptCalls ScriptCalls::decode(std::string_view bytes) {
   }
   while (in.ok() && !in.at_end()) {
     const std::string_view kind = in.bytes();
+    if (kind.empty()) break;
     if (const uint64_t number = in.varint(); in.ok()) all.errors_.emplace(kind, number);
   }
+  if (in.ok() && !in.at_end()) all.denials = {std::string(in.bytes()), in.varint(), {}};
+  while (in.ok() && !in.at_end()) all.denials.each.push_back({std::string(in.bytes()), std::string(in.bytes())});
   return all;
 }
 

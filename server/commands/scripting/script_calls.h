@@ -20,6 +20,14 @@ class ScriptCalls {
     uint64_t calls = 0, failed = 0, rejected = 0;
   };
 
+  struct Denials {
+    static constexpr size_t kMax = 16;  // of one script; later ones are only counted as errors
+    std::string user;
+    uint64_t session = 0;
+    std::vector<std::pair<std::string, std::string>> each;  // reason and object, as in ACL LOG
+  };
+  Denials denials;
+
   // `ran`: the command has passed the checks of a script.
   void note(const Invocation& command, bool ran, std::string_view reply);
   // The session counts the script's reply. So an error that the script passes on is not counted here.

@@ -1,5 +1,6 @@
 #include "server/commands/scripting/script_run.h"
 
+#include "server/commands/acl/judge.h"
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
@@ -16,6 +17,19 @@ constexpr uint64_t kStepsOfCommand = 150;
 constexpr uint64_t kBytesInStep = 4;
 constexpr size_t kNoticeBytesMax = 64u << 20;
 constexpr size_t kLogLineMax = 1024;
+
+using SharedSelectors = std::shared_ptr<const std::vector<acl::Selector>>;
+
+// Each thread keeps the last few, because every call brings their text. Null: the user may do everything.
+SharedSelectors selectors_of(const ScriptCall& call) {
+  constexpr size_t kKept = 64;
+  thread_local std::map<std::string, SharedSelectors, std::less<>> kept;
+  if ((call.options & ScriptCall::kRestricted) == 0) return nullptr;
+  if (const auto known = kept.find(call.rights.selectors); known != kept.end()) return known->second;
+  if (kept.size() == kKept) kept.clear();
+  return kept[std::string(call.rights.selectors)] =
+             std::make_shared<const std::vector<acl::Selector>>(acl::decode_selectors(call.rights.selectors));
+}
 
 class ScriptRun final : private lua::Host {
  public:
@@ -49,7 +63,7 @@ class ScriptRun final : private lua::Host {
     const size_t start = reply.size(), written = ctx_.rows.written().bytes;
     const Invocation command = look_up(argv);
     const CommandSpec* spec = command.spec;
-    if (const std::string_view error = objection(command); !error.empty()) {
+    if (const std::string error = objection(command); !error.empty()) {
       reply.error(error);
       calls_.note(command, false, std::string_view(text).substr(start));
       return true;
@@ -88,6 +102,20 @@ class ScriptRun final : private lua::Host {
     return look_up(argv).known() ? "" : "ERR Invalid command passed to redis.acl_check_cmd()";
   }
 
+  bool may_run(Argv argv) override { return !denial_of(look_up(argv)); }
+
+  std::optional<acl::Denial> denial_of(const Invocation& command) const {
+    return selectors_ == nullptr ? std::nullopt : acl::judge(*selectors_, command, acl::Scene(number_of(ctx_)));
+  }
+
+  std::string deny(const acl::Denial& denial) {
+    ScriptCalls::Denials& noted = calls_.denials;
+    noted.user = call_.rights.user;
+    noted.session = call_.rights.session;
+    if (noted.each.size() < noted.kMax) noted.each.emplace_back(denial.reason_name(), denial.object);
+    return denial.script_reply();
+  }
+
   uint64_t random() override { return ctx_.rows.random(); }
 
   bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
@@ -95,11 +123,12 @@ class ScriptRun final : private lua::Host {
   // Its transaction runs in a keyspace that has no keys of the selected one.
   bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
 
-  std::string_view objection(const Invocation& command) const {
+  std::string objection(const Invocation& command) {
     if (!command.known()) return "ERR Unknown Redis command called from script";
     if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
     const uint64_t flags = command.flags();
     if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
+    if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
     return {};
@@ -173,6 +202,7 @@ class ScriptRun final : private lua::Host {
 
   EvalContext& ctx_;
   const ScriptCall& call_;
+  const SharedSelectors selectors_ = selectors_of(call_);
   const RowView::Effects effects_start_;
   size_t notices_counted_;
   size_t notice_bytes_ = 0;

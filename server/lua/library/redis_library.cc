@@ -73,7 +73,7 @@ int redis_acl_check_cmd(lua_State* state) {
   if (const std::string error = meter.host->check_command(command_buffers.argv); !error.empty()) {
     raise_redis_error(state, std::string_view(error).substr(error.starts_with("ERR ") ? 4 : 0));
   }
-  lua_pushboolean(state, 1);
+  lua_pushboolean(state, meter.host->may_run(command_buffers.argv) ? 1 : 0);
   return 1;
 }
 

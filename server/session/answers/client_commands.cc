@@ -1,6 +1,7 @@
 // CLIENT: this connection and the others of its node.
 #include <optional>
 
+#include "server/commands/acl/user_table.h"
 #include "server/commands/info/command_info.h"
 #include "server/resp/number.h"
 #include "server/session/own_commands.h"
@@ -24,19 +25,19 @@ struct KillFilter {
   std::optional<uint64_t> id;
   std::optional<std::string_view> peer;
   std::optional<std::string_view> local;
-  std::optional<std::string_view> type;
+  std::optional<std::string_view> type, user;
   uint64_t age_seconds = 0;  // at least
   bool skip_me = true;
 
   bool matches(const Session& session, uint64_t me, Instant now) const {
     return (now - std::min(now, session.created())) / kSecond >= age_seconds && (!type || is_of_type(session, *type)) &&
-           (!id || session.id() == *id) && (!peer || session.client().peer_address == *peer) &&
+           (!user || session.client().login.user->name == *user) && (!id || session.id() == *id) && (!peer || session.client().peer_address == *peer) &&
            (!local || session.client().local_address == *local) && !(skip_me && session.id() == me);
   }
 };
 
 // False: an error was written.
-bool parse_kill_filter(Argv options, KillFilter& filter, RespWriter& reply) {
+bool parse_kill_filter(Argv options, const acl::UserTable& users, KillFilter& filter, RespWriter& reply) {
   const auto fail = [&](std::string_view text) {
     reply.error(text);
     return false;
@@ -61,7 +62,8 @@ bool parse_kill_filter(Argv options, KillFilter& filter, RespWriter& reply) {
     } else if (equals_ignoring_case(options[i], "LADDR")) {
       filter.local = value;
     } else if (equals_ignoring_case(options[i], "USER")) {
-      if (value != kDefaultUser) return fail(quoted_error("ERR No such user '", value));
+      if (users.find(value) == nullptr) return fail(quoted_error("ERR No such user '", value));
+      filter.user = value;
     } else if (equals_ignoring_case(options[i], "SKIPME") &&
                (equals_ignoring_case(value, "YES") || equals_ignoring_case(value, "NO"))) {
       filter.skip_me = equals_ignoring_case(value, "YES");
@@ -132,7 +134,7 @@ void kill(const OwnCall& call) {
   if (by_address) {
     filter.peer = call.argv[2];
     filter.skip_me = false;
-  } else if (!parse_kill_filter(call.argv.subspan(2), filter, call.reply)) {
+  } else if (!parse_kill_filter(call.argv.subspan(2), *call.hub.users.table(), filter, call.reply)) {
     return;
   }
   SessionHub& hub = call.hub;
@@ -247,7 +249,7 @@ std::string Session::client_line() const {
   line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(pending_bytes());
   line += " tot-mem=" + std::to_string(memory_bytes());
   line += " events=r cmd=" + (last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_));
-  line += " user=default redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
+  line += " user=" + client_.login.user->name + " redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
           " resp=" + std::to_string(client_.proto);
   line += " lib-name=" + client_.library_name + " lib-ver=" + client_.library_version;
   return line;

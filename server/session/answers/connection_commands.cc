@@ -1,54 +1,46 @@
 // The commands about a connection itself: who its client is, and what it has chosen.
-#include <openssl/crypto.h>
-#include <openssl/sha.h>
-
-#include <array>
 #include <optional>
 #include <utility>
 
 #include "base/version.h"
 #include "consensus/protocol.h"
+#include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
+#include "server/session/session.h"
+#include "server/session/users/guard.h"
 
 namespace cairn::server {
 namespace {
 
-// Takes the same time wherever the two differ, whatever their lengths.
-bool same_secret(std::string_view a, std::string_view b) {
-  std::array<unsigned char, SHA256_DIGEST_LENGTH> hash_a, hash_b;
-  SHA256(reinterpret_cast<const unsigned char*>(a.data()), a.size(), hash_a.data());
-  SHA256(reinterpret_cast<const unsigned char*>(b.data()), b.size(), hash_b.data());
-  return CRYPTO_memcmp(hash_a.data(), hash_b.data(), hash_a.size()) == 0;
-}
-
 // False: an error was written.
 bool log_in(const OwnCall& call, std::string_view user, std::string_view password) {
-  const std::string_view required = call.sink.requirepass();
-  const std::string_view second = call.hub.settings.second_password;
-  // The comparisons are made for unknown users too, so that the time does not tell which users exist.
-  const bool is_first = same_secret(password, required);
-  const bool is_second = same_secret(password, second) && !second.empty();
-  const bool right = is_first || is_second || required.empty();
-  if (!right || user != kDefaultUser) {
+  const std::shared_ptr<const acl::User> before = call.client.login.user;
+  if (!guard_of(call.client, call.sink).log_in(user, password)) {
+    const std::string name(user.substr(0, acl::UserTable::kNameBytesMax));
+    call.hub.note_denial({"auth", "toplevel", std::string(call.argv[0]), name, {}}, &call.session);
     call.reply.error("WRONGPASS invalid username-password pair or user is disabled.");
     return false;
   }
-  call.client.authenticated = true;
+  if (call.hub.users.audit) call.hub.users.audit({"login", user, call.client.peer_address, {}, "ok"});
+  if (before->name == user) return true;
+  Listeners& listeners = call.hub.listeners;
+  listeners.tracking.forget_cache(call.session);
+  if (!listeners.allows(call.client, *call.client.login.user)) call.client.closing = true;
   return true;
 }
 
 void auth(const OwnCall& call) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
-  if (call.argv.size() == 2 && call.sink.requirepass().empty()) {
+  if (call.argv.size() == 2 && call.hub.users.table()->default_user()->is_open(node_passwords(call.sink))) {
     return call.reply.error(
         "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
         "configuration is correct?");
   }
-  if (log_in(call, call.argv.size() == 3 ? call.argv[1] : kDefaultUser, call.argv.back())) call.reply.ok();
+  if (log_in(call, call.argv.size() == 3 ? call.argv[1] : acl::kDefaultName, call.argv.back())) call.reply.ok();
 }
 
 void hello(const OwnCall& call) {
@@ -74,7 +66,7 @@ void hello(const OwnCall& call) {
     }
   }
   if (credentials && !log_in(call, credentials->first, credentials->second)) return;
-  if (!call.client.authenticated && !call.sink.requirepass().empty()) {
+  if (!call.session.authenticated()) {
     return call.reply.error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> "
         "<pass> "
@@ -125,8 +117,9 @@ void reset(const OwnCall& call) {
   fresh.cluster_port = call.client.cluster_port;
   fresh.library_name = std::move(call.client.library_name);
   fresh.library_version = std::move(call.client.library_version);
-  fresh.authenticated = call.sink.requirepass().empty();
+  fresh.login.certificate_name = std::move(call.client.login.certificate_name);
   call.client = std::move(fresh);
+  guard_of(call.client, call.sink).begin();
   call.reply.status("RESET");
 }
 

@@ -19,11 +19,13 @@ bool answers_while_loading(const Invocation& command) {
 
 // A client that connects again asks for these at once, and few try again after an error. A node that loads knows
 // neither its keyspaces nor its functions, so it cannot accept a command that names one.
-bool waits_for_the_node(Argv argv, bool in_transaction) {
+bool waits_for_the_node(Argv argv, const ClientState& client) {
   const Invocation command = look_up(argv);
   if (command.spec == nullptr) return false;
   if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
-  return (in_transaction && command.spec->form == CommandForm::kFunction) || (command.flags() & kListens) != 0;
+  // The rules would judge the stand-in.
+  if (client.login.restricted && command.known() && !answers_while_loading(command)) return true;
+  return (client.transaction.open() && command.spec->form == CommandForm::kFunction) || (command.flags() & kListens) != 0;
 }
 
 // The parser takes no part of an unfinished command out of the input, which the next session reads from its start.
@@ -72,7 +74,7 @@ void LoadingSession::on_input(std::string_view bytes) {
       break;
     }
     waits_ = step.status == ParseStatus::kCommand && session_.authenticated() &&
-             waits_for_the_node(parser_.argv(), session_.client().transaction.open());
+             waits_for_the_node(parser_.argv(), session_.client());
     if (waits_) break;
     const std::string_view command = std::string_view(input_).substr(0, step.consumed);
     if (step.status == ParseStatus::kCommand) run(command);

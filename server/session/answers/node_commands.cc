@@ -32,7 +32,6 @@ void copies_now(const OwnCall& call) {
 }
 
 constexpr OwnCommand kNodeAnswers[] = {
-    {"ACL", answer_acl},
     {"COMMAND", [](const OwnCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
     {"INFO", info},
     {"LATENCY", answer_latency},

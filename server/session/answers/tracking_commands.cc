@@ -1,12 +1,18 @@
 // CLIENT TRACKING and the subcommands around it.
+#include "server/commands/acl/user.h"
 #include "server/resp/number.h"
 #include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
 
 constexpr std::string_view kNoTarget = "ERR The client ID you want redirect to does not exist";
+
+bool is_of_same_user(const ClientState& client, const Session* other) {
+  return other != nullptr && other->client().login.user->name == client.login.user->name;
+}
 
 // These return the error, or nothing.
 std::string_view parse_tracking_options(const OwnCall& call, Tracking::Mode& mode,
@@ -30,7 +36,7 @@ std::string_view parse_tracking_options(const OwnCall& call, Tracking::Mode& mod
       const bool may_exist =
           call.hub.listeners.tracking.is_remote(mode.redirect)
               ? std::ranges::count(nodes, NodeId{mode.redirect >> kSessionBits}, &TopologyNode::id) > 0
-              : call.hub.find(mode.redirect) != nullptr;
+              : is_of_same_user(call.client, call.hub.find(mode.redirect));
       if (!may_exist) return kNoTarget;
     } else {
       return kSyntaxError;

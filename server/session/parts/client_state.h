@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -10,6 +11,19 @@
 #include "server/session/parts/transaction.h"
 
 namespace cairn::server {
+namespace acl {
+struct User;
+}
+
+// See users/guard.h.
+struct Login {
+  std::shared_ptr<const acl::User> user;  // `default` until the client has authenticated
+  uint64_t generation = 0;                // of the table that has him
+  bool restricted = false;                // he may not do everything
+  bool provisional = false;               // the table may have been old
+  std::string password_hash;              // empty: none was given
+  std::string certificate_name;           // empty: the client has no certificate that logs it in
+};
 
 // Thread safety: none; part of its session.
 struct ClientState {
@@ -19,6 +33,7 @@ struct ClientState {
 
   int proto = 2;
   Selection selected;
+  Login login;
   bool authenticated = false;
   bool closing = false;  // the connection ends behind the replies so far; nothing more is read
   bool killed = false;   // it ends now

@@ -65,8 +65,7 @@ struct CommandStats {
     if (errors.size() < kErrorKindsMax || errors.contains(name)) errors[name] += number;
   }
   // Their time is that of their script.
-  void count_script_calls(std::string_view encoded) {
-    const ScriptCalls script = ScriptCalls::decode(encoded);
+  void count_script_calls(const ScriptCalls& script) {
     for (const ScriptCalls::Count& count : script.counts()) {
       Entry& entry = of(*count.spec, count.subcommand);
       entry.calls.add_owned(count.calls);

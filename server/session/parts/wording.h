@@ -10,7 +10,6 @@
 
 namespace cairn::server {
 
-inline constexpr std::string_view kDefaultUser = "default";
 inline constexpr std::string_view kLoadingError = "LOADING cairn is loading the dataset in memory";
 
 inline bool printable(std::string_view text) {

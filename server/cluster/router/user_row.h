@@ -1,0 +1,41 @@
+// The users of the cluster as a shared row, and what this node does while it cannot tell that its copy is current.
+#pragma once
+
+#include <map>
+
+#include "server/cluster/router/shared_rows.h"
+#include "server/cluster/wire/node_facts.h"
+#include "server/session/users/users.h"
+
+namespace cairn::server {
+
+// Commands need the lease of SharedRows, which a node keeps up while it has clients. Data must not stop with group 0,
+// so after a second without an answer the node is stale, and goes on. Thread safety: on the range loop.
+class UserRow final : ShardPart, public UserStore {
+ public:
+  UserRow(const ShardPart& part, SharedRows& shared, SessionHub& hub);
+
+  Standing standing() override;
+  bool has_lease() const override { return shared_.has_lease(); }
+  void edit(Edit edit, ReplyDone done) override;
+
+  UsersFacts facts() const;
+
+ private:
+  void follow_directory();
+  void mend_databases();
+  bool renew();  // true: the lease holds
+  void tick();
+  bool outdated() const;
+
+  SharedRows& shared_;
+  SessionHub& hub_;
+  uint64_t row_hash_ = 0;                     // The table was made of this row,
+  std::map<uint32_t, KeyspaceId> by_number_;  // and these keyspaces.
+  bool behind_ = false;                       // The node has started with a newer table than its directory has.
+  bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
+  Duration unanswered_ = 0;  // in ticks, so a pause of the process does not count
+  Instant used_at_ = 0, current_at_ = 0;
+};
+
+}  // namespace cairn::server

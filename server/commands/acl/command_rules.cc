@@ -1,0 +1,102 @@
+#include "server/commands/acl/command_rules.h"
+
+#include <algorithm>
+
+#include "base/ascii.h"
+#include "server/commands/info/command_info.h"
+
+namespace cairn::server::acl {
+namespace {
+constexpr std::string_view kUnknownName = "Unknown command or category name in ACL";
+}  // namespace
+
+size_t number_of(const Invocation& command) {
+  static const std::span<const CommandSpec> commands = command_table();
+  return command.subcommand == nullptr
+             ? static_cast<size_t>(command.spec - commands.data())
+             : commands.size() + static_cast<size_t>(command.subcommand - subcommand_table().data());
+}
+
+Error rule_error(std::string_view reason) { return {ErrorCode::kInvalidArgument, std::string(reason)}; }
+
+Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
+  const std::string lower = ascii_lower(rule);
+  const std::string_view name = std::string_view(lower).substr(1);
+  const bool allowed = rule.front() == '+';
+  if (name == "@all") {
+    *this = {};
+    from_all_ = allowed;
+    if (allowed) allowed_.set();
+    return {};
+  }
+  if (name.starts_with('@')) {
+    const std::optional<uint32_t> category = find_category(name.substr(1));
+    if (!category) return rule_error(kUnknownName);
+    static const std::vector<Invocation> all = with_subcommands(command_table());
+    for (const Invocation& one : all) {
+      if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & *category) != 0)
+        set(one, allowed);
+    }
+  } else if (const Result<void> applied = apply_named(name, allowed, level); !applied) {
+    return applied;
+  }
+  remember(lower);
+  return {};
+}
+
+Result<void> CommandRules::apply_named(std::string_view name, bool allowed, uint32_t level) {
+  const auto find = [level](std::string_view full) {
+    const std::vector<Invocation> found = find_named(Argv(&full, 1));
+    return found.empty() || found.front().spec->level > level ? Invocation() : found.front();
+  };
+  const size_t bar = allowed ? name.rfind('|') : std::string_view::npos;
+  Invocation command = find(name.substr(0, bar));
+  if (command.spec != nullptr && bar != std::string_view::npos) {
+    if (command.subcommand != nullptr) return rule_error("Allowing first-arg of a subcommand is not supported");
+    if (bar + 1 == name.size()) return rule_error();
+    if (!has_subcommands(*command.spec)) {
+      first_arguments_[number_of(command)].emplace(name.substr(bar + 1));
+      return {};
+    }
+    command = find(name);
+  }
+  if (command.spec == nullptr) return rule_error(kUnknownName);
+  set(command, allowed);
+  return {};
+}
+
+void CommandRules::set(const Invocation& command, bool allowed) {
+  allowed_.set(number_of(command), allowed);
+  first_arguments_.erase(number_of(command));
+  if (command.subcommand != nullptr || !has_subcommands(*command.spec)) return;
+  for (const SubcommandSpec& sub : subcommands_of(*command.spec))
+    allowed_.set(number_of({command.spec, &sub, {}}), allowed);
+}
+
+// A rule makes the earlier ones of its name needless. Leading rules that change nothing go too.
+void CommandRules::remember(const std::string& rule) {
+  const std::string name = rule.substr(1), below = name + "|";
+  const bool of_category = name.starts_with('@'), nested = name.contains('|');
+  std::erase_if(rules_, [&](std::string_view earlier) {
+    return earlier.substr(1) == name || (!of_category && !nested && earlier.substr(1).starts_with(below));
+  });
+  rules_.push_back(rule);
+  const auto changes = [this](const std::string& one) { return one.starts_with('+') != from_all_; };
+  rules_.erase(rules_.begin(), std::ranges::find_if(rules_, changes));
+}
+
+bool CommandRules::allows_first(const Invocation& command) const {
+  const auto found = first_arguments_.find(number_of(command));
+  return found != first_arguments_.end() && command.argv.size() > 1 &&
+         std::ranges::any_of(found->second, [&](const std::string& first) {
+           return first.size() == command.argv[1].size() && first == ascii_lower(command.argv[1]);
+         });
+}
+
+std::vector<std::string> CommandRules::words() const {
+  std::vector<std::string> all{from_all_ ? "+@all" : "-@all"};
+  all.insert(all.end(), rules_.begin(), rules_.end());
+  return all;
+}
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,45 @@
+// The commands that a selector allows. Pure.
+#pragma once
+
+#include <bitset>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "server/commands/command.h"
+
+namespace cairn::server::acl {
+
+inline constexpr size_t kCommandsMax = 1024;  // with subcommands
+// Below kCommandsMax. Requires: the command is known.
+size_t number_of(const Invocation& command);
+
+// Here and in all of this folder, the message of a rule's error is the reason that ACL SETUSER gives.
+Error rule_error(std::string_view reason = "Syntax error");
+
+// It keeps the text of its rules, so `+@read` covers the commands of later builds too.
+class CommandRules {
+ public:
+  // `+name`, `-name|subcommand`, `+name|first`, `+@category` and so on. Commands above `level` are unknown.
+  Result<void> apply(std::string_view rule, uint32_t level);
+
+  bool allows(const Invocation& command) const { return allowed_[number_of(command)] || allows_first(command); }
+  bool allows_all() const { return from_all_ && rules_.empty(); }
+  std::vector<std::string> words() const;
+
+ private:
+  bool allows_first(const Invocation& command) const;
+  Result<void> apply_named(std::string_view name, bool allowed, uint32_t level);
+  void set(const Invocation& command, bool allowed);
+  void remember(const std::string& rule);
+
+  bool from_all_ = false;
+  std::vector<std::string> rules_;  // since +@all or -@all, in lower case
+  std::bitset<kCommandsMax> allowed_;
+  std::map<size_t, std::set<std::string>> first_arguments_;  // by the number of a command
+};
+
+}  // namespace cairn::server::acl

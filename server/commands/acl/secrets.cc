@@ -1,0 +1,31 @@
+#include "server/commands/acl/secrets.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+
+#include <array>
+
+namespace cairn::server::acl {
+
+std::string hash_of_secret(std::string_view secret) {
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
+  SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(), hash.data());
+  return fmt::format("{:02x}", fmt::join(hash, ""));
+}
+
+bool same_hash(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+}
+
+bool is_secret(Argv argv, size_t at) {
+  const auto is = [&](size_t place, std::string_view word) { return equals_ignoring_case(argv[place], word); };
+  if (at == 0) return false;
+  if (is(0, "AUTH") || is(0, "MIGRATE")) return true;
+  if (is(0, "HELLO")) return at >= 2;
+  if (is(0, "CONFIG")) return at >= 3 && at % 2 == 1;
+  return is(0, "ACL") && at >= 3 && (is(1, "SETUSER") || (is(1, "DRYRUN") && at > 3));
+}
+
+}  // namespace cairn::server::acl

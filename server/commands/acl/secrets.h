@@ -1,0 +1,18 @@
+// Passwords: how they are kept and compared, and where commands have them. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "server/commands/command.h"
+
+namespace cairn::server::acl {
+
+std::string hash_of_secret(std::string_view secret);  // SHA-256, as 64 digits in lower case
+bool same_hash(std::string_view a, std::string_view b);  // It takes the same time wherever the two differ.
+
+// No log and no monitor may show this argument of the command.
+bool is_secret(Argv argv, size_t at);
+inline constexpr std::string_view kRedacted = "(redacted)";
+
+}  // namespace cairn::server::acl

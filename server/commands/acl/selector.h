@@ -1,0 +1,60 @@
+// One set of rights: commands, keys, channels and databases. A command needs one selector that allows all of it. Pure.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/acl/command_rules.h"
+
+namespace cairn::server::acl {
+
+// Bits of what a command does with a key. With kNames any pattern of the key will do: STRLEN, EXISTS.
+enum Need : uint8_t { kNames = 0, kReads = 1, kWrites = 2, kReadsAndWrites = 3 };
+
+using Words = std::vector<std::string>;
+std::string joined(const Words& words);  // with blanks
+
+class Selector {
+ public:
+  Result<void> apply(std::string_view rule, uint32_t level);
+
+  const CommandRules& commands() const { return commands_; }
+  bool allows_key(std::string_view key, uint8_t need) const;
+  bool allows_prefix(std::string_view prefix, uint8_t need) const;  // all keys that begin so, by one pattern
+  // A subscriber's pattern must equal an allowed one.
+  bool allows_channel(std::string_view name, bool is_pattern) const;
+  bool allows_database(uint32_t number) const { return !databases_ || databases_->contains(number); }
+  bool allows_all() const { return commands_.allows_all() && all_keys_ && all_channels_ && !databases_; }
+
+  const std::optional<std::set<uint32_t>>& databases() const { return databases_; }  // none: all
+  void drop_database(uint32_t number);
+
+  // The parts of ACL GETUSER, and all rules that make this selector of a new one.
+  Words key_words() const;
+  Words channel_words() const;
+  std::string database_word() const;  // empty: all
+  Words words() const;
+
+ private:
+  struct KeyPattern {
+    std::string text;
+    uint8_t need = kNames;
+    bool is_prefix = false;  // its only wildcard is a star at the end
+    std::string_view head() const { return std::string_view(text).substr(0, text.size() - 1); }
+  };
+
+  Result<void> add_keys(std::string_view rule);
+  Result<void> add_channels(std::string_view pattern);
+  Result<void> set_databases(std::string_view list);
+
+  CommandRules commands_;
+  bool all_keys_ = false, all_channels_ = false;
+  std::vector<KeyPattern> keys_;
+  Words channels_;
+  std::optional<std::set<uint32_t>> databases_;
+};
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,169 @@
+#include "server/commands/acl/user.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <ranges>
+
+#include "base/ascii.h"
+#include "base/codec.h"
+#include "server/commands/acl/secrets.h"
+
+namespace cairn::server::acl {
+namespace {
+constexpr auto kRoleNames = std::to_array<std::string_view>({"none", "viewer", "operator", "admin"});
+constexpr size_t kQuotedRuleMax = 1024;
+
+Result<Selector> parse_selector(std::string_view rules, uint32_t level) {
+  Selector selector;
+  for (const auto part : std::views::split(rules, ' ')) {
+    if (part.empty()) continue;
+    if (const Result<void> applied = selector.apply({part.begin(), part.end()}, level); !applied)
+      return applied.error();
+  }
+  return selector;
+}
+
+std::string_view shown(std::string_view rule) { return rule.substr(0, std::min(rule.find('\0'), kQuotedRuleMax)); }
+}  // namespace
+
+std::string_view to_string(Role role) { return kRoleNames.at(static_cast<size_t>(role)); }
+
+std::optional<Role> parse_role(std::string_view name) {
+  const auto* found = std::ranges::find(kRoleNames, name);
+  return found == kRoleNames.end() ? std::nullopt : std::optional(static_cast<Role>(found - kRoleNames.begin()));
+}
+
+std::string encode_selectors(Selectors selectors) {
+  std::string out;
+  for (const Selector& selector : selectors) put_bytes(out, joined(selector.words()));
+  return out;
+}
+
+std::vector<Selector> decode_selectors(std::string_view bytes) {
+  std::vector<Selector> all;
+  for (Decoder in(bytes); in.ok() && !in.at_end();)
+    all.push_back(parse_selector(in.bytes(), kBuildLevel).value_or(Selector()));
+  if (all.empty()) all.emplace_back();
+  return all;
+}
+
+User User::initial_default() {
+  User user{.name = std::string(kDefaultName), .enabled = true, .no_password = true, .node_passwords = true};
+  user.selectors.front() = *parse_selector("~* &* +@all", kBuildLevel);
+  return user;
+}
+
+Result<void> User::apply(Argv rules, uint32_t level) {
+  Words whole;  // a selector may come in several words
+  std::optional<std::string_view> opening;
+  for (const std::string_view rule : rules) {
+    opening ? whole.back().append(" ").append(rule) : whole.emplace_back(rule);
+    if (!opening && rule.starts_with('(')) opening = rule;
+    if (rule.ends_with(')')) opening.reset();
+  }
+  if (opening)
+    return rule_error(fmt::format("ERR Unmatched parenthesis in acl selector starting at '{}'.", shown(*opening)));
+  for (const std::string& rule : whole) {
+    if (const Result<void> applied = apply_one(rule, level); !applied)
+      return rule_error(
+          fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", shown(rule), applied.error().message));
+  }
+  return {};
+}
+
+Result<void> User::apply_one(std::string_view rule, uint32_t level) {
+  if (rule.empty()) return {};
+  if (std::string_view("><#!").contains(rule.front())) return change_password(rule);
+  if (rule.starts_with('(')) return add_selector(rule.substr(1, rule.size() - 2), level);
+  const std::string word = ascii_lower(rule);
+  if (word == "on" || word == "off") {
+    enabled = word == "on";
+  } else if (word == "nopass" || word == "resetpass") {
+    no_password = word == "nopass";
+    node_passwords = false;
+    password_hashes.clear();
+  } else if (word == "sanitize-payload" || word == "skip-sanitize-payload") {
+    payload_flag = word;
+  } else if (word == "clearselectors") {
+    selectors.resize(1);
+  } else if (word == "reset") {
+    *this = {.name = name, .born = born, .payload_flag = "sanitize-payload", .role = role, .tokens = tokens};
+  } else {
+    return selectors.front().apply(rule, level);
+  }
+  return {};
+}
+
+Result<void> User::change_password(std::string_view rule) {
+  const bool adds = rule.front() == '>' || rule.front() == '#', clear = rule.front() == '>' || rule.front() == '<';
+  const std::string hash = clear ? hash_of_secret(rule.substr(1)) : std::string(rule.substr(1));
+  if (hash.size() != 64 || hash.find_first_not_of("0123456789abcdef") != std::string::npos)
+    return rule_error(
+        "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters");
+  if (!adds) {
+    if (std::erase(password_hashes, hash) != 0) return {};
+    return rule_error(node_passwords ? "The password you are trying to remove from the user does not exist, or is "
+                                       "`requirepass`, which resetpass removes"
+                                     : "The password you are trying to remove from the user does not exist");
+  }
+  no_password = false;
+  if (std::ranges::count(password_hashes, hash) != 0) return {};
+  if (password_hashes.size() == kPasswordsMax) return rule_error(fmt::format("more than {} passwords", kPasswordsMax));
+  password_hashes.push_back(hash);
+  return {};
+}
+
+Result<void> User::add_selector(std::string_view rules, uint32_t level) {
+  if (selectors.size() > kSelectorsMax) return rule_error(fmt::format("more than {} selectors", kSelectorsMax));
+  CAIRN_TRY(Selector selector, parse_selector(rules, level));
+  selectors.push_back(std::move(selector));
+  return {};
+}
+
+bool User::is_open(NodePasswords node) const { return no_password && (!node_passwords || node.first.empty()); }
+
+bool User::accepts(std::string_view password_hash, NodePasswords node) const {
+  bool right = is_open(node);
+  for (const std::string& hash : hashes(node)) right = same_hash(hash, password_hash) || right;
+  return right && enabled;
+}
+
+bool User::may_read(std::string_view key, bool in_all_databases) const {
+  return std::ranges::any_of(selectors, [&](const Selector& selector) {
+    return (!in_all_databases || !selector.databases()) && selector.allows_key(key, kReads);
+  });
+}
+
+bool User::may_hear(std::string_view channel, bool is_pattern) const {
+  return std::ranges::any_of(selectors, [&](const Selector& one) { return one.allows_channel(channel, is_pattern); });
+}
+
+Words User::flags(NodePasswords node) const {
+  Words all{enabled ? "on" : "off"};
+  if (is_open(node)) all.emplace_back("nopass");
+  if (!payload_flag.empty()) all.push_back(payload_flag);
+  return all;
+}
+
+Words User::hashes(NodePasswords node) const {
+  Words all;
+  for (const std::string_view password : {node.first, node.second}) {
+    if (node_passwords && !password.empty()) all.push_back(hash_of_secret(password));
+  }
+  for (const std::string& hash : password_hashes) {
+    if (!node_passwords || std::ranges::count(all, hash) == 0) all.push_back(hash);
+  }
+  return all;
+}
+
+Words User::words(NodePasswords node) const {
+  Words all = flags(node);
+  for (const std::string& hash : hashes(node)) all.push_back("#" + hash);
+  std::ranges::move(selectors.front().words(), std::back_inserter(all));
+  for (const Selector& selector : Selectors(selectors).subspan(1)) all.push_back("(" + joined(selector.words()) + ")");
+  return all;
+}
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,73 @@
+// A user: how he logs in, and what he may do (docs/operating/users.md). Pure.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/commands/acl/selector.h"
+
+namespace cairn::server::acl {
+
+inline constexpr std::string_view kDefaultName = "default";
+
+// In the admin API. Each may do what the ones before it may.
+enum class Role : uint8_t { kNone, kViewer, kOperator, kAdmin };
+std::string_view to_string(Role role);
+std::optional<Role> parse_role(std::string_view name);
+
+// `requirepass` and `requirepass_second` of one node. Empty: there is none.
+struct NodePasswords {
+  std::string_view first = {}, second = {};
+};
+
+// A bearer token of the admin API.
+struct Token {
+  std::string name, hash;  // hash_of_secret()
+  uint64_t expires_ms = 0;  // since 1970; 0: never
+};
+
+using Selectors = std::span<const Selector>;
+// A script carries these bytes to the leader of its range. Selectors that cannot be read allow nothing.
+std::string encode_selectors(Selectors selectors);
+std::vector<Selector> decode_selectors(std::string_view bytes);
+
+struct User {
+  static constexpr size_t kPasswordsMax = 1000, kSelectorsMax = 1000;
+
+  std::string name;
+  uint64_t born = 0;  // the version of the table that made him: a later user of this name is another one
+  bool enabled = false;
+  bool no_password = false;
+  bool node_passwords = false;  // he is `default`, and takes those of each node
+  Words password_hashes = {};
+  std::string payload_flag = {};  // Redis' word on RESTORE. Cairn checks every payload.
+  std::vector<Selector> selectors = {Selector()};  // the root one first
+  Role role = Role::kNone;                         // No rule changes these two.
+  std::vector<Token> tokens = {};
+  std::string encoded_selectors = {};  // UserTable::put() sets it
+
+  static User initial_default();
+
+  // The rules of ACL SETUSER. The message of an error is the text of its reply; some rules may have been applied.
+  Result<void> apply(Argv rules, uint32_t level);
+
+  bool is_open(NodePasswords node) const;  // any password will do
+  bool accepts(std::string_view password_hash, NodePasswords node) const;
+  bool unrestricted() const { return selectors.front().allows_all(); }
+  bool may_read(std::string_view key, bool in_all_databases) const;
+  bool may_hear(std::string_view channel, bool is_pattern) const;
+
+  Words flags(NodePasswords node) const;
+  Words hashes(NodePasswords node) const;
+  Words words(NodePasswords node) const;  // the rules that make him of a new user
+
+ private:
+  Result<void> apply_one(std::string_view rule, uint32_t level);
+  Result<void> change_password(std::string_view rule);
+  Result<void> add_selector(std::string_view rules, uint32_t level);
+};
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,147 @@
+#include "server/commands/acl/user_table.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/codec.h"
+
+namespace cairn::server::acl {
+namespace {
+constexpr uint8_t kRowFormat = 1;
+constexpr uint8_t kEnabledBit = 1, kNoPasswordBit = 2, kNodePasswordsBit = 4;
+
+void put_user(std::string& out, const User& user) {
+  put_bytes(out, user.name);
+  put_varint(out, user.born);
+  put_u8(out, static_cast<uint8_t>((user.enabled ? kEnabledBit : 0) | (user.no_password ? kNoPasswordBit : 0) |
+                                   (user.node_passwords ? kNodePasswordsBit : 0)));
+  put_u8(out, static_cast<uint8_t>(user.role));
+  put_bytes(out, user.payload_flag);
+  put_bytes(out, user.encoded_selectors);
+  put_varint(out, user.password_hashes.size());
+  for (const std::string& hash : user.password_hashes) put_bytes(out, hash);
+  put_varint(out, user.tokens.size());
+  for (const Token& token : user.tokens) {
+    put_bytes(out, token.name);
+    put_bytes(out, token.hash);
+    put_varint(out, token.expires_ms);
+  }
+}
+
+User get_user(Decoder& in) {
+  User user{std::string(in.bytes()), in.varint()};
+  const uint8_t bits = in.u8(), role = in.u8();
+  user.enabled = (bits & kEnabledBit) != 0;
+  user.no_password = (bits & kNoPasswordBit) != 0;
+  user.node_passwords = (bits & kNodePasswordsBit) != 0;
+  user.role = role <= static_cast<uint8_t>(Role::kAdmin) ? static_cast<Role>(role) : Role::kNone;
+  user.payload_flag = in.bytes();
+  user.selectors = decode_selectors(in.bytes());
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) user.password_hashes.emplace_back(in.bytes());
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left)
+    user.tokens.push_back({std::string(in.bytes()), std::string(in.bytes()), in.varint()});
+  return user;
+}
+
+Result<void> check_editor(const UserTable::Pointer& user, Role editor) {
+  if (user == nullptr || user->role == Role::kNone || editor == Role::kAdmin) return {};
+  return Error{ErrorCode::kUnsupported,
+               fmt::format("NOPERM the user '{}' has a role, so only an admin may change him", user->name)};
+}
+}  // namespace
+
+UserTable::UserTable() { put(User::initial_default()); }
+
+UserTable UserTable::decode(std::string_view row) {
+  UserTable table;
+  if (row.empty()) return table;
+  Decoder in(row);
+  const bool known = in.u8() == kRowFormat;
+  table.version_ = std::max<uint64_t>(in.varint(), 1);
+  table.put({std::string(kDefaultName)});
+  UserTable closed = table;
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    const auto number = static_cast<uint32_t>(in.varint());
+    table.keyspaces_[number] = KeyspaceId{in.u32()};
+  }
+  while (known && in.ok() && !in.at_end()) table.put(get_user(in));
+  return known && in.ok() ? std::move(table) : std::move(closed);
+}
+
+std::string UserTable::encode() const {
+  std::string out;
+  put_u8(out, kRowFormat);
+  put_varint(out, version_);
+  put_varint(out, keyspaces_.size());
+  for (const auto& [number, keyspace] : keyspaces_) {
+    put_varint(out, number);
+    put_u32(out, keyspace.value);
+  }
+  for (const auto& [name, user] : users_) put_user(out, *user);
+  return out;
+}
+
+UserTable::Pointer UserTable::find(std::string_view name) const {
+  const auto found = users_.find(name);
+  return found == users_.end() ? nullptr : found->second;
+}
+
+void UserTable::put(User user) {
+  user.encoded_selectors = encode_selectors(user.selectors);
+  Pointer& place = users_[user.name];
+  place = std::make_shared<const User>(std::move(user));
+  if (place->name == kDefaultName) default_ = place;
+}
+
+Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor, uint32_t level) {
+  if (name.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos)
+    return rule_error("ERR Usernames can't contain spaces or null characters");
+  if (name.size() > kNameBytesMax) return rule_error(fmt::format("ERR a user's name has {} bytes at most", kNameBytesMax));
+  size_t bytes = rules.size();
+  for (const std::string_view rule : rules) bytes += rule.size();
+  if (bytes > kBytesMax) return rule_error(fmt::format("ERR the rules have more than {} bytes", kBytesMax));
+  const Pointer before = find(name);
+  if (const Result<void> allowed = check_editor(before, editor); !allowed) return allowed;
+  User user = before != nullptr ? *before : User{std::string(name), version_};
+  if (const Result<void> applied = user.apply(rules, level); !applied) return applied;
+  put(std::move(user));
+  return {};
+}
+
+Result<bool> UserTable::delete_user(std::string_view name, Role editor) {
+  if (name == kDefaultName) return rule_error("ERR The 'default' user cannot be removed");
+  if (const Result<void> allowed = check_editor(find(name), editor); !allowed) return allowed.error();
+  return users_.erase(std::string(name)) != 0;
+}
+
+void UserTable::drop_database(uint32_t number) {
+  const auto names_it = [number](const Selector& one) { return one.databases() && one.allows_database(number); };
+  for (const auto& [name, before] : users_) {
+    if (std::ranges::none_of(before->selectors, names_it)) continue;
+    User user = *before;
+    for (Selector& selector : user.selectors) selector.drop_database(number);
+    put(std::move(user));
+  }
+}
+
+bool UserTable::follow_keyspaces(const std::map<uint32_t, KeyspaceId>& by_number) {
+  for (const auto& [number, keyspace] : keyspaces_) {
+    const auto now = by_number.find(number);
+    if (now == by_number.end() || now->second != keyspace) drop_database(number);
+  }
+  std::map<uint32_t, KeyspaceId> named;
+  for (const auto& [name, user] : users_) {
+    for (const Selector& selector : user->selectors) {
+      if (!selector.databases()) continue;
+      for (const uint32_t number : *selector.databases()) {
+        if (const auto found = by_number.find(number); found != by_number.end()) named.insert(*found);
+      }
+    }
+  }
+  const bool changed = named != keyspaces_;
+  keyspaces_ = std::move(named);
+  return changed;
+}
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,52 @@
+// All users of a cluster: the row `u` of the system range (docs/internals/formats/system-range.md). Pure.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "base/types.h"
+#include "server/commands/acl/user.h"
+
+namespace cairn::server::acl {
+
+// Copies share their users, which never change. The message of an error is the text of its reply.
+class UserTable {
+ public:
+  static constexpr size_t kBytesMax = 1U << 20;  // of the row
+  static constexpr size_t kNameBytesMax = 1024;
+  using Pointer = std::shared_ptr<const User>;
+  using Users = std::map<std::string, Pointer, std::less<>>;
+
+  UserTable();  // It has only `default`, and the version 0.
+  // An empty row is a new table. What cannot be read allows nothing.
+  static UserTable decode(std::string_view row);
+  std::string encode() const;
+
+  uint64_t version() const { return version_; }
+  const Users& users() const { return users_; }
+  Pointer find(std::string_view name) const;  // null: there is none
+  const Pointer& default_user() const { return default_; }
+
+  // One change of the row is next_version(), any of the calls below, and encode().
+  void next_version() { ++version_; }
+  // `editor`: only an admin may change a user who has a role. An error has changed nothing.
+  Result<void> set_user(std::string_view name, Argv rules, Role editor, uint32_t level = kBuildLevel);
+  Result<bool> delete_user(std::string_view name, Role editor);  // false: there was none
+  void put(User user);
+
+  // `db=` names a keyspace, and not whichever one gets its number later. So the table notes which keyspace has each
+  // named number, and takes the numbers of deleted ones out of all rules. False: nothing has changed.
+  bool follow_keyspaces(const std::map<uint32_t, KeyspaceId>& by_number);
+
+ private:
+  void drop_database(uint32_t number);
+
+  uint64_t version_ = 0;
+  Users users_;
+  Pointer default_;
+  std::map<uint32_t, KeyspaceId> keyspaces_;
+};
+
+}  // namespace cairn::server::acl

@@ -1,0 +1,174 @@
+// The subcommands of ACL.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <openssl/rand.h>
+
+#include <array>
+
+#include "server/commands/acl/user_table.h"
+#include "server/commands/info/command_info.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+#include "server/resp/number.h"
+#include "server/session/own_commands.h"
+#include "server/session/parts/wording.h"
+#include "server/session/users/guard.h"
+
+namespace cairn::server {
+namespace {
+
+const acl::UserTable& users_of(const OwnCall& call) { return *call.hub.users.table(); }
+
+void write_bulks(const acl::Words& words, RespWriter& reply) {
+  for (const std::string& word : words) reply.bulk(word);
+}
+
+// Redis 7.0 has no databases, so they show only where they restrict.
+void write_rights(const acl::Selector& selector, size_t other_fields, RespWriter& reply) {
+  if (other_fields == 0) reply.map(selector.databases() ? 4 : 3);
+  write_bulks({"commands", acl::joined(selector.commands().words()), "keys", acl::joined(selector.key_words()),
+               "channels", acl::joined(selector.channel_words())},
+              reply);
+  if (selector.databases()) write_bulks({"databases", selector.database_word()}, reply);
+}
+
+void acl_getuser(const OwnCall& call) {
+  const auto user = users_of(call).find(call.argv[2]);
+  RespWriter& reply = call.reply;
+  if (user == nullptr) return reply.null();
+  const acl::Words flags = user->flags(node_passwords(call.sink)), hashes = user->hashes(node_passwords(call.sink));
+  reply.map(user->selectors.front().databases() ? 7 : 6);
+  reply.bulk("flags");
+  reply.set(flags.size());
+  write_bulks(flags, reply);
+  reply.bulk("passwords");
+  reply.array(hashes.size());
+  write_bulks(hashes, reply);
+  write_rights(user->selectors.front(), 3, reply);
+  reply.bulk("selectors");
+  reply.array(user->selectors.size() - 1);
+  for (const acl::Selector& selector : acl::Selectors(user->selectors).subspan(1)) write_rights(selector, 0, reply);
+}
+
+void acl_list(const OwnCall& call) {
+  call.reply.array(users_of(call).users().size());
+  for (const auto& [name, user] : users_of(call).users())
+    call.reply.bulk(fmt::format("user {} {}", name, acl::joined(user->words(node_passwords(call.sink)))));
+}
+
+void acl_users(const OwnCall& call) {
+  call.reply.array(users_of(call).users().size());
+  for (const auto& [name, user] : users_of(call).users()) call.reply.bulk(name);
+}
+
+void acl_dryrun(const OwnCall& call) {
+  const auto user = users_of(call).find(call.argv[2]);
+  if (user == nullptr) return call.reply.error(quoted_error("ERR User '", call.argv[2], "' not found"));
+  const Invocation asked = look_up(call.argv.subspan(3));
+  if (!asked.known()) return call.reply.error(quoted_error("ERR Command '", call.argv[3], "' not found"));
+  if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
+  const auto denial = guard_of(call.client, call.sink).judge(*user, asked, call.client.selected);
+  denial ? call.reply.bulk(denial->dry_run_reply()) : call.reply.ok();
+}
+
+void acl_cat(const OwnCall& call) {
+  if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));
+  const std::vector<std::string_view> categories = acl_categories();
+  const auto names =
+      call.argv.size() == 2 ? acl::Words(categories.begin(), categories.end()) : commands_of_category(call.argv[2]);
+  if (!names) return call.reply.error(quoted_error("ERR Unknown category '", call.argv[2]));
+  call.reply.array(names->size());
+  write_bulks(*names, call.reply);
+}
+
+void acl_genpass(const OwnCall& call) {
+  constexpr int64_t kBitsMax = 4096;
+  int64_t bits = 256;
+  if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));
+  if (call.argv.size() == 3 && !parse_integer(call.argv[2], bits)) return call.reply.error(kNotAnInteger);
+  if (bits <= 0 || bits > kBitsMax) {
+    return call.reply.error(
+        "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096");
+  }
+  std::array<unsigned char, kBitsMax / 8> bytes{};
+  if (RAND_bytes(bytes.data(), bytes.size()) != 1) return call.reply.error("ERR the system gives no random bytes");
+  call.reply.bulk(fmt::format("{:02x}", fmt::join(bytes, "")).substr(0, static_cast<size_t>(bits + 3) / 4));
+}
+
+void acl_log(const OwnCall& call) {
+  DenialLog& log = call.hub.users.log;
+  int64_t most = 10;
+  if (call.argv.size() > 3) return call.reply.error(odd_arguments("ACL", call.argv[1]));
+  if (call.argv.size() == 3 && equals_ignoring_case(call.argv[2], "RESET")) {
+    log.clear();
+    return call.reply.ok();
+  }
+  if (call.argv.size() == 3 && !parse_integer(call.argv[2], most)) return call.reply.error(kNotAnInteger);
+  const auto count = static_cast<size_t>(std::clamp<int64_t>(most, 0, std::ssize(log.entries())));
+  call.reply.array(count);
+  for (size_t i = 0; i < count; ++i) {
+    const DenialLog::Entry& entry = log.entries()[i];
+    call.reply.map(7);
+    call.reply.bulk("count");
+    call.reply.integer(static_cast<int64_t>(entry.count));
+    write_bulks({"reason", entry.reason, "context", entry.context, "object", entry.object, "username", entry.user,
+                 "age-seconds"},
+                call.reply);
+    const uint64_t age_ms = (call.sink.now() - entry.at) / kMillisecond;
+    write_score(call.reply, static_cast<double>(age_ms) / 1000);
+    write_bulks({"client-info", entry.client}, call.reply);
+  }
+}
+
+// `reply` is what the client gets in place of +OK.
+void edit_users(const OwnCall& call, UserStore::Edit edit, std::shared_ptr<std::string> reply = nullptr) {
+  UserStore* store = call.hub.users.store;
+  if (store == nullptr) return call.reply.error(kLoadingError);
+  call.answer_later([store, edit = std::move(edit), reply = std::move(reply)](ReplyDone done) {
+    store->edit(edit, [reply, done = std::move(done)](std::string_view text) {
+      done(reply == nullptr || text.starts_with('-') ? text : *reply);
+    });
+  });
+}
+
+void acl_setuser(const OwnCall& call) {
+  edit_users(call, [words = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
+                    level = call.sink.level()](acl::UserTable& table) {
+    const std::vector<std::string_view> rules(words.begin() + 1, words.end());
+    return table.set_user(words.front(), rules, role, level);
+  });
+}
+
+void acl_deluser(const OwnCall& call) {
+  const auto reply = std::make_shared<std::string>();
+  const auto edit = [names = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
+                     reply](acl::UserTable& table) -> Result<void> {
+    size_t deleted = 0;
+    for (const std::string& name : names) {
+      CAIRN_TRY(const bool was_there, table.delete_user(name, role));
+      deleted += was_there ? 1 : 0;
+    }
+    *reply = fmt::format(":{}\r\n", deleted);
+    return {};
+  };
+  edit_users(call, edit, reply);
+}
+
+constexpr auto kUserAnswers = std::to_array<OwnCommand>({
+    {"ACL CAT", acl_cat},
+    {"ACL DELUSER", acl_deluser},
+    {"ACL DRYRUN", acl_dryrun},
+    {"ACL GENPASS", acl_genpass},
+    {"ACL GETUSER", acl_getuser},
+    {"ACL LIST", acl_list},
+    {"ACL LOG", acl_log},
+    {"ACL SAVE", [](const OwnCall& call) { call.reply.ok(); }},
+    {"ACL SETUSER", acl_setuser},
+    {"ACL USERS", acl_users},
+    {"ACL WHOAMI", [](const OwnCall& call) { call.reply.bulk(call.client.login.user->name); }},
+});
+
+}  // namespace
+
+std::span<const OwnCommand> user_answers() { return kUserAnswers; }
+
+}  // namespace cairn::server

@@ -1,0 +1,29 @@
+// ACL LOG: the latest denials and failed logins of this node.
+#pragma once
+
+#include <deque>
+#include <string>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+class DenialLog {
+ public:
+  static constexpr size_t kEntriesMax = 128;
+  struct Entry {
+    std::string reason, context, object, user;
+    std::string client;  // its line of CLIENT LIST
+    Instant at = 0;      // of the latest one
+    uint64_t count = 1;
+  };
+
+  void add(Entry entry);  // Equal ones within a minute are counted together.
+  void clear() { entries_.clear(); }
+  const std::deque<Entry>& entries() const { return entries_; }  // the newest first
+
+ private:
+  std::deque<Entry> entries_;
+};
+
+}  // namespace cairn::server

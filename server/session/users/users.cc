@@ -1,0 +1,16 @@
+#include "server/session/users/users.h"
+
+#include "server/commands/acl/user_table.h"
+
+namespace cairn::server {
+
+Users::Users() : table_(std::make_shared<const acl::UserTable>()) {}
+
+void Users::adopt(Table table) {
+  table_ = std::move(table);
+  stored_ = table_->version() != 0;
+  ++generation_;
+  if (changed) changed(table_);
+}
+
+}  // namespace cairn::server
