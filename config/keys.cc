@@ -6,7 +6,7 @@
 namespace cairn::config {
 namespace {
 
-constexpr bool kReload = true, kSeveral = true;
+constexpr bool kReload = true, kSeveral = true, kByFileOnly = true;
 
 using C = NodeConfig;
 #define TEXT(member) \
@@ -17,6 +17,17 @@ using C = NodeConfig;
 #define CHOICE(member, parse, name)                                                                                  \
   [](C& c, std::string v) { c.member = parse(v); }, nullptr, [](const C& c) { return std::string(name(c.member)); }, \
       nullptr
+// An enum whose values are in the order of `names`.
+#define NAMED(member, names)                                                                 \
+  [](C& c, std::string v) {                                                                  \
+    c.member = static_cast<decltype(c.member)>(std::ranges::find(names, v) - names.begin()); \
+  },                                                                                         \
+      nullptr, [](const C& c) { return std::string(names[static_cast<size_t>(c.member)]); }, nullptr
+#define PATH(member) TEXT(member), 0, 0, kReload, !kSeveral, kByFileOnly
+
+constexpr std::array<std::string_view, 3> kAdminTlsNames = {"off", "accept", "require"};
+constexpr std::array<std::string_view, 3> kTlsAuthNames = {"no", "optional", "required"};
+constexpr std::array<std::string_view, 2> kTlsUserNames = {"off", "cn"};
 
 constexpr std::string_view kRedirectNames[] = {"auto", "always", "never"};  // in the order of RedirectMode
 RedirectMode parse_redirect(std::string_view name) {
@@ -40,6 +51,14 @@ constexpr KeySpec kKeys[] = {
      "names by which the admin API is reached, beside localhost, addresses and the host of admin.advertise",
      TEXT(admin_hosts), 0, 0, false, kSeveral},
     {"admin.listen", KeyKind::kAddress, "HOST:PORT", "where the admin HTTP API listens", TEXT(admin_listen)},
+    {"admin.tls", KeyKind::kChoice, "off | accept | require",
+     "HTTPS on the admin port; accept: beside HTTP; require: only /livez and /readyz answer HTTP too",
+     NAMED(tls.admin_mode, kAdminTlsNames), 0, 0, kReload},
+    {"admin.tls_ca_file", KeyKind::kText, "a file", "in place of tls.ca_file, for the admin API", PATH(tls.admin.ca)},
+    {"admin.tls_cert_file", KeyKind::kText, "a file", "in place of tls.cert_file, for the admin API",
+     PATH(tls.admin.cert)},
+    {"admin.tls_key_file", KeyKind::kText, "a file", "in place of tls.key_file, for the admin API",
+     PATH(tls.admin.key)},
     {"admin.token", KeyKind::kSecret, "16 characters or more",
      "bearer token of the admin API; needed by all but /, /livez and /readyz", TEXT(admin_token)},
     {"client.advertise", KeyKind::kAddress, "HOST:PORT", "where clients reach this node; default: client.listen",
@@ -55,7 +74,8 @@ constexpr KeySpec kKeys[] = {
      TEXT(client_cluster_listen)},
     {"client.idle_timeout", KeyKind::kDuration, "[0, 1000h]", "silence after which a client is disconnected; 0: never",
      NUMBER(connections.idle_timeout), 0, 1000 * 3600 * kSecond, kReload},
-    {"client.listen", KeyKind::kAddress, "HOST:PORT", "where Redis clients connect", TEXT(client_listen)},
+    {"client.listen", KeyKind::kAddress, "HOST:PORT or off", "where Redis clients connect without TLS",
+     TEXT(client_listen)},
     {"client.login_timeout", KeyKind::kDuration, "[0, 1h]",
      "time in which a client must authenticate, with requirepass; 0: no limit", NUMBER(connections.login_timeout), 0,
      3600 * kSecond, kReload},
@@ -84,6 +104,19 @@ constexpr KeySpec kKeys[] = {
     {"client.tcp_keepalive", KeyKind::kDuration, "[0, 24h]",
      "silence after which a client's host is probed, for connections made from then on; 0: never",
      NUMBER(connections.keepalive), 0, 24 * 3600 * kSecond, kReload},
+    {"client.tls_advertise", KeyKind::kAddress, "HOST:PORT",
+     "where clients reach the TLS port, by a name that the certificate has; default: client.tls_listen",
+     TEXT(client_tls_advertise)},
+    {"client.tls_auth", KeyKind::kChoice, "no | optional | required",
+     "whether clients show a certificate of an authority in tls.ca_file", NAMED(tls.client_auth, kTlsAuthNames), 0, 0,
+     kReload},
+    {"client.tls_ca_file", KeyKind::kText, "a file", "in place of tls.ca_file, for clients", PATH(tls.client.ca)},
+    {"client.tls_cert_file", KeyKind::kText, "a file", "in place of tls.cert_file, for clients", PATH(tls.client.cert)},
+    {"client.tls_key_file", KeyKind::kText, "a file", "in place of tls.key_file, for clients", PATH(tls.client.key)},
+    {"client.tls_listen", KeyKind::kAddress, "HOST:PORT or off", "where Redis clients connect with TLS",
+     TEXT(client_tls_listen)},
+    {"client.tls_user", KeyKind::kChoice, "off | cn", "cn: a client's certificate logs in the user of its common name",
+     NAMED(tls.client_user_is_cn, kTlsUserNames), 0, 0, kReload},
     {"cluster.balance", KeyKind::kBool, "true | false",
      "lets ranges split, merge and spread by themselves; lost copies are made again in any case", NUMBER(node.balance),
      0, 1, kReload},
@@ -163,6 +196,15 @@ constexpr KeySpec kKeys[] = {
      TEXT(peer_secret), 0, 0, kReload},
     {"peer.secret_second", KeyKind::kSecret, "text", "another one that is accepted, while peer.secret is changed",
      TEXT(peer_secret_second), 0, 0, kReload},
+    {"peer.tls", KeyKind::kChoice, "off | accept | dial | require",
+     "TLS between nodes; a running cluster takes these steps one after the other", NAMED(tls.peer_step, kPeerTlsNames),
+     0, 0, kReload},
+    {"peer.tls_ca_file", KeyKind::kText, "a file", "in place of tls.ca_file, for other nodes", PATH(tls.peer.ca)},
+    {"peer.tls_cert_file", KeyKind::kText, "a file", "in place of tls.cert_file, for other nodes", PATH(tls.peer.cert)},
+    {"peer.tls_key_file", KeyKind::kText, "a file", "in place of tls.key_file, for other nodes", PATH(tls.peer.key)},
+    {"peer.tls_names", KeyKind::kText, "names",
+     "alternative names by which a certificate is that of a node, beside cairn-node", TEXT(tls.peer_names), 0, 0,
+     kReload, kSeveral, kByFileOnly},
     {"requirepass", KeyKind::kSecret, "text", "password of Redis clients (AUTH)", TEXT(node.requirepass), 0, 0,
      kReload},
     {"requirepass_second", KeyKind::kSecret, "text", "another one that is accepted, while requirepass is changed",
@@ -220,7 +262,18 @@ constexpr KeySpec kKeys[] = {
     {"storage.scrub_interval", KeyKind::kDuration, "[0, 8760h]",
      "time between two scrubs of all SSTables, restarts included; 0: only on request", NUMBER(node.scrub_interval), 0,
      8760 * 3600 * kSecond, kReload},
+    {"tls.ca_file", KeyKind::kText, "a file", "the authorities whose certificates this node trusts, as PEM",
+     PATH(tls.all.ca)},
+    {"tls.cert_file", KeyKind::kText, "a file", "this node's certificate and then the intermediate ones, as PEM",
+     PATH(tls.all.cert)},
+    {"tls.dir", KeyKind::kText, "a directory",
+     "has ca.crt, node.crt and node.key, as `cairnd cert` makes them; for the files that no other key names",
+     PATH(tls.dir)},
+    {"tls.key_file", KeyKind::kText, "a file", "the private key of tls.cert_file, as PEM without a passphrase",
+     PATH(tls.all.key)},
 };
+#undef PATH
+#undef NAMED
 #undef CHOICE
 #undef TEXT
 #undef NUMBER

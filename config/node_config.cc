@@ -38,12 +38,14 @@ Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
                                     ", or `insecure: true`");
   };
   std::vector<std::pair<const char*, const std::string*>> bindings = {{"client.listen", &config.client_listen},
+                                                                      {"client.tls_listen", &config.client_tls_listen},
                                                                       {"peer.listen", &config.peer_listen},
                                                                       {"admin.listen", &config.admin_listen}};
   if (is_address(config.client_cluster_listen))
     bindings.emplace_back("client.cluster_listen", &config.client_cluster_listen);
   for (const auto& [key, address] : bindings) {
-    if (!is_loopback(*address) && (config.node.requirepass.empty() || config.peer_secret.empty())) {
+    if (*address != "off" && !is_loopback(*address) &&
+        (config.node.requirepass.empty() || config.peer_secret.empty())) {
       return beyond(key, *address, "`requirepass` and `peer.secret`");
     }
   }
@@ -67,16 +69,36 @@ Result<void> check_cluster_port(const NodeConfig& config, const Origin& origin) 
     return wrong(", but `client.cluster_advertise` is set: name the HOST:PORT that it leads to");
   }
   const auto shares_port = [&](const std::string& other) {
-    return !other.empty() && port_of(other) == port_of(listen);
+    return other.contains(':') && port_of(other) == port_of(listen);
   };
-  if (shares_port(config.client_listen) || shares_port(config.peer_listen) || shares_port(config.admin_listen) ||
-      (advertise.empty() && shares_port(config.client_advertise)))
+  if (shares_port(config.client_listen) || shares_port(config.client_tls_listen) || shares_port(config.peer_listen) ||
+      shares_port(config.admin_listen) || (advertise.empty() && shares_port(config.first_client_advertise())))
     return wrong(", where this node listens for others; it needs a port of its own");
-  if (advertise.empty() || (advertise != config.client_advertise && !is_wildcard(advertise))) return {};
+  if (advertise.empty() || (advertise != config.first_client_advertise() && advertise != config.client_tls_advertise &&
+                            !is_wildcard(advertise)))
+    return {};
   return invalid(origin("client.cluster_advertise"),
                  is_wildcard(advertise)
                      ? "`client.cluster_advertise` is " + advertise + ", which no client can connect to"
                      : "`client.cluster_advertise` is the address of plain clients; it needs a port of its own");
+}
+
+Result<void> check_tls_port(const NodeConfig& config, const Origin& origin) {
+  if (!config.has_tls_port()) {
+    if (!config.has_plain_port())
+      return invalid(origin("client.listen"), "`client.listen` is off, so clients need `client.tls_listen`");
+    if (config.client_tls_advertise.empty()) return {};
+    return invalid(origin("client.tls_advertise"), "`client.tls_advertise` is set, but `client.tls_listen` is off");
+  }
+  const std::string& listen = config.client_tls_listen;
+  const auto collides = [&](const std::string& other) {
+    return other.contains(':') && port_of(other) == port_of(listen) &&
+           (other == listen || is_wildcard(other) || is_wildcard(listen));
+  };
+  if (!collides(config.client_listen) && !collides(config.peer_listen) && !collides(config.admin_listen)) return {};
+  return invalid(origin("client.tls_listen"), "`client.tls_listen` is " + listen +
+                                                  ", where this node listens for others; it needs a port of its own" +
+                                                  (collides(config.client_listen) ? ", or `client.listen: off`" : ""));
 }
 
 // The other nodes dial this address, so it has to be one.
@@ -95,7 +117,7 @@ void advertise_peer(NodeConfig& config, const std::string& own_host) {
 
 // Clients are sent here, and people look here. Whoever says where other nodes reach this one means the same host.
 void advertise(std::string& address, const std::string& listen, const std::string& peer_said) {
-  if (!address.empty()) return;
+  if (!address.empty() || listen == "off") return;
   const bool follows = is_wildcard(listen) && !peer_said.empty() && !is_wildcard(peer_said);
   address = follows ? peer_said.substr(0, peer_said.rfind(':')) + port_of(listen) : listen;
 }
@@ -171,6 +193,7 @@ Result<void> validate(const NodeConfig& config) {
     const char* key = by_max ? "storage.io_bytes_per_second_max" : "storage.io_bytes_per_second_min";
     return invalid(origin(key), "`storage.io_bytes_per_second_min` is above `storage.io_bytes_per_second_max`");
   }
+  CAIRN_TRY_VOID(check_tls_port(config, origin));
   CAIRN_TRY_VOID(check_cluster_port(config, origin));
   return check_bindings(config, origin);
 }
@@ -193,6 +216,12 @@ Result<NodeConfig> load(const LoadRequest& request) {
   };
   absolute(config.data_dir);
   absolute(config.log_file);
+  absolute(config.tls.dir);
+  for (TlsFiles* files : {&config.tls.all, &config.tls.client, &config.tls.peer, &config.tls.admin}) {
+    for (std::string* path : {&files->cert, &files->key, &files->ca}) absolute(*path);
+  }
+  advertise(config.client_tls_advertise, config.client_tls_listen,
+            config.client_advertise.empty() ? config.peer_advertise : config.client_advertise);
   advertise(config.client_advertise, config.client_listen, config.peer_advertise);
   advertise(config.admin_advertise, config.admin_listen, config.peer_advertise);
   advertise_peer(config, request.own_host);

@@ -12,6 +12,7 @@
 #include "base/types.h"
 #include "config/settings/clients.h"
 #include "config/settings/node.h"
+#include "config/settings/tls.h"
 
 namespace cairn::config {
 
@@ -22,12 +23,15 @@ struct NodeConfig {
   NodeSettings node;
   ConnectionSettings connections;
   SharedSettings sessions;
+  TlsSettings tls;
 
   std::string data_dir;
-  std::string client_listen = "127.0.0.1:6379";
-  std::string client_advertise;                // empty: as listen
-  std::string client_cluster_listen = "auto";  // or "off", or an address
+  std::string client_listen = "127.0.0.1:6379";  // or "off"
+  std::string client_advertise;                  // empty: as listen
+  std::string client_cluster_listen = "auto";    // or "off", or an address
   std::string client_cluster_advertise;
+  std::string client_tls_listen = "off";  // or an address
+  std::string client_tls_advertise;
   std::string peer_listen = "127.0.0.1:7379";
   std::string peer_advertise;
   std::string peer_secret;
@@ -54,6 +58,14 @@ struct NodeConfig {
   std::map<std::string, std::string> origins;
   // "WHERE: WHAT" of what is probably not meant, for people.
   std::vector<std::string> warnings;
+
+  bool has_plain_port() const { return client_listen != "off"; }
+  bool has_tls_port() const { return client_tls_listen != "off"; }
+  // Of the plain port, or of the one for TLS if that is the only one.
+  const std::string& first_client_listen() const { return has_plain_port() ? client_listen : client_tls_listen; }
+  const std::string& first_client_advertise() const {
+    return has_plain_port() ? client_advertise : client_tls_advertise;
+  }
 };
 
 enum class KeyKind : uint8_t { kText, kSecret, kAddress, kBool, kCount, kBytes, kDuration, kChoice };
@@ -72,6 +84,9 @@ struct KeySpec {
   uint64_t low = 0, high = ~uint64_t{0};  // of number
   bool reload = false;                    // may change while the node runs
   bool several = false;                   // of kText: items_of() it; a file may have a list
+  bool by_file_only = false;              // with `reload`: no request may change it
+
+  bool may_be_off() const { return kind == KeyKind::kAddress && range.ends_with("off"); }
 };
 std::span<const KeySpec> key_specs();            // sorted by name
 const KeySpec* find_key(std::string_view name);  // null: unknown

@@ -44,7 +44,9 @@ std::string schema_of(const KeySpec& key) {
     case KeyKind::kSecret:
       out += ", \"type\": [\"string\", \"number\", \"boolean\"" + std::string(key.several ? ", \"array\"" : "") + "]";
       break;
-    case KeyKind::kAddress: pattern("^([A-Za-z0-9._-]+|\\[[A-Za-z0-9:.%_-]+\\]):[0-9]{1,5}$"); break;
+    case KeyKind::kAddress:
+      pattern(std::string(key.may_be_off() ? "^off$|" : "") + "^([A-Za-z0-9._-]+|\\[[A-Za-z0-9:.%_-]+\\]):[0-9]{1,5}$");
+      break;
     case KeyKind::kBool: out += ", \"type\": \"boolean\""; break;
     case KeyKind::kCount:
       out += ", \"type\": \"integer\", \"minimum\": " + std::to_string(key.low) +

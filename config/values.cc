@@ -95,6 +95,10 @@ Result<void> set_key(NodeConfig& config, std::string_view name, const std::strin
       key.text(config, value);
       break;
     case KeyKind::kAddress:
+      if (key.may_be_off() && small == "off") {
+        key.text(config, small);
+        break;
+      }
       if (!is_address(value)) {
         const Error error = wrong(", which is not HOST:PORT");
         if (!has_port(value) || visible(value) != value) return error;

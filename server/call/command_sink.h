@@ -50,6 +50,8 @@ struct TopologyNode {
   uint64_t connected_ms = 0;                         // since when, milliseconds since 1970; 0: not known
   std::vector<std::pair<uint16_t, uint16_t>> slots;  // advertised owner of these, both ends inside
   uint16_t plain_port = 0;                           // `port` is its cluster port, if it has one
+  std::string tls_host = {};                         // as `host` and `port`, for connections with TLS
+  uint16_t tls_port = 0;                             // 0, here and in `port`: it has no port of that kind
 };
 struct Topology {
   uint64_t epoch = 0;  // version of the advertised slot map
@@ -108,8 +110,8 @@ class CommandSink {
   virtual uint32_t level() const { return kBuildLevel; }     // of the cluster
   virtual bool runs_across_ranges() const { return false; }  // execute() takes kAcrossRanges
   virtual RedirectMode redirect_mode() const = 0;
-  // Advertised owner of a place; `moved_to` = "host:port". True if that is this node.
-  virtual bool advertised_here(KeyPlace place, std::string* moved_to) const = 0;
+  // Advertised owner of a place; `moved_to` = "host:port". True if that is this node, or has no port of the kind.
+  virtual bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const = 0;
   // A replica of its range is on this node: it may answer connections that sent READONLY.
   virtual bool has_replica(KeyPlace /*place*/) const { return false; }
   virtual Topology topology() const = 0;

@@ -33,8 +33,8 @@ std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
 
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
   const NodeFacts* facts = health_.facts(node);
-  return {state_.has_room(node, now()), health_.clock_ms(node),
-          facts != nullptr ? std::optional(*facts) : std::nullopt};
+  return {state_.has_room(node, now()), health_.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt,
+          health_.tls(node)};
 }
 
 const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
@@ -150,6 +150,7 @@ bool NodeAdmin::has_memory() const {
 // ---- requests ----
 
 void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
+void NodeAdmin::set_tls(TlsFacts facts) { health_.set_own_tls(facts); }
 
 void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
   shards_.of(range).range_router().ask_leader(

@@ -57,6 +57,7 @@ struct PeerReportFacts {
   bool has_room = true;
   std::optional<int64_t> clock_ahead_ms;  // none: it has not reported lately
   std::optional<NodeFacts> facts;
+  std::optional<TlsFacts> tls;  // none: its newest process has not reported
 };
 
 struct KeyspaceFacts {
@@ -124,6 +125,7 @@ class NodeAdmin : NodePart {
 
   // ---- requests ----
   void set_facts(NodeFacts facts);  // for the other nodes
+  void set_tls(TlsFacts facts);     // likewise
   // The status of a range as its leader confirms it; none: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
   // Writes one row outside the users' keys into every range. `done` gets "", or the first error.

@@ -83,8 +83,8 @@ bool Node::ready(std::string* why) const {
   const char* before = "; no answer comes from ";
   for (const PeerView& peer : peers()) {
     if (peer.reachable) continue;
-    *why +=
-        fmt::format("{}node {} ({})", std::exchange(before, ", "), peer.record.id.value, peer.record.addresses.client);
+    *why += fmt::format("{}node {} ({})", std::exchange(before, ", "), peer.record.id.value,
+                        peer.record.addresses.any_client());
   }
   return false;
 }
@@ -124,7 +124,13 @@ Topology Node::topology() const {
     TopologyNode node;
     node.id = id;
     node.hex_id = node_name(state_.identity.cluster, id);
-    std::tie(node.host, node.port) = split_address(record.map_address());
+    std::tie(node.host, node.port) = split_address(record.map_address(false));
+    std::tie(node.tls_host, node.tls_port) = split_address(record.map_address(true));
+    if (id == topology.self) {  // A port that it has opened may not be recorded yet.
+      const NodeAddresses& own = state_.options.addresses;
+      if (node.port == 0) std::tie(node.host, node.port) = split_address(own.client);
+      if (node.tls_port == 0) std::tie(node.tls_host, node.tls_port) = split_address(own.tls);
+    }
     node.plain_port = split_address(record.addresses.client).second;
     node.bus_port = split_address(record.addresses.peer).second;
     node.connected = state_.reaches(id);
@@ -138,6 +144,7 @@ Topology Node::topology() const {
     self.id = state_.identity.node;
     self.hex_id = node_name(state_.identity.cluster, state_.identity.node);
     std::tie(self.host, self.port) = split_address(state_.options.addresses.client);
+    std::tie(self.tls_host, self.tls_port) = split_address(state_.options.addresses.tls);
     self.bus_port = split_address(state_.options.addresses.peer).second;
     topology.nodes.push_back(std::move(self));
   }
@@ -181,7 +188,7 @@ InfoSections Node::info_sections() const {
   const Footprint used = footprint(*this);
   ClientTotals clients;
   for (const auto& shard : shards_) clients.add(*shard);
-  const auto port = split_address(state_.options.addresses.client).second;
+  const auto port = split_address(state_.options.addresses.any_client()).second;
   InfoSections sections;
   sections.push_back(fields("server", {{"redis_version", std::string(kRedisVersion)},
                                        {"redis_mode", state_.directory.whole() ? "standalone" : "cluster"},

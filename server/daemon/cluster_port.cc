@@ -24,15 +24,15 @@ bool is_of_neighbour(const Directory& directory, NodeId self, const std::string&
   return std::ranges::any_of(directory.nodes(), [&](const auto& member) {
     const NodeRecord& node = member.second;
     return node.id != self && node.membership != Membership::kLost &&
-           (node.addresses.client == address || node.addresses.peer == address || node.addresses.admin == address ||
-            node.cluster_address == address);
+           (node.addresses.client == address || node.addresses.tls == address || node.addresses.peer == address ||
+            node.addresses.admin == address || node.cluster_address == address);
   });
 }
 
 }  // namespace
 
 ClusterPort::ClusterPort(const config::NodeConfig& config, bool own_host)
-    : listen_(config.client_listen), advertise_(config.client_advertise) {
+    : listen_(config.first_client_listen()), advertise_(config.first_client_advertise()) {
   if (config::is_address(config.client_cluster_listen)) {
     mode_ = Mode::kNamed;
     const std::string beside_clients = with_port(listen_, port_number(config.client_cluster_listen));

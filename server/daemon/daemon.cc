@@ -76,13 +76,15 @@ uint64_t entropy() {
 }
 
 ClusterPort cluster_port(const config::NodeConfig& config) {
-  return {config, is_own_host(config.client_advertise.substr(0, config.client_advertise.rfind(':')))};
+  const std::string& address = config.first_client_advertise();
+  return {config, is_own_host(address.substr(0, address.rfind(':')))};
 }
 
 Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
   boost::asio::io_context context;
   return cluster_port(config).offer([&](const std::string& address) -> Result<void> {
-    if (address == config.peer_listen || address == config.admin_listen) return Error{ErrorCode::kInUse, address};
+    if (address == config.peer_listen || address == config.admin_listen || address == config.client_tls_listen)
+      return Error{ErrorCode::kInUse, address};
     boost::asio::ip::tcp::acceptor acceptor(context);
     return bind_to(acceptor, address);
   });
@@ -93,7 +95,8 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   options.cluster_address = std::move(cluster_address);
   static_cast<config::NodeSettings&>(options) = config.node;
   options.data_dir = config.data_dir;
-  options.addresses = {config.peer_advertise, config.client_advertise, config.admin_advertise};
+  options.addresses = {config.peer_advertise, config.has_plain_port() ? config.client_advertise : "",
+                       config.admin_advertise, config.client_tls_advertise};
   options.bootstrap = flags.bootstrap;
   options.initial_nodes = flags.initial_nodes;
   options.join = flags.join;

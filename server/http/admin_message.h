@@ -14,6 +14,8 @@ struct AdminRequest {
   std::string target;                                        // path and query, as sent
   std::vector<std::pair<std::string, std::string>> headers;  // names in lower case
   std::string body;
+  bool tls = false;
+  std::string certificate_name = {};  // the common name of the verified certificate that came with it; empty: none
 
   const std::string* header(std::string_view name) const {  // `name` in lower case; null: absent
     for (const auto& [known, value] : headers) {

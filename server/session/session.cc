@@ -24,6 +24,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
   client_.peer_address = std::move(options_.peer_address);
   client_.local_address = std::move(options_.local_address);
   client_.cluster_port = options_.cluster_port;
+  client_.tls = options_.tls;
   client_.authenticated = sink_.requirepass().empty();
 }
 

@@ -41,6 +41,8 @@ struct SessionOptions {
   bool cluster_port = false;      // that address is the one that the slot map names for cluster clients alone
   int fd = -1;                    // only shown
   CommandStats* stats = nullptr;  // may be null; outlives the session
+  bool tls = false;
+  std::string certificate_name;  // with client.tls_user: cn, the common name of the client's verified certificate
 };
 
 // Thread safety: none; everything happens on the connection's loop, deliver() too. Lifetime: `sink` outlives

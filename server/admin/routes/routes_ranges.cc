@@ -125,8 +125,9 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
   if (confirmed) {
     status = *confirmed;
     const auto leader = node.directory().nodes().find(status.consensus.leader);
-    out["leader"] = {{"node", status.consensus.leader.value},
-                     {"client_addr", leader == node.directory().nodes().end() ? "" : leader->second.addresses.client}};
+    out["leader"] = {
+        {"node", status.consensus.leader.value},
+        {"client_addr", leader == node.directory().nodes().end() ? "" : leader->second.addresses.any_client()}};
   }
   const bool convergent =
       descriptor != node.directory().ranges().end() && consensus::is_convergent(descriptor->second.keyspace_id);

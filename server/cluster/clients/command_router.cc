@@ -52,7 +52,7 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
       }) {
   hub_.cluster_client_met = [this](std::string_view client, std::string_view library) {
     for (const auto& [id, record] : node_.directory.nodes()) {
-      if (id != node_.identity.node && record.cluster_address.empty() && node_.peer(id).reachable)
+      if (id != node_.identity.node && record.guesses_cluster_clients() && node_.peer(id).reachable)
         sender_.send(id, ClusterClientFrame{client, library, hub_.cluster_clients.map()}.encode());
     }
   };
@@ -71,14 +71,15 @@ bool CommandRouter::crowded() const {
   return counters_.replica.waiting_bytes > node_.options.replica.waiting_bytes_max / 2;
 }
 
-bool CommandRouter::advertised_here(KeyPlace place, std::string* moved_to) const {
+bool CommandRouter::advertised_here(KeyPlace place, bool tls, std::string* moved_to) const {
   const NodeRecord* owner = node_.directory.other_owner(place, node_.identity.node);
-  if (owner != nullptr && moved_to != nullptr) {
+  if (owner == nullptr || owner->map_address(tls).empty()) return true;
+  if (moved_to != nullptr) {
     // An IPv6 address without brackets: clients take what is behind the last colon for the port.
-    const auto [host, port] = split_address(owner->map_address());
+    const auto [host, port] = split_address(owner->map_address(tls));
     *moved_to = host + ":" + std::to_string(port);
   }
-  return owner == nullptr;
+  return false;
 }
 
 // ---- clients ----

@@ -54,7 +54,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   uint32_t level() const override;
   bool runs_across_ranges() const override;
   RedirectMode redirect_mode() const override;
-  bool advertised_here(KeyPlace place, std::string* moved_to) const override;
+  bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
   Topology topology() const override { return host_.topology(); }
   void decommission(NodeId node, Done done) override;

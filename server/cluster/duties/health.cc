@@ -161,6 +161,7 @@ void Health::send(Instant now) {
 void Health::tell(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
+  own_.tls = own_tls_;
   own_at_ = now;
   next_survey_ = now + kReportEvery;
   summary_.reset();
@@ -168,6 +169,11 @@ void Health::tell(Instant now) {
   for (const auto& [id, record] : state_.directory.nodes()) {
     if (id != state_.identity.node && state_.peer(id).reachable) shards_.send(id, frame);
   }
+}
+
+// At once: an operator who has taken a step on all nodes goes on with the next one.
+void Health::set_own_tls(TlsFacts facts) {
+  if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) tell(loop_.now());
 }
 
 void Health::greet(NodeId node) {
@@ -202,6 +208,13 @@ const Health::Peer* Health::fresh(NodeId node) const {
 const NodeFacts* Health::facts(NodeId node) const {
   const auto found = peers_.find(node);
   return found != peers_.end() && found->second.report.facts ? &*found->second.report.facts : nullptr;
+}
+
+std::optional<TlsFacts> Health::tls(NodeId node) const {
+  if (node == state_.identity.node) return own_tls_;
+  const auto found = peers_.find(node);
+  const bool current = found != peers_.end() && found->second.incarnation >= state_.peer(node).incarnation;
+  return current ? std::optional(found->second.report.tls) : std::nullopt;
 }
 
 uint32_t Health::level(NodeId node) const {
@@ -312,7 +325,7 @@ HealthView Health::view() const {
   for (const auto& [id, record] : directory.nodes()) {
     HealthView::Node& node = view.nodes.emplace_back();
     node.id = id;
-    node.address = record.addresses.client;
+    node.address = record.addresses.any_client();
     node.peer_address = record.addresses.peer;
     node.leaves = record.leaves();
     node.given_up = state_.given_up(id) || record.membership == Membership::kLost;

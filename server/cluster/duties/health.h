@@ -35,6 +35,8 @@ class Health : NodePart {
   const NodeFacts* facts(NodeId node) const;
   uint32_t level(NodeId node) const;  // that its running process has just reported; else the first level
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
+  std::optional<TlsFacts> tls(NodeId node) const;  // what its newest process has said last
+  void set_own_tls(TlsFacts facts);
 
  private:
   struct Peer {
@@ -85,6 +87,7 @@ class Health : NodePart {
   uint64_t hearings_ = 0;                              // how often that has changed
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
+  TlsFacts own_tls_;
   Instant own_at_ = 0;
   uint64_t own_leaderships_ = 0;
   std::optional<Survey> survey_;

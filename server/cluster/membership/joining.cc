@@ -23,6 +23,7 @@ constexpr std::string_view kNobodyAnswers = "and nobody answers at its new addre
 constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
 constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
 constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
+constexpr std::string_view kNotServed = "not a request this node serves";                // and this one
 
 std::string refusal(std::string cluster, std::string why) {
   JoinReplyFrame reply;
@@ -64,7 +65,8 @@ void Joining::ask(size_t attempt) {
   JoinFrame join;
   join.uuid = state_.identity.uuid;
   join.addresses = state_.options.addresses;
-  if (names_level_) join.level = kBuildLevel;
+  if (!names_tls_port_) join.addresses.tls.clear();
+  if (names_level_ || !join.addresses.tls.empty()) join.level = kBuildLevel;
   if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
@@ -78,6 +80,7 @@ void Joining::answered(Result<std::string> reply, size_t attempt) {
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
+    if (reply.error().message.contains(kNotServed)) names_tls_port_ = false;
     tell_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
@@ -188,6 +191,12 @@ void Joining::record_level() {
   state_.identity.level = raised.level;
 }
 
+NodeAddresses Joining::own_addresses() const {
+  NodeAddresses addresses = state_.options.addresses;
+  if (state_.level() < kUsersLevel) addresses.tls.clear();
+  return addresses;
+}
+
 // A node that was restarted with other addresses than group 0 has of it says so to one member after the other, until
 // its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for its
 // peers may be unable to tell it.
@@ -195,7 +204,7 @@ void Joining::announce_addresses() {
   const auto self = state_.directory.nodes().find(state_.identity.node);
   const bool known = self != state_.directory.nodes().end();
   const auto is_right = [&](const NodeRecord& own) {
-    return own.addresses == state_.options.addresses &&
+    return own.addresses == own_addresses() &&
            (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
   };
   const bool recorded = known ? is_right(self->second) : addresses_accepted_;
@@ -208,9 +217,9 @@ void Joining::announce_addresses() {
   JoinFrame frame;
   frame.uuid = state_.identity.uuid;
   frame.cluster = state_.identity.cluster;
-  frame.addresses = state_.options.addresses;
+  frame.addresses = own_addresses();
   frame.cluster_address = state_.cluster_address;
-  if (frame.cluster_address) frame.level = kBuildLevel;
+  if (frame.cluster_address || !frame.addresses.tls.empty()) frame.level = kBuildLevel;
   if (shards_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
@@ -306,7 +315,7 @@ void Joining::claim_copy() {
   for (auto [id, record] : state_.directory.nodes()) {
     const auto announced = announced_.find(id);
     if (id == state_.identity.node) {
-      record.addresses = state_.options.addresses;
+      record.addresses = own_addresses();
     } else if (announced != announced_.end()) {
       record.addresses = announced->second.addresses;
     }  // others announce themselves when they come
@@ -365,7 +374,7 @@ void Joining::update_peers() {
 void Joining::serve(std::string_view request, Transport::CallDone done) {
   if (const auto life = LifeFrame::decode(request)) return serve_life(*life, std::move(done));
   if (const auto join = JoinFrame::decode(request)) return serve_join(*join, std::move(done));
-  done(Error{ErrorCode::kInvalidArgument, "not a request this node serves"});
+  done(Error{ErrorCode::kInvalidArgument, std::string(kNotServed)});
 }
 
 void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
@@ -462,7 +471,9 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
     return done(refusal({}, std::string(kNameClusterPort)));
   const std::string cluster_address = frame.cluster_address.value_or(known != nullptr ? known->cluster_address : "");
-  if (known != nullptr && known->addresses == frame.addresses && known->cluster_address == cluster_address)
+  NodeAddresses addresses = frame.addresses;
+  if (state_.directory.level() < kUsersLevel) addresses.tls.clear();
+  if (known != nullptr && known->addresses == addresses && known->cluster_address == cluster_address)
     return done(acceptance(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
@@ -470,7 +481,7 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool
   if (planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
   NodeRecord record =
       known != nullptr ? *known : NodeRecord{state_.directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
-  record.addresses = frame.addresses;
+  record.addresses = std::move(addresses);
   record.cluster_address = cluster_address;
   admit(std::move(record), std::move(done));
 }

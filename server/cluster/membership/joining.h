@@ -62,6 +62,7 @@ class Joining : NodePart {
   void answered(Result<std::string> reply, size_t attempt);
   void tell_of_wrong_address(const Error& answer);
   Result<void> take_part();
+  NodeAddresses own_addresses() const;  // those that the level of the cluster can record
   void announce_addresses();
   bool hears_the_cluster() const;
   void admit(NodeRecord record, Transport::CallDone done);
@@ -110,6 +111,7 @@ class Joining : NodePart {
   std::set<NodeId> told_;                           // know this life
   Instant tell_at_ = 0;
   bool names_level_ = false, names_cluster_port_ = false;  // in requests to join
+  bool names_tls_port_ = true;                             // until an older build has not understood that
   Instant record_level_at_ = 0;
   bool taking_part_ = false;
   bool copy_settled_ = false;

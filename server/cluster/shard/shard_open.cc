@@ -112,7 +112,7 @@ void Shard::follow_slot_map() {
   const Directory& directory = node_.directory;
   hub_.cluster_clients.set_map(directory.slot_map().version);
   const auto self = directory.nodes().find(node_.identity.node);
-  if (self != directory.nodes().end()) hub_.cluster_clients.set_guessing(self->second.cluster_address.empty());
+  if (self != directory.nodes().end()) hub_.cluster_clients.set_guessing(self->second.guesses_cluster_clients());
   if (!node_.directory_loaded || directory.whole() || !directory.range_map().covers({})) return;
   Listeners::Slots own;
   for (const sharding::RangeMap::Span& span : directory.range_map().spans({})) {

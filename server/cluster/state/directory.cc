@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/cluster/wire/address.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -87,6 +88,17 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
   return r;
 }
 
+// The cluster port takes the kinds that the other ports take, but a certificate is made for a host.
+const std::string& NodeRecord::map_address(bool tls) const {
+  const std::string& own = tls ? addresses.tls : addresses.client;
+  if (own.empty() || cluster_address.empty()) return own;
+  return !tls || split_address(own).first == split_address(cluster_address).first ? cluster_address : own;
+}
+
+bool NodeRecord::guesses_cluster_clients() const {
+  return cluster_address.empty() || (!addresses.tls.empty() && map_address(true) != cluster_address);
+}
+
 std::string NodeRecord::encode() const {
   std::string out;
   put_u8(out, kVersion);
@@ -98,7 +110,8 @@ std::string NodeRecord::encode() const {
   put_u8(out, static_cast<uint8_t>(membership));
   put_bytes(out, zone);
   put_varint(out, leaves_with);
-  if (!cluster_address.empty()) put_bytes(out, cluster_address);
+  if (!cluster_address.empty() || !addresses.tls.empty()) put_bytes(out, cluster_address);
+  if (!addresses.tls.empty()) put_bytes(out, addresses.tls);
   return out;
 }
 std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
@@ -116,6 +129,7 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
     r.leaves_with = in.varint();
   }
   if (in.ok() && !in.at_end()) r.cluster_address = in.bytes();
+  if (in.ok() && !in.at_end()) r.addresses.tls = in.bytes();
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }
@@ -302,7 +316,7 @@ NodeId Directory::owner(RangeId range) const {
 const NodeRecord* Directory::other_owner(KeyPlace place, NodeId self) const {
   const NodeId node = owner(range_map().find(place));
   const auto record = node == self ? nodes_.end() : nodes_.find(node);
-  return record == nodes_.end() || record->second.addresses.client.empty() ? nullptr : &record->second;
+  return record == nodes_.end() || record->second.addresses.any_client().empty() ? nullptr : &record->second;
 }
 
 }  // namespace cairn::server

@@ -11,8 +11,8 @@ namespace {
 constexpr uint64_t kRangesMax = 1u << 17;  // of one report
 constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
-constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4;
-constexpr unsigned kPaceShift = 3, kPaceMask = 3;
+constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
+constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
 
 // Runs of equal distances: the ranges of a healthy cluster lie on its nodes in turn.
 void put_ranges(std::string& out, const std::vector<RangeId>& ranges) {
@@ -113,7 +113,9 @@ std::string HealthReport::encode() const {
   std::string out;
   put_u8(out, static_cast<uint8_t>(FrameKind::kHealth));
   put_u8(out, static_cast<uint8_t>((has_room ? 0 : kNoRoom) | (draining ? kDraining : 0) | (log_full ? kLogFull : 0) |
-                                   static_cast<uint8_t>(disk) << kPaceShift));
+                                   static_cast<uint8_t>(disk) << kPaceShift |
+                                   static_cast<uint8_t>(tls.peer_step) << kPeerStepShift |
+                                   (tls.certificate_ends ? kCertificateEnds : 0)));
   put_varint(out, wall_ms);
   put_varint(out, led.size());
   for (const Group& group : led) {
@@ -149,6 +151,7 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
   report.draining = (flags & kDraining) != 0;
   report.log_full = (flags & kLogFull) != 0;
   report.disk = static_cast<DiskPace>(flags >> kPaceShift & kPaceMask);
+  report.tls = {static_cast<config::PeerTls>(flags >> kPeerStepShift & kPeerStepMask), (flags & kCertificateEnds) != 0};
   report.wall_ms = in.varint();
   uint64_t left = kRangesMax;
   for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/types.h"
+#include "config/settings/tls.h"
 #include "server/cluster/wire/disk_pace.h"
 #include "server/cluster/wire/node_facts.h"
 
@@ -23,6 +24,12 @@ enum class CopyState : uint8_t {
   kFull = 5,      // its node has no disk space
   kReadOnly = 6,  // what its memory holds cannot be written to its disk
   kOther = 7,     // lost in a way that only a later version knows
+};
+
+struct TlsFacts {
+  config::PeerTls peer_step = config::PeerTls::kOff;
+  bool certificate_ends = false;  // soon, or one has ended
+  friend bool operator==(const TlsFacts&, const TlsFacts&) = default;
 };
 
 struct HealthReport {
@@ -53,6 +60,7 @@ struct HealthReport {
   bool log_full = false;  // it takes no entries that the others can do without
   bool draining = false;
   DiskPace disk = DiskPace::kFine;
+  TlsFacts tls;
   uint64_t wall_ms = 0;
   std::vector<Group> led;
   std::vector<Lag> lags;

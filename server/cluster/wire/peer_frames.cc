@@ -245,7 +245,12 @@ std::string JoinFrame::encode() const {
   put_bytes(out, addresses.client);
   put_bytes(out, addresses.admin);
   if (level > kFirstLevel) put_varint(out, level);
-  if (level >= kCostsLevel && cluster_address) put_bytes(out, *cluster_address);
+  const bool names_tls = level >= kUsersLevel && !addresses.tls.empty();
+  if (names_tls || (level >= kCostsLevel && cluster_address)) put_bytes(out, cluster_address.value_or(""));
+  if (names_tls) {
+    put_u8(out, cluster_address ? 1 : 0);
+    put_bytes(out, addresses.tls);
+  }
   return out;
 }
 std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
@@ -261,6 +266,11 @@ std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
     f.level = static_cast<uint32_t>(in.varint());
     if (f.level <= kFirstLevel) return std::nullopt;
     if (f.level >= kCostsLevel && !in.at_end()) f.cluster_address = in.bytes();
+    if (f.level >= kUsersLevel && in.ok() && !in.at_end()) {
+      if (in.u8() == 0) f.cluster_address.reset();
+      f.addresses.tls = in.bytes();
+      if (f.addresses.tls.empty()) return std::nullopt;
+    }
   }
   if (f.uuid.size() != 16 || (!f.cluster.empty() && f.cluster.size() != 16)) return std::nullopt;
   return finish(in, std::move(f));

@@ -173,7 +173,9 @@ struct ClusterClientFrame {
 };
 
 struct NodeAddresses {
-  std::string peer, client, admin;  // "host:port" to advertise
+  std::string peer, client, admin;  // "host:port" to advertise; `client` is empty if clients need TLS
+  std::string tls = {};             // of clients with TLS, from kUsersLevel on; empty: none
+  const std::string& any_client() const { return client.empty() ? tls : client; }  // for people
   friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
 };
 // Asks to become a member, or to change the addresses of a member.

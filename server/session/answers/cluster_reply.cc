@@ -10,9 +10,27 @@ namespace {
 
 constexpr std::string_view kNoClusterSupport = "ERR This instance has cluster support disabled";
 
+// The nodes as a connection of one kind reaches them. This node takes the slots of those that have no port for it, and
+// forwards their commands.
+Topology reached_by(Topology topology, bool tls) {
+  const auto is_out_of_reach = [&](const TopologyNode& node) {
+    const bool only_other_kind = tls ? node.tls_port == 0 : node.port == 0 && node.tls_port != 0;
+    return only_other_kind && node.id != topology.self;
+  };
+  const auto self = std::ranges::find(topology.nodes, topology.self, &TopologyNode::id);
+  for (TopologyNode& node : topology.nodes) {
+    if (tls) node.host = node.tls_host;
+    if (self == topology.nodes.end() || !is_out_of_reach(node)) continue;
+    self->slots.insert(self->slots.end(), node.slots.begin(), node.slots.end());
+    std::ranges::sort(self->slots);
+  }
+  std::erase_if(topology.nodes, is_out_of_reach);
+  return topology;
+}
+
 // Every node is a master of the slots it is advertised for, and none is anybody's replica: clients cannot
 // deal with an address in two roles.
-void answer_slots(const Topology& topology, RespWriter& reply) {
+void answer_slots(const Topology& topology, bool tls, RespWriter& reply) {
   struct Row {
     std::pair<uint16_t, uint16_t> slots;
     const TopologyNode* node;
@@ -29,7 +47,7 @@ void answer_slots(const Topology& topology, RespWriter& reply) {
     reply.integer(row.slots.second);
     reply.array(4);
     reply.bulk(row.node->host);
-    reply.integer(row.node->port);
+    reply.integer(tls ? row.node->tls_port : row.node->port);
     reply.bulk(row.node->hex_id);
     reply.map(0);
   }
@@ -47,11 +65,18 @@ void answer_shards(const Topology& topology, RespWriter& reply) {
     }
     reply.bulk("nodes");
     reply.array(1);
-    reply.map(7);
+    const bool plain = node.port != 0 || node.tls_port == 0;
+    reply.map(plain && node.tls_port != 0 ? 8 : 7);
     reply.bulk("id");
     reply.bulk(node.hex_id);
-    reply.bulk("port");
-    reply.integer(node.port);
+    if (plain) {
+      reply.bulk("port");
+      reply.integer(node.port);
+    }
+    if (node.tls_port != 0) {
+      reply.bulk("tls-port");
+      reply.integer(node.tls_port);
+    }
     reply.bulk("ip");
     reply.bulk(node.host);
     reply.bulk("endpoint");
@@ -67,11 +92,12 @@ void answer_shards(const Topology& topology, RespWriter& reply) {
   }
 }
 
-void answer_nodes(const Topology& topology, RespWriter& reply) {
+void answer_nodes(const Topology& topology, bool tls, RespWriter& reply) {
   std::string text;
   for (const TopologyNode& node : topology.nodes) {
     const bool self = node.id == topology.self;
-    text += node.hex_id + " " + node.host + ":" + std::to_string(node.port) + "@" + std::to_string(node.bus_port);
+    text += node.hex_id + " " + node.host + ":" + std::to_string(tls ? node.tls_port : node.port) + "@" +
+            std::to_string(node.bus_port);
     text += self ? " myself,master" : node.connected ? " master" : " master,fail";
     text += " - 0 0 " + std::to_string(topology.epoch);
     text += self || node.connected ? " connected" : " disconnected";
@@ -138,6 +164,7 @@ void answer_links(const Topology& topology, RespWriter& reply) {
 // It dials nobody.
 void answer_meet(const Topology& topology, Argv argv, RespWriter& reply) {
   const auto is_there = [&](const TopologyNode& node) {
+    if (node.tls_port != 0 && node.tls_host == argv[2] && std::to_string(node.tls_port) == argv[3]) return true;
     return node.host == argv[2] && (std::to_string(node.port) == argv[3] || std::to_string(node.plain_port) == argv[3]);
   };
   if (std::ranges::any_of(topology.nodes, is_there)) return reply.ok();
@@ -179,9 +206,10 @@ void cluster(const OwnCall& call) {
   RespWriter& reply = call.reply;
   if (!topology.cluster_mode) return reply.error(kNoClusterSupport);
   if (subcommand == "SLOTS" || subcommand == "SHARDS" || subcommand == "NODES") note_map_asked(call.client, call.sink);
-  if (subcommand == "SLOTS") return answer_slots(topology, reply);
-  if (subcommand == "SHARDS") return answer_shards(topology, reply);
-  if (subcommand == "NODES") return answer_nodes(topology, reply);
+  const bool tls = call.client.tls;
+  if (subcommand == "SLOTS") return answer_slots(reached_by(topology, tls), tls, reply);
+  if (subcommand == "SHARDS") return answer_shards(reached_by(topology, tls), reply);
+  if (subcommand == "NODES") return answer_nodes(reached_by(topology, tls), tls, reply);
   if (subcommand == "INFO") return answer_info(topology, reply);
   if (subcommand == "MEET") return answer_meet(topology, call.argv, reply);
   if (subcommand == "LINKS") return answer_links(topology, reply);

@@ -123,6 +123,7 @@ void reset(const OwnCall& call) {
   fresh.peer_address = std::move(call.client.peer_address);
   fresh.local_address = std::move(call.client.local_address);
   fresh.cluster_port = call.client.cluster_port;
+  fresh.tls = call.client.tls;
   fresh.library_name = std::move(call.client.library_name);
   fresh.library_version = std::move(call.client.library_version);
   fresh.authenticated = call.sink.requirepass().empty();

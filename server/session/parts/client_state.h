@@ -16,6 +16,7 @@ struct ClientState {
   uint64_t id = 0;
   std::string peer_address;   // "host:port" of the client
   std::string local_address;  // "host:port" that it connected to
+  bool tls = false;
 
   int proto = 2;
   Selection selected;
