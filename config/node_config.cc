@@ -220,6 +220,9 @@ Result<NodeConfig> load(const LoadRequest& request) {
   for (TlsFiles* files : {&config.tls.all, &config.tls.client, &config.tls.peer, &config.tls.admin}) {
     for (std::string* path : {&files->cert, &files->key, &files->ca}) absolute(*path);
   }
+  // A TLS port that has taken the place of the plain one is reached where that was.
+  if (!config.has_plain_port() && config.has_tls_port() && config.client_tls_advertise.empty())
+    config.client_tls_advertise = config.client_advertise;
   advertise(config.client_tls_advertise, config.client_tls_listen,
             config.client_advertise.empty() ? config.peer_advertise : config.client_advertise);
   advertise(config.client_advertise, config.client_listen, config.peer_advertise);

@@ -5,12 +5,12 @@ cairn_library(cairn_server_core
   PkgConfig::SNAPPY PkgConfig::RE2 ZOO)
 
 if(NOT CAIRN_FUZZ)
-  file(GLOB shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc net/*.cc)
+  file(GLOB_RECURSE shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc tls/*.cc net/*.cc)
   add_library(cairn_server_shell STATIC ${shell_sources})
   target_compile_definitions(cairn_server_shell PUBLIC BOOST_ASIO_SEPARATE_COMPILATION BOOST_BEAST_SEPARATE_COMPILATION
     BOOST_ASIO_NO_DEPRECATED BOOST_ASIO_DISABLE_BOOST_DATE_TIME)
   target_link_libraries(cairn_server_shell PUBLIC cairn_server_core cairn_config spdlog::spdlog fmt::fmt PkgConfig::URING
-    OpenSSL::Crypto Threads::Threads)
+    OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
   cairn_unity(cairn_server_shell)
 
   file(GLOB embedded RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS admin/schemas/*.json admin/console/*.* cli/lab/page/*.*)

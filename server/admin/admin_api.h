@@ -25,6 +25,7 @@ namespace cairn::server {
 class ClientServer;
 class EventLoop;
 class NodeAdmin;
+class NodeTls;
 class PeerTransport;
 struct CommandStats;
 
@@ -50,6 +51,7 @@ struct AdminSources {
   const config::NodeConfig* config = nullptr;  // read on the range loop
   LiveSources live = {};
   const HttpMetrics* http = nullptr;
+  const NodeTls* tls = nullptr;
   const GuardMetrics* guard = nullptr;
   PrometheusMetrics* prometheus = nullptr;
   Instant started = 0;

@@ -18,6 +18,7 @@
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "server/runtime/event_loop.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 namespace {
@@ -436,6 +437,25 @@ void add_host(MetricsText& page, const HostFacts& host) {
   page.gauge("cairn_process_open_fds", "Open file descriptors.", number(host.process.open_files));
 }
 
+void add_tls(MetricsText& page, const NodeTls& tls) {
+  const TlsMetrics& metrics = tls.metrics();
+  for (const TlsExpiry& expiry : tls.expiries()) {
+    page.gauge("cairn_tls_expiry_seconds", "Time until a certificate in use ends; negative: it has.",
+               static_cast<double>(expiry.left_s),
+               label("use", name_of(expiry.use)) + "," + label("certificate", expiry.authority ? "authority" : "node"));
+  }
+  for (const TlsUse use : kTlsUses) {
+    const auto i = static_cast<size_t>(use);
+    const std::string labels = label("use", name_of(use)) + ",result=";
+    page.counter("cairn_tls_handshakes_total", "Handshakes of TLS that this node has answered.", metrics.handshakes[i],
+                 labels + "\"ok\"");
+    page.counter("cairn_tls_handshakes_total", "", metrics.failed_handshakes[i], labels + "\"failed\"");
+  }
+  page.counter("cairn_tls_reloads_total", "Changed files of certificates, by whether they were taken.", metrics.reloads,
+               "result=\"ok\"");
+  page.counter("cairn_tls_reloads_total", "", metrics.failed_reloads, "result=\"failed\"");
+}
+
 }  // namespace
 
 HostFacts host_facts(const std::string& data_dir) {
@@ -468,6 +488,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_peers(page, s);
   add_loops(page, s);
   add_admin(page, s);
+  if (s.tls != nullptr) add_tls(page, *s.tls);
   if (s.prometheus != nullptr) add_prometheus(page, *s.prometheus);
   add_footprint(page, used, host);
   add_host(page, host);

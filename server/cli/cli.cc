@@ -1,6 +1,7 @@
 #include "server/cli/cli.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <charconv>
@@ -13,6 +14,7 @@
 
 #include "base/version.h"
 #include "config/node_config.h"
+#include "server/cli/cert_commands.h"
 #include "server/cli/command_pages.h"
 #include "server/cli/lab/bench/bench_commands.h"
 #include "server/cli/lab/lab_commands.h"
@@ -24,8 +26,10 @@
 #include "server/cli/status.h"
 #include "server/cli/table_parser.h"
 #include "server/commands/table/commands_page.h"
+#include "server/daemon/credentials.h"
 #include "server/daemon/daemon.h"
 #include "server/net/own_addresses.h"
+#include "server/runtime/event_loop.h"
 #include "storage/io/real_file_system.h"
 #include "storage/log/shared_log.h"
 #include "storage/version/dump.h"
@@ -64,6 +68,20 @@ std::string key_list() {
   return text;
 }
 
+// The warnings about the certificates. The key of a service is not for everybody to read.
+Result<std::vector<std::string>> check_certificates(const config::NodeConfig& config) {
+  const RealClock clock;
+  NodeTls tls(clock);
+  const Result<void> loaded = tls.configure(config.tls, config.has_tls_port());
+  if (loaded) return tls_doubts(config, tls);
+  for (const TlsUse use : kTlsUses) {
+    const std::string key = tls_files_of(config.tls, use).key;
+    if (::access(key.c_str(), R_OK) != 0 && errno == EACCES)
+      return std::vector{"the certificates were not checked: this user may not read " + key};
+  }
+  return loaded.error();
+}
+
 // For a person who looks at the file of a service.
 int run_config(const CliInput& input, bool show) {
   if (input.has("file") == input.has("--config")) return wrong_argument("name one configuration file");
@@ -80,7 +98,11 @@ int run_config(const CliInput& input, bool show) {
     return kExitConfiguration;
   }
   if (show) return print(config::show(*config));
-  for (const std::string& warning : config->warnings) std::fprintf(stderr, "warning: %s\n", warning.c_str());
+  const auto doubts = check_certificates(*config);
+  if (!doubts) return wrong_argument(doubts.error().message);
+  for (const auto& warnings : {config->warnings, *doubts}) {
+    for (const std::string& warning : warnings) std::fprintf(stderr, "warning: %s\n", warning.c_str());
+  }
   std::printf("%s is valid\n", file.c_str());
   return kExitClean;
 }
@@ -195,6 +217,7 @@ CliTable all_commands() {
   add_transaction_commands(table);
   add_storage_commands(table);
   add_config_commands(table);
+  add_cert_commands(table);
   add_recover_command(table);
   table.push_back(
       {.name = "restore",

@@ -54,8 +54,12 @@ std::string key_table() {
   std::string table = "| key | allowed | default | live | what |\n| --- | --- | --- | --- | --- |\n";
   for (const config::KeySpec& key : config::key_specs()) {
     const std::string value = config::value_text(defaults, key);
-    table += fmt::format("| `{}` | {} | {}| {}| {} |\n", key.name, table_cell(key.range),
-                         value.empty() ? "" : value + " ", key.reload ? "yes " : "", table_cell(key.help));
+    table +=
+        fmt::format("| `{}` | {} | {}| {}| {} |\n", key.name, table_cell(key.range), value.empty() ? "" : value + " ",
+                    key.by_file_only ? "SIGHUP "
+                    : key.reload     ? "yes "
+                                     : "",
+                    table_cell(key.help));
   }
   return table;
 }

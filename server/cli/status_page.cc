@@ -74,10 +74,14 @@ std::string node_lines(const ClusterAnswers& answers) {
                     value_cell(node.at("client_addr")), value_cell(node.at("admin_addr"))});
   }
   // Only where some node has one.
-  for (const auto& [head, pointer] : {std::pair("ZONE", "/zone"), std::pair("VERSION", "/facts/version")}) {
+  for (const auto& [head, pointer] : {std::pair("TLS-CLIENTS", "/tls_addr"), std::pair("PEER-TLS", "/peer_tls"),
+                                      std::pair("ZONE", "/zone"), std::pair("VERSION", "/facts/version")}) {
     std::vector<std::string> cells{head};
+    const bool is_step = cells.front() == "PEER-TLS";
     for (const json& node : answers.nodes) cells.push_back(value_cell(node.value(json::json_pointer(pointer), json())));
-    if (std::all_of(cells.begin() + 1, cells.end(), [](const std::string& cell) { return cell == "-"; })) continue;
+    if (std::all_of(cells.begin() + 1, cells.end(),
+                    [&](const std::string& cell) { return cell == "-" || (is_step && cell == "off"); }))
+      continue;
     for (size_t i = 0; i < rows.size(); ++i) rows[i].push_back(cells[i]);
   }
   return aligned_text(std::move(rows));

@@ -15,17 +15,18 @@
 #include "server/cluster/membership/early_calls.h"
 #include "server/cluster/node.h"
 #include "server/daemon/cluster_port.h"
+#include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
 #include "server/http/http_server.h"
 #include "server/net/client_server.h"
-#include "server/net/endpoints.h"
 #include "server/net/loading_server.h"
 #include "server/net/own_addresses.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
+#include "server/net/sockets/endpoints.h"
 #include "server/observe/logging.h"
 #include "server/observe/process_facts.h"
 #include "server/runtime/background_pool.h"
@@ -113,6 +114,11 @@ ClientServer::Options client_options(const config::NodeConfig& config) {
   return options;
 }
 
+std::string client_ports_text(const config::NodeConfig& config) {
+  if (!config.has_tls_port()) return config.client_listen;
+  return (config.has_plain_port() ? config.client_listen + " and " : "") + config.client_tls_listen + " with TLS";
+}
+
 // Everything of the process, in the order in which it has to go away again.
 class Daemon {
  public:
@@ -126,24 +132,24 @@ class Daemon {
         link_loop_(clock_),
         admin_loop_(clock_),
         pool_(config.runtime_background_threads, static_cast<double>(config.runtime_background_headroom) / 100),
-        peer_secrets_(config.peer_secret, config.peer_secret_second),
-        data_net_(loop_, peer_secrets_, log_line),
-        link_net_(link_loop_, peer_secrets_, log_line),
+        credentials_(config, clock_, admin_loop_),
+        data_net_(loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
+        link_net_(link_loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
         node_(environment(), node_options(config, flags, cluster_address)),
         clients_(loop_, shard_.router(), &stats_, client_options(config)),
         listener_(
-            link_loop_, peer_secrets_,
-            [this](boost::asio::ip::tcp::socket socket, const PeerHello& hello) {
-              hand_over(std::move(socket), hello);
+            link_loop_, credentials_.peer_secrets(),
+            [this](PeerSocket socket, const PeerHello& hello) { hand_over(std::move(socket), hello); }, log_line,
+            &credentials_.tls()),
+        http_(
+            admin_loop_,
+            [this](AdminRequest request, AdminDone done) {
+              if (!loading_ || answers_while_loading(request.target)) {
+                return api_.handle(std::move(request), std::move(done));
+              }
+              done(loading_reply());
             },
-            log_line),
-        http_(admin_loop_,
-              [this](AdminRequest request, AdminDone done) {
-                if (!loading_ || answers_while_loading(request.target)) {
-                  return api_.handle(std::move(request), std::move(done));
-                }
-                done(loading_reply());
-              }),
+            &credentials_.tls(), [](const std::string& line) { log_line(LogLevel::kWarn, line); }),
         api_(sources(), guard_options(config)),
         facts_({&shard_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
         signals_(loop_.context(), SIGTERM, SIGINT),
@@ -152,6 +158,10 @@ class Daemon {
     shard_.router().hub().set_parameters(live_);
     shard_.router().hub().stats = &stats_;
     apply(config_);
+    live_.admit = [this](const config::NodeConfig& next) {
+      const uint64_t plain = data_net_.metrics().plain_accepted.get() + link_net_.metrics().plain_accepted.get();
+      return credentials_.change(next, node_.admin(), plain);
+    };
     data_net_.set_events(&shard_);
     node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
     listener_.on_other_cluster = [this](const PeerHello& hello) {
@@ -169,9 +179,13 @@ class Daemon {
   int run() {
     // Addresses first: a second process must not touch the data.
     const auto listen = [&]() -> Result<void> {
+      CAIRN_TRY_VOID(credentials_.start(config_));
+      credentials_.report_to(node_.admin());
       CAIRN_TRY_VOID(listener_.listen(config_.peer_listen));
       CAIRN_TRY_VOID(http_.listen(config_.admin_listen));
-      return clients_.listen(config_.client_listen);
+      if (config_.has_tls_port())
+        CAIRN_TRY_VOID(clients_.listen_for_tls(config_.client_tls_listen, credentials_.tls(), log_line));
+      return clients_.listen(config_.has_plain_port() ? config_.client_listen : "");
     };
     if (const auto done = listen(); !done) return give_up(done.error());
     if (const auto answers = answer_early(); !answers) return give_up(answers.error());
@@ -200,7 +214,7 @@ class Daemon {
     loop_.post([this] { watch_ready(); });
     loop_.post([this] { feed_watchdog(); });
     loop_.post([this] { sample(); });
-    log_line(LogLevel::kInfo, fmt::format("clients on {}, peers on {}, admin on {}", config_.client_listen,
+    log_line(LogLevel::kInfo, fmt::format("clients on {}, peers on {}, admin on {}", client_ports_text(config_),
                                           config_.peer_listen, config_.admin_listen));
     loop_.run([this] {
       // Commands that waited for replies to leave run while these are sent.
@@ -259,6 +273,8 @@ class Daemon {
     options.patience = std::min(kLoadingPatience, config_.node.wait_for_leader);
     options.session.limits = limits.limits;
     options.session.local_address = config_.client_listen;
+    options.door = clients_.door();
+    options.tls_address = config_.client_tls_listen;
     options.requirepass = config_.node.requirepass;
     options.second_password = config_.sessions.second_password;
     options.parameters = live_.list();
@@ -338,6 +354,7 @@ class Daemon {
     s.live.apply_config = [this](const LiveConfig::Changes& changes) { return live_.apply_config(changes); };
     s.live.slow_log = &shard_.router().hub().slow_log;
     s.http = &http_.metrics();
+    s.tls = &credentials_.tls();
     s.started = clock_.now();
     return s;
   }
@@ -361,25 +378,18 @@ class Daemon {
   }
 
   // On the link loop: a checked connection goes to the loop of its channel.
-  void hand_over(boost::asio::ip::tcp::socket socket, const PeerHello& hello) {
+  void hand_over(PeerSocket socket, const PeerHello& hello) {
     const bool early = loading_ && early_calls_ && hello.channel == kCallChannel;
     if (early || hello.channel == static_cast<uint8_t>(Channel::kLink)) {
       link_net_.adopt(std::move(socket), hello);
       return;
     }
     boost::system::error_code error;
-    const auto protocol = socket.local_endpoint(error).protocol();
-    const int fd = socket.release(error);
+    const int fd = socket.next().release(error);
     if (error) return;
-    loop_.post([this, fd, protocol, hello] {
-      boost::asio::ip::tcp::socket moved(loop_.context());
-      boost::system::error_code error;
-      moved.assign(protocol, fd, error);
-      if (error) {
-        ::close(fd);
-        return;
-      }
-      data_net_.adopt(std::move(moved), hello);
+    loop_.post([this, fd, tls = socket.take_tls(), hello]() mutable {
+      if (auto moved = socket_of(loop_.context(), fd))
+        data_net_.adopt(PeerSocket(std::move(*moved), std::move(tls)), hello);
     });
   }
 
@@ -426,7 +436,10 @@ class Daemon {
   // Makes a configuration effective; what needs a restart is the same in it.
   void apply(const config::NodeConfig& c) {
     node_.reconfigure(c.node);
-    peer_secrets_.set(c.peer_secret, c.peer_secret_second);
+    credentials_.peer_secrets().set(c.peer_secret, c.peer_secret_second);
+    credentials_.report_to(node_.admin());
+    data_net_.follow_tls();
+    link_loop_.post([this] { link_net_.follow_tls(); });
     shard_.router().hub().set_settings(c.sessions);
     clients_.set_options(client_options(c));
     loop_.set_spin(c.runtime_spin);
@@ -437,6 +450,7 @@ class Daemon {
     hang_up_.async_wait([this](const boost::system::error_code& error, int) {
       if (error) return;
       reload();
+      credentials_.look_at_files();
       wait_hang_up();
     });
   }
@@ -456,6 +470,7 @@ class Daemon {
 
   void sample() {
     facts_.sample();
+    credentials_.report_to(node_.admin());
     trim_memory();
     loop_.run_after(500 * kMillisecond, [this] { sample(); });
   }
@@ -495,7 +510,7 @@ class Daemon {
   std::unique_ptr<UringReader> reader_;
   PolledReads polled_reads_{clock_, [this] { return pool_.idle(); }};
   std::optional<EarlyCalls> early_calls_;
-  PeerSecrets peer_secrets_;
+  Credentials credentials_;
   PeerTransport data_net_, link_net_;
   CommandStats stats_;
   SpareMemory spare_memory_;

@@ -48,6 +48,7 @@ LiveConfig::LiveConfig(config::NodeConfig config, config::LoadRequest request,
 
 Result<std::vector<ConfigChange>> LiveConfig::install(config::NodeConfig next) {
   if (const auto valid = config::validate(next); !valid) return valid.error();
+  if (admit) CAIRN_TRY_VOID(admit(next));
   std::vector<ConfigChange> changes;
   for (const config::KeySpec& key : config::key_specs()) {
     if (config::value_text(config_, key) != config::value_text(next, key)) {
@@ -67,6 +68,7 @@ Result<std::vector<ConfigChange>> LiveConfig::apply_config(const Changes& change
     CAIRN_TRY_VOID(config::set_key(tried, name, value, std::string(config::kRuntime)));
     if (config::value_text(tried, *key) == config::value_text(next, *key)) continue;  // its origin stays, too
     if (!key->reload) return invalid("`" + name + "` cannot change while the node runs: change the file and restart");
+    if (key->by_file_only) return invalid("`" + name + "` changes only in the file: write it there and send SIGHUP");
     next = std::move(tried);
   }
   return install(std::move(next));

@@ -28,6 +28,9 @@ class LiveConfig final : public Parameters {
   LiveConfig(config::NodeConfig config, config::LoadRequest request,
              std::function<void(const config::NodeConfig&)> apply);
 
+  // The last check of a valid configuration. If it passes, `apply` follows.
+  std::function<Result<void>(const config::NodeConfig& next)> admit;
+
   const config::NodeConfig& current() const { return config_; }
   const std::string& file() const { return request_.file; }  // empty: none
 

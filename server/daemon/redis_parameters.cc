@@ -8,6 +8,7 @@
 #include "base/ascii.h"
 #include "server/commands/command.h"
 #include "server/session/answers/info_reply.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 namespace {
@@ -205,7 +206,7 @@ constexpr FixedGroup kFixedGroups[] = {
      "cluster-link-sendbuf-limit=0,cluster-migration-barrier=1,cluster-node-timeout=15000,"
      "cluster-replica-no-failover=no,cluster-replica-validity-factor=10,cluster-require-full-coverage=no,"
      "cluster-slave-no-failover=no,cluster-slave-validity-factor=10"},
-    {"Cairn has no TLS; put a proxy in front of it",
+    {"Cairn's own keys set TLS up: client.tls_listen, client.tls_auth, peer.tls and tls.*",
      "tls-auth-clients=yes,tls-ca-cert-dir=,tls-ca-cert-file=,tls-cert-file=,tls-ciphers=,tls-ciphersuites=,"
      "tls-client-cert-file=,tls-client-key-file=,tls-client-key-file-pass=,tls-cluster=no,tls-dh-params-file=,"
      "tls-key-file=,tls-key-file-pass=,tls-port=0,tls-prefer-server-ciphers=no,tls-protocols=,tls-replication=no,"
@@ -279,8 +280,23 @@ std::map<std::string, std::string> redis_parameters(const NodeConfig& config) {
   const bool whole = config.node.whole;
   out["cluster-enabled"] = whole ? "no" : "yes";
   out["dir"] = config.data_dir;
-  out["port"] = config.client_listen.substr(config.client_listen.rfind(':') + 1);
-  out["bind"] = config.client_listen.substr(0, config.client_listen.rfind(':'));
+  const auto port = [](const std::string& listen) {
+    return listen == "off" ? "0" : listen.substr(listen.rfind(':') + 1);
+  };
+  out["port"] = port(config.client_listen);
+  out["bind"] = config.first_client_listen().substr(0, config.first_client_listen().rfind(':'));
+  out["tls-port"] = port(config.client_tls_listen);
+  out["tls-cluster"] = out["tls-replication"] = config.tls.peer_step >= config::PeerTls::kDial ? "yes" : "no";
+  if (config.has_tls_port()) {
+    const config::TlsFiles files = tls_files_of(config.tls, TlsUse::kClient);
+    const config::TlsAuth auth = config.tls.client_auth;
+    out["tls-auth-clients"] = auth == config::TlsAuth::kNo         ? "no"
+                              : auth == config::TlsAuth::kOptional ? "optional"
+                                                                   : "yes";
+    out["tls-cert-file"] = files.cert;
+    out["tls-key-file"] = files.key;
+    out["tls-ca-cert-file"] = files.ca;
+  }
   out["protected-mode"] = config.insecure ? "no" : "yes";
   out["logfile"] = config.log_file;
   return out;

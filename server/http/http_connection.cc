@@ -4,6 +4,9 @@
 #include <cctype>
 
 #include "base/ascii.h"
+#include "server/net/sockets/endpoints.h"
+#include "server/net/tls/tls_socket.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 
@@ -28,7 +31,9 @@ unsigned status_of(beast::error_code error) {
 }  // namespace
 
 HttpConnection::HttpConnection(tcp::socket socket, std::shared_ptr<HttpServer::Impl> server)
-    : stream_(std::move(socket)), server_(std::move(server)), buffer_(kHttpHeaderBytesMax + 64 * 1024) {
+    : stream_(beast::tcp_stream(std::move(socket))),
+      server_(std::move(server)),
+      buffer_(kHttpHeaderBytesMax + 64 * 1024) {
   ++server_->connections;
   server_->metrics.open.set(server_->connections);
 }
@@ -61,14 +66,57 @@ void HttpConnection::evict() {
   give_up_place();
   server_->metrics.evicted.add_owned();
   beast::error_code ignored;
-  stream_.socket().close(ignored);  // what waits on it ends and drops this object
+  stream_.next().socket().close(ignored);  // what waits on it ends and drops this object
+}
+
+// The first byte tells TLS from HTTP.
+void HttpConnection::start() {
+  if (server_->tls == nullptr || !server_->tls->context(TlsUse::kAdmin)) return read();
+  wait_for_peer();
+  stream_.next().expires_after(kRequestLimit);
+  stream_.async_read_some(buffer_.prepare(kHttpHeaderBytesMax),
+                          [self = shared_from_this()](beast::error_code error, size_t got) {
+                            if (error) return self->close();
+                            self->buffer_.commit(got);
+                            if (*static_cast<const char*>(self->buffer_.data().data()) == kTlsFirstByte)
+                              return self->start_tls();
+                            self->read_request();
+                          });
+}
+
+void HttpConnection::start_tls() {
+  auto context = server_->tls->context(TlsUse::kAdmin);
+  if (!context) return close();
+  auto tls = TlsStream::accept(std::move(context));
+  tls->feed({static_cast<const char*>(buffer_.data().data()), buffer_.size()});
+  buffer_.clear();
+  const std::string host = remote_host(stream_.next().socket());
+  stream_.start_tls(std::move(tls), nullptr, [self = shared_from_this(), host](beast::error_code error) {
+    HttpServer::Impl& server = *self->server_;
+    server.tls->metrics().count(TlsUse::kAdmin, !error);
+    if (!error) return self->read_request();
+    const std::string failure = self->stream_.failure();
+    const auto line =
+        server.refusals.line("a TLS connection to the admin API", host,
+                             failure.empty() ? "it has not finished the handshake" : failure, RealClock().now());
+    if (line && server.warn) server.warn(*line);
+    self->close();
+  });
+}
+
+// Probes of a container often cannot speak TLS, and these two tell nothing of the data.
+bool HttpConnection::lacks_tls(const AdminRequest& request) const {
+  if (request.tls || server_->tls == nullptr || server_->tls->settings().admin_mode != config::AdminTls::kRequire)
+    return false;
+  const std::string_view path = std::string_view(request.target).substr(0, request.target.find('?'));
+  return path != "/livez" && path != "/readyz";
 }
 
 void HttpConnection::read() {
   wait_for_peer();
   if (serial_ == 0 || buffer_.size() > 0) return read_request();
   // Kept alive: it may be silent for a while, but once it begins it has to be quick.
-  stream_.expires_after(kIdleLimit);
+  stream_.next().expires_after(kIdleLimit);
   stream_.async_read_some(buffer_.prepare(kHttpHeaderBytesMax),
                           [self = shared_from_this()](beast::error_code error, size_t got) {
                             if (error) return self->close();
@@ -81,7 +129,7 @@ void HttpConnection::read_request() {
   ++serial_;
   parser_.emplace();
   set_limits(*parser_);
-  stream_.expires_after(kRequestLimit);
+  stream_.next().expires_after(kRequestLimit);
   http::async_read_header(stream_, buffer_, *parser_, [self = shared_from_this()](beast::error_code error, size_t) {
     if (!self->failed(error)) self->read_body();
   });
@@ -132,12 +180,21 @@ void HttpConnection::run() {
   keep_alive_ = request.keep_alive();
   head_ = request.method() == http::verb::head;
   version_ = request.version();
-  stream_.expires_never();
+  stream_.next().expires_never();
   server_->metrics.requests.add_owned();
   AdminRequest admin;
   if (const auto wrong = take_request(request, admin)) {
     server_->metrics.bad_requests.add_owned();
     return write(wrong->reply());
+  }
+  admin.tls = stream_.tls() != nullptr;
+  if (admin.tls) admin.certificate_name = stream_.tls()->common_name();
+  if (lacks_tls(admin)) {
+    keep_alive_ = false;
+    return write(Problem{.status = 403,
+                         .detail = "this node takes requests only with TLS (admin.tls: require)",
+                         .hint = "Use https:// on the same port; cairnd takes the authority with --cacert."}
+                     .reply());
   }
   // `done` may be dropped on another thread, but the connection ends on its own loop.
   auto release = [self = shared_from_this(), &loop = server_->loop](HttpConnection*) mutable {
@@ -186,7 +243,7 @@ void HttpConnection::write(AdminReply reply) {
   if (!head_) response_.body() = std::move(reply.body);
   if (reply.status != 204 && reply.status != 304) response_.content_length(length);
   wait_for_peer();
-  stream_.expires_after(kReplyLimit);
+  stream_.next().expires_after(kReplyLimit);
   http::async_write(stream_, response_, [self = shared_from_this()](beast::error_code error, size_t) {
     if (error || !self->keep_alive_ || self->server_->closed) return self->close();
     self->read();
@@ -196,7 +253,9 @@ void HttpConnection::write(AdminReply reply) {
 void HttpConnection::close() {
   leave_waiting();
   beast::error_code ignored;
-  stream_.socket().shutdown(tcp::socket::shutdown_send, ignored);
+  tcp::socket& socket = stream_.next().socket();
+  if (stream_.tls() != nullptr && socket.is_open()) say_goodbye(socket.native_handle(), *stream_.tls());
+  socket.shutdown(tcp::socket::shutdown_send, ignored);
 }
 
 }  // namespace cairn::server

@@ -9,6 +9,8 @@
 
 #include "server/http/http_request.h"
 #include "server/http/http_server.h"
+#include "server/net/sockets/refusals.h"
+#include "server/net/tls/tls_layer.h"
 #include "server/runtime/event_loop.h"
 
 namespace cairn::server {
@@ -20,6 +22,9 @@ struct HttpServer::Impl : std::enable_shared_from_this<HttpServer::Impl> {
   EventLoop& loop;
   Handle handle;
   boost::asio::ip::tcp::acceptor acceptor;
+  const NodeTls* tls = nullptr;
+  std::function<void(const std::string&)> warn;
+  Refusals refusals;
   HttpMetrics metrics;
   size_t connections = 0;
   std::list<HttpConnection*> waiting;                    // those that we wait for; for longest first
@@ -39,7 +44,7 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
  public:
   HttpConnection(boost::asio::ip::tcp::socket socket, std::shared_ptr<HttpServer::Impl> server);
   ~HttpConnection();
-  void read();
+  void start();
   void evict();  // ends it for another one's sake
 
  private:
@@ -47,6 +52,9 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   void wait_for_peer();  // from now on it may be evicted
   void leave_waiting();
   void give_up_place();
+  void start_tls();
+  bool lacks_tls(const AdminRequest& request) const;
+  void read();
   void read_request();
   void read_body();
   bool failed(Error error);
@@ -54,7 +62,7 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   void write(AdminReply reply);
   void close();
 
-  boost::beast::tcp_stream stream_;
+  TlsLayer<boost::beast::tcp_stream> stream_;
   const std::shared_ptr<HttpServer::Impl> server_;
   bool counted_ = true;  // in server_->connections
   std::optional<std::list<HttpConnection*>::iterator> waiting_;

@@ -1,7 +1,7 @@
 #include "server/http/http_server.h"
 
 #include "server/http/http_connection.h"
-#include "server/net/endpoints.h"
+#include "server/net/sockets/endpoints.h"
 
 namespace cairn::server {
 
@@ -39,7 +39,7 @@ void HttpServer::Impl::accept_next() {
 
 void HttpServer::Impl::admit() {
   if (closed || !newcomer || !make_place()) return;
-  std::make_shared<HttpConnection>(*std::exchange(newcomer, std::nullopt), shared_from_this())->read();
+  std::make_shared<HttpConnection>(*std::exchange(newcomer, std::nullopt), shared_from_this())->start();
   accept_next();
 }
 
@@ -48,7 +48,11 @@ void HttpServer::Impl::place_free() {
   if (newcomer) loop.post([self = shared_from_this()] { self->admit(); });
 }
 
-HttpServer::HttpServer(EventLoop& loop, Handle handle) : impl_(std::make_shared<Impl>(loop, std::move(handle))) {}
+HttpServer::HttpServer(EventLoop& loop, Handle handle, const NodeTls* tls, std::function<void(const std::string&)> warn)
+    : impl_(std::make_shared<Impl>(loop, std::move(handle))) {
+  impl_->tls = tls;
+  impl_->warn = std::move(warn);
+}
 HttpServer::~HttpServer() { close(); }
 
 Result<void> HttpServer::listen(const std::string& address) {

@@ -12,6 +12,7 @@
 namespace cairn::server {
 
 class EventLoop;
+class NodeTls;
 
 struct HttpMetrics {
   Counter accepted, evicted, requests, bad_requests, timeouts;
@@ -29,7 +30,9 @@ class HttpServer {
  public:
   // `handle` gets a request and must call `done` once, on any thread.
   using Handle = std::function<void(AdminRequest, AdminDone)>;
-  HttpServer(EventLoop& loop, Handle handle);
+  // `tls` decides whether the port takes HTTPS, beside HTTP or alone; null: it does not.
+  HttpServer(EventLoop& loop, Handle handle, const NodeTls* tls = nullptr,
+             std::function<void(const std::string&)> warn = {});
   ~HttpServer();
   Result<void> listen(const std::string& address);  // kInUse
   uint16_t port() const;                            // that it listens on

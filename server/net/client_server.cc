@@ -9,8 +9,8 @@
 
 #include "server/cluster/clients/command_router.h"
 #include "server/net/client_socket.h"
-#include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"
+#include "server/net/sockets/endpoints.h"
 
 namespace cairn::server {
 
@@ -34,6 +34,7 @@ struct ClientServer::Connection {
   ~Connection() { disconnect(); }
   void disconnect() {
     if (fd < 0) return;
+    if (tls) say_goodbye(fd, *tls);
     ::shutdown(fd, SHUT_RDWR);
     ::close(fd);
     fd = -1;
@@ -41,12 +42,13 @@ struct ClientServer::Connection {
 
   int fd;  // owned; reported by readiness_ until it is closed
   Session session;
-  bool readable = false;  // the kernel may have input that was not read yet
-  bool hangup = false;    // what is to be read ends with the end: the client sends no more
-  bool ended = false;     // the client sends no more; it may wait for replies
-  bool unread = false;    // in unread_
-  bool rested = false;    // in unread_, to go on with commands that were read
-  bool writing = false;   // the kernel's buffer is full: waiting for room
+  std::unique_ptr<TlsStream> tls;  // null: plain
+  bool readable = false;           // the kernel or `tls` may have input that was not read yet
+  bool hangup = false;             // what is to be read ends with the end: the client sends no more
+  bool ended = false;              // the client sends no more; it may wait for replies
+  bool unread = false;             // in unread_
+  bool rested = false;             // in unread_, to go on with commands that were read
+  bool writing = false;            // the kernel's buffer is full: waiting for room
   bool dirty = false;
   bool ending = false;       // the client was told that nothing more comes; what it still sends is thrown away
   Instant silent_since = 0;  // while it is ending
@@ -68,9 +70,24 @@ ClientServer::~ClientServer() { close_all(); }
 
 Result<void> ClientServer::listen(const std::string& address) {
   CAIRN_TRY_VOID(readiness_.open());
-  CAIRN_TRY_VOID(listen_on(plain_.acceptor, address));
+  if (!address.empty()) CAIRN_TRY_VOID(listen_on(plain_.acceptor, address));
   plain_.address = address;
   return {};
+}
+
+Result<void> ClientServer::listen_for_tls(const std::string& address, const NodeTls& tls, NodeTls::Log log) {
+  door_ = std::make_unique<TlsDoor>(tls, std::move(log));
+  tls_address_ = address;
+  return door_->listen(address);
+}
+
+void ClientServer::set_options(const Options& options) {
+  options_ = options;
+  tell_room();
+}
+
+void ClientServer::tell_room() {
+  if (door_) door_->set_room(options_.clients_max - std::min(options_.clients_max, connections_.size()));
 }
 
 Result<void> ClientServer::listen_for_cluster_clients(const std::string& address) {
@@ -83,15 +100,24 @@ Result<void> ClientServer::listen_for_cluster_clients(const std::string& address
 
 void ClientServer::serve(std::vector<LoadedClient> clients) {
   for (LoadedClient& client : clients) {
-    SessionOptions options = session_options(plain_);
+    SessionOptions options = session_options(plain_, client.tls != nullptr);
+    options.certificate_name = client.certificate_name;
     options.fd = client.fd;
     options.peer_address = client.peer_address;
-    const auto connection = enter(client.id, std::move(options));
+    const auto connection = enter(client.id, std::move(options), std::move(client.tls));
     if (!connection) continue;
     LoadingSession::go_on(std::move(client.rest), connection->session);
     mark(connection);
   }
-  accept_next(plain_);
+  if (plain_.acceptor.is_open()) accept_next(plain_);
+  tell_room();
+  if (door_) {
+    door_->on_entrants([this, alive = std::weak_ptr(alive_)] {
+      loop_.post([this, alive] {
+        if (!alive.expired()) take_entrants();
+      });
+    });
+  }
   tick();
 }
 
@@ -99,6 +125,9 @@ void ClientServer::stop_accepting() {
   ErrorCodeT ignored;
   plain_.acceptor.close(ignored);
   cluster_.acceptor.close(ignored);
+  if (!door_) return;
+  door_->stop_accepting();
+  door_->on_entrants({});
 }
 
 void ClientServer::close_all() {
@@ -132,28 +161,55 @@ void ClientServer::accept_next(Port& port) {
   });
 }
 
-SessionOptions ClientServer::session_options(const Port& port) const {
+SessionOptions ClientServer::session_options(const Port& port, bool tls) const {
   SessionOptions session;
   session.limits = options_.limits;
-  session.local_address = port.address;
+  session.local_address = tls && &port == &plain_ ? tls_address_ : port.address;
+  session.tls = tls;
   session.cluster_port = &port == &cluster_;
   session.stats = stats_;
   return session;
 }
 
 void ClientServer::add(tcp::socket socket, const Port& port) {
+  const bool may_be_plain = !plain_.address.empty();
   if (connections_.size() >= options_.clients_max) {
     metrics_.rejected.add_owned();
-    return refuse_client(std::move(socket));
+    if (may_be_plain) refuse_client(std::move(socket));
+    return;
+  }
+  if (door_ && &port == &cluster_) {
+    ErrorCodeT error;
+    const int fd = socket.release(error);
+    if (!error) door_->add_from_cluster_port(fd, may_be_plain);
+    return;
   }
   SessionOptions session = session_options(port);
   if (prepare_client(std::move(socket), options_.keepalive, session) < 0) return;
   (void)enter(router_.new_session_id(), std::move(session));
 }
 
-std::shared_ptr<ClientServer::Connection> ClientServer::enter(uint64_t id, SessionOptions session) {
+void ClientServer::take_entrants() {
+  if (closed_ || finishing_) return;
+  for (Entrant& entrant : door_->take()) {
+    if (connections_.size() >= options_.clients_max) {
+      metrics_.rejected.add_owned();
+      refuse_client(entrant.fd, entrant.tls.get());
+      continue;
+    }
+    SessionOptions session = session_options(entrant.cluster_port ? cluster_ : plain_, entrant.tls != nullptr);
+    session.certificate_name = std::move(entrant.certificate_name);
+    auto socket = socket_of(loop_.context(), entrant.fd);
+    if (!socket || prepare_client(std::move(*socket), options_.keepalive, session) < 0) continue;
+    (void)enter(router_.new_session_id(), std::move(session), std::move(entrant.tls));
+  }
+}
+
+std::shared_ptr<ClientServer::Connection> ClientServer::enter(uint64_t id, SessionOptions session,
+                                                              std::unique_ptr<TlsStream> tls) {
   const int fd = session.fd;
   auto connection = std::make_shared<Connection>(fd, id, router_, std::move(session));
+  connection->tls = std::move(tls);
   if (!readiness_.add(fd, id)) {
     metrics_.rejected.add_owned();
     return nullptr;
@@ -161,6 +217,11 @@ std::shared_ptr<ClientServer::Connection> ClientServer::enter(uint64_t id, Sessi
   connections_.emplace(id, connection);
   router_.add_session(connection->session);
   metrics_.accepted.add_owned();
+  tell_room();
+  if (connection->tls) {  // Nobody reports the commands that have come with the end of the handshake.
+    connection->readable = true;
+    next_turn(connection);
+  }
   return connection;
 }
 
@@ -203,9 +264,9 @@ bool ClientServer::may_read(const Connection& connection) const {
 void ClientServer::read(const std::shared_ptr<Connection>& connection) {
   // One read a turn, so that one busy client does not starve the others.
   const std::span<char> space = connection->session.input_space(options_.read_bytes);
-  const ssize_t got = ::recv(connection->fd, space.data(), space.size(), MSG_DONTWAIT);
-  const bool failed = got < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR;
-  if (got == 0 || failed) {
+  const Received got = receive_from_client(connection->fd, connection->tls.get(), space, connection->hangup);
+  const bool failed = got.next == Received::Next::kFailed;
+  if (got.next == Received::Next::kEnd || failed) {
     connection->session.input_filled(0);
     connection->readable = false;
     connection->ended = true;
@@ -213,13 +274,9 @@ void ClientServer::read(const std::shared_ptr<Connection>& connection) {
     if (failed || finished(*connection)) close(connection);
     return;
   }
-  // Less than there was room for: the kernel has no more, and reports what comes later. The end of the stream may
-  // have been reported already.
-  if (got > 0 ? static_cast<size_t>(got) < space.size() && !connection->hangup : errno != EINTR) {
-    connection->readable = false;
-  }
-  connection->session.input_filled(got > 0 ? static_cast<size_t>(got) : 0);
-  if (got > 0) metrics_.bytes_in.add_owned(static_cast<uint64_t>(got));
+  connection->readable = got.next == Received::Next::kMore;
+  connection->session.input_filled(got.bytes);
+  metrics_.bytes_in.add_owned(got.bytes);
   mark(connection);
   read_on(connection);
 }
@@ -304,7 +361,9 @@ void ClientServer::tick() {
       continue;
     }
     connection->session.watch_upload();
-    if (now - std::min(now, connection->session.last_input()) >= kIdle) connection->session.trim();
+    if (now - std::min(now, connection->session.last_input()) < kIdle) continue;
+    connection->session.trim();
+    if (connection->tls) connection->tls->trim();
   }
   for (const auto& connection : broken) (void)enforce(connection, now);
   loop_.run_after(kTick, [this, alive = std::weak_ptr(alive_)] {
@@ -370,7 +429,7 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
   if (!output.empty()) {
     const bool rests = session.resting();
     uint64_t bytes = 0;
-    const Sent sent = send_pieces(connection->fd, output, bytes);
+    const Sent sent = send_pieces(connection->fd, connection->tls.get(), output, bytes);
     metrics_.bytes_out.add_owned(bytes);
     connection->soft_taken += bytes;
     if (sent == Sent::kFailed) return close(connection);
@@ -406,6 +465,7 @@ void ClientServer::finish(Duration limit, Task done) {
 // not read: the kernel answers what comes too late with a reset.
 void ClientServer::end(Connection& connection) {
   if (std::exchange(connection.ending, true)) return;
+  if (connection.tls) say_goodbye(connection.fd, *connection.tls);
   ::shutdown(connection.fd, SHUT_WR);
   connection.silent_since = router_.now();
 }
@@ -451,6 +511,7 @@ void ClientServer::close(const std::shared_ptr<Connection>& connection) {
   router_.remove_session(connection->session.id());
   connection->disconnect();
   connections_.erase(connection->session.id());
+  tell_room();
 }
 
 }  // namespace cairn::server

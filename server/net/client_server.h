@@ -33,14 +33,16 @@ class ClientServer {
   ClientServer(EventLoop& loop, CommandRouter& router, CommandStats* stats, const Options& options);
   ~ClientServer();
 
-  Result<void> listen(const std::string& address);  // kInUse. Clients wait until serve()
+  Result<void> listen(const std::string& address);  // kInUse. Clients wait until serve(). Empty: no plain port
+  Result<void> listen_for_tls(const std::string& address, const NodeTls& tls, NodeTls::Log log);  // likewise
+  TlsDoor* door() { return door_.get(); }  // null: there is no port for TLS
   // Whoever connects there is a cluster client. It may be called before serve(), or after it.
   Result<void> listen_for_cluster_clients(const std::string& address);
-  int listening() { return plain_.acceptor.native_handle(); }
+  int listening() { return plain_.acceptor.native_handle(); }  // -1: there is no plain port
   // From now on clients are accepted. `clients` were, while the node was loading its data.
   void serve(std::vector<LoadedClient> clients);
   // What is different from now on; connections that exist keep their parser limits and keepalive.
-  void set_options(const Options& options) { options_ = options; }
+  void set_options(const Options& options);
   void stop_accepting();
   // Reads nothing more. Whatever was read is answered, and every client sees the end of the connection behind its last
   // reply. `done` when all have gone or `limit` has passed; close_all() has to follow.
@@ -66,8 +68,11 @@ class ClientServer {
   };
   void accept_next(Port& port);
   void add(boost::asio::ip::tcp::socket socket, const Port& port);
-  std::shared_ptr<Connection> enter(uint64_t id, SessionOptions session);  // null: no memory
-  SessionOptions session_options(const Port& port) const;
+  void take_entrants();
+  void tell_room();
+  // Null: no memory.
+  std::shared_ptr<Connection> enter(uint64_t id, SessionOptions session, std::unique_ptr<TlsStream> tls = nullptr);
+  SessionOptions session_options(const Port& port, bool tls = false) const;
   void end(Connection& connection);
   void discard(const std::shared_ptr<Connection>& connection);
   void watch_end(Instant deadline, Task done);
@@ -97,6 +102,8 @@ class ClientServer {
   CommandStats* stats_;
   Options options_;
   Port plain_, cluster_;
+  std::string tls_address_;
+  std::unique_ptr<TlsDoor> door_;
   Readiness readiness_;
   std::unordered_map<uint64_t, std::shared_ptr<Connection>> connections_;
   std::vector<std::shared_ptr<Connection>> dirty_;

@@ -4,8 +4,11 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
+
+#include "server/tls/tls_stream.h"
 
 namespace cairn::server {
 
@@ -13,6 +16,8 @@ using boost::asio::ip::tcp;
 using ErrorCodeT = boost::system::error_code;
 
 namespace {
+
+constexpr std::string_view kFull = "-ERR max number of clients reached\r\n";
 
 void set_keepalive(int socket, Duration silence) {
   if (silence == 0) return;
@@ -44,8 +49,28 @@ int prepare_client(tcp::socket socket, Duration keepalive, SessionOptions& sessi
 }
 
 void refuse_client(tcp::socket socket) {
-  constexpr std::string_view kFull = "-ERR max number of clients reached\r\n";
   (void)::send(socket.native_handle(), kFull.data(), kFull.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+void refuse_client(int fd, TlsStream* tls) {
+  if (tls == nullptr) {
+    (void)::send(fd, kFull.data(), kFull.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  } else {
+    tls->write(kFull);
+    say_goodbye(fd, *tls);
+  }
+  ::close(fd);
+}
+
+Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool hangup) {
+  using Next = Received::Next;
+  if (tls != nullptr) return receive_secured(fd, *tls, space, hangup);
+  const ssize_t got = ::recv(fd, space.data(), space.size(), MSG_DONTWAIT);
+  if (got == 0) return {0, Next::kEnd};
+  if (got < 0) return {0, errno == EINTR ? Next::kMore : errno == EAGAIN ? Next::kNothing : Next::kFailed};
+  // Less than there was room for: the kernel has no more, and reports what comes later.
+  const auto bytes = static_cast<size_t>(got);
+  return {bytes, bytes < space.size() && !hangup ? Next::kNothing : Next::kMore};
 }
 
 }  // namespace cairn::server

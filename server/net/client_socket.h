@@ -4,6 +4,7 @@
 #include <boost/asio/ip/tcp.hpp>
 
 #include "base/types.h"
+#include "server/net/tls/tls_socket.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
@@ -12,5 +13,9 @@ namespace cairn::server {
 // silence before its host is probed; 0: never.
 int prepare_client(boost::asio::ip::tcp::socket socket, Duration keepalive, SessionOptions& session);
 void refuse_client(boost::asio::ip::tcp::socket socket);  // there are too many
+void refuse_client(int fd, TlsStream* tls);               // the same; it closes `fd`
+
+// One read without waiting, through `tls` unless that is null. See receive_secured().
+Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool hangup);
 
 }  // namespace cairn::server

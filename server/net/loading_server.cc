@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "server/net/client_socket.h"
+#include "server/net/sockets/endpoints.h"
 
 namespace cairn::server {
 
@@ -23,6 +24,8 @@ struct LoadingServer::Connection {
       : fd(descriptor), session(id, sink, options) {}
   int fd;  // -1: closed, or given away
   LoadingSession session;
+  std::unique_ptr<TlsStream> tls;
+  std::string certificate_name;
   bool readable = false;  // the kernel may have input
   bool blocked = false;   // the kernel takes no output
 };
@@ -46,7 +49,7 @@ LoadingServer::~LoadingServer() {
   for (const LoadedClient& client : stop()) ::close(client.fd);
 }
 
-Result<void> LoadingServer::start(int listening) {
+Result<void> LoadingServer::share(int listening) {
   const int fd = ::dup(listening);
   sockaddr_storage address{};
   socklen_t length = sizeof address;
@@ -57,8 +60,15 @@ Result<void> LoadingServer::start(int listening) {
   ErrorCodeT error;
   acceptor_.assign(address.ss_family == AF_INET6 ? tcp::v6() : tcp::v4(), fd, error);
   if (error) return Error{ErrorCode::kIoError, "serving clients while the data are loaded: " + error.message()};
-  CAIRN_TRY_VOID(readiness_.open());
   accept_next();
+  return {};
+}
+
+Result<void> LoadingServer::start(int listening) {
+  CAIRN_TRY_VOID(readiness_.open());
+  if (listening >= 0) CAIRN_TRY_VOID(share(listening));
+  tell_room();
+  if (options_.door != nullptr) options_.door->on_entrants([this] { loop_.post([this] { take_entrants(); }); });
   patient_until_ = clock_.now() + options_.patience;
   loop_.run_after(options_.patience, [this] {
     const auto connections = connections_;
@@ -73,6 +83,7 @@ Result<void> LoadingServer::start(int listening) {
 
 std::vector<LoadedClient> LoadingServer::stop() {
   if (!thread_.joinable()) return {};
+  if (options_.door != nullptr) options_.door->on_entrants({});
   // A client that was accepted on the way is added before the end.
   loop_.post([this] {
     ErrorCodeT ignored;
@@ -84,7 +95,7 @@ std::vector<LoadedClient> LoadingServer::stop() {
   for (const auto& [id, connection] : connections_) {
     if (connection->fd < 0) continue;
     clients.push_back({std::exchange(connection->fd, -1), id, connection->session.session().client().peer_address,
-                       connection->session.take()});
+                       connection->session.take(), std::move(connection->tls), connection->certificate_name});
     sink_.hub().remove(id);
   }
   connections_.clear();
@@ -100,15 +111,36 @@ void LoadingServer::accept_next() {
   });
 }
 
-void LoadingServer::add(tcp::socket socket) {
+void LoadingServer::take_entrants() {
+  for (Entrant& entrant : options_.door->take()) {
+    if (connections_.size() >= options_.clients_max) {
+      refuse_client(entrant.fd, entrant.tls.get());
+    } else if (auto socket = socket_of(loop_.context(), entrant.fd)) {
+      add(std::move(*socket), std::move(entrant));
+    }
+  }
+}
+
+void LoadingServer::tell_room() {
+  if (options_.door != nullptr) options_.door->set_room(options_.clients_max - connections_.size());
+}
+
+void LoadingServer::add(tcp::socket socket, Entrant entrant) {
   if (connections_.size() >= options_.clients_max) return refuse_client(std::move(socket));
   SessionOptions session = options_.session;
+  session.tls = entrant.tls != nullptr;
+  session.certificate_name = entrant.certificate_name;
+  if (session.tls) session.local_address = options_.tls_address;
   const int fd = prepare_client(std::move(socket), options_.keepalive, session);
   if (fd < 0) return;
   const uint64_t id = options_.new_session_id();
   const auto connection = std::make_shared<Connection>(fd, id, sink_, session);
+  connection->tls = std::move(entrant.tls);
+  connection->certificate_name = std::move(entrant.certificate_name);
+  connection->readable = session.tls;  // Commands may have come with the end of the handshake.
   if (!readiness_.add(fd, id)) return close(*connection);
   connections_.emplace(id, connection);
+  tell_room();
   sink_.hub().add(connection->session.session());
 }
 
@@ -122,18 +154,33 @@ void LoadingServer::ready(const Readiness::Event& event) {
   serve(connection);
 }
 
+bool LoadingServer::send(Connection& connection) {
+  std::string& output = connection.session.output();
+  while (!output.empty() && !connection.blocked) {
+    size_t done = 0;
+    if (connection.tls) {
+      const iovec piece{output.data(), output.size()};
+      const Sent sent = send_secured(connection.fd, *connection.tls, {&piece, 1}, done);
+      if (sent == Sent::kFailed) return false;
+      connection.blocked = sent == Sent::kNoRoom;
+    } else {
+      const ssize_t sent = ::send(connection.fd, output.data(), output.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+      if (sent < 0 && errno != EAGAIN && errno != EINTR) return false;
+      connection.blocked = sent < 0 && errno == EAGAIN;
+      done = sent > 0 ? static_cast<size_t>(sent) : 0;
+    }
+    output.erase(0, done);
+  }
+  return true;
+}
+
 void LoadingServer::serve(const std::shared_ptr<Connection>& connection) {
   LoadingSession& session = connection->session;
   if (connection->fd < 0) return;
   if (session.session().killed()) return close(*connection);
   for (int reads = 0;; ++reads) {
-    std::string& output = session.output();
-    while (!output.empty() && !connection->blocked) {
-      const ssize_t sent = ::send(connection->fd, output.data(), output.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
-      if (sent < 0 && errno != EAGAIN && errno != EINTR) return close(*connection);
-      if (sent < 0 && errno == EAGAIN) connection->blocked = true;
-      if (sent > 0) output.erase(0, static_cast<size_t>(sent));
-    }
+    const std::string& output = session.output();
+    if (!send(*connection)) return close(*connection);
     if (session.wants_close()) {
       if (output.empty()) close(*connection);
       return;
@@ -141,24 +188,23 @@ void LoadingServer::serve(const std::shared_ptr<Connection>& connection) {
     if (!connection->readable || session.paused() || clock_.now() < patient_until_) return;
     if (reads == kReadsAtOnce) return loop_.post([this, connection] { serve(connection); });
     std::array<char, 16 * 1024> space;
-    const ssize_t got = ::recv(connection->fd, space.data(), space.size(), MSG_DONTWAIT);
-    if (got == 0 && !output.empty()) return;  // it waits for its replies
-    if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) return close(*connection);
-    if (got < 0) {
-      connection->readable = errno != EAGAIN;
-      continue;
-    }
-    session.on_input({space.data(), static_cast<size_t>(got)});
+    const Received got = receive_from_client(connection->fd, connection->tls.get(), space, true);
+    if (got.next == Received::Next::kEnd && !output.empty()) return;  // it waits for its replies
+    if (got.next == Received::Next::kEnd || got.next == Received::Next::kFailed) return close(*connection);
+    connection->readable = got.next == Received::Next::kMore;
+    if (got.bytes > 0) session.on_input({space.data(), got.bytes});
   }
 }
 
 void LoadingServer::close(Connection& connection) {
   if (connection.fd < 0) return;
+  if (connection.tls) say_goodbye(connection.fd, *connection.tls);
   ::close(std::exchange(connection.fd, -1));
   const uint64_t id = connection.session.session().id();
   sink_.hub().remove(id);
   connection.session.session().on_close();
   connections_.erase(id);
+  tell_room();
 }
 
 }  // namespace cairn::server

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "server/net/readiness.h"
+#include "server/net/tls/tls_door.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/answers/loading_session.h"
 
@@ -23,6 +24,8 @@ struct LoadedClient {
   uint64_t id = 0;  // of the session: the client may know it
   std::string peer_address;
   LoadingSession::Rest rest;
+  std::unique_ptr<TlsStream> tls = {};  // null: plain
+  std::string certificate_name = {};
 };
 
 class LoadingServer {
@@ -36,18 +39,24 @@ class LoadingServer {
     std::map<std::string, std::string> parameters;  // CONFIG GET
     LoadingSink::Progress progress;                 // called on this server's thread, as the next one
     std::function<uint64_t()> new_session_id;
+    TlsDoor* door = nullptr;  // null: there is no port for TLS
+    std::string tls_address;
   };
   LoadingServer(const Clock& clock, Options options);
   ~LoadingServer();
 
-  // Accepts on a socket that listens, beside whoever has it.
+  // Accepts on a socket that listens, beside whoever has it; -1: there is only the door.
   Result<void> start(int listening);
   std::vector<LoadedClient> stop();  // its thread has ended
 
  private:
   struct Connection;
+  Result<void> share(int listening);
   void accept_next();
-  void add(boost::asio::ip::tcp::socket socket);
+  void take_entrants();
+  void add(boost::asio::ip::tcp::socket socket, Entrant entrant = {});
+  bool send(Connection& connection);  // false: the connection has failed
+  void tell_room();
   void ready(const Readiness::Event& event);
   void serve(const std::shared_ptr<Connection>& connection);
   void close(Connection& connection);

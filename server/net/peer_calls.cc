@@ -13,8 +13,8 @@ using asio::ip::tcp;
 using ErrorCodeT = boost::system::error_code;
 
 struct PeerTransport::Call {
-  explicit Call(asio::io_context& context) : socket(context), deadline(context) {}
-  tcp::socket socket;
+  explicit Call(asio::io_context& context) : socket(tcp::socket(context)), deadline(context) {}
+  PeerSocket socket;
   asio::steady_timer deadline;
   tcp::endpoint endpoint;
   size_t attempt = 0;  // as Outgoing's
@@ -22,8 +22,7 @@ struct PeerTransport::Call {
   CallDone done;
   void finish(Result<std::string> result) {
     deadline.cancel();
-    ErrorCodeT ignored;
-    socket.close(ignored);
+    close_socket(socket);
     if (auto callback = std::exchange(done, nullptr)) callback(std::move(result));
   }
 };
@@ -47,9 +46,10 @@ void PeerTransport::call(const std::string& address, std::string request, CallDo
 void PeerTransport::connect(const std::shared_ptr<Call>& call, const std::string& address) {
   const auto secrets = secrets_.all();
   call->secret = secrets[std::min(call->attempt, secrets.size() - 1)];
-  call->socket = tcp::socket(loop_.context());
-  call->socket.async_connect(call->endpoint,
-                             [this, call, address](const ErrorCodeT& error) { converse(call, address, error); });
+  call->nonce.clear();
+  call->socket = PeerSocket(tcp::socket(loop_.context()));
+  call->socket.next().async_connect(call->endpoint,
+                                    [this, call, address](const ErrorCodeT& error) { converse(call, address, error); });
 }
 
 void PeerTransport::hello_refused(const std::shared_ptr<Call>& call, const std::string& address) {
@@ -62,7 +62,9 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const std::strin
                              const ErrorCodeT& connected) {
   const auto failed = [call, address](const ErrorCodeT& error) {
     if (!error) return false;
-    call->finish(Error{ErrorCode::kUnavailable, address + ": " + error.message()});
+    const bool of_tls = call->socket.tls() != nullptr && call->nonce.empty();
+    call->finish(
+        Error{ErrorCode::kUnavailable, address + ": " + (of_tls ? tls_refusal(call->socket) : error.message())});
     return true;
   };
   if (failed(connected)) return;
@@ -70,12 +72,17 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const std::strin
   asio::async_read(
       call->socket, asio::buffer(call->buffer), [this, call, failed, address](const ErrorCodeT& error, size_t) {
         if (failed(error)) return;
+        if (auto context = call->socket.tls() == nullptr ? dialling_context() : nullptr) {
+          return call->socket.start_tls(
+              TlsStream::connect(std::move(context)), nullptr,
+              [this, call, address](const ErrorCodeT& error) { converse(call, address, error); });
+        }
         PeerHello hello;
         hello.cluster = cluster_;
         hello.from = self_;
         hello.channel = kCallChannel;
         hello.nonce = call->nonce = random_nonce();
-        call->buffer = with_length(hello.encode(call->buffer, call->secret));
+        call->buffer = with_length(hello.encode(bound_nonce(call->buffer, call->socket), call->secret));
         append_frame(call->buffer, call->request);
         asio::async_write(
             call->socket, asio::buffer(call->buffer), [this, call, failed, address](const ErrorCodeT& error, size_t) {
@@ -95,8 +102,9 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const std::strin
                         call->socket, asio::buffer(call->buffer),
                         [this, call, failed, address, length](const ErrorCodeT& error, size_t) {
                           if (failed(error)) return;
-                          const auto welcome = PeerWelcome::decode(std::string_view(call->buffer).substr(0, length),
-                                                                   call->nonce, call->secret);
+                          const auto welcome =
+                              PeerWelcome::decode(std::string_view(call->buffer).substr(0, length),
+                                                  bound_nonce(call->nonce, call->socket), call->secret);
                           if (!welcome || !welcome->accepted) {
                             return call->finish(
                                 Error{ErrorCode::kUnavailable,

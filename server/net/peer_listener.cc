@@ -7,7 +7,9 @@
 #include <boost/asio/write.hpp>
 
 #include "base/codec.h"
-#include "server/net/endpoints.h"
+#include "server/net/sockets/endpoints.h"
+#include "server/net/tls/worker_loop.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 
@@ -16,26 +18,25 @@ using asio::ip::tcp;
 using ErrorCodeT = boost::system::error_code;
 
 struct PeerListener::Pending {
-  explicit Pending(tcp::socket s, asio::io_context& context) : socket(std::move(s)), deadline(context) {
-    ErrorCodeT error;
-    const tcp::endpoint from = socket.remote_endpoint(error);
-    if (!error) host = from.address().to_string();
-  }
-  tcp::socket socket;
-  std::string host = "an unknown address";
+  explicit Pending(tcp::socket s, asio::io_context& context) : socket(std::move(s)), deadline(context) {}
+  PeerSocket socket;
+  std::string host = remote_host(socket.next());
   asio::steady_timer deadline;
   std::string nonce;
   std::string buffer;
 };
 
 PeerListener::PeerListener(EventLoop& loop, PeerSecrets secrets,
-                           std::function<void(tcp::socket, const PeerHello&)> accept,
-                           std::function<void(LogLevel, std::string_view)> log)
+                           std::function<void(PeerSocket, const PeerHello&)> accept,
+                           std::function<void(LogLevel, std::string_view)> log, const NodeTls* tls)
     : loop_(loop),
       secrets_(std::move(secrets)),
+      tls_(tls),
       accept_(std::move(accept)),
       log_(std::move(log)),
       acceptor_(loop.context()) {}
+
+PeerListener::~PeerListener() = default;
 
 Result<void> PeerListener::listen(const std::string& address) {
   CAIRN_TRY_VOID(listen_on(acceptor_, address));
@@ -72,41 +73,67 @@ void PeerListener::accept_next() {
 
 void PeerListener::greet(const std::shared_ptr<Pending>& pending) {
   ErrorCodeT ignored;
-  pending->socket.set_option(tcp::no_delay(true), ignored);
+  pending->socket.next().set_option(tcp::no_delay(true), ignored);
   ++pending_;
   pending->deadline.expires_after(std::chrono::nanoseconds(kHandshakeLimit));
   pending->deadline.async_wait([pending](const ErrorCodeT& error) {
-    ErrorCodeT ignored;
-    if (!error) pending->socket.close(ignored);
+    if (!error) close_socket(pending->socket);
   });
+  offer_nonce(pending);
+}
+
+void PeerListener::end_greeting(Pending& pending) {
+  --pending_;
+  pending.deadline.cancel();
+}
+
+void PeerListener::offer_nonce(const std::shared_ptr<Pending>& pending) {
   pending->nonce = random_nonce();
   asio::async_write(pending->socket, asio::buffer(pending->nonce), [this, pending](const ErrorCodeT& error, size_t) {
-    const auto give_up = [this, pending] {
-      --pending_;
-      pending->deadline.cancel();
-    };
-    if (error) return give_up();
+    if (error) return end_greeting(*pending);
     pending->buffer.assign(4, '\0');
-    asio::async_read(pending->socket, asio::buffer(pending->buffer),
-                     [this, pending, give_up](const ErrorCodeT& error, size_t) {
-                       const uint32_t length = error ? 0 : get_fixed<uint32_t>(pending->buffer.data());
-                       if (!error && length > kHelloBytesMax) refused(*pending, hello_fault({}));
-                       if (error || length > kHelloBytesMax) return give_up();
-                       pending->buffer.assign(length, '\0');
-                       asio::async_read(pending->socket, asio::buffer(pending->buffer),
-                                        [this, pending, give_up](const ErrorCodeT& error, size_t) {
-                                          give_up();
-                                          if (!error) check(pending);
-                                        });
-                     });
+    asio::async_read(pending->socket, asio::buffer(pending->buffer), [this, pending](const ErrorCodeT& error, size_t) {
+      if (error) return end_greeting(*pending);
+      if (pending->socket.tls() == nullptr && begins_tls(pending->buffer)) return start_tls(pending);
+      read_hello(pending);
+    });
+  });
+}
+
+void PeerListener::start_tls(const std::shared_ptr<Pending>& pending) {
+  auto context = tls_ != nullptr ? tls_->context(TlsUse::kPeer) : nullptr;
+  if (!context) {
+    refused(*pending, "it speaks TLS, and peer.tls is off here");
+    return end_greeting(*pending);
+  }
+  if (!worker_) worker_ = std::make_unique<WorkerLoop>("cairn-peer-tls");
+  auto stream = TlsStream::accept(std::move(context));
+  stream->feed(pending->buffer);
+  pending->socket.start_tls(std::move(stream), &worker_->loop(), [this, pending](const ErrorCodeT& error) {
+    tls_->metrics().count(TlsUse::kPeer, !error);
+    if (!error) return offer_nonce(pending);
+    const std::string failure = pending->socket.failure();
+    refused(*pending, failure.empty() ? "it has not finished the handshake of TLS" : failure);
+    end_greeting(*pending);
+  });
+}
+
+void PeerListener::read_hello(const std::shared_ptr<Pending>& pending) {
+  const auto length = get_fixed<uint32_t>(pending->buffer.data());
+  if (length > kHelloBytesMax) {
+    refused(*pending, hello_fault({}));
+    return end_greeting(*pending);
+  }
+  pending->buffer.assign(length, '\0');
+  asio::async_read(pending->socket, asio::buffer(pending->buffer), [this, pending](const ErrorCodeT& error, size_t) {
+    end_greeting(*pending);
+    if (!error) check(pending);
   });
 }
 
 void PeerListener::refused(const Pending& pending, std::string_view reason) {
-  const auto times = refusals_.note(pending.host, std::string(reason), RealClock().now());
-  if (!times) return;
-  const std::string more = *times > 1 ? fmt::format(" ({} times since the last such line)", *times) : "";
-  log_(LogLevel::kWarn, fmt::format("a peer connection from {} was refused: {}{}", pending.host, reason, more));
+  if (const auto line = refusals_.line("a peer connection", pending.host, std::string(reason), RealClock().now()))
+    log_(LogLevel::kWarn, *line);
 }
 
 void PeerListener::check(const std::shared_ptr<Pending>& pending) {
@@ -114,13 +141,16 @@ void PeerListener::check(const std::shared_ptr<Pending>& pending) {
   std::string secret;  // the one that the other side has
   for (const std::string& known : secrets_.all()) {
     if (hello) break;
-    hello = PeerHello::decode(pending->buffer, pending->nonce, known);
+    hello = PeerHello::decode(pending->buffer, bound_nonce(pending->nonce, pending->socket), known);
     secret = known;
   }
   if (!hello) return refused(*pending, hello_fault(pending->buffer));
   PeerWelcome welcome;
   welcome.from = self_;
-  if (hello->channel == kCallChannel) {
+  if (pending->socket.tls() == nullptr && tls_ != nullptr && tls_->settings().peer_step == config::PeerTls::kRequire) {
+    welcome.reason = "it takes only TLS: peer.tls must be dial or require";
+    refused(*pending, "it comes without TLS, and peer.tls is require here");
+  } else if (hello->channel == kCallChannel) {
     welcome.accepted = true;
   } else if (self_.node.value == 0) {
     welcome.reason = kNotYetMember;
@@ -135,7 +165,7 @@ void PeerListener::check(const std::shared_ptr<Pending>& pending) {
   } else {
     welcome.accepted = true;
   }
-  pending->buffer = with_length(welcome.encode(hello->nonce, secret));
+  pending->buffer = with_length(welcome.encode(bound_nonce(hello->nonce, pending->socket), secret));
   asio::async_write(pending->socket, asio::buffer(pending->buffer),
                     [this, pending, hello = *hello, accepted = welcome.accepted](const ErrorCodeT& error, size_t) {
                       if (!error && accepted) accept_(std::move(pending->socket), hello);

@@ -9,19 +9,23 @@
 #include "server/call/log_level.h"
 #include "server/cluster/wire/transport.h"
 #include "server/net/peer_secrets.h"
+#include "server/net/peer_socket.h"
 #include "server/net/peer_wire.h"
-#include "server/net/refusals.h"
+#include "server/net/sockets/refusals.h"
 #include "server/runtime/event_loop.h"
 
 namespace cairn::server {
+
+class NodeTls;
+class WorkerLoop;
 
 // Accepts peer connections on `listen`, checks the handshake and hands the socket to the transport of its channel.
 class PeerListener {
  public:
   // `accept` runs on this listener's loop with the checked connection.
-  PeerListener(EventLoop& loop, PeerSecrets secrets,
-               std::function<void(boost::asio::ip::tcp::socket, const PeerHello&)> accept,
-               std::function<void(LogLevel, std::string_view)> log);
+  PeerListener(EventLoop& loop, PeerSecrets secrets, std::function<void(PeerSocket, const PeerHello&)> accept,
+               std::function<void(LogLevel, std::string_view)> log, const NodeTls* tls = nullptr);
+  ~PeerListener();
   Result<void> listen(const std::string& address);  // kInUse
   // Until it is set only calls are accepted.
   void set_identity(const std::string& cluster, PeerIdentity self);
@@ -33,13 +37,19 @@ class PeerListener {
   struct Pending;
   void accept_next();
   void greet(const std::shared_ptr<Pending>& pending);
+  void offer_nonce(const std::shared_ptr<Pending>& pending);
+  void read_hello(const std::shared_ptr<Pending>& pending);
+  void start_tls(const std::shared_ptr<Pending>& pending);
+  void end_greeting(Pending& pending);
   void check(const std::shared_ptr<Pending>& pending);
   // Logs it, once a minute for each host and reason.
   void refused(const Pending& pending, std::string_view reason);
 
   EventLoop& loop_;
   const PeerSecrets secrets_;
-  std::function<void(boost::asio::ip::tcp::socket, const PeerHello&)> accept_;
+  const NodeTls* const tls_;            // may be null
+  std::unique_ptr<WorkerLoop> worker_;  // Handshakes of TLS must not delay heartbeats.
+  std::function<void(PeerSocket, const PeerHello&)> accept_;
   std::function<void(LogLevel, std::string_view)> log_;
   boost::asio::ip::tcp::acceptor acceptor_;
   std::string cluster_;

@@ -8,8 +8,9 @@
 #include <boost/asio/write.hpp>
 
 #include "base/codec.h"
-#include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"
+#include "server/net/sockets/endpoints.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 
@@ -20,6 +21,7 @@ using ErrorCodeT = boost::system::error_code;
 namespace {
 constexpr Duration kRedialFirst = 20 * kMillisecond;
 constexpr Duration kRedialMax = 200 * kMillisecond;
+constexpr Duration kSecureAgain = kSecond;
 constexpr size_t kReadBytes = 256 * 1024;
 constexpr Duration kConnectLimit = 700 * kMillisecond;  // the kernel's own next attempts come after 1, 3 and 7 s
 constexpr Duration kConnectUsual = 5 * kMillisecond;
@@ -48,10 +50,10 @@ void notice_end(tcp::socket& socket) {
 // ---- connections ----
 
 struct PeerTransport::Outgoing {
-  Outgoing(asio::io_context& context, Key k) : key(k), socket(context) {}
+  Outgoing(asio::io_context& context, Key k) : key(k), socket(tcp::socket(context)) {}
   Key key;
   tcp::endpoint endpoint;
-  tcp::socket socket;
+  PeerSocket socket;
   size_t attempt = 0;  // counts the secrets that were tried
   std::string secret;  // of this attempt
   enum class State : uint8_t { kIdle, kConnecting, kGreeting, kReady } state = State::kIdle;
@@ -64,11 +66,16 @@ struct PeerTransport::Outgoing {
   Duration redial = kRedialFirst;
   Instant dialled_at = 0;
   bool dead = false;
+  // While a connection with TLS replaces a plain one, only one of the two is in outgoing_.
+  enum class Role : uint8_t { kCurrent, kCandidate, kRetired } role = Role::kCurrent;
+  std::weak_ptr<Outgoing> partner;
 };
 
 struct PeerTransport::Incoming {
-  explicit Incoming(tcp::socket s) : socket(std::move(s)) {}
-  tcp::socket socket;
+  explicit Incoming(PeerSocket s) : socket(std::move(s)) {}
+  bool is_plain_channel() const { return !call && socket.tls() == nullptr; }
+  Key key() const { return {from.node, channel}; }
+  PeerSocket socket;
   PeerIdentity from;
   Channel channel = Channel::kData;
   bool call = false;
@@ -77,19 +84,17 @@ struct PeerTransport::Incoming {
   std::string space;
 };
 
-PeerTransport::PeerTransport(EventLoop& loop, PeerSecrets secrets, std::function<void(LogLevel, std::string_view)> log)
-    : loop_(loop), names_(loop), secrets_(std::move(secrets)), log_(std::move(log)) {}
+PeerTransport::PeerTransport(EventLoop& loop, PeerSecrets secrets, std::function<void(LogLevel, std::string_view)> log,
+                             const NodeTls* tls)
+    : loop_(loop), names_(loop), secrets_(std::move(secrets)), tls_(tls), log_(std::move(log)) {}
 
 PeerTransport::~PeerTransport() { close_all(); }
 
 void PeerTransport::close_all() {
   closed_ = true;
-  ErrorCodeT ignored;
-  for (auto& [key, out] : outgoing_) {
-    out->dead = true;
-    out->socket.close(ignored);
-  }
-  for (const auto& in : incoming_) in->socket.close(ignored);
+  for (auto& [key, out] : outgoing_) abandon(*out);
+  for (const auto& in : incoming_) close_socket(in->socket);
+  successors_.clear();
   outgoing_.clear();
   incoming_.clear();
   dirty_.clear();
@@ -109,7 +114,7 @@ void PeerTransport::set_address(NodeId node, const std::string& address) {
     const auto found = outgoing_.find({node, channel});
     if (found != outgoing_.end()) {
       ErrorCodeT ignored;
-      found->second->socket.close(ignored);  // what waits on it notices and dials the new address
+      found->second->socket.next().close(ignored);  // what waits on it notices and dials the new address
     }
   }
 }
@@ -119,9 +124,7 @@ void PeerTransport::forget(NodeId node) {
   for (Channel channel : {Channel::kLink, Channel::kData, Channel::kBulk, Channel::kLarge}) {
     const auto found = outgoing_.extract({node, channel});
     if (!found) continue;
-    found.mapped()->dead = true;
-    ErrorCodeT ignored;
-    found.mapped()->socket.close(ignored);
+    abandon(*found.mapped());
     dirty_.erase(found.mapped());
   }
 }
@@ -147,13 +150,13 @@ void PeerTransport::connect(const std::shared_ptr<Outgoing>& out) {
   const auto secrets = secrets_.all();
   out->secret = secrets[std::min(out->attempt, secrets.size() - 1)];
   limit(out, kConnectLimit);
-  out->socket = tcp::socket(loop_.context());
-  out->socket.async_connect(out->endpoint, [this, out](const ErrorCodeT& error) {
+  out->socket = PeerSocket(tcp::socket(loop_.context()));
+  out->socket.next().async_connect(out->endpoint, [this, out](const ErrorCodeT& error) {
     if (out->dead) return;
     if (error) return lost(out, error == asio::error::connection_refused);
     ErrorCodeT ignored;
-    out->socket.set_option(tcp::no_delay(true), ignored);
-    notice_silence(out->socket, out->key.second);
+    out->socket.next().set_option(tcp::no_delay(true), ignored);
+    notice_silence(out->socket.next(), out->key.second);
     out->state = Outgoing::State::kGreeting;
     // A peer that takes the connection and then says nothing, or half a welcome, must not hold the channel for ever.
     limit(out, kHandshakeLimit);
@@ -184,70 +187,152 @@ void PeerTransport::refused(const Outgoing& out, const std::string& reason) {
   const NodeId node = out.key.first;
   const std::string& address = addresses_[node];
   if (!refusals_.note(address, reason, RealClock().now())) return;
-  log_(LogLevel::kWarn, fmt::format("node {} at {} refuses this one: {}", node.value, address, reason));
+  const bool of_tls = out.socket.tls() != nullptr && out.nonce.empty();
+  log_(LogLevel::kWarn, fmt::format("node {} at {} {}: {}", node.value, address,
+                                    of_tls ? "is not reached with TLS" : "refuses this one", reason));
 }
 
+std::shared_ptr<const TlsContext> PeerTransport::dialling_context() const {
+  return tls_ != nullptr ? tls_->dialling_context() : nullptr;
+}
+
+// Reads the nonce; with TLS a second one inside. What fails there is never tried without.
 void PeerTransport::dialled(const std::shared_ptr<Outgoing>& out) {
+  const auto failed = [this, out](const ErrorCodeT& error) {
+    if (!error || out->dead) return out->dead;
+    if (out->socket.tls() != nullptr) {
+      metrics_.refused_handshakes.add_owned();
+      refused(*out, tls_refusal(out->socket));
+    }
+    lost(out, false);
+    return true;
+  };
+  out->nonce.clear();
   out->scratch.assign(kNonceBytes, '\0');
-  asio::async_read(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
+  asio::async_read(out->socket, asio::buffer(out->scratch), [this, out, failed](const ErrorCodeT& error, size_t) {
+    if (failed(error)) return;
+    if (out->socket.tls() != nullptr) return greet(out);
+    auto context = dialling_context();
+    if (!context) return out->role == Outgoing::Role::kCandidate ? lost(out, false) : greet(out);
+    out->socket.start_tls(TlsStream::connect(std::move(context)), nullptr,
+                          [this, out, failed](const ErrorCodeT& error) {
+                            if (!failed(error)) dialled(out);
+                          });
+  });
+}
+
+void PeerTransport::greet(const std::shared_ptr<Outgoing>& out) {
+  PeerHello hello;
+  hello.cluster = cluster_;
+  hello.from = self_;
+  hello.to = out->key.first;
+  hello.channel = static_cast<uint8_t>(out->key.second);
+  hello.nonce = out->nonce = random_nonce();
+  hello.continues = out->role == Outgoing::Role::kCandidate;
+  out->scratch = with_length(hello.encode(bound_nonce(out->scratch, out->socket), out->secret));
+  asio::async_write(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
     if (out->dead) return;
     if (error) return lost(out, false);
-    PeerHello hello;
-    hello.cluster = cluster_;
-    hello.from = self_;
-    hello.to = out->key.first;
-    hello.channel = static_cast<uint8_t>(out->key.second);
-    hello.nonce = out->nonce = random_nonce();
-    out->scratch = with_length(hello.encode(out->scratch, out->secret));
-    asio::async_write(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
+    out->scratch.assign(4, '\0');
+    asio::async_read(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
       if (out->dead) return;
+      if (hung_up(error)) return hello_refused(out);
       if (error) return lost(out, false);
-      out->scratch.assign(4, '\0');
+      const auto length = get_fixed<uint32_t>(out->scratch.data());
+      if (length > kHelloBytesMax) return lost(out, false);
+      out->scratch.assign(length, '\0');
       asio::async_read(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
         if (out->dead) return;
-        if (hung_up(error)) return hello_refused(out);
         if (error) return lost(out, false);
-        const auto length = get_fixed<uint32_t>(out->scratch.data());
-        if (length > kHelloBytesMax) return lost(out, false);
-        out->scratch.assign(length, '\0');
-        asio::async_read(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
-          if (out->dead) return;
-          if (error) return lost(out, false);
-          const auto welcome = PeerWelcome::decode(out->scratch, out->nonce, out->secret);
-          if (!welcome || !welcome->accepted || welcome->from.node != out->key.first) {
-            metrics_.refused_handshakes.add_owned();
-            out->rejected = true;
-            refused(*out, !welcome            ? "its answer is not that of a node with this peer.secret"
-                          : welcome->accepted ? fmt::format("it is node {}", welcome->from.node.value)
-                                              : welcome->reason);
-            return lost(out, false);
-          }
-          out->state = Outgoing::State::kReady;
-          out->redial = kRedialFirst;
-          metrics_.connects.add_owned();
-          watch(out);
-          write(out);
-        });
+        welcomed(out);
       });
     });
   });
 }
 
+void PeerTransport::welcomed(const std::shared_ptr<Outgoing>& out) {
+  const auto welcome = PeerWelcome::decode(out->scratch, bound_nonce(out->nonce, out->socket), out->secret);
+  if (!welcome || !welcome->accepted || welcome->from.node != out->key.first) {
+    metrics_.refused_handshakes.add_owned();
+    out->rejected = true;
+    refused(*out, !welcome            ? "its answer is not that of a node with this peer.secret"
+                  : welcome->accepted ? fmt::format("it is node {}", welcome->from.node.value)
+                                      : welcome->reason);
+    return lost(out, false);
+  }
+  if (out->role == Outgoing::Role::kCandidate) {
+    const std::shared_ptr<Outgoing> old = std::exchange(outgoing_.at(out->key), out);
+    out->role = Outgoing::Role::kCurrent;
+    old->role = Outgoing::Role::kRetired;
+    append_frame(old->queue.tail(), {});
+    write(old);
+  }
+  out->state = Outgoing::State::kReady;
+  out->redial = kRedialFirst;
+  metrics_.connects.add_owned();
+  watch(out);
+  write(out);
+  secure(out);
+}
+
+void PeerTransport::follow_tls() {
+  for (const auto& [key, out] : outgoing_) secure(out);
+  if (tls_ == nullptr || tls_->settings().peer_step != config::PeerTls::kRequire) return;
+  for (const auto& in : incoming_) {
+    if (!in->is_plain_channel()) continue;
+    ErrorCodeT ignored;
+    in->shut_down = true;
+    in->socket.next().shutdown(tcp::socket::shutdown_both, ignored);
+  }
+}
+
+// The plain connection carries the frames until its successor is welcome.
+void PeerTransport::secure(const std::shared_ptr<Outgoing>& out) {
+  if (closed_ || out->dead || out->state != Outgoing::State::kReady || out->socket.tls() != nullptr ||
+      !out->partner.expired() || !dialling_context()) {
+    return;
+  }
+  const auto candidate = std::make_shared<Outgoing>(loop_.context(), out->key);
+  candidate->role = Outgoing::Role::kCandidate;
+  candidate->endpoint = out->endpoint;
+  candidate->partner = out;
+  out->partner = candidate;
+  connect(candidate);
+}
+
+void PeerTransport::abandon(Outgoing& out) {
+  out.dead = true;
+  close_socket(out.socket);
+  const auto partner = out.partner.lock();
+  if (partner && out.role == Outgoing::Role::kCurrent) abandon(*partner);
+}
+
 // Nothing is ever received on a dialled connection: whatever arrives is its end.
 void PeerTransport::watch(const std::shared_ptr<Outgoing>& out) {
   out->scratch.assign(1, '\0');
-  out->socket.async_read_some(asio::buffer(out->scratch), [this, out](const ErrorCodeT&, size_t) {
-    if (!out->dead) lost(out, false);
+  out->socket.async_read_some(asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
+    if (out->dead) return;
+    // A peer that has not read it to its end closes the successor too.
+    if (out->role == Outgoing::Role::kRetired && error == asio::error::eof && out->queue.empty()) return abandon(*out);
+    lost(out, false);
   });
 }
 
 void PeerTransport::lost(const std::shared_ptr<Outgoing>& out, bool refused) {
   if (closed_ || out->dead) return;
   const bool was_ready = out->state == Outgoing::State::kReady;
-  out->dead = true;
-  ErrorCodeT ignored;
-  out->socket.close(ignored);
+  abandon(*out);
   dirty_.erase(out);
+  if (out->role != Outgoing::Role::kCurrent) {
+    const auto current = out->partner.lock();
+    if (!current) return;
+    if (out->role == Outgoing::Role::kRetired) return lost(current, false);
+    current->partner.reset();
+    loop_.run_after(kSecureAgain, [this, current] {
+      if (!current->dead) secure(current);
+    });
+    return;
+  }
   const Key key = out->key;
   const Duration delay = was_ready ? 0 : out->redial;
   auto next = std::make_shared<Outgoing>(loop_.context(), key);
@@ -323,7 +408,8 @@ void PeerTransport::write(const std::shared_ptr<Outgoing>& out) {
   if (out->dead || out->busy || out->state != Outgoing::State::kReady || out->queue.empty()) return;
   uint64_t bytes = 0;
   Sent sent = Sent::kAll;
-  while (sent == Sent::kAll && !out->queue.empty()) sent = send_pieces(out->socket.native_handle(), out->queue, bytes);
+  while (sent == Sent::kAll && !out->queue.empty())
+    sent = send_pieces(out->socket.next().native_handle(), out->socket.tls(), out->queue, bytes);
   metrics_.bytes_sent.add_owned(bytes);
   if (sent == Sent::kFailed) {
     loop_.post([this, out] { lost(out, false); });
@@ -331,7 +417,7 @@ void PeerTransport::write(const std::shared_ptr<Outgoing>& out) {
   }
   if (out->queue.empty()) return;
   out->busy = true;
-  out->socket.async_wait(tcp::socket::wait_write, [this, out](const ErrorCodeT& error) {
+  out->socket.next().async_wait(tcp::socket::wait_write, [this, out](const ErrorCodeT& error) {
     if (out->dead) return;
     out->busy = false;
     if (error) return lost(out, false);
@@ -345,7 +431,7 @@ void PeerTransport::close_forwards_of(NodeId peer) {
     if (in->call || in->from.node != peer || !carries_forwards(in->channel)) continue;
     ErrorCodeT ignored;
     in->shut_down = true;
-    in->socket.shutdown(tcp::socket::shutdown_both, ignored);  // its read ends, and cleans up
+    in->socket.next().shutdown(tcp::socket::shutdown_both, ignored);  // its read ends, and cleans up
   }
 }
 
@@ -356,19 +442,59 @@ uint64_t PeerTransport::queued_bytes(NodeId to, Channel channel) const {
 
 // ---- accepted connections ----
 
-void PeerTransport::adopt(tcp::socket socket, const PeerHello& hello) {
+void PeerTransport::adopt(PeerSocket socket, const PeerHello& hello) {
   if (closed_) return;
   auto in = std::make_shared<Incoming>(std::move(socket));
   in->from = hello.from;
   in->call = hello.channel == kCallChannel;
   in->frames = FrameReader(frame_bytes_max(hello.channel));
   if (!in->call) in->channel = static_cast<Channel>(hello.channel);
-  notice_end(in->socket);
+  notice_end(in->socket.next());
   in->space.resize(in->call || in->channel == Channel::kLink ? 4096 : kReadBytes);
+  if (!in->call && hello.continues) return await_predecessor(in);
+  if (!in->call) drop_successor(in->key());
   if (!in->call && carries_forwards(in->channel)) replace_predecessor(*in);
   if (!in->call) dial_anew(in->from.node);
   incoming_.insert(in);
+  count_plain();
   read(in);
+}
+
+// If the predecessor has broken off, frames may be lost. Then this connection ends too, which tells the peer.
+void PeerTransport::await_predecessor(const std::shared_ptr<Incoming>& in) {
+  const auto known = successors_.extract(in->key());
+  if (known && !known.mapped()) {
+    incoming_.insert(in);
+    return read(in);
+  }
+  if (known) remove(known.mapped());
+  const auto precedes = [&](const std::shared_ptr<Incoming>& other) {
+    return other->is_plain_channel() && other->key() == in->key() && other->from.incarnation == in->from.incarnation;
+  };
+  if (std::ranges::none_of(incoming_, precedes)) return;
+  incoming_.insert(in);
+  successors_[in->key()] = in;
+}
+
+void PeerTransport::continue_behind(const std::shared_ptr<Incoming>& in) {
+  remove(in);
+  const auto [known, first] = successors_.try_emplace(in->key());
+  if (first) return;
+  if (const auto successor = successors_.extract(known).mapped()) read(successor);
+}
+
+void PeerTransport::drop_successor(const Key& key) {
+  if (const auto known = successors_.extract(key); known && known.mapped()) remove(known.mapped());
+}
+
+void PeerTransport::remove(const std::shared_ptr<Incoming>& in) {
+  close_socket(in->socket);
+  incoming_.erase(in);
+  count_plain();
+}
+
+void PeerTransport::count_plain() {
+  metrics_.plain_accepted.set(static_cast<uint64_t>(std::ranges::count_if(incoming_, &Incoming::is_plain_channel)));
 }
 
 // The peer has come through. An attempt that began before that would only run into its limit, and drop what is queued.
@@ -380,7 +506,7 @@ void PeerTransport::dial_anew(NodeId peer) {
     if (old.overflowed || RealClock().now() < old.dialled_at + kConnectUsual) continue;
     old.dead = true;
     ErrorCodeT ignored;
-    old.socket.close(ignored);
+    old.socket.next().close(ignored);
     auto next = std::make_shared<Outgoing>(loop_.context(), old.key);
     next->queue = std::move(old.queue);
     found->second = std::move(next);
@@ -397,7 +523,7 @@ void PeerTransport::replace_predecessor(const Incoming& successor) {
   std::erase_if(incoming_, [&](const std::shared_ptr<Incoming>& in) {
     if (in->call || in->from.node != peer.node || in->channel != successor.channel) return false;
     ErrorCodeT ignored;
-    in->socket.close(ignored);
+    in->socket.next().close(ignored);
     return true;
   });
   if (events_ != nullptr) events_->on_disconnected(peer.node, successor.channel, false);
@@ -405,11 +531,10 @@ void PeerTransport::replace_predecessor(const Incoming& successor) {
 
 void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
   in->socket.async_read_some(asio::buffer(in->space), [this, in](const ErrorCodeT& error, size_t bytes) {
-    if (closed_ || !in->socket.is_open()) return;  // a successor has replaced it
+    if (closed_ || !in->socket.next().is_open()) return;  // a successor has replaced it
     const auto close = [&] {
-      ErrorCodeT ignored;
-      in->socket.close(ignored);
-      incoming_.erase(in);
+      remove(in);
+      if (in->is_plain_channel()) drop_successor(in->key());
       // Answers that were on their way here went with it.
       if (!in->call && events_ != nullptr) events_->on_disconnected(in->from.node, in->channel, false);
     };
@@ -421,6 +546,7 @@ void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
     metrics_.bytes_received.add_owned(bytes);
     in->frames.add(std::string_view(in->space).substr(0, bytes));
     while (auto frame = in->frames.next()) {
+      if (frame->view().empty() && in->is_plain_channel()) return continue_behind(in);
       metrics_.frames_received.add_owned();
       if (!in->call) {
         events_->on_frame(in->from, in->channel, std::move(*frame));

@@ -12,20 +12,26 @@
 #include "server/cluster/wire/transport.h"
 #include "server/net/name_lookup.h"
 #include "server/net/peer_secrets.h"
+#include "server/net/peer_socket.h"
 #include "server/net/peer_wire.h"
-#include "server/net/refusals.h"
+#include "server/net/sockets/refusals.h"
 #include "server/runtime/event_loop.h"
 
 namespace cairn::server {
 
+class NodeTls;
+class TlsContext;
+
 struct PeerNetMetrics {
   Counter frames_sent, frames_received, bytes_sent, bytes_received, connects, disconnects, dropped, refused_handshakes;
+  Counter plain_accepted;  // connections without TLS that other nodes have open now
 };
 
 // Thread safety: on its loop, but for what is said otherwise.
 class PeerTransport final : public Transport {
  public:
-  PeerTransport(EventLoop& loop, PeerSecrets secrets, std::function<void(LogLevel, std::string_view)> log);
+  PeerTransport(EventLoop& loop, PeerSecrets secrets, std::function<void(LogLevel, std::string_view)> log,
+                const NodeTls* tls = nullptr);
   ~PeerTransport() override;
 
   void set_events(TransportEvents* events) { events_ = events; }
@@ -39,7 +45,9 @@ class PeerTransport final : public Transport {
   void call(const std::string& address, std::string request, CallDone done) override;
 
   // Takes over a connection that PeerListener has accepted and checked.
-  void adopt(boost::asio::ip::tcp::socket socket, const PeerHello& hello);
+  void adopt(PeerSocket socket, const PeerHello& hello);
+  // After a step of peer.tls. Plain connections are replaced, and no frame is lost or overtaken.
+  void follow_tls();
   void close_all();
 
  private:
@@ -54,6 +62,11 @@ class PeerTransport final : public Transport {
   // Gives the attempt up unless it has come further by then.
   void limit(const std::shared_ptr<Outgoing>& out, Duration time);
   void dialled(const std::shared_ptr<Outgoing>& out);
+  void greet(const std::shared_ptr<Outgoing>& out);
+  void welcomed(const std::shared_ptr<Outgoing>& out);
+  std::shared_ptr<const TlsContext> dialling_context() const;  // null: plain
+  void secure(const std::shared_ptr<Outgoing>& out);           // dials a successor with TLS, if it should have one
+  static void abandon(Outgoing& out);
   // The other side did, as it does when it does not know the secret.
   static bool hung_up(const boost::system::error_code& error);
   // The peer hung up on the hello: the next secret is tried on a new connection, if there is one.
@@ -64,6 +77,11 @@ class PeerTransport final : public Transport {
   void write(const std::shared_ptr<Outgoing>& out);
   void watch(const std::shared_ptr<Outgoing>& out);
   void read(const std::shared_ptr<Incoming>& in);
+  void await_predecessor(const std::shared_ptr<Incoming>& in);
+  void continue_behind(const std::shared_ptr<Incoming>& in);
+  void drop_successor(const Key& key);
+  void remove(const std::shared_ptr<Incoming>& in);
+  void count_plain();
   void close_forwards_of(NodeId peer);
   void dial_anew(NodeId peer);
   void replace_predecessor(const Incoming& successor);
@@ -78,6 +96,7 @@ class PeerTransport final : public Transport {
   EventLoop& loop_;
   NameLookup names_;
   const PeerSecrets secrets_;
+  const NodeTls* const tls_;  // may be null
   std::function<void(LogLevel, std::string_view)> log_;
   Refusals refusals_;
   TransportEvents* events_ = nullptr;
@@ -88,6 +107,8 @@ class PeerTransport final : public Transport {
   std::set<std::shared_ptr<Incoming>> incoming_;
   // Accepted connections for forwards that the peer was not seen to close. It may still write into them.
   std::map<Key, Incarnation> open_at_peer_;
+  // Accepted connections that wait for the end of the plain one before them; null: that end has come first.
+  std::map<Key, std::shared_ptr<Incoming>> successors_;
   std::set<std::shared_ptr<Outgoing>> dirty_;
   PeerNetMetrics metrics_;
   bool closed_ = false;

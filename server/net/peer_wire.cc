@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint32_t kMagic = 0x324E5243;  // "CRN2"
 constexpr size_t kProofBytes = 32;
+constexpr uint8_t kContinues = 0x80;  // in the byte of the channel
 // Far above what is sent there: a heartbeat names nodes, joining sends and lists addresses.
 constexpr uint64_t kLinkFrameBytesMax = 64u << 10;
 constexpr uint64_t kCallFrameBytesMax = 1u << 20;
@@ -51,7 +52,7 @@ std::string PeerHello::encode(std::string_view acceptor_nonce, std::string_view 
   put_varint(out, from.node.value);
   put_varint(out, from.incarnation.value);
   put_varint(out, to.value);
-  put_u8(out, channel);
+  put_u8(out, continues ? channel | kContinues : channel);
   put_bytes(out, nonce);
   out += proof("connector", acceptor_nonce, out, secret);
   return out;
@@ -68,7 +69,9 @@ std::optional<PeerHello> PeerHello::decode(std::string_view bytes, std::string_v
   hello.from.node = in.number<NodeIdTag>();
   hello.from.incarnation = in.number<IncarnationTag>();
   hello.to = in.number<NodeIdTag>();
-  hello.channel = in.u8();
+  const uint8_t channel = in.u8();
+  hello.channel = channel & static_cast<uint8_t>(~kContinues);
+  hello.continues = (channel & kContinues) != 0;
   hello.nonce = in.bytes();
   if (!in.ok() || !in.at_end() || hello.channel > static_cast<uint8_t>(Channel::kLarge) ||
       hello.nonce.size() != kNonceBytes)
@@ -108,6 +111,8 @@ std::string_view hello_fault(std::string_view bytes) {
   if ((magic & ~kVersion) != (kMagic & ~kVersion)) return "not a Cairn node";
   return magic == kMagic ? "another peer.secret" : "another version of the peer protocol";
 }
+
+bool begins_tls(std::string_view bytes) { return bytes.starts_with("\x16\x03") && bytes.size() > 2 && bytes[2] != 0; }
 
 std::string random_nonce() {
   std::string nonce(kNonceBytes, '\0');

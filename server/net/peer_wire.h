@@ -4,6 +4,8 @@
 //   connector -> acceptor   u32 length | hello
 //   acceptor -> connector   u32 length | welcome
 //   then frames             u32 length | u32 crc32c of the payload | u32 crc32c of these 8 bytes | payload
+//
+// With TLS the connector answers the nonce with a TLS record, and all of this runs anew inside.
 #pragma once
 
 #include <algorithm>
@@ -28,7 +30,8 @@ struct PeerHello {
   PeerIdentity from;
   NodeId to;  // 0 on kCallChannel
   uint8_t channel = 0;
-  std::string nonce;  // for the acceptor's proof
+  std::string nonce;       // for the acceptor's proof
+  bool continues = false;  // Its frames follow those of a plain connection, which ends with an empty frame.
   // HMAC-SHA256 over the acceptor's nonce and everything above, keyed with peer.secret.
   std::string encode(std::string_view acceptor_nonce, std::string_view secret) const;
   // nullopt: malformed, another version, or the wrong secret.
@@ -50,6 +53,9 @@ struct PeerWelcome {
 
 // Why a hello that no secret decodes is refused, for people. `bytes` may be only the first of its connection.
 std::string_view hello_fault(std::string_view bytes);
+
+// The first four bytes of a connector. The third byte of a hello's length is 0.
+bool begins_tls(std::string_view bytes);
 
 std::string random_nonce();
 std::string with_length(std::string_view body);  // behind its length, as hello and welcome are sent

@@ -7,15 +7,10 @@
 #include <cerrno>
 #include <cstdint>
 
+#include "server/net/tls/tls_socket.h"
 #include "server/session/parts/output_buffer.h"
 
 namespace cairn::server {
-
-enum class Sent : uint8_t {
-  kAll,     // the kernel took everything that it was offered. What is left of `output` waits for the next call
-  kNoRoom,  // the kernel's buffer is full, and epoll reports when there is room
-  kFailed,  // the connection
-};
 
 // One call for what comes first, without waiting; what the kernel takes leaves `output`, and is added to `bytes`.
 // Edge-triggered epoll reports room only after a call that found too little: who gets kAll has to call again.
@@ -36,6 +31,21 @@ inline Sent send_pieces(int fd, OutputBuffer& output, uint64_t& bytes) {
   output.consume(static_cast<size_t>(sent));
   bytes += static_cast<uint64_t>(sent);
   return static_cast<size_t>(sent) < offered ? Sent::kNoRoom : Sent::kAll;
+}
+
+// The same through `tls`, unless that is null. Bytes leave `output` when their records have left.
+inline Sent send_pieces(int fd, TlsStream* tls, OutputBuffer& output, uint64_t& bytes) {
+  if (tls == nullptr) return send_pieces(fd, output, bytes);
+  constexpr int kRounds = 8;
+  Sent sent = Sent::kAll;
+  for (int round = 0; round < kRounds && sent == Sent::kAll && !output.empty(); ++round) {
+    std::array<iovec, 64> pieces;
+    size_t done = 0;
+    sent = send_secured(fd, *tls, std::span(pieces).first(output.pieces(pieces)), done);
+    if (done > 0) output.consume(done);
+    bytes += done;
+  }
+  return sent;
 }
 
 }  // namespace cairn::server

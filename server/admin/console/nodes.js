@@ -45,7 +45,7 @@ export function showNodes(nodes, led) {
         there.textContent = node.admin_addr;
       } else {
         const link = make("a", "", node.admin_addr);
-        link.href = "http://" + node.admin_addr + "/";
+        link.href = location.protocol + "//" + node.admin_addr + "/";
         link.rel = "noreferrer";
         there.append(link);
       }

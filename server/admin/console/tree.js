@@ -119,7 +119,7 @@ function showElsewhere(holders) {
     .filter((node) => holders.includes(node.id))
     .map((node) => {
       const link = make("a", "", "node " + node.id);
-      return Object.assign(link, { href: `http://${node.admin_addr}/#range/${watched.range}`, rel: "noreferrer" });
+      return Object.assign(link, { href: `${location.protocol}//${node.admin_addr}/#range/${watched.range}`, rel: "noreferrer" });
     });
   $("tree-next").replaceChildren(
     "Each replica has a tree of its own, and none is on this node. See ",

@@ -12,6 +12,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 namespace {
@@ -60,6 +61,24 @@ json messages_of(const NodeAdmin& node, const Advice& advice, const std::string&
   return list;
 }
 
+void add_tls_messages(json& list, const NodeAdmin& node, const NodeTls& tls) {
+  constexpr std::string_view kRenew = "Put a new one in its place; the node takes it within 10 s.";
+  for (const std::string& text : near_ends(tls.expiries()))
+    list.push_back(message("certificate_expires", false, text, kRenew));
+  for (const PeerView& peer : node.peers()) {
+    const std::optional<TlsFacts> facts = node.report_of(peer.record.id).tls;
+    if (peer.record.id == node.identity().node || !facts || !facts->certificate_ends) continue;
+    list.push_back(
+        message("certificate_expires", false,
+                fmt::format("a certificate of node {} expires within 14 days, or has expired", peer.record.id.value),
+                "That node names the file. " + std::string(kRenew)));
+  }
+  for (const std::string& fault : tls.faults()) {
+    list.push_back(message("certificate_not_loaded", false, fault,
+                           "The old certificates stay in use, but the node would not start again. Mend the file."));
+  }
+}
+
 json decisive_json(const HealthSummary& health) {
   json list = json::array();
   for (const auto& [node, ranges] : health.decisive) list.push_back({{"node", node.value}, {"ranges", ranges}});
@@ -76,7 +95,8 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   const LocalCounts counts = count_replicas(node);
   const HealthSummary& health = node.health();
   const Advice advice = node.advice();
-  const json messages = messages_of(node, advice, ready ? "" : why);
+  json messages = messages_of(node, advice, ready ? "" : why);
+  if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);
   done(json_reply({{"id", to_hex(node.identity().cluster)},
                    {"version", kVersion},
                    {"node", node.identity().node.value},
@@ -130,7 +150,9 @@ json node_json(const NodeAdmin& node, const NodeWatch& watch, const PeerView& pe
     if (const RangeFacts* told = node.range_facts(id)) bytes += told->bytes;
   }
   return {{"id", peer.record.id.value},
-          {"client_addr", peer.record.addresses.client},
+          {"client_addr", peer.record.addresses.any_client()},
+          {"tls_addr", peer.record.addresses.tls},
+          {"peer_tls", report.tls ? json(config::name_of(report.tls->peer_step)) : json(nullptr)},
           {"cluster_addr", peer.record.cluster_address},
           {"peer_addr", peer.record.addresses.peer},
           {"admin_addr", peer.record.addresses.admin},

@@ -25,8 +25,9 @@ int refuse_demo(const Error& error) {
 }
 
 void introduce_node(const RigNode& node) {
-  say(fmt::format("node {}   redis://{}   admin http://{}   {}pid {}", node.number, node.place.client, node.place.admin,
-                  node.place.site.empty() ? "" : "site " + node.place.site + "   ", node.process.pid()));
+  say(fmt::format("node {}   {}://{}   admin http://{}   {}pid {}", node.number, node.place.tls ? "rediss" : "redis",
+                  node.place.client, node.place.admin, node.place.site.empty() ? "" : "site " + node.place.site + "   ",
+                  node.process.pid()));
 }
 
 void tell_ending(const RigNode& node) {
@@ -38,7 +39,10 @@ void suggest_first_steps(const DemoFiles& files, const Rig& rig) {
   const size_t nodes = rig.nodes().size();
   const char* fate = files.options().ephemeral ? " (removed at the end)" : "";
   say(fmt::format("data in {}{}", files.dir().string(), files.resumed() ? " (resumed)" : fate));
-  say(fmt::format("try: redis-cli -p {} set hello world; redis-cli -p {} get hello", port, port + nodes - 1));
+  const std::string& authority = files.ca_file();
+  if (!authority.empty()) say("clients need TLS, and the authority " + authority);
+  say(fmt::format("try: redis-cli {0}-p {1} set hello world; redis-cli {0}-p {2} get hello",
+                  authority.empty() ? "" : "--tls --cacert " + authority + " ", port, port + nodes - 1));
   if (files.options().lab) {
     say(fmt::format("then: cairnd lab kill {}{} and read it again; Ctrl-C ends all", rig.nodes()[0].number,
                     port == kDemoPort ? "" : fmt::format(" --port {}", port)));

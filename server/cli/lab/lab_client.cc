@@ -92,7 +92,7 @@ Result<void> ask_lab(const std::vector<CliArgument>& arguments, const CliInput& 
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("--port takes the first client port of the demo, not '{}'", input.text("--port"))};
   }
-  CAIRN_TRY(call.client, AdminClient::of(on_loopback(static_cast<unsigned>(port) + kDemoLabPorts), input));
+  CAIRN_TRY(call.client, AdminClient::of("http://" + on_loopback(static_cast<unsigned>(port) + kDemoLabPorts), input));
   try {
     return run(call);
   } catch (const json::exception&) {

@@ -31,6 +31,7 @@ int start_demo(const CliInput& input) {
   options.dir = input.text("--dir", options.dir);
   options.ephemeral = input.has("--ephemeral");
   options.lab = input.has("--lab");
+  options.tls = input.has("--tls");
   const std::string sites = input.text("--sites");
   for (const auto site : std::views::split(sites, ',')) options.sites.emplace_back(std::string_view(site));
   if (input.has("--sites") && sites.empty()) options.sites.emplace_back();  // which is no name
@@ -48,6 +49,7 @@ void add_lab_commands(CliTable& table) {
                                  {"--sharding", "KIND", "hash or whole (hash)"},
                                  {"--dir", "DIR", "where the nodes live (./cairn-demo)"},
                                  {"--ephemeral", "", "in a temporary directory, removed at the end"},
+                                 {"--tls", "", "with TLS, and an authority of its own"},
                                  {"--lab", "", "with switches for nodes and links: a page, and `cairnd lab`"},
                                  {"--sites", "NAME,...", "zones that the nodes take in turn (lab: east,west,north)"}},
                    .takes_settings = true,

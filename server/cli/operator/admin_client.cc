@@ -4,11 +4,15 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <ctime>
 #include <filesystem>
 
 #include "config/node_config.h"
 #include "server/cli/parts/service_environment.h"
+#include "server/cluster/wire/address.h"
 #include "server/http/admin_message.h"
+#include "server/tls/node_tls.h"
+#include "server/tls/tls_context.h"
 
 namespace cairn::server {
 namespace {
@@ -37,6 +41,24 @@ std::string on_this_machine(const std::string& address) {
   return address.starts_with("[::]:") ? "[::1]" + address.substr(address.rfind(':')) : address;
 }
 
+// HTTPS if the address says so. If it says nothing: if an option of TLS is given, or the configuration has admin.tls.
+Result<HttpTls> tls_to(std::string_view address, const CliInput& input, const config::NodeConfig& config) {
+  const bool has_options = input.has("--cacert") || input.has("--cert") || input.has("--key");
+  if (address.starts_with("http://") && has_options)
+    return Error{ErrorCode::kInvalidArgument, "--cacert, --cert and --key go with https://, not with http://"};
+  const bool wanted = address.starts_with("https://") || has_options || config.tls.admin_mode != config::AdminTls::kOff;
+  if (!wanted || address.starts_with("http://")) return HttpTls{};
+  if (input.has("--cert") != input.has("--key"))
+    return Error{ErrorCode::kInvalidArgument, "--cert and --key go together"};
+  const std::string bundle = input.text("--cacert", tls_files_of(config.tls, TlsUse::kAdmin).ca);
+  CAIRN_TRY(TlsFileSet files, read_tls_files({input.text("--cert"), input.text("--key"), bundle}));
+  HttpTls tls;
+  CAIRN_TRY(tls.context,
+            TlsContext::make(std::move(files), {.trusts_system = !input.has("--cacert")}, std::time(nullptr)));
+  if (address.empty()) tls.more_names = {split_address(config.admin_advertise).first};
+  return tls;
+}
+
 // A second, harmless request tells a port of another kind from a node that has ended meanwhile.
 Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   using Failure = HttpAnswer::Failure;
@@ -48,6 +70,12 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   if (answer.failure == Failure::kTooLong) return error(ErrorCode::kUnsupported, "the answer is too long");
   if (answer.failure == Failure::kNoConnection)
     return error(ErrorCode::kUnavailable, "no answer. Another node may know more: name its admin address");
+  if (answer.failure == Failure::kTls) {
+    const char* advice = answer.body.contains("foreign authority")    ? ". Name its authority with --cacert"
+                         : answer.body.contains("does not speak TLS") ? ". Its admin.tls may be off: write http://"
+                                                                      : "";
+    return error(ErrorCode::kUnsupported, answer.body + advice);
+  }
   const HttpAnswer again = answer.timed_out ? answer : http_call({call.address, "GET", "/livez"});
   if (again.failure == Failure::kNotHttp || (again.failure == Failure::kSilent && !again.timed_out)) {
     return error(ErrorCode::kUnsupported,
@@ -107,17 +135,15 @@ Result<AdminClient> greeted(const AdminClient& client, uint64_t id, const json& 
 }  // namespace
 
 Result<std::string> admin_address(std::string_view text) {
-  if (text.starts_with("https://"))
-    return Error{ErrorCode::kInvalidArgument, fmt::format("'{}': the admin API has no TLS; write http://", text)};
-  if (text.starts_with("redis://")) {
+  if (text.starts_with("redis://") || text.starts_with("rediss://")) {
     return Error{ErrorCode::kInvalidArgument,
                  "a redis:// address is for clients. The admin API is at admin.listen, by default on port 8379"};
   }
   std::string address(text);
-  if (address.starts_with("http://")) {
+  if (address.starts_with("http://") || address.starts_with("https://")) {
     address.erase(0, address.find("//") + 2);
     address = address.substr(0, address.find_first_of("/?#"));
-    if (!address.contains(':') || address.ends_with(']')) address += ":80";
+    if (!address.contains(':') || address.ends_with(']')) address += text.starts_with("https") ? ":443" : ":80";
   }
   if (config::is_address(address)) return address;
   return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is not HOST:PORT or http://HOST:PORT", text)};
@@ -157,6 +183,7 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   if (named.empty() && file.empty() && variable != nullptr) named = variable;
   std::error_code none;
   if (named.empty() && file.empty() && std::filesystem::exists(kServiceFile, none)) file = kServiceFile;
+  const std::string as_written = named;
   if (!named.empty()) {
     CAIRN_TRY(named, admin_address(named));
   }
@@ -167,8 +194,12 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   const auto config = config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
                                     variables_to_ask(std::move(environment.variables), input, with_token)});
   if (!config) return Error{ErrorCode::kInvalidArgument, config.error().message};
-  return AdminClient{named.empty() ? on_this_machine(config->admin_listen) : named,
+  AdminClient client{named.empty() ? on_this_machine(config->admin_listen) : named,
                      with_token ? config->admin_token : "", environment.unreadable};
+  if (with_token) {  // What needs none answers without TLS too.
+    CAIRN_TRY(client.tls, tls_to(as_written, input, *config));
+  }
+  return client;
 }
 
 Result<HttpAnswer> AdminClient::send(const std::string& method, const std::string& path,
@@ -176,7 +207,7 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
   const auto breaks_line = [](char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7f'; };
   if (!path.starts_with('/') || std::ranges::any_of(path, breaks_line))
     return Error{ErrorCode::kInvalidArgument, "a path begins with /, and has no blanks and no control characters"};
-  const HttpCall call{address, method, path, token, body, timeout_s};
+  const HttpCall call{address, method, path, token, body, timeout_s, tls};
   HttpAnswer answer = http_call(call);
   if (answer.failure != HttpAnswer::Failure::kNone) return failure_of(call, answer);
   if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, answer);

@@ -19,11 +19,12 @@ struct AdminClient {
   std::string token = {};
   std::string unreadable = {};  // see ServiceEnvironment
   int timeout_s = 15;           // a node gives up after 10
+  HttpTls tls = {};
 
   // The node of `address` if that is not empty; else that of --config, of CAIRN_ADDRESS, of /etc/cairn/cairn.yaml, or
   // at the default address.
   static Result<AdminClient> of(const std::string& address, const CliInput& input, bool with_token = true);
-  AdminClient at(std::string other) const { return {std::move(other), token, unreadable, timeout_s}; }
+  AdminClient at(std::string other) const { return {std::move(other), token, unreadable, timeout_s, {tls.context}}; }
 
   Result<HttpAnswer> send(const std::string& method, const std::string& path, const std::string& body = {}) const;
   Result<nlohmann::json> call(const std::string& method, const std::string& path,

@@ -1,10 +1,12 @@
 // cairnd config get and cairnd config set: the configuration of running nodes.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include "config/node_config.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/terminal_text.h"
+#include "server/tls/peer_steps.h"
 
 namespace cairn::server {
 namespace {
@@ -41,6 +43,10 @@ Result<json> live_changes(const CliInput& input) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{} cannot change in a running node. Change the file, and restart the node", name)};
     }
+    if (key != nullptr && key->by_file_only) {
+      return Error{ErrorCode::kInvalidArgument,
+                   fmt::format("{} changes only in the file. Write it there, and send the node SIGHUP", name)};
+    }
     // Secrets are right or wrong only beside the node's others.
     if (key == nullptr || key->kind != config::KeyKind::kSecret)
       trial.flags.emplace_back(name, word.substr(equals + 1));
@@ -72,6 +78,17 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
   return list;
 }
 
+// The step of peer.tls before this one may have been taken a moment ago.
+Result<json> patch_config(const AdminClient& node, const json& changes) {
+  constexpr int kTries = 20;
+  constexpr useconds_t kPause = 100'000;
+  for (int tries = 1;; ++tries) {
+    Result<json> answer = node.call("PATCH", "/v1/config", changes);
+    if (answer || tries == kTries || !answer.error().message.contains(kStepTooEarly)) return answer;
+    ::usleep(kPause);
+  }
+}
+
 Result<void> set_live_keys(const OperatorCall& call) {
   CAIRN_TRY(const json changes, live_changes(call.input));
   const bool dry_run = call.input.has("--dry-run");
@@ -82,7 +99,7 @@ Result<void> set_live_keys(const OperatorCall& call) {
       CAIRN_TRY_VOID(call.confirm(fmt::format("this removes the secret {}", item.key())));
   }
   const auto change = [&](const AdminClient& node) {
-    return dry_run ? preview_changes(node, changes) : node.call("PATCH", "/v1/config", changes);
+    return dry_run ? preview_changes(node, changes) : patch_config(node, changes);
   };
   CAIRN_TRY_VOID(call.on_nodes(change, changes_view, "all"));
   call.tell(dry_run ? "dry run: nothing was changed"

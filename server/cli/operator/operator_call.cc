@@ -127,6 +127,9 @@ std::vector<CliArgument> connection_options() {
   return {{"--address", "ADDRESS", "HOST:PORT or URL of any node's admin API"},
           {"--config", "FILE", "take address and token from this configuration (/etc/cairn/cairn.yaml)"},
           {"--token-file", "FILE", "its first line is the token of the admin API"},
+          {"--cacert", "FILE", "use HTTPS, and trust these authorities (those of the configuration and the machine)"},
+          {"--cert", "FILE", "show this certificate to the node"},
+          {"--key", "FILE", "the private key of --cert"},
           {"--json", "", "print JSON, for programs"}};
 }
 

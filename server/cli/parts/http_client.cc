@@ -10,6 +10,9 @@
 #include <charconv>
 #include <expected>
 
+#include "server/cluster/wire/address.h"
+#include "server/tls/tls_stream.h"
+
 namespace cairn::server {
 namespace {
 
@@ -46,15 +49,80 @@ std::string request_text(const HttpCall& call) {
                      call.body.empty() ? "" : "Content-Type: application/json\r\n", call.body.size(), call.body);
 }
 
+// A connection on which every call waits, with TLS or without.
+class BlockingStream {
+ public:
+  BlockingStream(int fd, std::unique_ptr<TlsStream> tls) : fd_(fd), tls_(std::move(tls)) {}
+  ~BlockingStream() { ::close(fd_); }
+  BlockingStream(const BlockingStream&) = delete;
+  BlockingStream& operator=(const BlockingStream&) = delete;
+
+  bool shake() {  // false: it has not come to an end
+    if (!tls_) return true;
+    do {
+      tls_->shake();
+      flush();
+    } while (tls_->state() == TlsStream::State::kShaking && fill());
+    return tls_->state() == TlsStream::State::kOpen;
+  }
+
+  void send(std::string_view bytes) {
+    if (!tls_) return (void)!::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    tls_->write(bytes);
+    flush();
+  }
+
+  size_t receive(std::span<char> space) {  // 0: no more
+    if (!tls_) return receive_raw(space);
+    size_t got = 0;
+    while ((got = tls_->read(space)) == 0 && tls_->state() == TlsStream::State::kOpen && fill()) continue;
+    return got;
+  }
+
+  bool timed_out() const { return timed_out_; }
+  std::string failure() const { return tls_ ? tls_->failure() : std::string(); }
+
+ private:
+  size_t receive_raw(std::span<char> space) {
+    const ssize_t got = ::recv(fd_, space.data(), space.size(), 0);
+    timed_out_ = got < 0 && errno == EAGAIN;
+    return got > 0 ? static_cast<size_t>(got) : 0;
+  }
+
+  bool fill() {
+    std::array<char, kTlsRecordBytes> records{};
+    const size_t got = receive_raw(records);
+    tls_->feed({records.data(), got});
+    return got > 0;
+  }
+
+  void flush() {
+    const std::string_view records = tls_->output();
+    if (!records.empty()) (void)!::send(fd_, records.data(), records.size(), MSG_NOSIGNAL);
+    tls_->sent(records.size());
+  }
+
+  const int fd_;
+  const std::unique_ptr<TlsStream> tls_;
+  bool timed_out_ = false;
+};
+
+std::unique_ptr<TlsStream> tls_for(const HttpCall& call) {
+  if (!call.tls.context) return nullptr;
+  std::vector<std::string> names = call.tls.more_names;
+  names.insert(names.begin(), split_address(call.address).first);
+  return TlsStream::connect(call.tls.context, std::move(names));
+}
+
 // Up to the end of the connection, or until it is plain that this is no HTTP.
-std::string receive_answer(int fd) {
+std::string receive_answer(BlockingStream& stream) {
   constexpr std::string_view kStart = "HTTP/";
   std::string reply;
   std::array<char, 16384> buffer{};
   while (reply.size() <= kHttpAnswerMax && kStart.starts_with(std::string_view(reply).substr(0, kStart.size()))) {
-    const ssize_t got = ::recv(fd, buffer.data(), buffer.size(), 0);
-    if (got <= 0) break;
-    reply.append(buffer.data(), static_cast<size_t>(got));
+    const size_t got = stream.receive(buffer);
+    if (got == 0) break;
+    reply.append(buffer.data(), got);
   }
   return reply;
 }
@@ -68,14 +136,16 @@ HttpAnswer http_call(const HttpCall& call) {
     answer.failure = fd.error();
     return answer;
   }
-  const std::string request = request_text(call);
-  (void)!::send(*fd, request.data(), request.size(), MSG_NOSIGNAL);
-  errno = 0;
-  std::string reply = receive_answer(*fd);
-  answer.timed_out = errno == EAGAIN;
-  ::close(*fd);
+  BlockingStream stream(*fd, tls_for(call));
+  const bool open = stream.shake();
+  if (open) stream.send(request_text(call));
+  std::string reply = open ? receive_answer(stream) : "";
+  answer.timed_out = stream.timed_out();
   const size_t end = reply.find("\r\n\r\n");
-  if (reply.empty()) {
+  if (!stream.failure().empty() || (!open && !answer.timed_out)) {
+    answer.failure = HttpAnswer::Failure::kTls;
+    answer.body = stream.failure().empty() ? "it hung up in the handshake of TLS" : stream.failure();
+  } else if (reply.empty()) {
     answer.failure = HttpAnswer::Failure::kSilent;
   } else if (reply.size() > kHttpAnswerMax) {
     answer.failure = HttpAnswer::Failure::kTooLong;

@@ -2,9 +2,18 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
+#include <vector>
 
 namespace cairn::server {
+
+class TlsContext;
+
+struct HttpTls {
+  std::shared_ptr<const TlsContext> context = {};  // null: plain HTTP
+  std::vector<std::string> more_names = {};        // The certificate may have one of these in place of the host.
+};
 
 struct HttpCall {
   std::string address;  // HOST:PORT
@@ -13,14 +22,15 @@ struct HttpCall {
   std::string token = {};  // empty: none is sent
   std::string body = {};   // JSON
   int timeout_s = 2;       // of the connection, and of each wait for bytes
+  HttpTls tls = {};
 };
 
 struct HttpAnswer {
-  enum class Failure : uint8_t { kNone, kUnknownHost, kNoConnection, kSilent, kNotHttp, kTooLong };
+  enum class Failure : uint8_t { kNone, kUnknownHost, kNoConnection, kSilent, kNotHttp, kTooLong, kTls };
   Failure failure = Failure::kNone;
   int status = 0;          // 0 after a failure
   std::string head;        // the lines of the header
-  std::string body;        // after kNotHttp: what came instead
+  std::string body;        // after kNotHttp: what came instead; after kTls: why
   bool timed_out = false;  // after kSilent: the connection was still open
 };
 

@@ -57,9 +57,9 @@ TEST_CASE("every command has one entry, in a group that has one") {
 TEST_CASE("an admin address may be a URL") {
   CHECK(admin_address("http://[::1]:8379/v1/cluster?x").value() == "[::1]:8379");
   CHECK(admin_address("http://db1").value() == "db1:80");
+  CHECK(admin_address("https://db1").value() == "db1:443");
   CHECK(admin_address("db1:8379").value() == "db1:8379");
-  for (const char* wrong : {"db1", "http://", "https://db1:8379", "redis://db1:6379"})
-    CHECK_FALSE(admin_address(wrong));
+  for (const char* wrong : {"db1", "http://", "https://", "redis://db1:6379"}) CHECK_FALSE(admin_address(wrong));
 }
 
 TEST_CASE("nothing that steers a terminal gets through") {

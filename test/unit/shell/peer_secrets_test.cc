@@ -3,9 +3,9 @@
 #include <catch2/catch.hpp>
 #include <functional>
 
-#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
+#include "server/net/sockets/endpoints.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -37,8 +37,8 @@ struct Peer {
   std::function<void(LogLevel, std::string_view)> log() {
     return [this](LogLevel, std::string_view line) { lines.emplace_back(line); };
   }
-  std::function<void(boost::asio::ip::tcp::socket, const PeerHello&)> accept() {
-    return [this](boost::asio::ip::tcp::socket s, const PeerHello& hello) { transport.adopt(std::move(s), hello); };
+  std::function<void(PeerSocket, const PeerHello&)> accept() {
+    return [this](PeerSocket s, const PeerHello& hello) { transport.adopt(std::move(s), hello); };
   }
   std::vector<std::string> lines;
   SecretEvents events;

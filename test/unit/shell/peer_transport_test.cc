@@ -1,7 +1,7 @@
 // Frames to a node that is not there yet, or no more: they arrive, or somebody is told.
 #include "server/net/peer_transport.h"
-#include "server/net/endpoints.h"
 #include "server/net/peer_listener.h"
+#include "server/net/sockets/endpoints.h"
 
 #include <catch2/catch.hpp>
 #include <functional>
@@ -45,10 +45,9 @@ struct PeerTransportFixture {
   Events at_here, at_there;
   PeerTransport here{loop, "secret", [](LogLevel, std::string_view) {}};
   PeerTransport there{loop, "secret", [](LogLevel, std::string_view) {}};
-  PeerListener listener{
-      loop, "secret",
-      [this](boost::asio::ip::tcp::socket socket, const PeerHello& hello) { there.adopt(std::move(socket), hello); },
-      [](LogLevel, std::string_view) {}};
+  PeerListener listener{loop, "secret",
+                        [this](PeerSocket socket, const PeerHello& hello) { there.adopt(std::move(socket), hello); },
+                        [](LogLevel, std::string_view) {}};
   std::string address;
 };
 }  // namespace

@@ -7,10 +7,13 @@
 #include <yaml-cpp/yaml.h>
 
 #include <cstring>
+#include <ctime>
 #include <fstream>
 
 #include "config/node_config.h"
 #include "server/cli/parts/service_environment.h"
+#include "server/tls/certs_folder.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 namespace {
@@ -84,7 +87,7 @@ Result<void> DemoFiles::resume() {
   if (!first) return wrong_demo(first.error().message);
   count_ = 1;
   while (fs::exists(file(count_ + 1))) ++count_;
-  port_ = port_of(first->client_listen);
+  port_ = port_of(first->first_client_listen());
   sharding_ = first->node.whole ? "whole" : "hash";
   const auto same = [&](const char* what, const auto& asked, const auto& is) -> Result<void> {
     if (!asked || *asked == is) return {};
@@ -130,7 +133,11 @@ Result<void> DemoFiles::prepare() {
     dir_ = pattern;
     temporary_ = true;
   }
-  const bool changes = !resumed_ || !options_.settings.empty() || !options_.sites.empty();
+  if (options_.tls) {
+    const CertsFolder certs{dir_ / "certs", dir_ / "ca.key", std::time(nullptr)};
+    CAIRN_TRY_VOID(certs.complete({}, CertsFolder::kAuthorityLifetime));
+  }
+  const bool changes = !resumed_ || options_.tls || !options_.settings.empty() || !options_.sites.empty();
   for (unsigned i = 1; i <= count_ && changes; ++i) CAIRN_TRY_VOID(write_file(i));
   for (unsigned i = 1; i <= count_; ++i) CAIRN_TRY_VOID(read_node(i));
   return {};
@@ -156,6 +163,13 @@ Result<void> DemoFiles::write_file(unsigned i) const {
     set_yaml(root, "cluster.sharding", sharding_);
     set_yaml(root, "log.file", "log");
   }
+  if (options_.tls) {
+    set_yaml(root, "tls.dir", "../certs");
+    set_yaml(root, "client.listen", "off");
+    set_yaml(root, "client.tls_listen", on_loopback(port_ + i - 1));
+    set_yaml(root, "peer.tls", options_.lab ? "accept" : "require");
+    set_yaml(root, "admin.tls", "accept");
+  }
   if (!options_.sites.empty()) set_yaml(root, "cluster.zone", options_.sites[(i - 1) % options_.sites.size()]);
   for (const auto& [key, value] : options_.settings) set_yaml(root, key, value);
   std::ofstream out(path);
@@ -173,8 +187,11 @@ Result<void> DemoFiles::write_file(unsigned i) const {
 Result<void> DemoFiles::read_node(unsigned i) {
   const auto loaded = config::load({file(i).string(), {}, process_environment()});
   if (!loaded) return wrong_demo(loaded.error().message);
-  for (const char* own :
-       {"data_dir", "client.listen", "peer.listen", "admin.listen", "peer.advertise", "client.cluster_listen"}) {
+  if (options_.lab && loaded->tls.peer_step >= config::PeerTls::kDial)
+    return wrong_demo("a lab reads who dials whom, so its nodes must dial plain: add --peer.tls=accept");
+  if (!loaded->has_plain_port()) ca_file_ = tls_files_of(loaded->tls, TlsUse::kClient).ca;
+  for (const char* own : {"data_dir", "client.listen", "client.tls_listen", "peer.listen", "admin.listen",
+                          "peer.advertise", "client.cluster_listen"}) {
     const std::string& origin = loaded->origins.at(own);
     if (std::string_view(own) == "client.cluster_listen" && !config::is_address(loaded->client_cluster_listen))
       continue;
@@ -190,7 +207,8 @@ Result<void> DemoFiles::read_node(unsigned i) {
                     .client = on_loopback(port_ + i - 1),
                     .peer = on_loopback(port_ + kDemoPeerPorts + i - 1),
                     .admin = on_loopback(port_ + kDemoAdminPorts + i - 1),
-                    .behind_relay = on_loopback(port_ + kDemoLabPorts + i)});
+                    .behind_relay = on_loopback(port_ + kDemoLabPorts + i),
+                    .tls = !loaded->has_plain_port()});
   return {};
 }
 

@@ -24,6 +24,7 @@ struct DemoOptions {
   std::vector<std::string> sites;       // the nodes take them in turn
   std::string dir = "cairn-demo";
   bool ephemeral = false;
+  bool tls = false;
   bool lab = false;                                           // peer connections go through relays
   std::vector<std::pair<std::string, std::string>> settings;  // into every node's file
 };
@@ -32,6 +33,7 @@ struct DemoNode {
   std::string file, log, data_dir, site;
   std::string client, peer, admin;  // HOST:PORT
   std::string behind_relay;         // where it listens in a lab, for its relay takes `peer`
+  bool tls = false;                 // of `client`
 };
 
 std::string on_loopback(unsigned port);
@@ -53,8 +55,9 @@ class DemoFiles {
   bool resumed() const { return resumed_; }
   unsigned port() const { return port_; }
   const std::vector<DemoNode>& nodes() const { return nodes_; }
-  const std::string& token() const { return token_; }  // admin.token
-  const std::string& hosts() const { return hosts_; }  // admin.hosts
+  const std::string& token() const { return token_; }      // admin.token
+  const std::string& hosts() const { return hosts_; }      // admin.hosts
+  const std::string& ca_file() const { return ca_file_; }  // empty: clients need no TLS
 
  private:
   std::filesystem::path file(unsigned i) const;
@@ -67,7 +70,7 @@ class DemoFiles {
   std::filesystem::path dir_;
   bool temporary_ = false, resumed_ = false;
   unsigned count_ = 3, port_ = kDemoPort;
-  std::string sharding_ = "hash", token_, hosts_;
+  std::string sharding_ = "hash", token_, hosts_, ca_file_;
   std::vector<DemoNode> nodes_;
 };
 

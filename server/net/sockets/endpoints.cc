@@ -1,4 +1,7 @@
-#include "server/net/endpoints.h"
+#include "server/net/sockets/endpoints.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <boost/asio/io_context.hpp>
 
@@ -64,6 +67,24 @@ Result<void> listen_on(tcp::acceptor& acceptor, const std::string& address) {
   ErrorCodeT error;
   acceptor.listen(1024, error);
   return listening_result(address, error);
+}
+
+std::optional<tcp::socket> socket_of(asio::io_context& context, int fd) {
+  int family = AF_INET;
+  socklen_t size = sizeof family;
+  (void)::getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &family, &size);
+  tcp::socket socket(context);
+  ErrorCodeT error;
+  socket.assign(family == AF_INET6 ? tcp::v6() : tcp::v4(), fd, error);
+  if (!error) return socket;
+  ::close(fd);
+  return std::nullopt;
+}
+
+std::string remote_host(const tcp::socket& socket) {
+  ErrorCodeT error;
+  const tcp::endpoint from = socket.remote_endpoint(error);
+  return error ? "an unknown address" : from.address().to_string();
 }
 
 }  // namespace cairn::server

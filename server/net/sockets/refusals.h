@@ -32,6 +32,15 @@ class Refusals {
     return std::exchange(known.times, 0);
   }
 
+  // The same as a line for the log. `what`: "a peer connection".
+  std::optional<std::string> line(const std::string& what, const std::string& host, const std::string& reason,
+                                  Instant now) {
+    const auto times = note(host, reason, now);
+    if (!times) return std::nullopt;
+    const std::string more = *times > 1 ? " (" + std::to_string(*times) + " times since the last such line)" : "";
+    return what + " from " + host + " was refused: " + reason + more;
+  }
+
  private:
   struct Known {
     Instant said = 0;

@@ -1,0 +1,64 @@
+#include "server/daemon/credentials.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cluster/node_admin.h"
+#include "server/cluster/wire/address.h"
+#include "server/observe/logging.h"
+#include "server/tls/peer_steps.h"
+#include "server/tls/tls_context.h"
+
+namespace cairn::server {
+
+Result<void> Credentials::start(const config::NodeConfig& config) {
+  CAIRN_TRY_VOID(tls_.configure(config.tls, config.has_tls_port()));
+  for (const std::string& doubt : tls_doubts(config, tls_)) log_line(LogLevel::kWarn, "TLS: " + doubt);
+  keep_looking();
+  return {};
+}
+
+Result<void> Credentials::change(const config::NodeConfig& next, const NodeAdmin& node, uint64_t plain_connections) {
+  std::vector<MemberStep> members;
+  for (const PeerView& peer : node.peers()) {
+    if (peer.record.id == node.identity().node || peer.record.membership >= Membership::kLost) continue;
+    const std::optional<TlsFacts> facts = node.report_of(peer.record.id).tls;
+    members.push_back({peer.record.id, peer.reachable, facts ? std::optional(facts->peer_step) : std::nullopt});
+  }
+  CAIRN_TRY_VOID(check_peer_step(tls_.settings().peer_step, next.tls.peer_step, members, plain_connections));
+  return tls_.configure(next.tls, next.has_tls_port());
+}
+
+void Credentials::look_at_files() {
+  reader_.post([this] { tls_.look(log_line); });
+}
+
+void Credentials::keep_looking() {
+  reader_.run_after(kLookEvery, [this] {
+    tls_.look(log_line);
+    keep_looking();
+  });
+}
+
+void Credentials::report_to(NodeAdmin& node) const {
+  node.set_tls({tls_.settings().peer_step, std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon)});
+}
+
+std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls) {
+  std::vector<std::string> doubts;
+  for (const auto& [use, key, address] :
+       {std::tuple(TlsUse::kClient, "client.tls_advertise", config.client_tls_advertise),
+        std::tuple(TlsUse::kAdmin, "admin.advertise", config.admin_advertise)}) {
+    const auto context = tls.context(use);
+    const std::string host = split_address(address).first;
+    if (!context || certificate_names_host(context->files().cert, host).value_or(true)) continue;
+    doubts.push_back(
+        fmt::format("`{}` is {}, but the certificate in {} does not name {}: who is sent there will refuse it", key,
+                    address, context->files().cert.path, host));
+  }
+  std::ranges::copy(near_ends(tls.expiries()), std::back_inserter(doubts));
+  return doubts;
+}
+
+}  // namespace cairn::server

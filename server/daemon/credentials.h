@@ -1,0 +1,46 @@
+// What a node proves itself with, as the configuration and the files of certificates have it now.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/executor.h"
+#include "config/node_config.h"
+#include "server/net/peer_secrets.h"
+#include "server/tls/node_tls.h"
+
+namespace cairn::server {
+
+class NodeAdmin;
+
+// Thread safety: on the range loop; what it hands out may be used on any thread.
+class Credentials {
+ public:
+  static constexpr Duration kLookEvery = 10 * kSecond;
+
+  // The files are looked at on `reader`, which may wait for a disk.
+  Credentials(const config::NodeConfig& config, const Clock& clock, Executor& reader)
+      : peer_secrets_(config.peer_secret, config.peer_secret_second), tls_(clock), reader_(reader) {}
+
+  PeerSecrets& peer_secrets() { return peer_secrets_; }
+  const NodeTls& tls() const { return tls_; }
+
+  Result<void> start(const config::NodeConfig& config);
+  // Puts the TLS of `next` in effect, unless its files are bad or the cluster is not ready for its step of peer.tls.
+  // `plain_connections`: that other nodes have open to this one.
+  Result<void> change(const config::NodeConfig& next, const NodeAdmin& node, uint64_t plain_connections);
+  void look_at_files();
+  void report_to(NodeAdmin& node) const;
+
+ private:
+  void keep_looking();
+
+  PeerSecrets peer_secrets_;
+  NodeTls tls_;
+  Executor& reader_;
+};
+
+// What is probably not meant: a host that clients are told and the certificate does not name, or an end that is near.
+std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls);
+
+}  // namespace cairn::server

@@ -1,0 +1,32 @@
+// Makes an authority, and certificates that it signs. All keys are P-256.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "server/tls/certificate.h"
+
+namespace cairn::server {
+
+struct KeyPair {
+  std::string certificate, key;  // PEM
+};
+
+struct Validity {
+  int64_t begins = 0, ends = 0;  // seconds since 1970
+};
+
+struct CertificateOrder {
+  std::string common_name;
+  std::vector<std::string> hosts = {};  // names and addresses; none: it is for a client only
+  Validity validity = {};               // cut at the end of the authority
+};
+
+// Its name has a random part, so that a bundle can hold several.
+Result<KeyPair> make_authority(Validity validity);
+// Signed by the authority of `bundle` that `key` belongs to.
+Result<KeyPair> issue_certificate(const PemFile& bundle, const PemFile& key, const CertificateOrder& order);
+
+}  // namespace cairn::server

@@ -1,0 +1,36 @@
+// Files of certificates and keys, and what a certificate says.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::server {
+
+// The alternative name by which a certificate is that of a node. Its id is given later, when it joins.
+inline constexpr std::string_view kNodeCertificateName = "cairn-node";
+// The files in a folder of certificates.
+inline constexpr std::string_view kBundleFile = "ca.crt", kNodeCertificateFile = "node.crt", kNodeKeyFile = "node.key";
+
+struct PemFile {
+  std::string path;  // empty: there is none
+  std::string text;
+  friend bool operator==(const PemFile&, const PemFile&) = default;
+};
+Result<PemFile> read_pem_file(const std::string& path);  // an empty path gives an empty file
+
+struct CertificateFacts {
+  std::string subject, issuer;     // for people, in one line
+  std::vector<std::string> names;  // alternative ones: hosts and addresses
+  int64_t begins = 0, ends = 0;    // seconds since 1970
+  bool authority = false;
+};
+Result<std::vector<CertificateFacts>> certificates_in(const PemFile& file);
+Result<bool> certificate_names_host(const PemFile& file, const std::string& host);  // the first one of the file
+
+std::string utc_text(int64_t seconds);  // "2031-05-17 09:30:00 UTC"
+
+}  // namespace cairn::server

@@ -1,0 +1,138 @@
+#include "server/tls/certs_folder.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "config/text.h"
+#include "server/tls/authority.h"
+
+namespace cairn::server {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr int64_t kClockSlack = 3600;  // Machines whose clocks are behind take a new certificate too.
+constexpr size_t kCommonNameMax = 64;
+
+Error refused_order(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
+
+bool is_there(const fs::path& path) {
+  std::error_code ignored;
+  return fs::exists(path, ignored);
+}
+
+// A file that root writes belongs to the owner of its folder: that is who has to read it.
+Result<void> replace_pem(const fs::path& path, const std::string& text, bool secret) {
+  const fs::path folder = fs::absolute(path).parent_path();
+  std::error_code error;
+  fs::create_directories(folder, error);
+  std::string fresh = path.string() + ".XXXXXX";
+  const int fd = error ? -1 : ::mkostemp(fresh.data(), O_CLOEXEC);
+  struct stat owner {};
+  const bool good =
+      fd >= 0 && ::fchmod(fd, secret ? 0600 : 0644) == 0 &&
+      (::geteuid() != 0 || (::stat(folder.c_str(), &owner) == 0 && ::fchown(fd, owner.st_uid, owner.st_gid) == 0)) &&
+      ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0 &&
+      ::rename(fresh.c_str(), path.c_str()) == 0;
+  const std::string why = error ? error.message() : std::strerror(errno);
+  if (fd >= 0) ::close(fd);
+  if (good) return {};
+  if (fd >= 0) ::unlink(fresh.c_str());
+  return Error{ErrorCode::kIoError, fmt::format("{} cannot be written: {}", path.string(), why)};
+}
+
+Result<void> check_places(const CertsFolder& folder) {
+  if (folder.dir.empty() || folder.ca_key.empty()) return refused_order("--certs-dir and --ca-key must not be empty");
+  std::error_code ignored;
+  const fs::path way = fs::weakly_canonical(fs::absolute(folder.ca_key), ignored)
+                           .lexically_relative(fs::weakly_canonical(fs::absolute(folder.dir), ignored));
+  if (way.empty() || *way.begin() == "..") return {};
+  return refused_order(fmt::format("the authority's key {} must lie outside of {}: that folder goes to the nodes",
+                                   folder.ca_key.string(), folder.dir.string()));
+}
+
+Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std::string& stem,
+                                           const CertificateOrder& order) {
+  CAIRN_TRY_VOID(check_places(folder));
+  const fs::path certificate = folder.dir / (stem + ".crt"), key = folder.dir / (stem + ".key");
+  for (const fs::path& path : {certificate, key}) {
+    if (!folder.overwrite && is_there(path))
+      return refused_order(path.string() + " exists already; --overwrite replaces it");
+  }
+  for (const fs::path& path : {folder.dir / kBundleFile, folder.ca_key}) {
+    if (is_there(path)) continue;
+    return refused_order(
+        path.string() +
+        " does not exist: `cairnd cert create-ca` makes an authority, and --certs-dir and --ca-key name one");
+  }
+  CAIRN_TRY(const PemFile bundle, read_pem_file(folder.dir / kBundleFile));
+  CAIRN_TRY(const PemFile signing, read_pem_file(folder.ca_key));
+  CAIRN_TRY(const KeyPair pair, issue_certificate(bundle, signing, order));
+  CAIRN_TRY(const auto made, certificates_in({certificate, pair.certificate}));
+  if (made.front().ends <= folder.now) {
+    return refused_order(fmt::format("the authority of {} has expired on {}: `cairnd cert create-ca` makes a new one",
+                                     folder.ca_key.string(), utc_text(made.front().ends)));
+  }
+  CAIRN_TRY_VOID(replace_pem(key, pair.key, true));
+  CAIRN_TRY_VOID(replace_pem(certificate, pair.certificate, false));
+  return CertsFolder::Written{certificate, key};
+}
+
+}  // namespace
+
+Result<CertsFolder::Written> CertsFolder::create_authority(int64_t lifetime) const {
+  CAIRN_TRY_VOID(check_places(*this));
+  if (!overwrite && is_there(ca_key)) {
+    return refused_order(
+        ca_key.string() +
+        " exists already. Name another --ca-key for a further authority; --overwrite replaces this key");
+  }
+  const fs::path path = dir / kBundleFile;
+  PemFile bundle;
+  if (is_there(path)) {
+    CAIRN_TRY(bundle, read_pem_file(path));
+    CAIRN_TRY_VOID(certificates_in(bundle));
+    if (!bundle.text.ends_with('\n')) bundle.text += '\n';
+  }
+  CAIRN_TRY(const KeyPair pair, make_authority({now - kClockSlack, now + lifetime}));
+  CAIRN_TRY_VOID(replace_pem(path, bundle.text + pair.certificate, false));
+  CAIRN_TRY_VOID(replace_pem(ca_key, pair.key, true));
+  return Written{path, ca_key};
+}
+
+Result<CertsFolder::Written> CertsFolder::create_node(std::vector<std::string> hosts, int64_t lifetime) const {
+  for (std::string& host : hosts) {
+    if (host.size() > 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
+  }
+  hosts.insert(hosts.end(), {"localhost", "127.0.0.1", "::1", std::string(kNodeCertificateName)});
+  return create_signed(*this, "node",
+                       {std::string(kNodeCertificateName), std::move(hosts), {now - kClockSlack, now + lifetime}});
+}
+
+Result<CertsFolder::Written> CertsFolder::create_client(const std::string& user, int64_t lifetime) const {
+  if (user.empty() || user.size() > kCommonNameMax || user.find_first_of("/ ") != std::string::npos ||
+      config::visible(user) != user)
+    return refused_order("the name of a user has 1 to 64 bytes, and no blank, slash or control character");
+  return create_signed(*this, "client." + user, {user, {}, {now - kClockSlack, now + lifetime}});
+}
+
+Result<CertsFolder::Written> CertsFolder::complete(std::vector<std::string> hosts, int64_t lifetime) const {
+  Written written;
+  if (!is_there(dir / kBundleFile)) {
+    if (is_there(ca_key))
+      return refused_order(
+          fmt::format("{} is there, but not its certificate: copy ca.crt into {}", ca_key.string(), dir.string()));
+    CAIRN_TRY(written, create_authority(kAuthorityLifetime));
+  }
+  if (!overwrite && is_there(dir / kNodeCertificateFile)) return written;
+  CAIRN_TRY(const Written node, create_node(std::move(hosts), lifetime));
+  written.insert(written.end(), node.begin(), node.end());
+  return written;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,32 @@
+// The folder that tls.dir names: ca.crt, node.crt and node.key, client.USER.crt and client.USER.key.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::server {
+
+// Every file is replaced in one step, and keys have mode 0600. Each create function returns the files that it has
+// written, the certificate first.
+struct CertsFolder {
+  using Written = std::vector<std::filesystem::path>;
+  static constexpr int64_t kDay = int64_t{24} * 3600, kAuthorityLifetime = 3650 * kDay, kLifetime = 365 * kDay;
+
+  std::filesystem::path dir;
+  std::filesystem::path ca_key;  // outside of `dir`, which goes to the nodes
+  int64_t now = 0;               // seconds since 1970
+  bool overwrite = false;
+
+  Result<Written> create_authority(int64_t lifetime) const;  // It joins those of the bundle.
+  // For these hosts, for loopback, and as a peer.
+  Result<Written> create_node(std::vector<std::string> hosts, int64_t lifetime) const;
+  Result<Written> create_client(const std::string& user, int64_t lifetime) const;
+  // Makes what a node lacks of these: an authority, and its certificate.
+  Result<Written> complete(std::vector<std::string> hosts, int64_t lifetime) const;
+};
+
+}  // namespace cairn::server

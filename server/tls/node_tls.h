@@ -1,0 +1,84 @@
+// The TLS of one node as it is now: a context for each kind of connection, and the settings that go with them.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "base/result.h"
+#include "config/settings/tls.h"
+#include "server/call/log_level.h"
+
+namespace cairn::server {
+
+class TlsContext;
+
+enum class TlsUse : uint8_t { kClient, kPeer, kAdmin };
+inline constexpr std::array<TlsUse, 3> kTlsUses = {TlsUse::kClient, TlsUse::kPeer, TlsUse::kAdmin};
+std::string_view name_of(TlsUse use);  // the group of its keys
+
+// The files of one use: its own keys, then those of `tls`, then the folder.
+config::TlsFiles tls_files_of(const config::TlsSettings& settings, TlsUse use);
+
+struct TlsExpiry {
+  TlsUse use = TlsUse::kClient;
+  bool authority = false;  // else the node's own certificate
+  std::string path;
+  int64_t ends = 0;    // seconds since 1970
+  int64_t left_s = 0;  // negative: it has ended
+
+  static constexpr int64_t kSoon = int64_t{14} * 24 * 3600;
+  bool is_soon() const { return left_s < kSoon; }
+};
+
+// For people: those that end soon, each file once.
+std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries);
+
+struct TlsMetrics {
+  Counter reloads, failed_reloads;
+  std::array<Counter, kTlsUses.size()> handshakes, failed_handshakes;  // that this node has answered, by TlsUse
+
+  void count(TlsUse use, bool good) { (good ? handshakes : failed_handshakes)[static_cast<size_t>(use)].add(); }
+};
+
+// Thread safety: any thread.
+class NodeTls {
+ public:
+  using Log = std::function<void(LogLevel, std::string_view)>;
+  explicit NodeTls(const Clock& clock) : clock_(clock) {}
+
+  // Loads the files of those uses whose settings have changed. After an error all is as before.
+  Result<void> configure(const config::TlsSettings& settings, bool serves_clients);
+  // Takes up files whose content has changed. A bad set leaves the old one, and is logged once.
+  void look(const Log& log);
+
+  std::shared_ptr<const TlsContext> context(TlsUse use) const;  // null: it is off
+  std::shared_ptr<const TlsContext> dialling_context() const;   // null: peers are dialled plain
+  config::TlsSettings settings() const;
+  std::vector<TlsExpiry> expiries() const;
+  std::vector<std::string> faults() const;  // why files on disk are not those in use
+  TlsMetrics& metrics() const { return metrics_; }
+
+ private:
+  struct Slot {
+    std::shared_ptr<const TlsContext> context;
+    std::string fault = {};
+  };
+  int64_t now() const { return static_cast<int64_t>(clock_.wall_ms() / 1000); }
+  void look_at(TlsUse use, const Log& log);
+
+  const Clock& clock_;
+  mutable std::mutex mutex_;
+  config::TlsSettings settings_;             // guarded by mutex_
+  std::array<Slot, kTlsUses.size()> slots_;  // guarded by mutex_
+  mutable TlsMetrics metrics_;
+};
+
+}  // namespace cairn::server

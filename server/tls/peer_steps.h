@@ -1,0 +1,27 @@
+// Whether a running node may take a step of peer.tls. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "base/types.h"
+#include "config/settings/tls.h"
+
+namespace cairn::server {
+
+struct MemberStep {
+  NodeId node;
+  bool reachable = false;
+  std::optional<config::PeerTls> step;  // none: it has not reported
+};
+
+inline constexpr std::string_view kStepTooEarly = "the cluster is not ready for it";  // The command line compares this.
+
+// `others`: all members but this node. `plain_connections`: that they have open to it.
+Result<void> check_peer_step(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
+                             uint64_t plain_connections);
+
+}  // namespace cairn::server

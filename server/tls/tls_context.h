@@ -1,0 +1,61 @@
+// A checked set of key, certificates and authorities: what connections are made from.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "config/settings/tls.h"
+#include "server/tls/certificate.h"
+
+struct ssl_ctx_st;
+
+namespace cairn::server {
+
+struct TlsFileSet {
+  PemFile cert, key, ca;  // each may be missing
+  friend bool operator==(const TlsFileSet&, const TlsFileSet&) = default;
+};
+Result<TlsFileSet> read_tls_files(const config::TlsFiles& paths);
+
+struct TlsRules {
+  config::TlsAuth asks = config::TlsAuth::kNo;  // of those who connect
+  bool one_authority = false;                   // the own certificate must come from the bundle too
+  bool trusts_system = false;                   // the authorities of the machine count beside the bundle
+  // Not empty: between nodes. Both sides need one of these names, and TLS 1.3.
+  std::vector<std::string> node_names = {};
+  friend bool operator==(const TlsRules&, const TlsRules&) = default;
+};
+
+// Thread safety: any thread. Session tickets are valid only with the context that has issued them.
+class TlsContext {
+ public:
+  // `now`: seconds since 1970. Errors (kInvalidArgument) name the file and the cause.
+  static Result<std::shared_ptr<const TlsContext>> make(TlsFileSet files, TlsRules rules, int64_t now);
+  ~TlsContext();
+  TlsContext(const TlsContext&) = delete;
+  TlsContext& operator=(const TlsContext&) = delete;
+
+  const TlsFileSet& files() const { return files_; }
+  const TlsRules& rules() const { return rules_; }
+  // Seconds since 1970. The first end in the own chain.
+  std::optional<int64_t> certificate_ends() const { return certificate_ends_; }
+  // Of the authority behind the own certificate if the bundle has it, and else the last end in the bundle.
+  std::optional<int64_t> authority_ends() const { return authority_ends_; }
+  ssl_ctx_st* native() const { return native_; }
+
+ private:
+  TlsContext(TlsFileSet files, TlsRules rules);
+  Result<void> load_bundle(int64_t now);
+  Result<void> load_own(int64_t now);
+
+  const TlsFileSet files_;
+  const TlsRules rules_;
+  ssl_ctx_st* const native_;
+  std::optional<int64_t> certificate_ends_, authority_ends_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,73 @@
+// One side of a TLS connection: bytes in, bytes out, and no socket.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+struct ssl_st;
+
+namespace cairn::server {
+
+class TlsContext;
+
+inline constexpr char kTlsFirstByte = 0x16;  // of what the side that connects sends
+inline constexpr size_t kTlsRecordBytes = 16 * 1024;
+
+// Thread safety: one thread at a time.
+class TlsStream {
+ public:
+  enum class State : uint8_t {
+    kShaking,
+    kOpen,
+    kEnded,  // the other side has said that it sends no more; it may still read
+    kFailed,
+  };
+
+  static std::unique_ptr<TlsStream> accept(std::shared_ptr<const TlsContext> context);
+  // The other side needs one of `names`; empty: one of the context's names of nodes.
+  static std::unique_ptr<TlsStream> connect(std::shared_ptr<const TlsContext> context,
+                                            std::vector<std::string> names = {});
+  ~TlsStream();
+  TlsStream(const TlsStream&) = delete;
+  TlsStream& operator=(const TlsStream&) = delete;
+
+  State state() const { return state_; }
+  const std::string& failure() const { return failure_; }  // for people, of the other side: "its certificate ..."
+
+  void feed(std::string_view bytes);   // from the other side
+  void shake();                        // goes on with the handshake as far as it can; this computes
+  size_t read(std::span<char> space);  // Less than there is room for: it has no more.
+  bool holds_input() const;            // read() may give something without feed()
+  void write(std::string_view bytes);  // takes all of them
+  void close();                        // says that this side sends no more
+
+  std::string_view output() const { return std::string_view(output_).substr(sent_); }  // for the other side
+  // So much of output() has left. When that was all, this returns how many bytes of write() were in it, and else 0.
+  size_t sent(size_t bytes);
+  void trim();  // gives back what empty buffers keep
+
+  // After the handshake.
+  std::string common_name() const;   // of the other side's verified certificate; empty: none
+  std::string exported_key() const;  // the same on both sides, and on no other connection
+
+ private:
+  struct Callbacks;
+  TlsStream(std::shared_ptr<const TlsContext> context, std::vector<std::string> names);
+  void stopped(int result);
+
+  const std::shared_ptr<const TlsContext> context_;
+  const std::vector<std::string> names_;
+  ssl_st* ssl_ = nullptr;
+  State state_ = State::kShaking;
+  std::string input_, output_;
+  size_t taken_ = 0, sent_ = 0;  // of these two
+  size_t written_ = 0;
+  std::string failure_;
+};
+
+}  // namespace cairn::server
