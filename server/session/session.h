@@ -42,7 +42,7 @@ struct SessionOptions {
   int fd = -1;                    // only shown
   CommandStats* stats = nullptr;  // may be null; outlives the session
   bool tls = false;
-  std::string certificate_name;  // with client.tls_user: cn, the common name of the client's verified certificate
+  std::string certificate_name = {};  // with client.tls_user: cn, the common name of the client's verified certificate
 };
 
 // Thread safety: none; everything happens on the connection's loop, deliver() too. Lifetime: `sink` outlives
