@@ -49,6 +49,9 @@ endif()
 # cairn_cold(TARGET)
 # No command of a client runs through this target, so it is compiled quickly and not well.
 function(cairn_cold target)
+  if(NOT CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel|Debug)$")
+    return()  # -Og does not fit headers that were precompiled without any optimization
+  endif()
   target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Og -Wno-maybe-uninitialized>)
 endfunction()
 
