@@ -20,7 +20,7 @@ RUN apt-get update -q \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --system --gid 637 cairn \
  && useradd --system --uid 637 --gid cairn --home-dir /data --no-create-home --shell /usr/sbin/nologin cairn \
- && install -d -o cairn -g cairn -m 0700 /data \
+ && install -d -o cairn -g cairn -m 0700 /data /authority \
  && install -d -o cairn -g cairn -m 0750 /secrets
 COPY --from=build /cairnd /usr/local/bin/cairnd
 COPY deploy/compose/make-config /usr/local/bin/cairn-make-config

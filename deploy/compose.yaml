@@ -3,6 +3,7 @@
 #   redis-cli -p 6379 -a "$(docker compose exec -T node1 cat /etc/cairn/password)" set hello world
 #   docker compose exec node1 cairnd status
 #   docker compose --profile monitoring up -d     adds Prometheus on port 9090 and Grafana on port 3000
+#   echo CAIRN_TLS=on >>cairn.env && docker compose up -d     turns TLS on (docs/operating/tls.md)
 # `docker compose down` and `up` keep the data; `down --volumes` removes it.
 name: cairn
 
@@ -40,11 +41,11 @@ services:
       context: ..
       dockerfile: deploy/Dockerfile
       args: {PACKAGE: "${PACKAGE:-}"}
-    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets"]
+    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets", "/authority"]
     healthcheck: {disable: true}
     network_mode: none
     tmpfs: [/data]
-    volumes: ["secrets:/secrets"]
+    volumes: ["secrets:/secrets", "authority:/authority"]
   node1:
     <<: *node
     # It creates a cluster only if the other two have none. So after the loss of its volume it joins them again.
@@ -129,6 +130,7 @@ services:
 
 volumes:
   secrets:
+  authority:
   prometheus:
   node1:
   node2:

@@ -68,6 +68,7 @@ tests:
       - {series: 'cairn_jobs{instance="c",state="blocked"}', values: '0 1 1 0x37'}
       - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x40'}
       - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '0+1000x40'}
+      - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1300000-60x40'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 38m, exp_samples: []}
   - interval: 1m
@@ -82,6 +83,8 @@ tests:
       - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x50'}
       - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '5x50'}
       - {series: 'cairn_transaction_oldest_intent_seconds{instance="c"}', values: '0+60x50'}
+      - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1210000-60x50'}
+      - {series: 'cairn_tls_expiry_seconds{instance="c",use="client",certificate="node"}', values: '1210000-60x50'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 45m
@@ -93,3 +96,4 @@ tests:
           - {labels: '{alertname="CairnJobBlocked"}', value: 1}
           - {labels: '{alertname="CairnJobStuck"}', value: 1}
           - {labels: '{alertname="CairnIntentsStay"}', value: 1}
+          - {labels: '{alertname="CairnCertificateExpires"}', value: 1}

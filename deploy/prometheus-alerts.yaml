@@ -176,3 +176,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refused {{ $value | humanize }} admin requests ({{ $labels.reason }}) in ten minutes"
           action: "Somebody asks with a wrong token, name or origin."
+      - alert: CairnCertificateExpires
+        expr: min by (instance, certificate) (cairn_tls_expiry_seconds) < 14 * 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          action: "Put a new one in its place: `cairnd status` names the file. The node takes it without a restart."

@@ -1,5 +1,6 @@
 # /etc/cairn/cairn.yaml of a node with an address of its own: put it in place of 192.0.2.11. requirepass, peer.secret and
 # admin.token come from /etc/cairn/cairn.env, the same on every node; cairn-make-secrets writes it.
+# `cairnd cert enable --config /etc/cairn/cairn.yaml` turns TLS on.
 data_dir: /var/lib/cairn
 client:
   listen: 0.0.0.0:6379

@@ -17,6 +17,7 @@ SECTION is one of
     forwarded     SET, GET and INCR on three nodes, at the leader and through another node, beside an older cairnd (--before BINARY)
     any-keys      MSET, EXEC, a script and MGET on keys of several ranges, beside keys that lie together
     indexes       queries and writes with local and global indexes, and GET during a backfill
+    tls           what TLS leaves of GET, beside Redis; SET on three nodes with TLS between them, beside without
     all
 
 The servers of a section run side by side and take turns, round by round; a figure is the median of its rounds, and only
@@ -37,6 +38,7 @@ import time
 import any_keys_sections
 import connection_sections
 import index_sections
+import tls_sections
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
 from cluster import Cluster, Demo, Workspace, free_base, wait_for  # noqa: E402
@@ -83,13 +85,16 @@ class CustomTest:
 class RedisTarget:
     """Anything that redis-benchmark can load."""
 
-    def __init__(self, name, port, pids, clustered=False):
-        self.name, self.port, self.pids, self.clustered = name, port, pids, clustered
+    def __init__(self, name, port, pids, clustered=False, options=()):
+        self.name, self.port, self.pids, self.clustered, self.options = name, port, pids, clustered, options
+
+    def with_tls(self, port, authority):
+        return RedisTarget(self.name + "-tls", port, self.pids, self.clustered, ("--tls", "--cacert", authority))
 
     def run(self, test, requests, clients, pipeline, limit):
         custom = isinstance(test, CustomTest)
         command = ["redis-benchmark", "-p", str(self.port), "-n", str(requests), "-c", str(clients), "-P", str(pipeline), "-d", "64",
-                   "-r", str(KEYS), "--csv"] + (["--cluster"] if self.clustered else []) + (test.command if custom else ["-t", test])
+                   "-r", str(KEYS), "--csv", *self.options] + (["--cluster"] if self.clustered else []) + (test.command if custom else ["-t", test])
         done = subprocess.run(command, capture_output=True, text=True, timeout=limit)
         first = test.command[0] if custom else test.upper()
         rows = [r for r in csv.reader(io.StringIO(done.stdout)) if len(r) >= 8 and r[0].upper().startswith(first)]
@@ -340,7 +345,7 @@ class Bench:
     def section(self, name):
         print("%s:" % name, flush=True)
         try:
-            for module in (connection_sections, any_keys_sections, index_sections):
+            for module in (connection_sections, any_keys_sections, index_sections, tls_sections):
                 if name in module.SECTIONS:
                     return module.SECTIONS[name](self)
             {"etcd-set": self.etcd_set, "etcd-latency": self.etcd_latency, "pipeline": self.pipeline, "one-node": self.one_node,
@@ -354,7 +359,7 @@ class Bench:
             print("| %s | %s | %s | %s |" % (what, value, bar, "met" if met else "MISSED"))
 
 
-SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys", "indexes")
+SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys", "indexes", "tls")
 WITH_OPTIONS = ("before", "forwarded")  # not part of "all"
 
 

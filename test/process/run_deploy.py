@@ -307,6 +307,25 @@ def make_config(workspace, variables):
     return {name: read(folder, name).rstrip("\n") for name in ("cairn.yaml", "password", "token")}
 
 
+def compose_with_tls(workspace):
+    """What the service `secrets` writes with CAIRN_TLS=on fits the variables of the nodes. The authority stays."""
+    folder, authority = workspace.sub("secrets"), workspace.sub("authority")
+    command = [os.path.join(DEPLOY, "compose", "make-config"), os.path.join(DEPLOY, "container.yaml"), folder, authority]
+    bundles = set()
+    for _ in range(2):
+        done = run(command, env={"CAIRN_TLS": "on", "PATH": os.path.dirname(BINARY) + ":" + os.defpath})
+        expect(done.returncode == 0, "make-config: %s" % done.stderr)
+        bundles.add(read(folder, "certs", "ca.crt"))
+    expect(len(bundles) == 1 and os.listdir(authority) == ["ca.key"], "one authority")
+    variables = {**yaml.safe_load(read("compose.yaml"))["services"]["node2"]["environment"], "CAIRN_TLS": "on"}
+    words = [os.path.join(folder, "cairn.yaml"), "--tls.dir=certs"]
+    checked = run([BINARY, "config", "check", *words], env=variables)
+    expect(checked.returncode == 0 and not checked.stderr, "config check: %s" % checked.stderr)
+    shown = run([BINARY, "config", "show", *words], env=variables).stdout
+    for line in ("client.listen: off", "client.tls_listen: 0.0.0.0:6379", "client.tls_advertise: 127.0.0.1:6380", "peer.tls: require"):
+        expect(line in shown, line)
+
+
 def monitoring(services):
     """The files of the profile are there, and name each other and the services rightly."""
     def mounted(name):
@@ -328,7 +347,7 @@ def monitoring(services):
 def compose(workspace):
     document = yaml.safe_load(read("compose.yaml"))
     services = {name: spec for name, spec in document["services"].items() if name.startswith("node")}
-    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "prometheus"}, "services and volumes")
+    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "prometheus"}, "services and volumes")
     # One service builds the image, and the others do not look for it elsewhere.
     expect([name for name, spec in document["services"].items() if "build" in spec] == ["secrets"], "services that build")
     monitoring(document["services"])
@@ -400,7 +419,7 @@ def compose(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (unit, service, notify, health_command, manual, image, compose):
+    for check in (unit, service, notify, health_command, manual, image, compose, compose_with_tls):
         runner.check("deploy_" + check.__name__, check)
     runner.finish()
 

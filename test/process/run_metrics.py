@@ -11,6 +11,7 @@ import time
 from cluster import ROOT, Cluster, Node, Runner, expect, free_base, info, metrics, wait_for
 from operations import create_keyspace
 from run_admin import ask, single
+from tls import Certs
 
 OPEN_METRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 DEPLOY = os.path.join(ROOT, "deploy")
@@ -203,7 +204,7 @@ def names_used(text):
 
 def deployment_names(workspace):
     """Every metric of the dashboard and of the alert rules is one that /metrics shows, labels too."""
-    cluster = Cluster(workspace.path).start()
+    cluster = Cluster(workspace.path, settings={"tls.dir": Certs(workspace.path).dir, "admin.tls": "accept"}).start()
     for node in cluster.nodes:
         busy(node, 20)
     known, labels = set(), {}

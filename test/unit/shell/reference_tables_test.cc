@@ -11,6 +11,7 @@
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "test/support/node_harness.h"
+#include "test/support/tls_files.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -83,7 +84,11 @@ TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") 
   sources.guard = &guard;
   PrometheusMetrics prometheus;
   sources.prometheus = &prometheus;
-  INFO("curl -s http://127.0.0.1:8379/metrics, of a demo that has served a command, | "
+  const test::TestCertsFolder certificates(test::TestAuthority().node());
+  NodeTls tls(clock);
+  REQUIRE(tls.configure(certificates.settings(), true));
+  sources.tls = &tls;
+  INFO("curl -s http://127.0.0.1:8379/metrics, of a demo with --tls that has served a command, | "
        << mends("admin-api.md", "metrics"));
   CHECK(documented("admin-api.md", "metrics") == metric_table(metrics_page(sources, host_facts("/"))));
 }
