@@ -18,116 +18,110 @@ struct PeerTransport::Call {
   asio::steady_timer deadline;
   tcp::endpoint endpoint;
   size_t attempt = 0;  // as Outgoing's
-  std::string secret, nonce, request, buffer;
+  std::string address, secret, nonce, request, buffer;
   CallDone done;
   void finish(Result<std::string> result) {
     deadline.cancel();
     close_socket(socket);
     if (auto callback = std::exchange(done, nullptr)) callback(std::move(result));
   }
+  bool failed(const ErrorCodeT& error) {
+    if (!error) return false;
+    const bool of_tls = socket.tls() != nullptr && nonce.empty();
+    finish(Error{ErrorCode::kUnavailable, address + ": " + (of_tls ? tls_refusal(socket) : error.message())});
+    return true;
+  }
 };
 
 void PeerTransport::call(const std::string& address, std::string request, CallDone done) {
   auto call = std::make_shared<Call>(loop_.context());
+  call->address = address;
   call->done = std::move(done);
   call->request = std::move(request);
   call->deadline.expires_after(std::chrono::nanoseconds(kHandshakeLimit));
   call->deadline.async_wait([call](const ErrorCodeT& error) {
     if (!error) call->finish(Error{ErrorCode::kUnavailable, "no answer in time"});
   });
-  names_.find(address, [this, call, address](const Result<tcp::endpoint>& endpoint) {
+  names_.find(address, [this, call](const Result<tcp::endpoint>& endpoint) {
     if (!call->done) return;  // too late
     if (!endpoint) return loop_.post([call, error = endpoint.error()] { call->finish(error); });
     call->endpoint = *endpoint;
-    connect(call, address);
+    connect(call);
   });
 }
 
-void PeerTransport::connect(const std::shared_ptr<Call>& call, const std::string& address) {
+void PeerTransport::connect(const std::shared_ptr<Call>& call) {
   const auto secrets = secrets_.all();
   call->secret = secrets[std::min(call->attempt, secrets.size() - 1)];
   call->nonce.clear();
   call->socket = PeerSocket(tcp::socket(loop_.context()));
-  call->socket.next().async_connect(call->endpoint,
-                                    [this, call, address](const ErrorCodeT& error) { converse(call, address, error); });
+  call->socket.next().async_connect(call->endpoint, [this, call](const ErrorCodeT& error) { converse(call, error); });
 }
 
-void PeerTransport::hello_refused(const std::shared_ptr<Call>& call, const std::string& address) {
+void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
   if (!call->done) return;  // too late
-  if (++call->attempt < secrets_.all().size()) return connect(call, address);
-  call->finish(Error{ErrorCode::kUnavailable, address + ": hung up: another peer.secret?"});
+  if (++call->attempt < secrets_.all().size()) return connect(call);
+  call->finish(Error{ErrorCode::kUnavailable, call->address + ": hung up: another peer.secret?"});
 }
 
-void PeerTransport::converse(const std::shared_ptr<Call>& call, const std::string& address,
-                             const ErrorCodeT& connected) {
-  const auto failed = [call, address](const ErrorCodeT& error) {
-    if (!error) return false;
-    const bool of_tls = call->socket.tls() != nullptr && call->nonce.empty();
-    call->finish(
-        Error{ErrorCode::kUnavailable, address + ": " + (of_tls ? tls_refusal(call->socket) : error.message())});
-    return true;
-  };
-  if (failed(connected)) return;
+void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT& connected) {
+  if (call->failed(connected)) return;
   call->buffer.assign(kNonceBytes, '\0');
-  asio::async_read(
-      call->socket, asio::buffer(call->buffer), [this, call, failed, address](const ErrorCodeT& error, size_t) {
-        if (failed(error)) return;
-        if (auto context = call->socket.tls() == nullptr ? dialling_context() : nullptr) {
-          return call->socket.start_tls(
-              TlsStream::connect(std::move(context)), nullptr,
-              [this, call, address](const ErrorCodeT& error) { converse(call, address, error); });
-        }
-        PeerHello hello;
-        hello.cluster = cluster_;
-        hello.from = self_;
-        hello.channel = kCallChannel;
-        hello.nonce = call->nonce = random_nonce();
-        call->buffer = with_length(hello.encode(bound_nonce(call->buffer, call->socket), call->secret));
-        append_frame(call->buffer, call->request);
-        asio::async_write(
-            call->socket, asio::buffer(call->buffer), [this, call, failed, address](const ErrorCodeT& error, size_t) {
-              if (hung_up(error)) return hello_refused(call, address);
-              if (failed(error)) return;
-              call->buffer.assign(4, '\0');
-              asio::async_read(
-                  call->socket, asio::buffer(call->buffer),
-                  [this, call, failed, address](const ErrorCodeT& error, size_t) {
-                    if (hung_up(error)) return hello_refused(call, address);
-                    if (failed(error)) return;
-                    const auto length = get_fixed<uint32_t>(call->buffer.data());
-                    if (length > kHelloBytesMax)
-                      return call->finish(Error{ErrorCode::kCorruption, address + ": malformed welcome"});
-                    call->buffer.assign(length + kFrameHeaderBytes, '\0');
-                    asio::async_read(
-                        call->socket, asio::buffer(call->buffer),
-                        [this, call, failed, address, length](const ErrorCodeT& error, size_t) {
-                          if (failed(error)) return;
-                          const auto welcome =
-                              PeerWelcome::decode(std::string_view(call->buffer).substr(0, length),
-                                                  bound_nonce(call->nonce, call->socket), call->secret);
-                          if (!welcome || !welcome->accepted) {
-                            return call->finish(
-                                Error{ErrorCode::kUnavailable,
-                                      address + ": " + (welcome ? welcome->reason : "another peer.secret or version")});
-                          }
-                          const auto header = read_frame_header(std::string_view(call->buffer).substr(length),
-                                                                frame_bytes_max(kCallChannel));
-                          if (!header) return call->finish(with_context(header.error(), address));
-                          call->buffer.assign(header->length, '\0');
-                          asio::async_read(call->socket, asio::buffer(call->buffer),
-                                           [call, failed, address, header = *header](const ErrorCodeT& error, size_t) {
-                                             if (failed(error)) return;
-                                             const auto checked = check_frame_payload(header, call->buffer);
-                                             if (!checked) return call->finish(with_context(checked.error(), address));
-                                             if (call->buffer.starts_with('+'))
-                                               return call->finish(call->buffer.substr(1));
-                                             call->finish(Error{ErrorCode::kUnavailable,
-                                                                call->buffer.empty() ? "" : call->buffer.substr(1)});
-                                           });
-                        });
-                  });
-            });
-      });
+  asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
+    if (call->failed(error)) return;
+    if (auto context = call->socket.tls() == nullptr ? dialling_context() : nullptr) {
+      return call->socket.start_tls(TlsStream::connect(std::move(context)), nullptr,
+                                    [this, call](const ErrorCodeT& error) { converse(call, error); });
+    }
+    PeerHello hello;
+    hello.cluster = cluster_;
+    hello.from = self_;
+    hello.channel = kCallChannel;
+    hello.nonce = call->nonce = random_nonce();
+    call->buffer = with_length(hello.encode(bound_nonce(call->buffer, call->socket), call->secret));
+    append_frame(call->buffer, call->request);
+    asio::async_write(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
+      if (hung_up(error)) return hello_refused(call);
+      if (!call->failed(error)) read_welcome(call);
+    });
+  });
+}
+
+void PeerTransport::read_welcome(const std::shared_ptr<Call>& call) {
+  call->buffer.assign(4, '\0');
+  asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
+    if (hung_up(error)) return hello_refused(call);
+    if (call->failed(error)) return;
+    const auto length = get_fixed<uint32_t>(call->buffer.data());
+    if (length > kHelloBytesMax)
+      return call->finish(Error{ErrorCode::kCorruption, call->address + ": malformed welcome"});
+    call->buffer.assign(length, '\0');
+    asio::async_read(call->socket, asio::buffer(call->buffer), [call](const ErrorCodeT& error, size_t) {
+      if (call->failed(error)) return;
+      const auto welcome = PeerWelcome::decode(call->buffer, bound_nonce(call->nonce, call->socket), call->secret);
+      if (welcome && welcome->accepted) return read_answer(call);
+      call->finish(Error{ErrorCode::kUnavailable,
+                         call->address + ": " + (welcome ? welcome->reason : "another peer.secret or version")});
+    });
+  });
+}
+
+void PeerTransport::read_answer(const std::shared_ptr<Call>& call) {
+  call->buffer.assign(kFrameHeaderBytes, '\0');
+  asio::async_read(call->socket, asio::buffer(call->buffer), [call](const ErrorCodeT& error, size_t) {
+    if (call->failed(error)) return;
+    const auto header = read_frame_header(call->buffer, frame_bytes_max(kCallChannel));
+    if (!header) return call->finish(with_context(header.error(), call->address));
+    call->buffer.assign(header->length, '\0');
+    asio::async_read(call->socket, asio::buffer(call->buffer),
+                     [call, header = *header](const ErrorCodeT& error, size_t) {
+                       if (call->failed(error)) return;
+                       const auto checked = check_frame_payload(header, call->buffer);
+                       if (!checked) return call->finish(with_context(checked.error(), call->address));
+                       if (call->buffer.starts_with('+')) return call->finish(call->buffer.substr(1));
+                       call->finish(Error{ErrorCode::kUnavailable, call->buffer.empty() ? "" : call->buffer.substr(1)});
+                     });
+  });
 }
 
 }  // namespace cairn::server

@@ -71,7 +71,7 @@ class PeerTransport final : public Transport {
   static bool hung_up(const boost::system::error_code& error);
   // The peer hung up on the hello: the next secret is tried on a new connection, if there is one.
   void hello_refused(const std::shared_ptr<Outgoing>& out);
-  void hello_refused(const std::shared_ptr<Call>& call, const std::string& address);
+  void hello_refused(const std::shared_ptr<Call>& call);
   void refused(const Outgoing& out, const std::string& reason);  // logs it, once a minute
   void lost(const std::shared_ptr<Outgoing>& out, bool refused);
   void write(const std::shared_ptr<Outgoing>& out);
@@ -85,9 +85,10 @@ class PeerTransport final : public Transport {
   void close_forwards_of(NodeId peer);
   void dial_anew(NodeId peer);
   void replace_predecessor(const Incoming& successor);
-  void connect(const std::shared_ptr<Call>& call, const std::string& address);
-  void converse(const std::shared_ptr<Call>& call, const std::string& address,
-                const boost::system::error_code& connected);
+  void connect(const std::shared_ptr<Call>& call);
+  void converse(const std::shared_ptr<Call>& call, const boost::system::error_code& connected);
+  void read_welcome(const std::shared_ptr<Call>& call);
+  static void read_answer(const std::shared_ptr<Call>& call);
 
   // Bytes, by channel; above: reconnect.
   static constexpr uint64_t kQueueMax[5] = {1u << 20, 128u << 20, 32u << 20, 0, 256u << 20};

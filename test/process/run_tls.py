@@ -159,6 +159,7 @@ def certificates(workspace):
     expect("--cacert" in cairnd("node", "list", "--address", address, code=2), "advice for who comes without TLS")
     expect("foreign authority" in cairnd("node", "list", "--address", "https://" + address, code=1), "an authority that is not known")
     cairnd("node", "list", "--address", address, "--cacert", certs.ca, "--cert", ada[0], "--key", ada[1])
+    expect(len(json.loads(cairnd("range", "list", "--key", "a", "--json", "--config", node.file, "--cert", ada[0]))) == 1, "--key of range list")
     cairnd("health", "--config", node.file)
 
     node.kill()
@@ -174,7 +175,7 @@ def while_loading(workspace):
     with TlsClient(node.tls, context) as client:
         for first in range(0, 100_000, 5000):
             client.pipeline([("MSET", *(word for n in range(at, at + 250) for word in ("{k}%d" % n, "v" * 200))) for at in range(first, first + 5000, 250)])
-    for _ in range(5):
+    for _ in range(20):
         node.kill()
         node.start()
         with wait_for(lambda: TlsClient(node.tls, context), "the port", pause=0.001) as client:

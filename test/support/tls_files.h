@@ -1,7 +1,7 @@
 // An authority and its certificates for tests, in memory or in a folder.
 #pragma once
 
-#include <catch2/catch_test_macros.hpp>
+#include <catch2/catch.hpp>
 #include <ctime>
 #include <filesystem>
 #include <fstream>

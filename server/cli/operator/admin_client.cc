@@ -48,10 +48,12 @@ Result<HttpTls> tls_to(std::string_view address, const CliInput& input, const co
     return Error{ErrorCode::kInvalidArgument, "--cacert, --cert and --key go with https://, not with http://"};
   const bool wanted = address.starts_with("https://") || has_options || config.tls.admin_mode != config::AdminTls::kOff;
   if (!wanted || address.starts_with("http://")) return HttpTls{};
-  if (input.has("--cert") != input.has("--key"))
-    return Error{ErrorCode::kInvalidArgument, "--cert and --key go together"};
+  const std::string certificate = input.text("--cert");
+  if (certificate.empty() && input.has("--key"))
+    return Error{ErrorCode::kInvalidArgument, "--key is the private key of a certificate: name that with --cert"};
+  const std::string beside = certificate.empty() ? "" : std::filesystem::path(certificate).replace_extension(".key");
   const std::string bundle = input.text("--cacert", tls_files_of(config.tls, TlsUse::kAdmin).ca);
-  CAIRN_TRY(TlsFileSet files, read_tls_files({input.text("--cert"), input.text("--key"), bundle}));
+  CAIRN_TRY(TlsFileSet files, read_tls_files({certificate, input.text("--key", beside), bundle}));
   HttpTls tls;
   CAIRN_TRY(tls.context,
             TlsContext::make(std::move(files), {.trusts_system = !input.has("--cacert")}, std::time(nullptr)));

@@ -21,11 +21,11 @@ std::string setting_cell(const json& key) {
 }
 
 Result<void> get_live_keys(const OperatorCall& call) {
-  if (!call.input.has("key")) {
+  if (!call.input.has("name")) {
     return call.ask_nodes("GET", "/v1/config",
                           table_view({{"KEY", "/key"}, {"VALUE", "", setting_cell}, {"FROM", "/origin"}}));
   }
-  return call.ask_nodes("GET", "/v1/config/" + url_text(call.input.text("key")), [](const json& key) {
+  return call.ask_nodes("GET", "/v1/config/" + url_text(call.input.text("name")), [](const json& key) {
     return terminal_text(fmt::format("{} ({})", setting_cell(key), value_cell(key.at("origin")))) + "\n";
   });
 }
@@ -111,7 +111,7 @@ Result<void> set_live_keys(const OperatorCall& call) {
 
 void add_live_config_commands(CliTable& table) {
   table.push_back(operator_command("config get", "show the values of a running node",
-                                   {{"key", "KEY", "default: all"}, kNodesOption}, get_live_keys));
+                                   {{"name", "KEY", "default: all"}, kNodesOption}, get_live_keys));
   table.push_back(operator_command("config set", "change keys on all running nodes",
                                    {{"setting", "KEY=VALUE", "such as log.level=debug", true, true},
                                     {"--node", "NODE|all", "only on that node; default: all"},

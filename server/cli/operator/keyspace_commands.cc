@@ -165,7 +165,7 @@ Result<void> sum_up_time_series(const OperatorCall& call) {
                                        {"AVERAGE", "/avg"},
                                        {"MAX", "/max"}});
   const std::string path = keyspace_path(call, fmt::format("/series/plot?width={}", call.number("--lines", 20)));
-  return call.list(call.with_query(path, {"key", "--from", "--to"}),
+  return call.list(call.with_query(path + "&key=" + url_text(call.input.text("series")), {"--from", "--to"}),
                    [&](const json& plot) { return columns(plot.at("columns")); });
 }
 
@@ -230,7 +230,7 @@ void add_keyspace_commands(CliTable& table) {
                         list_time_series),
        operator_command("keyspace samples", "sum one time series up in a few lines",
                         {name,
-                         {"key", "KEY", "of the series", true},
+                         {"series", "KEY", "of the series", true},
                          {"--from", "N", "the earliest time, in ms since 1970"},
                          {"--to", "N", "the latest time"},
                          {"--lines", "N", "so many at most (20)"}},

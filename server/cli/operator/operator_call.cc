@@ -129,7 +129,7 @@ std::vector<CliArgument> connection_options() {
           {"--token-file", "FILE", "its first line is the token of the admin API"},
           {"--cacert", "FILE", "use HTTPS, and trust these authorities (those of the configuration and the machine)"},
           {"--cert", "FILE", "show this certificate to the node"},
-          {"--key", "FILE", "the private key of --cert"},
+          {"--key", "FILE", "the private key of --cert (that file, with the ending .key)"},
           {"--json", "", "print JSON, for programs"}};
 }
 
@@ -151,14 +151,19 @@ int exit_code_of(const Error& error) {
 
 CliCommand operator_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
                             OperatorRun run) {
-  std::ranges::copy(connection_options(), std::back_inserter(arguments));
-  auto attempt = [arguments, run = std::move(run)](const CliInput& input) -> Result<void> {
+  // Where --key names a key of the data, that of a certificate lies beside it.
+  const bool has_own_key = std::ranges::count(arguments, "--key", &CliArgument::name) > 0;
+  std::ranges::copy_if(connection_options(), std::back_inserter(arguments),
+                       [&](const CliArgument& option) { return !has_own_key || option.name != "--key"; });
+  auto attempt = [arguments, has_own_key, run = std::move(run)](const CliInput& input) -> Result<void> {
     CAIRN_TRY_VOID(check_numbers(arguments, input));
     for (const CliArgument& argument : arguments) {
       if (argument.value == "NAME" && input.has(argument.name))
         CAIRN_TRY_VOID(check_keyspace_name(input.text(argument.name)));
     }
-    CAIRN_TRY(const AdminClient client, AdminClient::of(input.text("--address"), input));
+    CliInput of_connection = input;
+    if (has_own_key) of_connection.given.erase("--key");
+    CAIRN_TRY(const AdminClient client, AdminClient::of(input.text("--address"), of_connection));
     try {
       return run({input, client});
     } catch (const json::exception&) {

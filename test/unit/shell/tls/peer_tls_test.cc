@@ -1,5 +1,3 @@
-#include <catch2/matchers/catch_matchers_string.hpp>
-
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
 #include "server/net/peer_listener.h"

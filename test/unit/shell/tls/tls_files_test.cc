@@ -1,7 +1,5 @@
 #include "test/support/tls_files.h"
 
-#include <catch2/matchers/catch_matchers_string.hpp>
-
 #include "config/node_config.h"
 #include "server/runtime/event_loop.h"
 #include "server/tls/certs_folder.h"
@@ -10,7 +8,7 @@
 namespace cairn::server {
 namespace {
 
-using Catch::Matchers::ContainsSubstring;
+using Catch::Contains;
 using config::PeerTls;
 
 template <class T>
@@ -63,10 +61,10 @@ TEST_CASE("a bad set of files is refused with its cause") {
       {authority.node(2, 9), "is not valid before"},
       {authority.files({"cairn-node", {"db1"}, authority.days(-1, 1)}), "lacks the alternative name cairn-node"}};
   for (const auto& [files, cause] : cases)
-    CHECK_THAT(fault_of(TlsContext::make(files, rules, authority.now)), ContainsSubstring(cause));
+    CHECK_THAT(fault_of(TlsContext::make(files, rules, authority.now)), Contains(cause));
   CHECK_THAT(fault_of(TlsContext::make(good, rules, authority.days(0, 101).ends)),
-             ContainsSubstring("every authority in ca.crt has expired"));
-  CHECK_THAT(fault_of(read_pem_file("/no/such.crt")), ContainsSubstring("/no/such.crt cannot be read: No such file"));
+             Contains("every authority in ca.crt has expired"));
+  CHECK_THAT(fault_of(read_pem_file("/no/such.crt")), Contains("/no/such.crt cannot be read: No such file"));
 }
 
 TEST_CASE("changed files are taken up, and bad ones leave the old set with one warning") {
@@ -75,7 +73,7 @@ TEST_CASE("changed files are taken up, and bad ones leave the old set with one w
   const test::TestCertsFolder folder(first);
   const RealClock clock;
   NodeTls tls(clock);
-  CHECK_THAT(fault_of(tls.configure({}, true)), ContainsSubstring("`client.tls_listen` needs `tls.dir`"));
+  CHECK_THAT(fault_of(tls.configure({}, true)), Contains("`client.tls_listen` needs `tls.dir`"));
   REQUIRE(tls.configure(folder.settings(), true));
   const auto old = tls.context(TlsUse::kClient);
   std::vector<std::string> lines;
@@ -119,22 +117,22 @@ TEST_CASE("a folder of certificates keeps what it has, and takes only hosts and 
   const test::TestCertsFolder parent(authority.node());
   const std::filesystem::path place = parent.settings().dir;
   CertsFolder folder{place / "certs", place / "certs/../certs/ca.key", authority.now};
-  CHECK_THAT(fault_of(folder.create_authority(1000)), ContainsSubstring("must lie outside"));
+  CHECK_THAT(fault_of(folder.create_authority(1000)), Contains("must lie outside"));
   folder.ca_key = place / "first.key";
-  CHECK_THAT(fault_of(folder.create_node({}, 100)), ContainsSubstring("create-ca"));
+  CHECK_THAT(fault_of(folder.create_node({}, 100)), Contains("create-ca"));
   REQUIRE(folder.create_authority(1000));
-  CHECK_THAT(fault_of(folder.create_authority(1000)), ContainsSubstring("exists already"));
+  CHECK_THAT(fault_of(folder.create_authority(1000)), Contains("exists already"));
   for (const char* host : {"db1:6379", "a,DNS:b", "", "300.1.1.1", "a b"})
-    CHECK_THAT(fault_of(folder.create_node({host}, 100)), ContainsSubstring("is no host"));
+    CHECK_THAT(fault_of(folder.create_node({host}, 100)), Contains("is no host"));
   for (const char* user : {"", "../x", "a\nb"}) CHECK_FALSE(folder.create_client(user, 100));
   REQUIRE(folder.create_node({"[fd00::1]", "*.example.com"}, 5000));
-  CHECK_THAT(fault_of(folder.create_node({}, 100)), ContainsSubstring("--overwrite"));
+  CHECK_THAT(fault_of(folder.create_node({}, 100)), Contains("--overwrite"));
   const PemFile node = read_pem_file(folder.dir / "node.crt").value();
   CHECK(certificates_in(node)->front().ends == authority.now + 1000);
   for (const char* host : {"fd00::1", "db.example.com", "localhost", "127.0.0.1"})
     CHECK(certificate_names_host(node, host).value());
   folder.ca_key = place / "node.key";
-  CHECK_THAT(fault_of(folder.create_client("ada", 100)), ContainsSubstring("is that of no authority"));
+  CHECK_THAT(fault_of(folder.create_client("ada", 100)), Contains("is that of no authority"));
   folder.ca_key = place / "second.key";
   REQUIRE(folder.create_authority(1000));
   CHECK(certificates_in(read_pem_file(folder.dir / "ca.crt").value())->size() == 2);
@@ -145,10 +143,10 @@ TEST_CASE("the ports of clients are checked and advertised") {
     flags.emplace_back("data_dir", "/no/such");
     return config::load({"", flags, {}});
   };
-  CHECK_THAT(fault_of(load({{"client.listen", "off"}})), ContainsSubstring("need `client.tls_listen`"));
-  CHECK_THAT(fault_of(load({{"client.tls_listen", "127.0.0.1:6379"}})), ContainsSubstring("or `client.listen: off`"));
-  CHECK_THAT(fault_of(load({{"client.tls_listen", "0.0.0.0:6380"}})), ContainsSubstring("beyond loopback"));
-  CHECK_THAT(fault_of(load({{"client.tls_advertise", "db1:6380"}})), ContainsSubstring("`client.tls_listen` is off"));
+  CHECK_THAT(fault_of(load({{"client.listen", "off"}})), Contains("need `client.tls_listen`"));
+  CHECK_THAT(fault_of(load({{"client.tls_listen", "127.0.0.1:6379"}})), Contains("or `client.listen: off`"));
+  CHECK_THAT(fault_of(load({{"client.tls_listen", "0.0.0.0:6380"}})), Contains("beyond loopback"));
+  CHECK_THAT(fault_of(load({{"client.tls_advertise", "db1:6380"}})), Contains("`client.tls_listen` is off"));
   const auto advertised = [&](const char* plain) {
     return load({{"insecure", "true"},
                  {"client.listen", plain},

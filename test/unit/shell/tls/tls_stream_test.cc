@@ -3,8 +3,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <catch2/matchers/catch_matchers_string.hpp>
-
 #include "base/random.h"
 #include "server/net/send_pieces.h"
 #include "test/support/tls_files.h"
@@ -12,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-using Catch::Matchers::ContainsSubstring;
+using Catch::Contains;
 using State = TlsStream::State;
 
 const TlsRules kOfNodes{.asks = config::TlsAuth::kRequired, .node_names = {"cairn-node"}};
@@ -112,17 +110,17 @@ TEST_CASE("a bad certificate of the other side is refused with its reason") {
       {{{}, {}, authority.bundle}, "it has shown no certificate"}};
   for (const auto& [files, reason] : cases) {
     const StreamPair pair(good, context_of(files), {"db1"});
-    CHECK_THAT(pair.server->failure(), ContainsSubstring(reason));
+    CHECK_THAT(pair.server->failure(), Contains(reason));
     CHECK((pair.server->state() == State::kFailed && pair.client->state() == State::kFailed));
   }
   const auto anonymous = context_of({{}, {}, authority.bundle});
   const auto server = context_of(authority.node());
   CHECK(StreamPair(server, anonymous, {"10.0.0.1"}).client->state() == State::kOpen);
   CHECK_THAT(StreamPair(server, anonymous, {"db2"}).client->failure(),
-             ContainsSubstring("not made for db2; it names cairn-node, db1, 10.0.0.1"));
+             Contains("not made for db2; it names cairn-node, db1, 10.0.0.1"));
   CHECK(StreamPair(server, anonymous).client->state() == State::kFailed);
   const auto of_client = context_of(authority.files({"ada", {}, authority.days(-1, 1)}));
-  CHECK_THAT(StreamPair(of_client, good).client->failure(), ContainsSubstring("is made for the other side"));
+  CHECK_THAT(StreamPair(of_client, good).client->failure(), Contains("is made for the other side"));
 }
 
 TEST_CASE("a name counts only if its certificate was asked for and verified") {
