@@ -25,7 +25,11 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
   client_.peer_address = std::move(options_.peer_address);
   client_.local_address = std::move(options_.local_address);
   client_.cluster_port = options_.cluster_port;
+  client_.tls = options_.tls;
+  client_.login.certificate_name = std::move(options_.certificate_name);
   guard_of(client_, sink_).begin();
+  if (const Login& login = client_.login; hub_.users.audit && login.user->name == login.certificate_name)
+    hub_.users.audit({"login", login.user->name, client_.peer_address, "certificate", "ok"});
 }
 
 // No command that has had its reply goes through the input again, where it could wait and get a second one.
