@@ -36,9 +36,9 @@ struct SharedSettings {
   uint64_t listener_output_soft = 8u << 20;
   Duration listener_output_soft_time = 60 * kSecond;
   bool close_if_indeterminate = false;
-  bool cross_range_parts = false;  // no transactions across ranges: MGET and DEL go in parts, others get CROSSSLOT
+  bool cross_range_parts = false;    // no transactions across ranges: MGET and DEL go in parts, others get CROSSSLOT
   Duration users_staleness_max = 0;  // without an answer of group 0; then commands are refused. 0: no limit
-  std::string second_password;     // accepted like requirepass; empty: there is none
+  std::string second_password;       // accepted like requirepass; empty: there is none
 
   uint64_t latency_threshold_ms() const { return latency_threshold / kMillisecond; }
   // For the slow log or the latency monitor.

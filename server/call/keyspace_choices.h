@@ -36,9 +36,9 @@ struct KeyspaceChoices {
   };
   std::vector<Published> published;
   std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;  // by the name of an index
-  std::map<uint32_t, KeyspaceId> by_number;  // without `default`
-  std::vector<Rule> rules;                   // by prefix, so a longer one comes behind the one that it refines
-  bool known = true;                         // false: the node has started, and has not read them yet
+  std::map<uint32_t, KeyspaceId> by_number;                                               // without `default`
+  std::vector<Rule> rules;  // by prefix, so a longer one comes behind the one that it refines
+  bool known = true;        // false: the node has started, and has not read them yet
 
   KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
     KeyspaceId keyspace = selected.keyspace;

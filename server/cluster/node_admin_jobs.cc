@@ -69,7 +69,8 @@ Advice NodeAdmin::advice() const {
     if (const NodeFacts* told = health_.facts(id); told != nullptr || id == identity().node) {
       facts.nodes.back().version = told != nullptr ? told->version : kVersion;
       facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
-      facts.nodes.back().stale_users = told != nullptr ? told->users.stale && state_.reaches(id) : shards_.of(kSystemRange).user_row().facts().stale;
+      facts.nodes.back().stale_users =
+          told != nullptr ? told->users.stale && state_.reaches(id) : shards_.of(kSystemRange).user_row().facts().stale;
     }
   }
   if (const Replica* system = shards_.system_replica(); zones && system != nullptr) {

@@ -27,7 +27,7 @@ class Listeners {
   bool subscribe(uint64_t session, Topic topic, std::string_view name);  // false: a limit is reached
   void unsubscribe(uint64_t session, Topic topic, std::string_view name);
   void monitor(uint64_t session);
-  void forget(uint64_t session);  // all that it listens to
+  void forget(uint64_t session);                                        // all that it listens to
   bool allows(const ClientState& client, const acl::User& user) const;  // that he listens to all of it
 
   const Subscriptions& subscriptions() const { return subscriptions_; }

@@ -14,8 +14,9 @@ struct Answers {
   std::vector<AnswerFn> of_subcommand = std::vector<AnswerFn>(subcommand_table().size());
 
   Answers() {
-    for (const auto family : {connection_answers(), client_answers(), cluster_answers(), config_answers(),
-                              node_answers(), subscription_answers(), tracking_answers(), script_answers(), user_answers()}) {
+    for (const auto family :
+         {connection_answers(), client_answers(), cluster_answers(), config_answers(), node_answers(),
+          subscription_answers(), tracking_answers(), script_answers(), user_answers()}) {
       for (const auto& [name, answer] : family) *place(name) = answer;
     }
   }

@@ -43,9 +43,10 @@ std::string_view check_key_count(Argv argv, bool function) {
 }
 
 // `words` point into `argv`, `header` and the hub.
-Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& client, const KeyPlaces& places, const CommandSpec& spec, Argv argv,
-                                          const Selection& selected, KeyspaceId keyspace, uint8_t options,
-                                          std::string& header, std::vector<std::string_view>& words) {
+Result<const CommandSpec*> resolve_script(SessionHub& hub, const ClientState& client, const KeyPlaces& places,
+                                          const CommandSpec& spec, Argv argv, const Selection& selected,
+                                          KeyspaceId keyspace, uint8_t options, std::string& header,
+                                          std::vector<std::string_view>& words) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
   const std::string_view bad_count = check_key_count(argv, function);
   // Redis looks for a function, and at the length of a SHA-1, before it looks at the number.

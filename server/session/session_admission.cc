@@ -143,8 +143,11 @@ std::string_view Session::await_users(const CommandSpec& spec) {
 std::string Session::denial_of(const Invocation& sent) {
   const std::optional<acl::Denial> denial = guard_of(client_, sink_).judge(sent);
   if (!denial) return {};
-  hub_.note_denial({std::string(denial->reason_name()), client_.transaction.open() ? "multi" : "toplevel",
-                    denial->object, client_.login.user->name, {}},
+  hub_.note_denial({std::string(denial->reason_name()),
+                    client_.transaction.open() ? "multi" : "toplevel",
+                    denial->object,
+                    client_.login.user->name,
+                    {}},
                    this);
   return denial->reply();
 }
@@ -248,7 +251,7 @@ bool Session::admit(Argv argv) {
   if (!refusal.empty()) {
     spec = nullptr;  // It waits for nothing else.
   } else if (spec != nullptr && hub_.paused() && objection(command).empty() &&
-      ((once && hub_.pauses(kExecCommand)) || is_paused(hub_, client_, command))) {
+             ((once && hub_.pauses(kExecCommand)) || is_paused(hub_, client_, command))) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
   } else if (spec != nullptr && (needs_shared_values(*spec, command.argv) || (once && !hub_.keyspaces.known)) &&

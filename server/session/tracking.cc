@@ -101,8 +101,10 @@ void Tracking::start(uint64_t session, Mode mode) {
     mode.reading_order = std::move(earlier->reading_order);
   }
   if (is_remote(mode.redirect)) {
-    hub_.peers->tell(node_of_session(mode.redirect),
-                     {.kind = Notice::Kind::kRedirect, .name = user_of(hub_.find(session)), .sender = session, .number = mode.redirect});
+    hub_.peers->tell(node_of_session(mode.redirect), {.kind = Notice::Kind::kRedirect,
+                                                      .name = user_of(hub_.find(session)),
+                                                      .sender = session,
+                                                      .number = mode.redirect});
   }
   modes_[session] = std::move(mode);
   hub_.peers->listen(Topic::kChanges, {}, modes_.size());
@@ -163,7 +165,8 @@ void Tracking::take(const Notice& notice) {
       return;
     case Notice::Kind::kRedirectBroken: return redirect_broken(notice.sender, notice.number);
     case Notice::Kind::kRedirect:
-      if (const Session* target = hub_.find(notice.number); target == nullptr || user_of(target) != notice.name) return answer_broken();
+      if (const Session* target = hub_.find(notice.number); target == nullptr || user_of(target) != notice.name)
+        return answer_broken();
       targets_.insert(notice.number);
       return;
     default:

@@ -142,7 +142,8 @@ class Adviser {
   void tell_stale_users() {
     for (const AdviceFacts::Node& node : facts_.nodes) {
       if (!node.stale_users) continue;
-      warn("users_stale", fmt::format("node {} gets no answer from group 0, and goes on with its last users", node.id.value),
+      warn("users_stale",
+           fmt::format("node {} gets no answer from group 0, and goes on with its last users", node.id.value),
            "Bring back its link, or a majority of group 0. Until then a change of users does not reach it.");
     }
   }

@@ -165,8 +165,7 @@ void Messaging::deliver(Notice notice) {
       if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
         listeners.show(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua", words);
       return;
-    case Notice::Kind::kScriptCalls:
-      return hub_.script_has_run(notice.data);
+    case Notice::Kind::kScriptCalls: return hub_.script_has_run(notice.data);
     case Notice::Kind::kAllChanged:
     case Notice::Kind::kRedirect:
     case Notice::Kind::kRedirectedKey:

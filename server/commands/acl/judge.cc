@@ -90,7 +90,8 @@ class Hearing {
   }
 
   bool prefix(std::string_view head, uint8_t need) {
-    return selector_.allows_prefix(head, need) || deny(Reason::kKey, std::string(head.substr(0, kObjectBytesMax)) + "*");
+    return selector_.allows_prefix(head, need) ||
+           deny(Reason::kKey, std::string(head.substr(0, kObjectBytesMax)) + "*");
   }
 
   bool unnamed_keys() {
@@ -156,23 +157,25 @@ std::string_view Denial::reason_name() const {
 
 std::string Denial::reply() const {
   if (reason == Reason::kSortPattern) return sort_denial(object);
-  if (reason == Reason::kCommand) return fmt::format("NOPERM this user has no permissions to run the '{}' command", object);
+  if (reason == Reason::kCommand)
+    return fmt::format("NOPERM this user has no permissions to run the '{}' command", object);
   if (reason == Reason::kDatabase) return "NOPERM this user has no permissions to access one of the databases used";
   return fmt::format("NOPERM this user has no permissions to access one of the {}s used as arguments", reason_name());
 }
 
 std::string Denial::script_reply() const {
   if (reason == Reason::kSortPattern) return sort_denial(object);
-  const std::string_view what =
-      reason == Reason::kCommand    ? "run this command or subcommand"
-      : reason == Reason::kChannel  ? "publish to the channel mentioned in the command"
-      : reason == Reason::kDatabase ? "access at least one of the databases used by the command"
+  const std::string_view what = reason == Reason::kCommand   ? "run this command or subcommand"
+                                : reason == Reason::kChannel ? "publish to the channel mentioned in the command"
+                                : reason == Reason::kDatabase
+                                    ? "access at least one of the databases used by the command"
                                     : "access at least one of the keys mentioned in the command arguments";
   return fmt::format("ERR The user executing the script can't {}", what);
 }
 
 std::string Denial::dry_run_reply() const {
-  if (reason == Reason::kSortPattern) return "This user has no permissions to read all keys, which " + object + " needs";
+  if (reason == Reason::kSortPattern)
+    return "This user has no permissions to read all keys, which " + object + " needs";
   return fmt::format("This user has no permissions to {} the '{}' {}", reason == Reason::kCommand ? "run" : "access",
                      object, reason_name());
 }

@@ -8,7 +8,7 @@
 
 namespace cairn::server::acl {
 
-std::string hash_of_secret(std::string_view secret);  // SHA-256, as 64 digits in lower case
+std::string hash_of_secret(std::string_view secret);     // SHA-256, as 64 digits in lower case
 bool same_hash(std::string_view a, std::string_view b);  // It takes the same time wherever the two differ.
 
 // No log and no monitor may show this argument of the command.

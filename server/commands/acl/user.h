@@ -25,7 +25,7 @@ struct NodePasswords {
 
 // A bearer token of the admin API.
 struct Token {
-  std::string name, hash;  // hash_of_secret()
+  std::string name, hash;   // hash_of_secret()
   uint64_t expires_ms = 0;  // since 1970; 0: never
 };
 
@@ -43,7 +43,7 @@ struct User {
   bool no_password = false;
   bool node_passwords = false;  // he is `default`, and takes those of each node
   Words password_hashes = {};
-  std::string payload_flag = {};  // Redis' word on RESTORE. Cairn checks every payload.
+  std::string payload_flag = {};                   // Redis' word on RESTORE. Cairn checks every payload.
   std::vector<Selector> selectors = {Selector()};  // the root one first
   Role role = Role::kNone;                         // No rule changes these two.
   std::vector<Token> tokens = {};

@@ -47,7 +47,7 @@ User get_user(Decoder& in) {
 Result<void> check_editor(const UserTable::Pointer& user, Role editor) {
   if (user == nullptr || user->role == Role::kNone || editor == Role::kAdmin) return {};
   return Error{ErrorCode::kUnsupported,
-               fmt::format("NOPERM the user '{}' has a role, so only an admin may change him", user->name)};
+               fmt::format("NOPERM the user '{}' has a role, so only an admin may change it", user->name)};
 }
 }  // namespace
 
@@ -97,7 +97,8 @@ void UserTable::put(User user) {
 Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor, uint32_t level) {
   if (name.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos)
     return rule_error("ERR Usernames can't contain spaces or null characters");
-  if (name.size() > kNameBytesMax) return rule_error(fmt::format("ERR a user's name has {} bytes at most", kNameBytesMax));
+  if (name.size() > kNameBytesMax)
+    return rule_error(fmt::format("ERR a user's name has {} bytes at most", kNameBytesMax));
   size_t bytes = rules.size();
   for (const std::string_view rule : rules) bytes += rule.size();
   if (bytes > kBytesMax) return rule_error(fmt::format("ERR the rules have more than {} bytes", kBytesMax));

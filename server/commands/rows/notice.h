@@ -45,7 +45,7 @@ struct Notice {
     kRedirectedAll = 25,   // and one for all keys
     kRedirectBroken = 26,  // there is no connection `number`
     kRedirectedKeys = 27,  // as kRedirectedKey, for the words in `data`
-    kRightsChanged = 28,  // for the connection `number`; it never leaves its node
+    kRightsChanged = 28,   // for the connection `number`; it never leaves its node
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
   static constexpr uint16_t kMoreKeys = 0xFFFE;  // As the slot of kChanged: the next one is of the same write.

@@ -21,11 +21,11 @@ inline constexpr std::string_view kScriptTimedOut =
 struct ScriptCall {
   enum Option : uint8_t {
     kOnlyReads = 1,
-    kAnySlot = 2,    // the range has all keys
-    kUnplaced = 4,   // it names no key: the first one that it uses decides the slot
-    kFailed = 8,     // the text is an error to answer; for a place in a transaction
-    kConfined = 16,  // its client has selected another keyspace: it may use only keys with one of `prefixes`
-    kMayLeave = 32,  // at a key of another slot it answers kLeavesSlot
+    kAnySlot = 2,      // the range has all keys
+    kUnplaced = 4,     // it names no key: the first one that it uses decides the slot
+    kFailed = 8,       // the text is an error to answer; for a place in a transaction
+    kConfined = 16,    // its client has selected another keyspace: it may use only keys with one of `prefixes`
+    kMayLeave = 32,    // at a key of another slot it answers kLeavesSlot
     kRestricted = 64,  // it has `rights`
   };
   uint8_t options = 0;

@@ -31,8 +31,9 @@ struct KillFilter {
 
   bool matches(const Session& session, uint64_t me, Instant now) const {
     return (now - std::min(now, session.created())) / kSecond >= age_seconds && (!type || is_of_type(session, *type)) &&
-           (!user || session.client().login.user->name == *user) && (!id || session.id() == *id) && (!peer || session.client().peer_address == *peer) &&
-           (!local || session.client().local_address == *local) && !(skip_me && session.id() == me);
+           (!user || session.client().login.user->name == *user) && (!id || session.id() == *id) &&
+           (!peer || session.client().peer_address == *peer) && (!local || session.client().local_address == *local) &&
+           !(skip_me && session.id() == me);
   }
 };
 
@@ -249,7 +250,8 @@ std::string Session::client_line() const {
   line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(pending_bytes());
   line += " tot-mem=" + std::to_string(memory_bytes());
   line += " events=r cmd=" + (last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_));
-  line += " user=" + client_.login.user->name + " redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
+  line += " user=" + client_.login.user->name +
+          " redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
           " resp=" + std::to_string(client_.proto);
   line += " lib-name=" + client_.library_name + " lib-ver=" + client_.library_version;
   return line;

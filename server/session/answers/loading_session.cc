@@ -25,7 +25,8 @@ bool waits_for_the_node(Argv argv, const ClientState& client) {
   if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
   // The rules would judge the stand-in.
   if (client.login.restricted && command.known() && !answers_while_loading(command)) return true;
-  return (client.transaction.open() && command.spec->form == CommandForm::kFunction) || (command.flags() & kListens) != 0;
+  return (client.transaction.open() && command.spec->form == CommandForm::kFunction) ||
+         (command.flags() & kListens) != 0;
 }
 
 // The parser takes no part of an unfinished command out of the input, which the next session reads from its start.

@@ -54,7 +54,8 @@ void Guard::begin() {
   Login& login = client_.login;
   const auto named = login.certificate_name.empty() ? nullptr : users_.table()->find(login.certificate_name);
   const auto& usual = users_.table()->default_user();
-  named != nullptr && named->enabled ? become(named, true) : become(usual, usual->enabled && usual->is_open(passwords_));
+  named != nullptr && named->enabled ? become(named, true)
+                                     : become(usual, usual->enabled && usual->is_open(passwords_));
   login.password_hash.clear();
   login.provisional = users_.store == nullptr || (users_.in_doubt() && !users_.store->has_lease());
 }

@@ -21,6 +21,7 @@ enum Dimension : uint8_t {
   kIndex,
   kDurability,
   kSize,
+  kUser,
   kMeanwhile,
   kLevel,
   kForm,

@@ -31,6 +31,7 @@ class Cluster {
   ~Cluster();
 
   World& world() { return world_; }
+  Network& network() { return network_; }
   const std::vector<std::unique_ptr<SimMachine>>& machines() const { return machines_; }
   void observe(Observer& observer) { observers_.push_back(&observer); }
   void forget(Observer& observer) { std::erase(observers_, &observer); }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "test/sim/crossing/revocation.h"
 #include "test/sim/crossing/trial.h"
 
 namespace cairn::sim::crossing {
@@ -89,6 +90,7 @@ LifeReport run_life(uint64_t seed, bool verbose, Coverage& coverage) {
     stage.subject().run_for(200 * kMillisecond);  // leaders delete the rows that commands have left unfinished
     stage.subject().settle();
     stage.subject().audit_rows();
+    if (stage.restricted()) revoke_under_faults(stage);
     if (!is_default(stage.keyspace())) delete_under_commands(stage);
   } catch (const Violation& violation) {
     report.violations = {violation.what(), choices.text()};

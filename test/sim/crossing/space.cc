@@ -29,11 +29,12 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kSharding] = {"sharding", {}};
   for (const auto sharding :
        {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange, server::Sharding::kCompound})
-    axes[kSharding].values.push_back({to_string(sharding)});
+    axes[kSharding].values.push_back({to_string(sharding), sharding == server::Sharding::kCompound ? 2U : 1U});
   axes[kKeys] = {"keys", {{"one slot", 3}, {"any slots", 2}}};
   axes[kIndex] = {"index", {{"none", 2}, {"local"}, {"global"}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
   axes[kSize] = {"size", {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"all tiny", 2}}};
+  axes[kUser] = {"user", {{"default", 2}, {"restricted"}}};
   axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
   axes[kLevel] = {"level", values_of(server::kConsistencyNames)};
   for (Value& level : axes[kLevel].values) level.weight = level.name == "DEFAULT" || level.name == "LOCAL" ? 3 : 1;

@@ -52,6 +52,7 @@ CommandDraw::Setting Stage::setting() const {
 server::NodeOptions Stage::subject_options() {
   server::NodeOptions options = quiet_options();
   options.whole = whole();
+  options.asks_for_users = restricted();
   options.store.block_bytes = 512;
   options.store.block_cache_bytes = 4 << 10;
   options.store.hot_row_bytes = 0;
@@ -140,6 +141,11 @@ void Stage::open() {
   connect(0)->require(events);
   const auto source = connect_plain(0);
   source->require(events);
+  if (restricted()) {
+    const Words tenant{"ACL", "SETUSER", "tenant", "on", ">secret", "~" + commands_.key("*"), "&*", "+@all", "-acl"};
+    connect(0)->require(tenant);
+    source->require(tenant);
+  }
   for (const std::string_view group : {"string", "hash", "list", "set", "sorted-set", "timeseries"}) {
     const std::string key = commands_.key("dumped");
     for (const Command& command : commands_.fill(group, key, false)) source->require(command.words());
@@ -147,6 +153,8 @@ void Stage::open() {
   }
   source->require({"FLUSHALL"});
 }
+
+Words Stage::login() const { return restricted() ? Words{"AUTH", "tenant", "secret"} : Words{"PING"}; }
 
 RangeId Stage::range_of(const std::string& key) {
   return subject_.directory().range_map().find({keyspace_, sharding::key_slot(key)}, key);

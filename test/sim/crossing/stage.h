@@ -45,6 +45,8 @@ class Stage {
   std::unique_ptr<Connection> connect(uint32_t selected);  // to any node but the one that is to be avoided
   void avoid(const SimMachine* machine) { avoided_ = machine; }
   std::unique_ptr<Connection> connect_plain(uint32_t selected);
+  bool restricted() const { return life_.is(kUser, "restricted"); }
+  Words login() const;  // of the connections of a trial. A restricted user has only the own keys.
   bool indexed() const { return !life_.is(kIndex, "none"); }
   bool indexed_globally() const { return life_.is(kIndex, "global"); }
   void keep_index();  // makes the life's index in both, if a command has taken it

@@ -165,7 +165,7 @@ SimMachine* Trial::choose_door() {
 }
 
 std::vector<Words> Trial::greeting(uint32_t selected) const {
-  std::vector<Words> commands{{"HELLO", protocol_}, {"SELECT", std::to_string(selected)}};
+  std::vector<Words> commands{{"HELLO", protocol_}, stage_.login(), {"SELECT", std::to_string(selected)}};
   if (form_.name != "CAIRN.WITH" && !form_.selects)
     commands.push_back({"CAIRN.CONSISTENCY", std::string(choices_.name(kLevel))});
   if (choices_.is(kDoor, "READONLY")) commands.push_back({"READONLY"});
@@ -203,6 +203,7 @@ bool Trial::enter(Line& line, uint32_t selected, bool loading) {
   }
   line.plain = stage_.connect_plain(form_.selects ? 0 : stage_.plain_number());
   line.plain->require({"HELLO", protocol_});
+  line.plain->require(stage_.login());
   return true;
 }
 

@@ -1,0 +1,141 @@
+// Rules, their text, and the judge. test/process/run_users.py compares them with Redis.
+#include <catch2/catch.hpp>
+#include <ranges>
+
+#include "server/commands/acl/judge.h"
+#include "server/commands/acl/needs.h"
+#include "server/commands/acl/secrets.h"
+#include "server/commands/acl/user_table.h"
+#include "server/commands/info/command_info.h"
+
+namespace cairn::server::acl {
+namespace {
+
+std::vector<std::string_view> words_in(std::string_view line) {
+  std::vector<std::string_view> words;
+  for (const auto word : std::views::split(line, ' ')) words.emplace_back(word.begin(), word.end());
+  return words;
+}
+
+User user_with(std::string_view rules, User user = {}) {
+  REQUIRE(user.apply(words_in(rules), kBuildLevel).has_value());
+  return user;
+}
+
+// "key a", "command get", or nothing.
+std::string denied(std::string_view rules, std::string_view command, const Scene& scene = Scene(0)) {
+  const std::vector<std::string_view> argv = words_in(command);
+  REQUIRE(look_up(argv).has_arity());
+  const auto denial = judge(user_with(rules).selectors, look_up(argv), scene);
+  return denial ? std::string(denial->reason_name()) + " " + denial->object : "";
+}
+
+struct IndexScene final : Scene {
+  IndexScene() : Scene(0) {}
+  Words index_prefixes(const Invocation& /*command*/) const override { return {"a:1", "a:2"}; }
+  uint32_t database_of(std::string_view key) const override { return key.starts_with("far") ? 7 : 0; }
+};
+
+TEST_CASE("a user prints the rules that still count") {
+  const auto printed = [](std::string_view rules) { return joined(user_with(rules).words({})); };
+  CHECK(printed("on +get -get +set") == "on resetchannels -@all +set");
+  CHECK(printed("+@all +get -config|set +config") == "off resetchannels +@all");
+  CHECK(printed("%R~a %W~a %W~b &c db=2,0 +@READ -get") == "off ~a %W~b resetchannels &c db=0,2 -@all +@read -get");
+  CHECK(printed("%RW~* ~b resetdbs (+set ~x)") ==
+        "off %RW~* ~b resetchannels resetdbs -@all (~x resetchannels -@all +set)");
+}
+
+TEST_CASE("a key needs the rights that its command uses") {
+  CHECK(denied("+@all %W~k", "SET k get").empty());
+  CHECK(denied("+@all %W~k", "SET k v GET") == "key k");
+  CHECK(denied("+@all %W~k", "SET k v IFEQ old") == "key k");
+  CHECK(denied("+@all %R~k", "BITFIELD k GET u8 0").empty());
+  CHECK(denied("+@all %R~k", "BITFIELD k GET u8 0 SET u8 0 1") == "key k");
+  CHECK(denied("+@all %R~a %W~b", "COPY a b").empty());
+  CHECK(denied("+@all %R~a %W~b", "COPY b a") == "key b");
+  CHECK(denied("+@all ~a", "MEMORY USAGE b") == "key b");
+  CHECK(denied("(+get ~a) (+set ~b)", "GET b") == "key b");
+  CHECK(denied("+@all ~a", "CAIRN.WITH ALL CAIRN.ONCE t SET b 1") == "key b");
+  CHECK(denied("+get ~a", "CAIRN.WITH ALL GET a") == "command cairn.with");
+}
+
+TEST_CASE("keys that a command does not name need a pattern that covers them") {
+  CHECK(denied("+@all ~a*", "SORT a BY a*") == "key BY");
+  CHECK(denied("+@all ~a*", "SORT a BY nosort STORE a2").empty());
+  CHECK(denied("+@all ~a*", "TS.MRANGE - + FILTER x=y") == "key *");
+  CHECK(denied("+@all %R~*", "TS.MRANGE - + FILTER x=y").empty());
+  CHECK(denied("+@all ~a:*", "CAIRN.RANGE a: a;").empty());
+  CHECK(denied("+@all ~a:*", "CAIRN.RANGE a: a;1") == "key a*");
+  CHECK(denied("+@all ~a:*", "CAIRN.RANGE a: +") == "key *");
+  CHECK(denied("+@all %R~a:*", "FT.SEARCH i *", IndexScene()).empty());
+  CHECK(denied("+@all %R~a:*", "FT.DROPINDEX i DD", IndexScene()) == "key a:1*");
+  CHECK(denied("+@all ~a:1* ~a:2?*", "FT.SEARCH i *", IndexScene()) == "key a:2*");
+}
+
+TEST_CASE("a command needs every database that it uses") {
+  const std::string_view rules = "+@all ~* &* db=0,2";
+  for (const auto& [command, denial] :
+       std::vector<std::pair<std::string_view, std::string_view>>{{"SELECT 2", ""},
+                                                                  {"SELECT 1", "database 1"},
+                                                                  {"MOVE k 1", "database 1"},
+                                                                  {"COPY a b REPLACE DB 3", "database 3"},
+                                                                  {"SWAPDB 0 3", "database 3"},
+                                                                  {"FLUSHALL", "database *"},
+                                                                  {"MGET k far", "database 7"}})
+    CHECK(denied(rules, command, IndexScene()) == denial);
+  CHECK(denied(rules, "DBSIZE", Scene(1)) == "database 1");
+  CHECK(denied(rules, "PUBLISH c m", Scene(1)).empty());
+}
+
+// A new command joins by itself.
+TEST_CASE("every command that reaches rows is held by keys or by a database") {
+  for (const Invocation& command : with_subcommands(command_table())) {
+    const CommandSpec& spec = *command.spec;
+    if (spec.place == CommandPlace::kConnection || spec.place == CommandPlace::kHome || has_subcommands(spec)) continue;
+    const Needs& needs = needs_of(command);
+    INFO(spec.name);
+    CHECK((needs.keys.any() || needs.databases != Needs::Databases::kNone));
+    if (needs.keys.any() && (spec.flags & kWrite) != 0)
+      CHECK(((needs.of_first_key | needs.of_other_keys) & kWrites) != 0);
+  }
+}
+
+TEST_CASE("default takes the node's passwords until a rule ends them") {
+  const auto takes = [](std::string_view rules, std::string_view password, NodePasswords node) {
+    return user_with(rules, User::initial_default()).accepts(hash_of_secret(password), node);
+  };
+  CHECK(takes("on", "any", {}));
+  CHECK_FALSE(takes("on", "any", {"one"}));
+  CHECK(takes(">stored", "two", {"one", "two"}));
+  CHECK_FALSE(takes(">stored", "", {}));
+  CHECK_FALSE(takes(">stored <stored", "any", {}));
+  CHECK_FALSE(takes("resetpass", "one", {"one"}));
+  CHECK_FALSE(takes("off", "one", {"one"}));
+}
+
+TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces") {
+  UserTable table;
+  table.next_version();
+  table.put({.name = "root", .role = Role::kAdmin});
+  CHECK_FALSE(table.set_user("root", words_in(">mine"), Role::kOperator).has_value());
+  CHECK_FALSE(table.delete_user("root", Role::kNone).has_value());
+  REQUIRE(table.set_user("root", words_in("reset db=1,20"), Role::kAdmin).has_value());
+  CHECK(table.follow_keyspaces({{20, KeyspaceId{5}}}));
+  table = UserTable::decode(table.encode());
+  CHECK(table.find("root")->role == Role::kAdmin);
+  CHECK_FALSE(table.follow_keyspaces({{20, KeyspaceId{5}}}));
+  CHECK(table.follow_keyspaces({{20, KeyspaceId{6}}}));
+  CHECK(table.find("root")->selectors.front().database_word() == "db=1");
+}
+
+TEST_CASE("a row that cannot be read lets nobody in") {
+  UserTable table;
+  table.next_version();
+  const std::string row = table.encode();
+  CHECK(UserTable::decode(row).default_user()->enabled);
+  for (size_t size = 1; size < row.size(); ++size)
+    CHECK_FALSE(UserTable::decode(row.substr(0, size)).default_user()->enabled);
+}
+
+}  // namespace
+}  // namespace cairn::server::acl
