@@ -59,6 +59,11 @@ void judge_unknown(NodeConfig& config, const std::string& name, const std::map<s
   size_t distance = 0;
   const std::string near = nearest(name, names, distance);
   constexpr size_t kSlips = 2;
+  if (meant.empty() && distance > kSlips && name.find("__", kPrefix.size()) != std::string::npos) {
+    for (const std::string& candidate : names) {
+      if (name.starts_with(candidate)) meant = candidate;  // spelt out at length
+    }
+  }
   if (meant.empty() && (distance <= kSlips || name.find("__", kPrefix.size()) != std::string::npos)) meant = near;
   if (meant.empty()) return;
   doubt(config, invalid("environment " + visible(name), "no key has this variable; the nearest one is " + meant));

@@ -158,6 +158,13 @@ Error invalid(std::string_view where, std::string_view what) {
 Error unknown_key(std::string_view where, std::string_view name) {
   std::vector<std::string> names;
   for (const KeySpec& key : key_specs()) names.emplace_back(key.name);
+  // The name of a group with a slip is nearer to the keys of that group than to any short key.
+  const auto is_of_other_group = [&](const std::string& key) {
+    constexpr size_t kSlips = 2;
+    return !key.contains('.') || name.size() <= 2 * kSlips || name.size() > key.size() ||
+           edit_distance(name, key.substr(0, key.find('.'))) > kSlips;
+  };
+  if (!std::ranges::all_of(names, is_of_other_group)) std::erase_if(names, is_of_other_group);
   size_t ignored = 0;
   constexpr size_t kShown = 100;
   return invalid(where, "unknown key `" + visible(name.substr(0, kShown)) + "`; the nearest known key is `" +

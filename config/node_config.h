@@ -86,7 +86,7 @@ struct KeySpec {
   bool several = false;                   // of kText: items_of() it; a file may have a list
   bool by_file_only = false;              // with `reload`: no request may change it
 
-  bool may_be_off() const { return kind == KeyKind::kAddress && range.ends_with("off"); }
+  bool may_be_off() const { return kind == KeyKind::kAddress && range.starts_with("off"); }
 };
 std::span<const KeySpec> key_specs();            // sorted by name
 const KeySpec* find_key(std::string_view name);  // null: unknown

@@ -48,6 +48,13 @@ class TlsDoor::Inside {
     if (wake_ && !std::exchange(opened_, true)) worker_.loop().post([this] { accept_next(); });
   }
 
+  void shrink() {
+    worker_.loop().post([this] {
+      while (!shaking_.empty() && door_.waiting() > door_.room_.load(std::memory_order_relaxed))
+        refuse(ShakePointer(shaking_.begin()->second), kFull);
+    });
+  }
+
   std::vector<Entrant> take() {
     const std::lock_guard lock(mutex_);
     door_.waiting_ -= ready_.size();
@@ -56,6 +63,7 @@ class TlsDoor::Inside {
 
  private:
   using Error = boost::system::error_code;
+  static constexpr std::string_view kFull = "the node has as many clients as client.max allows";
   struct Shake {
     explicit Shake(tcp::socket accepted) : socket(std::move(accepted)) {}
     TlsLayer<tcp::socket> socket;
@@ -81,7 +89,6 @@ class TlsDoor::Inside {
     const auto shake = std::make_shared<Shake>(std::move(socket));
     shake->host = remote_host(shake->socket.next());
     if (door_.waiting() >= door_.room_.load(std::memory_order_relaxed)) {
-      constexpr std::string_view kFull = "the node has as many clients as client.max allows";
       if (shaking_.empty()) return note(*shake, kFull);
       refuse(ShakePointer(shaking_.begin()->second), kFull);
     }
@@ -187,6 +194,10 @@ TlsDoor::~TlsDoor() = default;
 Result<void> TlsDoor::listen(const std::string& address) { return inside_->listen(address); }
 void TlsDoor::stop_accepting() { inside_->stop_accepting(); }
 void TlsDoor::add_from_cluster_port(int fd, bool may_be_plain) { inside_->add(fd, may_be_plain); }
+void TlsDoor::set_room(size_t room) {
+  room_.store(room, std::memory_order_relaxed);
+  if (room < waiting()) inside_->shrink();
+}
 void TlsDoor::on_entrants(std::function<void()> wake) { inside_->on_entrants(std::move(wake)); }
 std::vector<Entrant> TlsDoor::take() { return inside_->take(); }
 

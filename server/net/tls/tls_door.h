@@ -39,7 +39,7 @@ class TlsDoor {
 
   // How many more connections the node can have. A further one replaces the one that has been here longest, so silent
   // connections lock nobody out.
-  void set_room(size_t room) { room_.store(room, std::memory_order_relaxed); }
+  void set_room(size_t room);
   size_t waiting() const { return waiting_.load(std::memory_order_relaxed); }  // in a handshake, or for take()
 
   // `wake` is called, on any thread, when take() has something; never after the next call of this. May be empty.

@@ -242,6 +242,7 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
     const bool second = key.kind == KeyKind::kSecret && key.name.ends_with("_second");
     if (second) flags.emplace_back(key.name.substr(0, key.name.size() - 7), "first");
     if (key.name == "client.cluster_advertise") flags.emplace_back("client.cluster_listen", "127.0.0.1:10");
+    if (key.name == "client.tls_advertise") flags.emplace_back("client.tls_listen", "127.0.0.1:10");
     const auto config = load({"", flags, {{name, value}}});
     REQUIRE(config);
     CHECK(config->origins.at(std::string(key.name)) ==

@@ -13,6 +13,7 @@
 #include "server/net/peer_transport.h"
 #include "server/runtime/event_loop.h"
 #include "test/support/node_harness.h"
+#include "test/support/tls_files.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -62,6 +63,10 @@ TEST_CASE("every family of /metrics stands once, with its samples together") {
   sources.link_net = &link;
   sources.loop = &loop;
   sources.stats = &stats;
+  const test::TestCertsFolder certificates(test::TestAuthority().node());
+  NodeTls tls(clock);
+  REQUIRE(tls.configure(certificates.settings(), true));
+  sources.tls = &tls;
   const std::string page = metrics_page(sources, host_facts("/"));
 
   const std::regex help("# HELP (cairn_[a-z0-9_]+) (.+)");
