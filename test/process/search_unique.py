@@ -90,6 +90,8 @@ def rules(shared):
         refused(["HSET", c, "mail", "ANN", "kind", "new"])
         refused(["HSET", b, "mail", "free,ann"])
         refused(["HSET", c, "mail", "free", "seat", "1.0"], field="seat")
+        refused(["HSET", c, "mail", "ann", "seat", "no number"])
+        refused(["HSET", c, "mail", "ann", "kind", ",".join(map(str, range(10001)))])
         refused(["HINCRBY", a, "seat", 1], field="seat")
         client.must("HDEL", a, "seat")
         refused(["COPY", a, c])

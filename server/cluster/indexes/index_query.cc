@@ -152,7 +152,7 @@ std::string IndexQuery::take(std::string_view reply, std::string& next, uint64_t
 
 void IndexQuery::make_reply() {
   if (!done_) return;
-  if (maker_->bytes() <= kReplyOnLoopMax) return end(with_profile(maker_->finish(call_.proto)));
+  if (maker_->bytes() <= kReplyOnLoopMax && !maker_->computes()) return end(with_profile(maker_->finish(call_.proto)));
   const auto reply = std::make_shared<std::string>();
   asker_.loop.run_long_command([self = shared_from_this(), reply] { *reply = self->maker_->finish(self->call_.proto); },
                                [self = shared_from_this(), reply] { self->end(self->with_profile(*reply)); });

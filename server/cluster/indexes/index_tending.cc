@@ -116,6 +116,9 @@ void IndexTending::publish(Name name, KeyspaceId keyspace, std::vector<std::stri
                             .serial = index,
                             .text = std::string(take_head(reply).text)},
                            [](std::string_view /*reply*/) {});
+    } else if (reply.starts_with("-ERR") && std::exchange(chores_.at(name).trouble, reply) != reply) {
+      loop_.note(LogLevel::kWarn, "range " + std::to_string(name.first.value) +
+                                      " cannot publish terms of its indexes: " + std::string(take_head(reply).text));
     }
     end_step(name, kAfterTrouble);
   };

@@ -33,6 +33,7 @@ class IndexTending : ShardPart {
     std::string position = {};
     bool again = false;
     std::vector<std::string> published = {};  // by the last step
+    std::string trouble = {};                 // the last error that was logged
   };
 
   void add(Name name);

@@ -1,4 +1,5 @@
 #include "server/cluster/planner/index_grants.h"
+#include "server/commands/index/index_rows.h"
 
 #include <fmt/format.h>
 
@@ -9,6 +10,8 @@ namespace {
 
 bool overlaps(const search::Definition& index, std::string_view prefix) {
   const auto refines = [&](const std::string& own) { return own.starts_with(prefix); };
+  const bool takes_terms = indexing::kTermKey.starts_with(prefix) || prefix.starts_with(indexing::kTermKey);
+  if (takes_terms && index.scope != search::Scope::kLocal) return true;
   return !index.of_labels() && (index.covers(prefix) || std::ranges::any_of(index.prefixes, refines));
 }
 

@@ -13,7 +13,7 @@
 namespace cairn::server::indexing {
 namespace {
 constexpr size_t kKeyspaceBytes = 5;
-constexpr std::string_view kTermKey = "\x01term:", kEndOfTerm("\0\1", 2);
+constexpr std::string_view kEndOfTerm("\0\1", 2);
 constexpr char kIndexKind = static_cast<char>(sharding::RowKind::kIndex);
 }  // namespace
 

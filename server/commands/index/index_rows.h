@@ -39,6 +39,7 @@ std::string record_key(std::string_view key_prefix, Part part, uint32_t index);
 
 // The global postings of a term lie under a key that has no value, so they follow its slot and take its locks.
 std::string term_key(uint32_t index, std::string_view term);
+inline constexpr std::string_view kTermKey = "\x01term:";  // Such keys begin so.
 // Of a record or of a global posting: its index. None: it is another row.
 std::optional<uint32_t> index_of_row(std::string_view row_key);
 

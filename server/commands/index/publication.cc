@@ -8,7 +8,7 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr size_t kTermsOfPublication = 4096;  // behind them it begins no further ASYNC index
+constexpr size_t kTermsOfPublication = 4096;  // behind them it begins no further index
 constexpr uint64_t kOwnersAtOnce = 16;
 constexpr char kOutboxFormat = 'I';
 
@@ -54,8 +54,7 @@ void Publication::publish(const std::string& key_prefix) {
   document.delete_what_is_due();
   KeyEntries entries(rows_, document, KeyEntries::Indexes::kGlobal);
   for (const KeyEntries::Entry& entry : entries.entries()) {
-    const bool later = entry.index->scope == search::Scope::kAsync && written_ >= kTermsOfPublication;
-    const TermChange change = later ? TermChange() : entries.global_change(entry);
+    const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.global_change(entry);
     if (!change.empty()) write(document, *entry.index, change);
   }
   complete_ = complete_ && entries.complete();

@@ -74,7 +74,7 @@ class PageWalk {
 
   EvalStatus finish() {
     if (!complete_ || ctx_.rows.work.exceeded()) return EvalStatus::kNeedsRows;
-    Result<std::string> result = corrupt_ ? Error{ErrorCode::kCorruption, std::string(kCorruptRow)} : maker_->finish();
+    Result<std::string> result = error_.empty() ? maker_->finish() : Error{ErrorCode::kCorruption, error_};
     if (!result) return fail(ctx_, result.error().message);
     page_.range = ctx_.rows.range->id.value;
     page_.result = std::move(*result);
@@ -96,7 +96,7 @@ class PageWalk {
     document.delete_what_is_due();
     if (document.is(ValueType::kHash)) deletes_ ? erase(document) : void(work_ += maker_->offer(document));
     complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
-    corrupt_ = corrupt_ || document.state() == StoredDocument::State::kCorrupt;
+    if (document.state() == StoredDocument::State::kCorrupt) error_ = document.error();
   }
 
   void erase(StoredDocument& document) {
@@ -112,7 +112,8 @@ class PageWalk {
   const bool deletes_;
   QueryPage page_;
   uint64_t work_ = 0;
-  bool complete_ = true, corrupt_ = false;
+  bool complete_ = true;
+  std::string error_;
 };
 
 template <bool kDeletes>

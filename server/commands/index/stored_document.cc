@@ -60,6 +60,10 @@ void StoredDocument::take(Answered answered) {
     state_ = answered == EvalStatus::kNeedsRows ? State::kNeedsRows : State::kCorrupt;
 }
 
+std::string_view StoredDocument::error() const {
+  return no_reply_.starts_with('-') ? std::string_view(no_reply_).substr(1, no_reply_.find('\r') - 1) : kCorruptRow;
+}
+
 bool StoredDocument::belongs_to(const search::Definition& index) const {
   return index.of_labels() ? is(ValueType::kSeries) : is(ValueType::kHash) && index.covers(key_);
 }
@@ -116,12 +120,13 @@ search::DocumentTerms StoredDocument::terms(const search::Definition& index) {
                                     ? search::terms_of(index, *this)
                                     : search::DocumentTerms{{}, "the key has more than 1024 bytes"};
   // A field is missing from the moment of its expiry, and not only when somebody has deleted it.
-  if (meta_.first_due.ms != 0 && found.failure.empty()) {
+  if (meta_.first_due.ms != 0 && key_.size() <= kIndexedKeyBytesMax) {
     NoFields none;
     std::ranges::move(search::terms_of(index, none).terms, std::back_inserter(found.terms));
-    sort_terms(found.terms);
+    if (!found.failure.empty()) found.terms.emplace_back(kTakenTerm);
   }
   found.terms.emplace_back(found.failure.empty() ? kTakenTerm : kLeftOutTerm);
+  if (meta_.first_due.ms != 0) sort_terms(found.terms);
   return found;
 }
 

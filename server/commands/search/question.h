@@ -27,6 +27,7 @@ class ReplyMaker {
   virtual Result<void> take(std::string_view page) = 0;  // its work grows only with the page
   virtual std::string hint() const = 0;                  // for later pages: what can no longer enter the reply
   virtual size_t bytes() const = 0;                      // that it holds, roughly
+  virtual bool computes() const = 0;                     // finish() may take long however little it holds
   // The whole reply, which may be an error. It may run on another thread.
   virtual std::string finish(int proto) = 0;
 };

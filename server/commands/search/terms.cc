@@ -29,33 +29,37 @@ class TermMaker {
   explicit TermMaker(const Definition& index) : index_(index) { made_.terms.reserve(index.fields.size()); }
 
   bool failed() const { return !made_.failure.empty(); }
+  bool overflows() const { return bytes_ > kIndexedBytesMax || made_.terms.size() > kTermsMax; }
 
   void add(size_t number, std::optional<std::string_view> value) {
     const Field& field = index_.fields[number];
     if (!value) {
       if (field.index_missing) made_.terms.push_back(missing_term(number));
     } else if ((bytes_ += value->size()) > kIndexedBytesMax) {
-      made_.failure = "the indexed values have more than 1048576 bytes";
+      fail("the indexed values have more than 1048576 bytes");
     } else if (field.type == FieldType::kNumeric) {
       const auto parsed = number_in(*value);
-      if (!parsed) made_.failure = cited(field.name) + " is not a number";
-      made_.terms.push_back(number_term(number, parsed.value_or(0)));
+      parsed ? made_.terms.push_back(number_term(number, *parsed)) : fail(cited(field.name) + " is not a number");
     } else if (field.type == FieldType::kGeo) {
       const auto point = point_in(*value);
-      if (!point) made_.failure = cited(field.name) + " is not a longitude and a latitude";
-      made_.terms.push_back(number_term(number, static_cast<double>(cell_of(point.value_or(GeoPoint{})))));
+      point ? made_.terms.push_back(number_term(number, static_cast<double>(cell_of(*point))))
+            : fail(cited(field.name) + " is not a longitude and a latitude");
     } else {
       add_pieces(number, Pieces(index_, field, *value, buffer_));
     }
-    if (made_.terms.size() > kTermsMax && !failed()) made_.failure = "the document has more than 10000 terms";
+    if (made_.terms.size() > kTermsMax) fail("the document has more than 10000 terms");
   }
 
   DocumentTerms finish() {
-    if (failed()) made_.terms.clear();
+    if (overflows()) made_.terms.clear();
     return std::move(made_);
   }
 
  private:
+  void fail(std::string why) {
+    if (!failed()) made_.failure = std::move(why);
+  }
+
   void add_pieces(size_t number, Pieces pieces) {
     std::vector<std::string>& terms = made_.terms;
     const auto before = static_cast<ptrdiff_t>(terms.size());
@@ -124,9 +128,13 @@ Lookup circle_lookup(size_t field, GeoPoint center, double meters) {
 
 DocumentTerms terms_of(const Definition& index, Document& document) {
   TermMaker maker(index);
-  for (size_t number = 0; number < index.fields.size() && !maker.failed(); ++number)
+  for (size_t number = 0; number < index.fields.size() && !maker.overflows(); ++number)
     if (!index.fields[number].no_index) maker.add(number, document.value(index.fields[number].name));
-  return maker.finish();
+  if (!maker.overflows()) return maker.finish();
+  TermMaker unique(index);
+  for (size_t number = 0; number < index.fields.size() && !unique.overflows(); ++number)
+    if (index.fields[number].unique) unique.add(number, document.value(index.fields[number].name));
+  return {unique.finish().terms, maker.finish().failure};
 }
 
 bool can_be_indexed(const Definition& index, std::span<const std::optional<std::string_view>> values, uint64_t& work) {

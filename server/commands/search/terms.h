@@ -17,7 +17,9 @@ inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;  // of the indexed v
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {
   std::vector<std::string> terms;  // sorted, each once
-  std::string failure;             // Why the index leaves the document out. It has no terms then.
+  // Why the index leaves the document out. It keeps the terms of its sound fields, or of its unique ones if it is too
+  // large: its values stay its own, and an expiry may make it sound.
+  std::string failure;
 };
 DocumentTerms terms_of(const Definition& index, Document& document);
 

@@ -110,6 +110,10 @@ class PlanReplyMaker final : public ReplyMaker {
 
   std::string hint() const override { return first_.hint(); }
   size_t bytes() const override { return first_.bytes(); }
+  bool computes() const override {
+    return std::ranges::any_of(std::span(plan_.stages).subspan(1),
+                               [](const Stage& stage) { return !stage.steps.empty() || stage.groups; });
+  }
 
   std::string finish(int proto) override {
     if (failure_) return error_reply(failure_->message);
