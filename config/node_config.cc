@@ -223,6 +223,7 @@ Result<NodeConfig> load(const LoadRequest& request) {
   };
   absolute(config.data_dir);
   absolute(config.log_file);
+  absolute(config.audit_file);
   absolute(config.tls.dir);
   for (TlsFiles* files : {&config.tls.all, &config.tls.client, &config.tls.peer, &config.tls.admin}) {
     for (std::string* path : {&files->cert, &files->key, &files->ca}) absolute(*path);

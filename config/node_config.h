@@ -44,7 +44,8 @@ struct NodeConfig {
   std::string cluster_follower_reads = "linearizable";
   Duration cluster_follower_staleness = kSecond;
   std::string log_level = "info";
-  std::string log_file;  // empty: standard error
+  std::string log_file;    // empty: standard error
+  std::string audit_file;  // empty: there is no audit log
   std::string log_writer = "uring";
   uint64_t limits_command_bytes = kDefaultCommandBytesMax;
   uint64_t limits_value_max = kDefaultValueBytesMax;

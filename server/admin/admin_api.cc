@@ -2,6 +2,7 @@
 
 #include "base/version.h"
 #include "server/admin/openapi.h"
+#include "server/session/users/users.h"
 
 namespace cairn::server {
 namespace {
@@ -18,7 +19,7 @@ void add_descriptions(RouteTable& table, const std::shared_ptr<Descriptions>& te
                    .path = "/v1/openapi.json",
                    .id = "getOpenApi",
                    .summary = "This description",
-                   .access = Access::kToken,
+                   .access = Access::kViewer,
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {},
                    .body = {},
@@ -30,7 +31,7 @@ void add_descriptions(RouteTable& table, const std::shared_ptr<Descriptions>& te
                    .path = "/v1",
                    .id = "getIndex",
                    .summary = "What there is below /v1",
-                   .access = Access::kToken,
+                   .access = Access::kViewer,
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {},
                    .body = {},
@@ -77,14 +78,34 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_live_routes(table, sources_);
   add_transaction_routes(table, sources_);
   add_index_routes(table, sources_);
+  add_user_routes(table, sources_);
   add_console_routes(table);
   describe(table, *texts);
   router_ = std::make_unique<Router>(std::move(table), *sources_.range_executor);
 }
 
 void AdminApi::handle(AdminRequest request, AdminDone done) const {
-  if (const auto refused = guard_.refuse(request, router_->open(request.target))) return done(refused->reply());
-  router_->handle(std::move(request), std::move(done));
+  if (const auto refused = guard_.refuse(request, true)) return done(refused->reply());
+  if (router_->open(request.target)) return router_->handle(std::move(request), std::move(done));
+  const Route* route = router_->route_of(request);
+  const auto kept = std::make_shared<AdminRequest>(std::move(request));
+  logins_.admit(kept, route, [this, kept, route, done = std::move(done)](const std::expected<Caller, Problem>& caller) {
+    if (!caller) return done(caller.error().reply());
+    kept->caller = *caller;
+    AdminDone noted = audited(*kept, route, done);
+    router_->handle(std::move(*kept), std::move(noted));
+  });
+}
+
+// A Prometheus sends many requests a second, so its lines are counted together.
+AdminDone AdminApi::audited(const AdminRequest& request, const Route* route, AdminDone done) const {
+  if (!sources_.audit || route == nullptr || route->method == "GET") return done;
+  return [audit = sources_.audit, user = name_of(request.caller), host = request.peer_host,
+          object = audited_text(request, route), often = route->path.contains("/prometheus/"),
+          done = std::move(done)](AdminReply reply) {
+    audit({"admin", user, host, object, reply.status < 400 ? "ok" : std::to_string(reply.status)}, often);
+    done(std::move(reply));
+  };
 }
 
 }  // namespace cairn::server

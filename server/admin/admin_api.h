@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "server/admin/admin_logins.h"
 #include "server/admin/live_sources.h"
 #include "server/admin/metrics_text.h"
 #include "server/http/http_guard.h"
@@ -27,6 +28,7 @@ class EventLoop;
 class NodeAdmin;
 class NodeTls;
 class PeerTransport;
+struct AuditEvent;
 struct CommandStats;
 
 // Of remote write and read.
@@ -55,6 +57,9 @@ struct AdminSources {
   const GuardMetrics* guard = nullptr;
   PrometheusMetrics* prometheus = nullptr;
   Instant started = 0;
+  // On any thread. `often`: equal events are counted together, as failures are.
+  std::function<void(const AuditEvent&, bool often)> audit = {};
+  const Counter* audit_lines_lost = nullptr;
 };
 
 // Thread safety: handle() on `admin_executor`; its `done` is called once, on any thread.
@@ -63,10 +68,14 @@ class AdminApi {
   AdminApi(const AdminSources& sources, GuardOptions guard);
   void handle(AdminRequest request, AdminDone done) const;
   const RouteTable& routes() const { return router_->routes(); }
+  void adopt_users(AdminLogins::Table table) { logins_.adopt(std::move(table)); }  // on any thread
 
  private:
+  AdminDone audited(const AdminRequest& request, const Route* route, AdminDone done) const;
+
   AdminSources sources_;
   HttpGuard guard_;
+  AdminLogins logins_{sources_, guard_};
   PrometheusMetrics prometheus_;
   std::unique_ptr<Router> router_;
 };
@@ -91,6 +100,7 @@ void add_node_routes(RouteTable& table, const AdminSources& sources);
 void add_live_routes(RouteTable& table, const AdminSources& sources);
 void add_transaction_routes(RouteTable& table, const AdminSources& sources);
 void add_index_routes(RouteTable& table, const AdminSources& sources);
+void add_user_routes(RouteTable& table, const AdminSources& sources);
 void add_console_routes(RouteTable& table);
 
 nlohmann::json keyspaces_json(const NodeAdmin& node);  // without the system's

@@ -1,18 +1,65 @@
 #include "server/admin/data_routes.h"
 
-#include "config/node_config.h"
+#include <algorithm>
+
+#include "base/assert.h"
 #include "server/admin/replica_calls.h"
 #include "server/cluster/clients/series_clients.h"
 #include "server/cluster/node_admin.h"
+#include "server/commands/acl/judge.h"
+#include "server/commands/acl/user_table.h"
+#include "server/session/users/users.h"
 
 namespace cairn::server {
+namespace {
 
-std::optional<Problem> refuse_without_token(const AdminSources& sources) {
-  if (!sources.node->has_password() || (sources.config != nullptr && !sources.config->admin_token.empty()))
+const acl::User* ruled_user(const AdminSources& sources, const Caller& caller) {
+  return caller.proof == Caller::Proof::kNone ? sources.node->users().table()->default_user().get() : caller.user.get();
+}
+
+}  // namespace
+
+std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call) {
+  const Caller& caller = call.request.caller;
+  if (caller.proof != Caller::Proof::kNone) return std::nullopt;
+  if (caller.users_outdated) return users_outdated();
+  const acl::User& usual = *ruled_user(sources, caller);
+  if (usual.enabled && usual.no_password && !(usual.node_passwords && sources.node->has_password()))
     return std::nullopt;
   return Problem{.status = 403,
                  .detail = "clients need a password, and this API needs none",
                  .hint = "Set admin.token, and send it as the bearer token."};
+}
+
+std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
+                                       const Equivalent& command) {
+  if (auto refused = refuse_without_token(sources, call)) return refused;
+  const acl::User* user = ruled_user(sources, call.request.caller);
+  if (user == nullptr || user->unrestricted()) return std::nullopt;
+  const uint32_t number = sources.node->directory().keyspace(keyspace).number;
+  const acl::Scene scene(number == 0 && !is_default(keyspace) ? UINT32_MAX : number);
+  const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
+  const Invocation asked = look_up(argv);
+  CAIRN_ASSERT(asked.known() && asked.has_arity());
+  std::optional<acl::Denial> denial = acl::judge(user->selectors, asked, scene);
+  const auto writes_all = [&](const acl::Selector& one) {
+    return one.allows_prefix({}, acl::kWrites) && !acl::judge({&one, 1}, asked, scene);
+  };
+  if (!denial && command.writes_any_key && std::ranges::none_of(user->selectors, writes_all))
+    denial = {acl::Denial::Reason::kKey, "*"};
+  if (!denial) return std::nullopt;
+  note_refusal(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
+  return Problem{.status = 403,
+                 .detail = denial->dry_run_reply(),
+                 .hint = "The rules of the user must allow " + command.words.front() + " there."};
+}
+
+bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {
+  if (refuse_without_token(sources, call)) return false;
+  const acl::User* user = ruled_user(sources, call.request.caller);
+  return user == nullptr || std::ranges::any_of(user->selectors, [](const acl::Selector& one) {
+           return !one.databases() && one.allows_prefix({}, acl::kReads);
+         });
 }
 
 Problem problem_of(const Error& error) {
@@ -21,17 +68,19 @@ Problem problem_of(const Error& error) {
   return {.status = error.code == ErrorCode::kInvalidArgument ? 400U : 503U, .detail = error.message};
 }
 
-void open_series(const AdminSources& sources, const RouteCall& call, const AdminDone& done,
+void open_series(const AdminSources& sources, const CallPointer& call, Equivalent command, const AdminDone& done,
                  std::function<void(KeyspaceId)> use) {
-  if (const auto refused = refuse_without_token(sources)) return done(refused->reply());
-  sources.node->series().open(*call.text("name"), [done, use = std::move(use)](const Result<KeyspaceId>& keyspace) {
-    keyspace ? use(*keyspace) : done(problem_of(keyspace.error()).reply());
+  if (const auto refused = refuse_without_token(sources, *call)) return done(refused->reply());
+  sources.node->series().open(*call->text("name"), [&sources, call, command = std::move(command), done,
+                                                    use = std::move(use)](const Result<KeyspaceId>& keyspace) {
+    const auto refused = keyspace ? refuse_by_rules(sources, *call, *keyspace, command) : problem_of(keyspace.error());
+    refused ? done(refused->reply()) : use(*keyspace);
   });
 }
 
 std::vector<Answer> series_answers(Answer success) {
   return {success,
-          {403, kProblemJson, "Problem", "Clients need a password, and the API has no token"},
+          {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
           {404, kProblemJson, "Problem", "No such keyspace or series"},
           {409, kProblemJson, "Problem", "The keyspace is convergent"}};
 }

@@ -18,6 +18,7 @@
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "server/runtime/event_loop.h"
+#include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
@@ -399,6 +400,16 @@ void add_admin(MetricsText& page, const AdminSources& s) {
   }
 }
 
+void add_users(MetricsText& page, const AdminSources& s) {
+  const Users& users = s.node->users();
+  page.counter("cairn_acl_denials_total", "Commands and admin requests that a user's rules or role did not allow.",
+               users.denials);
+  page.counter("cairn_acl_failed_logins_total", "Logins of clients and at the admin API that have failed.",
+               users.failed_logins);
+  if (s.audit_lines_lost != nullptr)
+    page.counter("cairn_audit_lost_lines_total", "Lines that the audit log could not take.", *s.audit_lines_lost);
+}
+
 void add_prometheus(MetricsText& page, const PrometheusMetrics& metrics) {
   page.counter("cairn_prometheus_samples_total", "Samples of remote write.", metrics.stored, "result=\"stored\"");
   page.counter("cairn_prometheus_samples_total", "", metrics.refused, "result=\"refused\"");
@@ -488,6 +499,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_peers(page, s);
   add_loops(page, s);
   add_admin(page, s);
+  add_users(page, s);
   if (s.tls != nullptr) add_tls(page, *s.tls);
   if (s.prometheus != nullptr) add_prometheus(page, *s.prometheus);
   add_footprint(page, used, host);

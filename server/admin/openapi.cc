@@ -61,8 +61,8 @@ json responses_of(const Route& route) {
     add_answer(responses, status, kProblemJson, schema_of("Problem"), help);
   };
   problem(400, "A parameter, the body or the request itself is wrong; `field` names it.");
-  if (route.access == Access::kToken) problem(401, "A token is configured, and the request does not carry it.");
-  problem(403, "The Origin of the request is another site's.");
+  if (route.access.least != Access::kOpen) problem(401, "The login is missing or wrong.");
+  problem(403, "The role or the rules of the user do not allow it, or the Origin of the request is another site's.");
   problem(406, "Accept takes none of the media types of this operation.");
   problem(421, "The Host of the request is not a name of this node.");
   if (!route.body.empty()) {
@@ -73,6 +73,13 @@ json responses_of(const Route& route) {
   return responses;
 }
 
+json security_schemes() {
+  return {
+      {"token", {{"type", "http"}, {"scheme", "bearer"}, {"description", "`admin.token`, or one of POST /v1/tokens"}}},
+      {"password", {{"type", "http"}, {"scheme", "basic"}, {"description", "Of a user; only over TLS or loopback"}}},
+      {"certificate", {{"type", "mutualTLS"}, {"description", "Its common name is the user"}}}};
+}
+
 }  // namespace
 
 json openapi(const RouteTable& routes) {
@@ -80,13 +87,14 @@ json openapi(const RouteTable& routes) {
   for (const Route& route : routes) {
     json operation = {{"operationId", route.id},
                       {"summary", route.summary},
+                      {"x-role", to_string(route.access.least)},
                       {"parameters", parameters_of(route)},
                       {"responses", responses_of(route)}};
     if (!route.body.empty()) {
       operation["requestBody"] = {{"required", true},
                                   {"content", {{std::string(route.body_type), {{"schema", schema_of(route.body)}}}}}};
     }
-    if (route.access == Access::kOpen) operation["security"] = json::array({json::object()});
+    if (route.access.least == Access::kOpen) operation["security"] = json::array({json::object()});
     std::string method(route.method);
     std::transform(method.begin(), method.end(), method.begin(), [](unsigned char c) { return std::tolower(c); });
     paths[std::string(route.path)][method] = std::move(operation);
@@ -97,16 +105,15 @@ json openapi(const RouteTable& routes) {
             {"version", kVersion},
             {"description",
              "Served by every node on `admin.listen`. Lists and objects tell about the whole cluster unless they say "
-             "otherwise. Errors are application/problem+json."},
+             "otherwise. Errors are application/problem+json. `x-role` is the least role that may ask."},
             {"license", {{"name", "see the repository"}, {"url", "about:blank"}}}}},
           {"servers", json::array({{{"url", "/"}}})},
-          {"security", json::array({{{"token", json::array()}}, json::object()})},
+          {"security", json::array({{{"token", json::array()}},
+                                    {{"password", json::array()}},
+                                    {{"certificate", json::array()}},
+                                    json::object()})},
           {"paths", std::move(paths)},
-          {"components",
-           {{"schemas", schemas()},
-            {"securitySchemes",
-             {{"token",
-               {{"type", "http"}, {"scheme", "bearer"}, {"description", "`admin.token` of the configuration"}}}}}}}};
+          {"components", {{"schemas", schemas()}, {"securitySchemes", security_schemes()}}}};
 }
 
 }  // namespace cairn::server

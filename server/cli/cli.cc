@@ -217,6 +217,7 @@ CliTable all_commands() {
   add_transaction_commands(table);
   add_storage_commands(table);
   add_config_commands(table);
+  add_user_commands(table);
   add_cert_commands(table);
   add_recover_command(table);
   table.push_back(

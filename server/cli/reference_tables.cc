@@ -72,12 +72,12 @@ std::string route_table() {
   sources.live.apply_config = [](const ConfigValues&) { return std::vector<ConfigChange>{}; };
   sources.live.slow_log = &slow_log;
   const AdminApi api(sources, GuardOptions{});
-  std::string table = "| operation | parameters | does |\n| --- | --- | --- |\n";
+  std::string table = "| operation | role | parameters | does |\n| --- | --- | --- | --- |\n";
   for (const Route& route : api.routes()) {
     const bool part_of_page = !route.path.starts_with("/v1") && route.path.find('.') != std::string_view::npos;
     if (part_of_page) continue;
-    table += fmt::format("| `{} {}` | {}| {} |\n", route.method, route.path, parameters_of(route),
-                         table_cell(route.summary));
+    table += fmt::format("| `{} {}` | {} | {}| {} |\n", route.method, route.path, to_string(route.access.least),
+                         parameters_of(route), table_cell(route.summary));
   }
   return table;
 }

@@ -232,6 +232,13 @@ LentSessions& NodeAdmin::lent_sessions() { return shards_.system().lent_sessions
 
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
+uint32_t NodeAdmin::level() const { return state_.level(); }
+Users& NodeAdmin::users() const { return shards_.system().router().hub().users; }
+
+void NodeAdmin::gather_denials(std::function<void(RangeReport)> done) {
+  shards_.system().reports().gather_denials(std::move(done));
+}
+
 Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return survival_.losses(lost); }
 
 Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return survival_.give_up(lost); }

@@ -31,6 +31,7 @@ class RangeReports;
 class Scrubs;
 class SeriesClients;
 class Survival;
+class Users;
 struct Advice;
 struct DirectoryChange;
 struct HealthSummary;
@@ -90,6 +91,7 @@ class NodeAdmin : NodePart {
   Instant now() const;
   uint64_t wall_ms() const;
   const Identity& identity() const;
+  uint32_t level() const;  // of the cluster
   const Directory& directory() const;
   bool ready(std::string* why) const;  // see Node
   bool cluster_ready(std::string* why) const;
@@ -149,6 +151,8 @@ class NodeAdmin : NodePart {
   SeriesClients& series();
   LentSessions& lent_sessions();
   bool has_password() const;  // for clients
+  Users& users() const;
+  void gather_denials(std::function<void(RangeReport)> done);  // ACL LOG of all nodes
   // See Survival.
   Result<Losses> losses(const std::set<NodeId>& lost) const;
   Result<void> give_up(const std::set<NodeId>& lost);

@@ -14,12 +14,14 @@
 #include "server/admin/admin_api.h"
 #include "server/cluster/membership/early_calls.h"
 #include "server/cluster/node.h"
+#include "server/daemon/audit_log.h"
 #include "server/daemon/cluster_port.h"
 #include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
+#include "server/daemon/user_file.h"
 #include "server/http/http_server.h"
 #include "server/net/client_server.h"
 #include "server/net/loading_server.h"
@@ -120,6 +122,56 @@ std::string client_ports_text(const config::NodeConfig& config) {
   return (config.has_plain_port() ? config.client_listen + " and " : "") + config.client_tls_listen + " with TLS";
 }
 
+// Gives back the memory that the allocator does not need.
+class MemoryTrimmer {
+ public:
+  bool wants_huge_pages() const { return huge_pages_.wanted(); }
+
+  void trim(BackgroundPool& pool, Instant now) {
+    const AllocatorFacts memory = allocator_facts();
+    uint64_t spare = memory.unused;
+    if (huge_pages_.dispensable(memory.allocated)) {  // then the refilled pages can go too
+      spare += std::max(resident_bytes(), memory.resident) - memory.resident;
+    }
+    const bool had_huge_pages = huge_pages_.wanted();
+    const bool spared = spare_memory_.spared(spare, now);
+    huge_pages_.look(memory.allocated);
+    if (spared) huge_pages_.give_back(memory.allocated);
+    if (huge_pages_.wanted() != had_huge_pages) allow_huge_pages(huge_pages_.wanted());
+    const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
+    if (!spared && !huge_pages_ended) return;
+    pool.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
+      give_back();
+      return false;
+    });
+  }
+
+ private:
+  SpareMemory spare_memory_;
+  HugePages huge_pages_;
+};
+
+// What a node writes about its users, beside its data.
+struct UserRecords {
+  UserRecords(const std::string& data_dir, const Clock& clock) : file(data_dir), audit_log(clock) {}
+
+  Result<void> start(const std::string& audit_file) {
+    at_start = file.load();
+    if (audit_file.empty()) return {};
+    audit = [this](const AuditEvent& event) { audit_log.note(event); };
+    return audit_log.start(audit_file);
+  }
+  void prepare(Users& users) const {
+    if (at_start != nullptr) users.adopt(at_start);
+    users.audit = audit;
+  }
+
+  UserFile file;
+  Users::Table at_start;  // null: there was no file
+  AuditLog audit_log;
+  std::function<void(const AuditEvent&)> audit;  // null: there is no audit.file
+};
+
 // Everything of the process, in the order in which it has to go away again.
 class Daemon {
  public:
@@ -173,7 +225,7 @@ class Daemon {
       const auto listen = [this](const std::string& address) { return clients_.listen_for_cluster_clients(address); };
       return cluster_port(config_).open(directory, self, listen, log_line);
     };
-    allow_huge_pages(huge_pages_.wanted());
+    allow_huge_pages(memory_.wants_huge_pages());
     node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
   }
 
@@ -189,6 +241,7 @@ class Daemon {
       return clients_.listen(config_.has_plain_port() ? config_.client_listen : "");
     };
     if (const auto done = listen(); !done) return give_up(done.error());
+    if (const auto known = recall_users(); !known) return give_up(known.error());
     if (const auto answers = answer_early(); !answers) return give_up(answers.error());
     std::thread link_thread([this] {
       pthread_setname_np(pthread_self(), "cairn-link");
@@ -247,6 +300,19 @@ class Daemon {
   }
 
  private:
+  // Before anybody is served.
+  Result<void> recall_users() {
+    CAIRN_TRY_VOID(records_.start(config_.audit_file));
+    Users& users = shard_.router().hub().users;
+    records_.prepare(users);
+    api_.adopt_users(users.table());
+    users.changed = [this](const Users::Table& table) {
+      api_.adopt_users(table);
+      records_.file.save(table);
+    };
+    return {};
+  }
+
   // Other nodes may ask who this one is before it has loaded anything.
   Result<void> answer_early() {
     CAIRN_TRY(const bool exists, fs_->exists(storage::join_path(config_.data_dir, "IDENTITY")));
@@ -254,6 +320,7 @@ class Daemon {
     bool fresh = false;
     CAIRN_TRY(Identity identity, load_identity(*fs_, config_.data_dir, random_, &fresh));
     CAIRN_TRY(std::vector<PeerHint> peers, load_peers(*fs_, config_.data_dir));
+    records_.audit_log.set_node(identity.node);
     early_calls_.emplace(std::move(identity), std::move(peers), random_.next() | 1);
     link_net_.set_events(&*early_calls_);
     return {};
@@ -278,6 +345,7 @@ class Daemon {
     options.tls_address = config_.client_tls_listen;
     options.requirepass = config_.node.requirepass;
     options.second_password = config_.sessions.second_password;
+    options.prepare_users = [this](Users& users) { records_.prepare(users); };
     options.parameters = live_.list();
     options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
     options.new_session_id = [this] { return shard_.router().new_session_id(); };
@@ -357,6 +425,9 @@ class Daemon {
     s.http = &http_.metrics();
     s.tls = &credentials_.tls();
     s.started = clock_.now();
+    s.audit_lines_lost = &records_.audit_log.lost();
+    if (!config_.audit_file.empty())
+      s.audit = [this](const AuditEvent& event, bool often) { records_.audit_log.note(event, often); };
     return s;
   }
 
@@ -370,6 +441,7 @@ class Daemon {
 
   void named(const Identity& identity) {
     const PeerIdentity self{identity.node, identity.incarnation};
+    records_.audit_log.set_node(identity.node);
     data_net_.set_identity(identity.cluster, self);
     link_loop_.post([this, cluster = identity.cluster, self, links = node_.links()] {
       link_net_.set_events(links);
@@ -450,6 +522,7 @@ class Daemon {
   void wait_hang_up() {
     hang_up_.async_wait([this](const boost::system::error_code& error, int) {
       if (error) return;
+      records_.audit_log.reopen();
       reload();
       credentials_.look_at_files();
       wait_hang_up();
@@ -460,6 +533,7 @@ class Daemon {
     const auto done = live_.reload();
     if (!done) return log_line(LogLevel::kError, "configuration not reloaded: " + done.error().message);
     for (const ConfigChange& change : done->applied) {
+      if (records_.audit) records_.audit({"config", "(SIGHUP)", {}, change.key, "ok"});
       log_line(LogLevel::kInfo,
                fmt::format("configuration: {} was '{}', is '{}'", change.key, change.before, change.after));
     }
@@ -472,27 +546,8 @@ class Daemon {
   void sample() {
     facts_.sample();
     credentials_.report_to(node_.admin());
-    trim_memory();
+    memory_.trim(pool_, clock_.now());
     loop_.run_after(500 * kMillisecond, [this] { sample(); });
-  }
-
-  void trim_memory() {
-    const AllocatorFacts memory = allocator_facts();
-    uint64_t spare = memory.unused;
-    if (huge_pages_.dispensable(memory.allocated)) {  // then the refilled pages can go too
-      spare += std::max(resident_bytes(), memory.resident) - memory.resident;
-    }
-    const bool had_huge_pages = huge_pages_.wanted();
-    const bool spared = spare_memory_.spared(spare, clock_.now());
-    huge_pages_.look(memory.allocated);
-    if (spared) huge_pages_.give_back(memory.allocated);
-    if (huge_pages_.wanted() != had_huge_pages) allow_huge_pages(huge_pages_.wanted());
-    const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
-    if (!spared && !huge_pages_ended) return;
-    pool_.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
-      give_back();
-      return false;
-    });
   }
 
   LiveConfig live_;
@@ -514,8 +569,8 @@ class Daemon {
   Credentials credentials_;
   PeerTransport data_net_, link_net_;
   CommandStats stats_;
-  SpareMemory spare_memory_;
-  HugePages huge_pages_;
+  MemoryTrimmer memory_;
+  UserRecords records_{config_.data_dir, clock_};
   bool stopping_ = false;
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_

@@ -1,6 +1,7 @@
 #include "server/http/admin_message.h"
 
 #include <algorithm>
+#include <array>
 #include <cctype>
 #include <nlohmann/json.hpp>
 
@@ -17,6 +18,11 @@ constexpr std::pair<unsigned, std::string_view> kTitles[] = {
 };
 
 }  // namespace
+
+std::string_view to_string(Access access) {
+  constexpr auto kNames = std::to_array<std::string_view>({"open", "viewer", "operator", "admin"});
+  return kNames.at(static_cast<size_t>(access));
+}
 
 std::string_view status_title(unsigned status) {
   for (const auto& [code, title] : kTitles) {

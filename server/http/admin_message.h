@@ -1,13 +1,31 @@
 // A request to the admin API and its reply, without sockets.
 #pragma once
 
+#include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace cairn::server {
+namespace acl {
+struct User;
+}
+
+// Who may ask. Each may do what the ones before it may.
+enum class Access : uint8_t { kOpen, kViewer, kOperator, kAdmin };
+std::string_view to_string(Access access);
+
+// Who has sent a request.
+struct Caller {
+  enum class Proof : uint8_t { kNone, kAdminToken, kPassword, kToken, kCertificate };
+  Proof proof = Proof::kNone;
+  Access role = Access::kOpen;
+  std::shared_ptr<const acl::User> user = {};  // null: the proof is none, or admin.token
+  bool users_outdated = false;                 // the node may have missed a change of the users
+};
 
 struct AdminRequest {
   std::string method;                                        // GET, POST ...
@@ -16,6 +34,9 @@ struct AdminRequest {
   std::string body;
   bool tls = false;
   std::string certificate_name = {};  // the common name of the verified certificate that came with it; empty: none
+  std::string peer_host = {};
+  bool from_loopback = false;
+  Caller caller = {};  // AdminApi sets it
 
   const std::string* header(std::string_view name) const {  // `name` in lower case; null: absent
     for (const auto& [known, value] : headers) {

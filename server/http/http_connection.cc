@@ -28,6 +28,14 @@ unsigned status_of(beast::error_code error) {
   return 400;
 }
 
+bool comes_from_loopback(const tcp::socket& socket) {
+  beast::error_code error;
+  const asio::ip::address address = socket.remote_endpoint(error).address();
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6()).is_loopback();
+  return !error && address.is_loopback();
+}
+
 }  // namespace
 
 HttpConnection::HttpConnection(tcp::socket socket, std::shared_ptr<HttpServer::Impl> server)
@@ -189,6 +197,8 @@ void HttpConnection::run() {
   }
   admin.tls = stream_.tls() != nullptr;
   if (admin.tls) admin.certificate_name = stream_.tls()->common_name();
+  admin.peer_host = remote_host(stream_.next().socket());
+  admin.from_loopback = comes_from_loopback(stream_.next().socket());
   if (lacks_tls(admin)) {
     keep_alive_ = false;
     return write(Problem{.status = 403,

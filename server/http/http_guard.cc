@@ -39,6 +39,16 @@ bool equal_in_constant_time(std::string_view given, std::string_view secret) {
   return different == 0 && !secret.empty();
 }
 
+std::optional<std::string_view> credentials_of(const AdminRequest& request, std::string_view scheme) {
+  const std::string* header = request.header("authorization");
+  if (header == nullptr || ascii_lower(header->substr(0, header->find(' '))) != scheme) return std::nullopt;
+  return std::string_view(*header).substr(std::min(scheme.size() + 1, header->size()));
+}
+
+bool HttpGuard::carries_token(const AdminRequest& request) const {
+  return equal_in_constant_time(credentials_of(request, "bearer").value_or(""), options_.token);
+}
+
 // A page of another site can make a browser come here under its own name (DNS rebinding), never under an address or
 // localhost: the page's origin would have to be that address.
 bool HttpGuard::known_host(const std::string& host) const {
@@ -64,16 +74,10 @@ std::optional<Problem> HttpGuard::refuse(const AdminRequest& request, bool open)
     metrics_.wrong_origin.add();
     return Problem{.status = 403, .detail = "requests of other sites' pages are refused"};
   }
-  if (open || options_.token.empty()) return std::nullopt;
-  constexpr std::string_view kScheme = "bearer ";
-  const std::string* authorization = request.header("authorization");
-  if (authorization != nullptr && ascii_lower(authorization->substr(0, kScheme.size())) == kScheme &&
-      equal_in_constant_time(std::string_view(*authorization).substr(kScheme.size()), options_.token)) {
-    return std::nullopt;
-  }
+  if (open || !has_token() || carries_token(request)) return std::nullopt;
   metrics_.wrong_token.add();
   return Problem{.status = 401,
-                 .detail = authorization == nullptr ? "a token is needed" : "the token is wrong",
+                 .detail = request.header("authorization") == nullptr ? "a token is needed" : "the token is wrong",
                  .hint = "Send the header Authorization: Bearer TOKEN, with admin.token of this node's configuration."};
 }
 

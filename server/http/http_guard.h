@@ -25,7 +25,9 @@ class HttpGuard {
   explicit HttpGuard(GuardOptions options) : options_(std::move(options)) {}
   // nullopt: go on. `open`: the path needs no token.
   std::optional<Problem> refuse(const AdminRequest& request, bool open) const;
-  const GuardMetrics& metrics() const { return metrics_; }
+  bool has_token() const { return !options_.token.empty(); }
+  bool carries_token(const AdminRequest& request) const;
+  GuardMetrics& metrics() const { return metrics_; }
 
  private:
   bool known_host(const std::string& host) const;
@@ -36,6 +38,8 @@ class HttpGuard {
 
 // "host:port" -> host in lower case, "[::1]:80" -> "::1". Empty: malformed.
 std::string host_of(std::string_view host_and_port);
+// What the header Authorization has behind this scheme, which is in lower case. None: it has another one.
+std::optional<std::string_view> credentials_of(const AdminRequest& request, std::string_view scheme);
 // Takes the same time for every `given` of one length.
 bool equal_in_constant_time(std::string_view given, std::string_view secret);
 

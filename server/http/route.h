@@ -64,7 +64,11 @@ struct RouteCall {
 };
 using CallPointer = std::shared_ptr<const RouteCall>;
 
-enum class Access : uint8_t { kOpen, kToken };                // kToken: with the bearer token, where one is configured
+// It has no default, so a route that states none does not compile.
+struct StatedAccess {
+  constexpr StatedAccess(Access stated) : least(stated) {}  // NOLINT(google-explicit-constructor)
+  Access least;
+};
 enum class RunsOn : uint8_t { kAdminThread, kRangeLoop };     // kAdminThread: answers even when the range loop does not
 using Handler = std::function<void(CallPointer, AdminDone)>;  // `done` is called once, on any thread
 
@@ -73,7 +77,7 @@ struct Route {
   std::string_view path;    // "/v1/ranges/{id}": a name in braces is a parameter
   std::string_view id;      // operationId
   std::string_view summary;
-  Access access = Access::kToken;
+  StatedAccess access;
   RunsOn runs_on = RunsOn::kRangeLoop;
   std::vector<Parameter> parameters;
   std::string_view body;               // schema of the request, as in Answer; empty: it has none

@@ -173,7 +173,15 @@ std::vector<const Route*> Router::at(std::string_view path) const {
 bool Router::open(std::string_view target) const {
   const auto routes = at(target.substr(0, target.find('?')));
   return !routes.empty() &&
-         std::all_of(routes.begin(), routes.end(), [](const Route* r) { return r->access == Access::kOpen; });
+         std::all_of(routes.begin(), routes.end(), [](const Route* r) { return r->access.least == Access::kOpen; });
+}
+
+const Route* Router::route_of(const AdminRequest& request) const {
+  const std::string_view method = request.method == "HEAD" ? "GET" : std::string_view(request.method);
+  for (const Route* route : at(std::string_view(request.target).substr(0, request.target.find('?')))) {
+    if (route->method == method) return route;
+  }
+  return nullptr;
 }
 
 std::optional<Problem> Router::fill(const Route& route, std::string_view path, std::string_view query,
@@ -239,15 +247,14 @@ void Router::handle(AdminRequest request, AdminDone done) const {
                     .reply());
   }
   if (request.method == "OPTIONS") return done({204, "", "", {{"Allow", allow(routes)}}});
-  const std::string_view method = request.method == "HEAD" ? "GET" : std::string_view(request.method);
-  const auto found = std::find_if(routes.begin(), routes.end(), [&](const Route* r) { return r->method == method; });
-  if (found == routes.end()) {
+  const Route* found = route_of(request);
+  if (found == nullptr) {
     AdminReply reply =
         Problem{.status = 405, .detail = fmt::format("{} is not served at {}", request.method, path)}.reply();
     reply.headers.emplace_back("Allow", allow(routes));
     return done(std::move(reply));
   }
-  const Route& route = **found;
+  const Route& route = *found;
   auto call = std::make_shared<RouteCall>();
   call->request = std::move(request);
   std::vector<std::string_view> types;

@@ -17,6 +17,7 @@ class Router {
 
   // The path is served without a token. Paths that do not exist are not: who has no token learns nothing.
   bool open(std::string_view target) const;
+  const Route* route_of(const AdminRequest& request) const;  // null: none, so handle() runs no handler
   // Calls `done` once, on any thread.
   void handle(AdminRequest request, AdminDone done) const;
 

@@ -37,6 +37,7 @@ LoadingServer::LoadingServer(const Clock& clock, Options options)
       loop_(clock),
       acceptor_(loop_.context()),
       readiness_(loop_.context(), [this](const Readiness::Event& event) { ready(event); }) {
+  if (options_.prepare_users) options_.prepare_users(sink_.hub().users);
   // CLIENT KILL ends another connection than the one that it came from.
   sink_.hub().output_ready = [this](uint64_t id) {
     loop_.post([this, id] {

@@ -36,6 +36,7 @@ class LoadingServer {
     Duration patience = 0;   // commands wait for so long: most starts take less
     SessionOptions session;  // of every connection; addresses and descriptor are filled in
     std::string requirepass, second_password;
+    std::function<void(Users&)> prepare_users;      // may be null
     std::map<std::string, std::string> parameters;  // CONFIG GET
     LoadingSink::Progress progress;                 // called on this server's thread, as the next one
     std::function<uint64_t()> new_session_id;

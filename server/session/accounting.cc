@@ -4,6 +4,7 @@
 
 #include "server/commands/acl/secrets.h"
 #include "server/resp/reply_parser.h"
+#include "server/session/users/audited.h"
 
 namespace cairn::server {
 namespace {
@@ -40,6 +41,16 @@ void pack_for_log(const Account& account, std::string& out) {
     if (acl::is_secret(account.argv, i)) shown[i] = acl::kRedacted;
   }
   pack_arguments(shown, out);
+}
+
+// The commands of an EXEC are noted as they are sent.
+void audit_account(const Users& users, const ClientState& client, const Account& account, std::string_view result) {
+  if (account.commands == nullptr) return audit_command(users, client, account, result);
+  std::vector<std::string_view> words;
+  for (const QueuedCommand& queued : *account.commands) {
+    if (!audited_action(*queued.spec, queued.subcommand).empty() && read_words(queued.words, words))
+      audit_command(users, client, {queued.spec, queued.subcommand, words}, is_error(result) ? result : "in EXEC");
+  }
 }
 }  // namespace
 
@@ -113,6 +124,7 @@ void Accounts::account_inner(const CommandTrace& trace, std::string_view replies
 
 void Accounts::answered(const Account& account, std::string_view reply, Instant served_at) {
   begin_trace(trace_, account);
+  if (hub_.users.audit) audit_account(hub_.users, client_, account, reply);
   const Instant began = started_;
   note_time(served_at);
   const Duration took = started_ - std::min(started_, began);
@@ -127,6 +139,10 @@ void Accounts::answered_later(const Account& account, CommandTrace& trace, bool 
   begin_trace(trace, account);
   note_time();
   if (commits) trace.handed_over = started_;
+  if (hub_.users.audit) {  // The client may be gone when the reply comes.
+    audit_account(hub_.users, client_, account, "begun");
+    if (!audited_action(*account.spec, account.subcommand).empty()) pack_for_log(account, trace.arguments);
+  }
   const Duration slow = hub_.settings.slowlog_slower_than;
   if (slow == kNever) return;
   if (commits && trace.handed_over - trace.started < slow) return;  // its time is over: waiting for the commit is none
@@ -137,6 +153,10 @@ void Accounts::answered_later(const Account& account, CommandTrace& trace, bool 
 }
 
 void Accounts::late_reply(const CommandTrace& trace, std::string_view reply, Instant at) {
+  if (hub_.users.audit && !audited_action(*trace.spec, trace.subcommand).empty()) {
+    const auto words = unpack_arguments(trace.arguments);
+    audit_command(hub_.users, client_, {trace.spec, trace.subcommand, words}, reply);
+  }
   if (!hub_.settings.timing()) return account(trace, reply, 0);
   const Instant now = at != 0 ? at : sink_.now();
   const Duration took = reply_times_.took(trace.arrived, trace.started, now);

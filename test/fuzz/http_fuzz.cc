@@ -32,10 +32,7 @@ class InlineExecutor final : public Executor {
 
 RouteTable routes() {
   const auto route = [](std::string_view method, std::string_view path) {
-    Route route;
-    route.method = method;
-    route.path = path;
-    route.id = path;
+    Route route{method, path, path, {}, Access::kAdmin, RunsOn::kRangeLoop, {}, {}, kJson, {}, {}};
     route.answers = {{.type = kJson, .schema = R"({"type":"object"})", .help = "what came"}};
     route.run = [](CallPointer call, AdminDone done) {
       nlohmann::json body = {{"body", call->body}};

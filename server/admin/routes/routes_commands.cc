@@ -68,15 +68,18 @@ Problem problem_of_commands(const Error& error) {
   return {.status = 403, .detail = error.message, .hint = "Send requirepass as `password`.", .field = "password"};
 }
 
-void run_commands(const AdminSources& s, const json& body, const AdminDone& done) {
-  if (const auto refused = refuse_without_token(s)) return done(refused->reply());
+void run_commands(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
+  if (const auto refused = refuse_without_token(s, call)) return done(refused->reply());
+  const json& body = call.body;
+  const Caller& caller = call.request.caller;
   const auto keyspace = s.node->directory().keyspace_named(body.value("keyspace", "default"));
   const uint32_t number = keyspace ? s.node->directory().keyspace(*keyspace).number : 0;
   if (!keyspace || (number == 0 && !is_default(*keyspace))) return done(no_keyspace("keyspace").reply());
   const LentRequest request{.lines = body.at("commands").get<std::vector<std::string>>(),
                             .password = body.value("password", ""),
                             .database = number,
-                            .stats = s.stats};
+                            .stats = s.stats,
+                            .user = caller.user != nullptr ? name_of(caller) : ""};
   s.node->lent_sessions().run(request, [done](const Result<std::vector<LentReply>>& replies) {
     if (!replies) return done(problem_of_commands(replies.error()).reply());
     json list = json::array();
@@ -93,13 +96,14 @@ void add_command_routes(RouteTable& table, const AdminSources& s) {
        .path = "/v1/commands",
        .id = "runCommands",
        .summary = "Runs commands of clients, one after another, in a session that ends with the request",
+       .access = Access::kViewer,
        .parameters = {},
        .body = "Commands",
        .answers = {{200, kJson, "CommandReplies", "A reply for each command; errors of commands are replies"},
                    {403, kProblemJson, "Problem",
                     "Clients need a password: it is missing or wrong, or there is no token"},
                    {404, kProblemJson, "Problem", "No such keyspace"}},
-       .run = [&s](const CallPointer& call, const AdminDone& done) { run_commands(s, call->body, done); }});
+       .run = [&s](const CallPointer& call, const AdminDone& done) { run_commands(s, *call, done); }});
 }
 
 }  // namespace cairn::server

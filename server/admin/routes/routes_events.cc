@@ -63,6 +63,7 @@ void add_event_routes(RouteTable& table, const AdminSources& s) {
                    .path = "/v1/ranges/{id}/events",
                    .id = "listRangeEvents",
                    .summary = "The newest steps of a range's protocol, and how far its replicas have come",
+                   .access = Access::kViewer,
                    .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"},
                                   {.name = "replicas",
                                    .kind = ParameterKind::kChoice,

@@ -30,14 +30,14 @@ json index_json(const IndexRecord::Index& index, bool with_keys) {
   return object;
 }
 
-json indexes_json(const AdminSources& s) {
+json indexes_json(const AdminSources& s, bool with_keys) {
   const Directory& directory = s.node->directory();
   json list = json::array();
   for (const auto& [id, known] : directory.all_indexes()) {
     const KeyspaceRecord& keyspace = directory.keyspace(id);
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.definition.of_labels()) continue;
-      list.push_back(index_json(index, !refuse_without_token(s)));
+      list.push_back(index_json(index, with_keys));
       list.back().update({{"keyspace", is_default(id) ? "default" : keyspace.name}, {"number", keyspace.number}});
     }
   }
@@ -51,12 +51,14 @@ void add_index_routes(RouteTable& table, const AdminSources& s) {
                    .path = "/v1/indexes",
                    .id = "getIndexes",
                    .summary = "The secondary indexes of all keyspaces",
-                   .access = Access::kToken,
+                   .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = {},
                    .body = {},
                    .answers = {{200, kJson, "Indexes", "As this node knows them"}},
-                   .run = [&s](const CallPointer&, const AdminDone& done) { done(json_reply(indexes_json(s))); }});
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     done(json_reply(indexes_json(s, may_read_all_keys(s, *call))));
+                   }});
 }
 
 }  // namespace cairn::server

@@ -55,7 +55,7 @@ AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>
 }
 
 void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  if (const auto refused = refuse_without_token(s)) return done(refused->reply());
+  if (const auto refused = refuse_without_token(s, *call)) return done(refused->reply());
   const auto id = s.node->directory().keyspace_named(*call->text("name"));
   if (!id) return done(no_keyspace("name").reply());
   if (!is_ordered(*id) && !is_compound(*id)) {
@@ -74,6 +74,7 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
   }
   if (is_chosen(*call, "reverse")) words.emplace_back("REV");
   if (is_chosen(*call, "values")) words.emplace_back("WITHVALUES");
+  if (const auto refused = refuse_by_rules(s, *call, *id, {words})) return done(refused->reply());
   s.node->walk(*id, words,
                [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
 }
@@ -90,6 +91,7 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
        .path = "/v1/keyspaces/{name}/keys",
        .id = "listKeys",
        .summary = "Keys of an ordered keyspace, or of one tag in a compound one, in their order",
+       .access = Access::kViewer,
        .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"},
                       {.name = "start", .kind = ParameterKind::kBytes, .help = "the lowest key", .example = "a"},
                       {.name = "end", .kind = ParameterKind::kBytes, .help = "only keys below it", .example = "b"},
@@ -103,7 +105,7 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
                       choice("values", "true: with the values of strings")},
        .body = {},
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Key"}})", "One page"},
-                   {403, kProblemJson, "Problem", "Clients need a password, and the API has no token"},
+                   {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
                    {404, kProblemJson, "Problem", "No such keyspace"},
                    {409, kProblemJson, "Problem", "The keyspace is neither ordered nor compound"}},
        .run = [&sources](const CallPointer& call, const AdminDone& done) { list_keys(sources, call, done); }});

@@ -55,6 +55,7 @@ void patch(const AdminSources& s, const CallPointer& call, const AdminDone& done
   }
   json list = json::array();
   for (const ConfigChange& change : *applied) {
+    audit(s, call->request, "config", change.key);
     list.push_back({{"key", change.key}, {"before", change.before}, {"after", change.after}});
   }
   AdminReply reply = json_reply(list);
@@ -124,7 +125,7 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
        .path = "/v1/node/keyspaces",
        .id = "listKeyspaceFigures",
        .summary = "What this node has done for each keyspace since its start",
-       .access = Access::kToken,
+       .access = Access::kViewer,
        .runs_on = RunsOn::kRangeLoop,
        .parameters = {},
        .body = {},
@@ -137,7 +138,7 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
          .path = "/v1/config",
          .id = "patchConfig",
          .summary = "Changes keys of the running node, all or none; If-Match guards against a change in between",
-         .access = Access::kToken,
+         .access = Access::kAdmin,
          .runs_on = RunsOn::kRangeLoop,
          .parameters = {},
          .body = "ConfigChanges",
@@ -152,7 +153,7 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
          .path = "/v1/node/slow-commands",
          .id = "listSlowCommands",
          .summary = "The newest commands of this node's clients that took long, as SLOWLOG keeps them",
-         .access = Access::kToken,
+         .access = Access::kOperator,
          .runs_on = RunsOn::kRangeLoop,
          .parameters = {{.name = "limit",
                          .kind = ParameterKind::kNumber,

@@ -48,8 +48,10 @@ class RemoteCall {
     });
   }
   // `use` runs on the range loop, and keeps this object alive.
-  void with_keyspace(std::function<void(KeyspaceId)> use) const {
-    sources.range_executor->post([this, use = std::move(use)] { open_series(sources, *call_, done_, use); });
+  void with_keyspace(Equivalent command, std::function<void(KeyspaceId)> use) const {
+    sources.range_executor->post([this, command = std::move(command), use = std::move(use)] {
+      open_series(sources, call_, command, done_, use);
+    });
   }
 
   const AdminSources& sources;
@@ -79,7 +81,7 @@ void remote_write(const RemotePointer& call) {
   auto decoded = prometheus::decode_write(call->body());
   if (!decoded) return call->fail(decoded.error());
   const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
-  call->with_keyspace([call, request](KeyspaceId keyspace) {
+  call->with_keyspace({{"TS.ADD", "*", "0", "0"}, true}, [call, request](KeyspaceId keyspace) {
     call->sources.node->series().store(keyspace, {request, &request->parcels},
                                        [call, request](const Result<series::Refusals>& refusals) {
                                          if (!refusals) return call->fail(refusals.error());
@@ -113,7 +115,8 @@ void remote_read(const RemotePointer& call) {
   auto searches = prometheus::decode_read(call->body());
   if (!searches) return call->fail(searches.error());
   const auto read = std::make_shared<RemoteRead>(RemoteRead{std::move(*searches)});
-  call->with_keyspace([call, read](KeyspaceId keyspace) { ask_next_query(call, keyspace, read); });
+  call->with_keyspace({{"TS.MRANGE", "-", "+", "FILTER", "a=b"}},
+                      [call, read](KeyspaceId keyspace) { ask_next_query(call, keyspace, read); });
 }
 
 // A sender of version 2 or of zstd falls back after a 415.
@@ -151,6 +154,7 @@ void add_prometheus_routes(RouteTable& table, const AdminSources& sources) {
                      .path = path,
                      .id = id,
                      .summary = summary,
+                     .access = Access::kViewer,
                      .runs_on = RunsOn::kAdminThread,
                      .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
                      .body = R"({"type": "string", "description": "protobuf in snappy's block format"})",

@@ -265,7 +265,7 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
        .path = "/v1/ranges",
        .id = "listRanges",
        .summary = "The ranges, or with `key` the one that holds it; each as its leader confirms it",
-       .access = Access::kToken,
+       .access = Access::kViewer,
        .runs_on = RunsOn::kRangeLoop,
        .parameters =
            {{.name = "key",
@@ -310,7 +310,7 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
                    .path = "/v1/ranges/{id}",
                    .id = "getRange",
                    .summary = "One range",
-                   .access = Access::kToken,
+                   .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"}},
                    .body = {},

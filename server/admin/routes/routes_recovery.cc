@@ -89,6 +89,7 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
        .path = "/v1/recovery",
        .id = "recover",
        .summary = "Shows what is lost if the cluster goes on without a majority; with `apply` this node goes on",
+       .access = Access::kAdmin,
        .parameters =
            {{.name = "lost", .help = "ids of the nodes that never come back", .example = "2,3", .required = true},
             {.name = "apply",

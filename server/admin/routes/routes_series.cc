@@ -50,7 +50,7 @@ void find_series(const AdminSources& s, const CallPointer& call, const AdminDone
       return false;
     });
   };
-  open_series(s, *call, done,
+  open_series(s, call, {{"TS.QUERYINDEX", *call->text("filter")}}, done,
               [&s, search, found](KeyspaceId id) { s.node->series().search(id, search, kReplyBytesMax, found); });
 }
 
@@ -77,7 +77,7 @@ void plot_series(const AdminSources& s, const CallPointer& call, const AdminDone
       return false;
     });
   };
-  open_series(s, *call, done, [&s, call, plotted](KeyspaceId keyspace) {
+  open_series(s, call, {{"TS.RANGE", *call->text("key"), "-", "+"}}, done, [&s, call, plotted](KeyspaceId keyspace) {
     s.node->series().plot(keyspace, *call->text("key"), call->number("from").value_or(0),
                           call->number("to").value_or(series::kTimeMax), call->number("width").value_or(kUsualWidth),
                           plotted);
@@ -95,6 +95,7 @@ void add_series_routes(RouteTable& table, const AdminSources& sources) {
        .path = "/v1/keyspaces/{name}/series",
        .id = "findSeries",
        .summary = "Time series with some labels, in the order of their keys",
+       .access = Access::kViewer,
        .parameters = {keyspace,
                       required("filter", "filters of TS.QUERYINDEX, with blanks between them", "room=hall"),
                       {"limit", ParameterKind::kNumber, "series to list, 100 without it", "100", "", 1,
@@ -107,6 +108,7 @@ void add_series_routes(RouteTable& table, const AdminSources& sources) {
        .path = "/v1/keyspaces/{name}/series/plot",
        .id = "plotSeries",
        .summary = "One time series, summed up to the width of a picture",
+       .access = Access::kViewer,
        .parameters = {keyspace,
                       required("key", "key of the series", "temperature"),
                       {"from", ParameterKind::kNumber, "the earliest time, in ms since 1970", "0"},

@@ -34,7 +34,7 @@ json hot_locks_json(const std::vector<HotLock>& locks) {
   return list;
 }
 
-json transactions_json(const AdminSources& s, const std::vector<TransactionFacts>& nodes) {
+json transactions_json(bool with_keys, const std::vector<TransactionFacts>& nodes) {
   HistogramView durations;
   uint64_t oldest_ms = 0;
   for (const TransactionFacts& facts : nodes) {
@@ -59,10 +59,10 @@ json transactions_json(const AdminSources& s, const std::vector<TransactionFacts
           {"intents", sum(&TransactionFacts::intents)},
           {"decisions", sum(&TransactionFacts::decisions)},
           {"oldest_intent_ms", oldest_ms},
-          {"hot_locks", refuse_without_token(s) ? json(nullptr) : hot_locks_json(hottest_of_all(nodes))}};
+          {"hot_locks", with_keys ? hot_locks_json(hottest_of_all(nodes)) : json(nullptr)}};
 }
 
-json cluster_transactions_json(const AdminSources& s) {
+json cluster_transactions_json(const AdminSources& s, bool with_keys) {
   std::vector<TransactionFacts> counted;
   json nodes = json::array(), missing = json::array();
   for (const PeerView& peer : s.node->peers()) {
@@ -74,40 +74,43 @@ json cluster_transactions_json(const AdminSources& s) {
       facts = s.node->report_of(id).facts.value_or(NodeFacts()).transactions;
     }
     if (facts) {
-      nodes.push_back({{"node", id.value}, {"figures", transactions_json(s, {*facts})}});
+      nodes.push_back({{"node", id.value}, {"figures", transactions_json(with_keys, {*facts})}});
       counted.push_back(std::move(*facts));
     } else if (peer.record.membership != Membership::kLost) {
       missing.push_back(id.value);
     }
   }
-  return {{"together", transactions_json(s, counted)}, {"nodes", std::move(nodes)}, {"missing", std::move(missing)}};
+  return {{"together", transactions_json(with_keys, counted)},
+          {"nodes", std::move(nodes)},
+          {"missing", std::move(missing)}};
 }
 
 }  // namespace
 
 void add_transaction_routes(RouteTable& table, const AdminSources& s) {
-  table.push_back(
-      {.method = "GET",
-       .path = "/v1/transactions",
-       .id = "getTransactions",
-       .summary = "Transactions across ranges and the hottest locks, of all nodes",
-       .access = Access::kToken,
-       .runs_on = RunsOn::kRangeLoop,
-       .parameters = {},
-       .body = {},
-       .answers = {{200, kJson, "ClusterTransactions", "Those of other nodes are up to 3 s old"}},
-       .run = [&s](const CallPointer&, const AdminDone& done) { done(json_reply(cluster_transactions_json(s))); }});
+  table.push_back({.method = "GET",
+                   .path = "/v1/transactions",
+                   .id = "getTransactions",
+                   .summary = "Transactions across ranges and the hottest locks, of all nodes",
+                   .access = Access::kViewer,
+                   .runs_on = RunsOn::kRangeLoop,
+                   .parameters = {},
+                   .body = {},
+                   .answers = {{200, kJson, "ClusterTransactions", "Those of other nodes are up to 3 s old"}},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     done(json_reply(cluster_transactions_json(s, may_read_all_keys(s, *call))));
+                   }});
   table.push_back({.method = "GET",
                    .path = "/v1/node/transactions",
                    .id = "getNodeTransactions",
                    .summary = "Transactions across ranges and the hottest locks, of this node",
-                   .access = Access::kToken,
+                   .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = {},
                    .body = {},
                    .answers = {{200, kJson, "TransactionFigures", "As they are now"}},
-                   .run = [&s](const CallPointer&, const AdminDone& done) {
-                     done(json_reply(transactions_json(s, {s.node->transactions()})));
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     done(json_reply(transactions_json(may_read_all_keys(s, *call), {s.node->transactions()})));
                    }});
 }
 

@@ -22,6 +22,7 @@ Route lab_route(std::string_view method, std::string_view path, std::string_view
           .path = path,
           .id = id,
           .summary = summary,
+          .access = Access::kAdmin,
           .runs_on = RunsOn::kAdminThread,
           .parameters = std::move(parameters),
           .body = {},

@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <cstdlib>
 #include <ctime>
 #include <filesystem>
+#include <system_error>
 
 #include "config/node_config.h"
 #include "server/cli/parts/service_environment.h"
@@ -61,6 +63,21 @@ Result<HttpTls> tls_to(std::string_view address, const CliInput& input, const co
   return tls;
 }
 
+Result<std::string> login_of(const CliInput& input) {
+  if (!input.has("--user")) {
+    if (!input.has("--password-file")) return std::string();
+    return Error{ErrorCode::kInvalidArgument, "--password-file goes with --user"};
+  }
+  if (input.has("--token-file")) return Error{ErrorCode::kInvalidArgument, "give either --user or --token-file"};
+  const char* variable = std::getenv("CAIRN_PASSWORD");
+  std::string password = variable != nullptr ? variable : "";
+  if (input.has("--password-file")) {
+    CAIRN_TRY(password, password_of_file(input.text("--password-file")));
+  }
+  if (password.empty()) return Error{ErrorCode::kInvalidArgument, "--user needs --password-file or CAIRN_PASSWORD"};
+  return input.text("--user") + ":" + password;
+}
+
 // A second, harmless request tells a port of another kind from a node that has ended meanwhile.
 Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   using Failure = HttpAnswer::Failure;
@@ -98,7 +115,8 @@ Error refusal_by(const AdminClient& client, const HttpAnswer& answer) {
   }
   switch (answer.status) {
     case 401:
-      why += client.unreadable.empty() ? " Name it with CAIRN_ADMIN__TOKEN, --token-file or --config."
+      if (!client.login.empty()) return {ErrorCode::kInvalidArgument, client.address + ": " + why};
+      why += client.unreadable.empty() ? " Name it with CAIRN_ADMIN__TOKEN, --token-file or --config, or give --user."
                                        : " " + client.unreadable + " has it, for root to read.";
       return {ErrorCode::kInvalidArgument, client.address + ": " + why};
     case 400:
@@ -135,6 +153,27 @@ Result<AdminClient> greeted(const AdminClient& client, uint64_t id, const json& 
 }
 
 }  // namespace
+
+Result<std::string> text_of_file(const std::string& path) {
+  constexpr size_t kBytesMax = 1U << 20;
+  std::FILE* file = path == "-" ? stdin : std::fopen(path.c_str(), "rb");
+  std::string text(kBytesMax + 1, '\0');
+  if (file != nullptr) text.resize(std::fread(text.data(), 1, text.size(), file));
+  const int failure = file == nullptr || std::ferror(file) != 0 ? errno : 0;
+  if (file != nullptr && file != stdin) std::fclose(file);
+  if (failure == 0 && text.size() <= kBytesMax) return text;
+  return Error{
+      ErrorCode::kInvalidArgument,
+      fmt::format("{}: {}", path, failure != 0 ? std::generic_category().message(failure) : "it is above 1 MiB")};
+}
+
+Result<std::string> password_of_file(const std::string& path) {
+  CAIRN_TRY(std::string text, text_of_file(path));
+  if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
+  text.resize(std::min(text.find_first_of("\r\n"), text.size()));
+  if (!text.empty() && !text.contains('\0')) return text;
+  return Error{ErrorCode::kInvalidArgument, path + ": its first line is empty, or no text in UTF-8"};
+}
 
 Result<std::string> admin_address(std::string_view text) {
   if (text.starts_with("redis://") || text.starts_with("rediss://")) {
@@ -193,23 +232,27 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   auto settings = input.settings;
   settings.emplace_back("insecure", "true");
   if (file.empty()) settings.emplace_back("data_dir", "/");  // required, and not looked at
-  const auto config = config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
-                                    variables_to_ask(std::move(environment.variables), input, with_token)});
+  const auto config =
+      config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
+                    variables_to_ask(std::move(environment.variables), input, with_token && !input.has("--user"))});
   if (!config) return Error{ErrorCode::kInvalidArgument, config.error().message};
   AdminClient client{named.empty() ? on_this_machine(config->admin_listen) : named,
                      with_token ? config->admin_token : "", environment.unreadable};
   if (with_token) {  // What needs none answers without TLS too.
     CAIRN_TRY(client.tls, tls_to(as_written, input, *config));
+    CAIRN_TRY(client.login, login_of(input));
   }
   return client;
 }
 
-Result<HttpAnswer> AdminClient::send(const std::string& method, const std::string& path,
-                                     const std::string& body) const {
+Result<HttpAnswer> AdminClient::send(const std::string& method, const std::string& path, const std::string& body,
+                                     std::string_view body_type) const {
   const auto breaks_line = [](char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7f'; };
   if (!path.starts_with('/') || std::ranges::any_of(path, breaks_line))
     return Error{ErrorCode::kInvalidArgument, "a path begins with /, and has no blanks and no control characters"};
-  const HttpCall call{address, method, path, token, body, timeout_s, tls};
+  if (!login.empty() && !tls.context && !config::is_loopback(address))
+    return Error{ErrorCode::kInvalidArgument, address + ": a password is sent only over TLS or loopback; use https://"};
+  const HttpCall call{address, method, path, token, body, timeout_s, tls, body_type, login};
   HttpAnswer answer = http_call(call);
   if (answer.failure != HttpAnswer::Failure::kNone) return failure_of(call, answer);
   if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, answer);

@@ -20,13 +20,17 @@ struct AdminClient {
   std::string unreadable = {};  // see ServiceEnvironment
   int timeout_s = 15;           // a node gives up after 10
   HttpTls tls = {};
+  std::string login = {};  // see HttpCall
 
   // The node of `address` if that is not empty; else that of --config, of CAIRN_ADDRESS, of /etc/cairn/cairn.yaml, or
   // at the default address.
   static Result<AdminClient> of(const std::string& address, const CliInput& input, bool with_token = true);
-  AdminClient at(std::string other) const { return {std::move(other), token, unreadable, timeout_s, {tls.context}}; }
+  AdminClient at(std::string other) const {
+    return {std::move(other), token, unreadable, timeout_s, {tls.context}, login};
+  }
 
-  Result<HttpAnswer> send(const std::string& method, const std::string& path, const std::string& body = {}) const;
+  Result<HttpAnswer> send(const std::string& method, const std::string& path, const std::string& body = {},
+                          std::string_view body_type = "application/json") const;
   Result<nlohmann::json> call(const std::string& method, const std::string& path,
                               const nlohmann::json& body = nullptr) const;
   Result<nlohmann::json> get(const std::string& path) const { return call("GET", path); }
@@ -40,8 +44,10 @@ struct ClusterMember {
 // The members that may still run, or the one of this id.
 Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only = 0);
 
-Result<std::string> admin_address(std::string_view text);  // HOST:PORT of that, or of a URL
-std::string url_text(std::string_view text);               // as a part of a path, or as a value in a query
+Result<std::string> text_of_file(const std::string& path);  // "-" is standard input; at most as much as a request takes
+Result<std::string> password_of_file(const std::string& path);  // its first line
+Result<std::string> admin_address(std::string_view text);       // HOST:PORT of that, or of a URL
+std::string url_text(std::string_view text);                    // as a part of a path, or as a value in a query
 // The reason and the advice in an answer that is an error, in one line and with commands for routes; empty: it has
 // none.
 std::string problem_text(const std::string& body);

@@ -42,7 +42,7 @@ inline const CliArgument kYesOption{"--yes", "", "do not ask"};
 inline const CliArgument kNoWaitOption{"--no-wait", "", "do not wait for the end"};
 inline const CliArgument kTimeoutOption{"--timeout", "SECONDS", "stop waiting after so long; the work goes on"};
 inline const CliArgument kNodesOption{"--node", "NODE|all", "go to that node, or to all; default: the asked one"};
-std::vector<CliArgument> connection_options();  // --address, --config, --token-file, those of TLS, --json
+std::vector<CliArgument> connection_options();  // --address, --config, those of the login and of TLS, --json
 
 // With connection_options(). Exit code 2: the command line or the token is wrong. 1: any other error.
 // A value that is shown as NAME must have the form of a keyspace's name.

@@ -29,7 +29,8 @@ std::string transaction_rows_view(const json& rows) {
 }
 
 std::string hot_locks_view(const json& locks) {
-  if (locks.is_null()) return "no keys are shown: clients need a password, and the admin API has no token\n";
+  if (locks.is_null())
+    return "no keys are shown: clients need a password and the admin API has no token, or the user may not read all\n";
   const auto key = [](const json& lock) {
     return lock.contains("key") ? lock.at("key").get<std::string>() : escaped_cell(lock.at("key_escaped"));
   };

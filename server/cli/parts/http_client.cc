@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <netdb.h>
+#include <openssl/evp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -43,10 +44,19 @@ std::expected<int, HttpAnswer::Failure> connect_to(const std::string& address, i
   return connected;
 }
 
+std::string authorization_line(const HttpCall& call) {
+  if (call.login.empty()) return call.token.empty() ? "" : "Authorization: Bearer " + call.token + "\r\n";
+  const std::vector<unsigned char> in(call.login.begin(), call.login.end());
+  std::vector<unsigned char> out((in.size() + 2) / 3 * 4 + 1);
+  const int size = EVP_EncodeBlock(out.data(), in.data(), static_cast<int>(in.size()));
+  return "Authorization: Basic " + std::string(out.begin(), out.begin() + size) + "\r\n";
+}
+
 std::string request_text(const HttpCall& call) {
   return fmt::format("{} {} HTTP/1.1\r\nHost: localhost\r\n{}{}Content-Length: {}\r\nConnection: close\r\n\r\n{}",
-                     call.method, call.path, call.token.empty() ? "" : "Authorization: Bearer " + call.token + "\r\n",
-                     call.body.empty() ? "" : "Content-Type: application/json\r\n", call.body.size(), call.body);
+                     call.method, call.path, authorization_line(call),
+                     call.body.empty() ? "" : fmt::format("Content-Type: {}\r\n", call.body_type), call.body.size(),
+                     call.body);
 }
 
 // A connection on which every call waits, with TLS or without.

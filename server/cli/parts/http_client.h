@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace cairn::server {
@@ -20,9 +21,11 @@ struct HttpCall {
   std::string method = "GET";
   std::string path;        // with its query, encoded
   std::string token = {};  // empty: none is sent
-  std::string body = {};   // JSON
-  int timeout_s = 2;       // of the connection, and of each wait for bytes
+  std::string body = {};
+  int timeout_s = 2;  // of the connection, and of each wait for bytes
   HttpTls tls = {};
+  std::string_view body_type = "application/json";
+  std::string login = {};  // USER:PASSWORD, in place of the token
 };
 
 struct HttpAnswer {

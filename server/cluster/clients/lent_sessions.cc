@@ -9,6 +9,7 @@
 #include "server/cluster/clients/command_router.h"
 #include "server/commands/collection/wait.h"
 #include "server/session/session.h"
+#include "server/session/users/guard.h"
 
 namespace cairn::server {
 namespace {
@@ -142,7 +143,14 @@ void LentSessions::run(const LentRequest& request, Done done) {
     return done(Error{ErrorCode::kUnavailable, fmt::format("{} such requests run already", kSessionsMax)});
   const uint64_t id = router_.new_session_id();
   auto loan = std::make_unique<Loan>(id, router_, request.stats);
-  if (!loan->session.authenticated()) {
+  if (!request.user.empty()) {
+    ClientState client = loan->session.client();
+    client.login.certificate_name = request.user;  // It vouches for him in the same way.
+    guard_of(client, router_).begin();
+    if (client.login.user->name != request.user)
+      return done(Error{ErrorCode::kUnavailable, "the user was changed meanwhile"});
+    loan->session.take_over(std::move(client), {});
+  } else if (!loan->session.authenticated()) {
     if (request.password.empty()) return done(Error{ErrorCode::kUnsupported, "clients need a password"});
     loan->commands.push_back({"AUTH", request.password});
   }

@@ -29,6 +29,7 @@ struct LentRequest {
   std::string password;            // empty: none
   uint32_t database = 0;           // for SELECT
   CommandStats* stats = nullptr;
+  std::string user = {};  // who has logged in at the admin API, and needs no password; empty: nobody
 };
 
 struct LentReply {

@@ -6,6 +6,7 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
+#include "server/session/users/denial_log.h"
 
 namespace cairn::server {
 namespace {
@@ -64,15 +65,37 @@ std::set<NodeId> ReplicaReports::holders(RangeId range) const {
 }
 
 void ReplicaReports::gather(RangeId range, Done done) {
-  const uint64_t request = ++last_request_;
-  Gathering& gathering = gatherings_[request];
-  gathering.done = std::move(done);
-  if (auto report = own(range)) gathering.found.replicas.push_back(std::move(*report));
-  for (const NodeId node : holders(range)) {
+  RangeReport found;
+  if (auto report = own(range)) found.replicas.push_back(std::move(*report));
+  ask(holders(range), {.range = range}, {std::move(found), {}, std::move(done)});
+}
+
+std::vector<ReportedDenial> ReplicaReports::own_denials() const {
+  std::vector<ReportedDenial> all;
+  for (const DenialLog::Entry& e : denials_.entries()) {
+    all.push_back({node_.identity.node.value, e.count, (loop_.now() - e.at) / kMillisecond, e.reason, e.context,
+                   e.object, e.user, e.client});
+  }
+  return all;
+}
+
+void ReplicaReports::gather_denials(Done done) {
+  std::set<NodeId> nodes;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (record.membership != Membership::kLost) nodes.insert(id);
+  }
+  ask(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, {}, std::move(done)});
+}
+
+void ReplicaReports::ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
+  const uint64_t request = question.request = ++last_request_;
+  Gathering& gathering = gatherings_[request] = std::move(begun);
+  const bool known = !question.of_denials || node_.level() >= kUsersLevel;
+  for (const NodeId node : nodes) {
     if (node == node_.identity.node) continue;
-    if (node_.peer(node).reachable && relay_.understands(node, UnderstandsFrame::kReports)) {
+    if (known && node_.peer(node).reachable && relay_.understands(node, UnderstandsFrame::kReports)) {
       gathering.awaited.insert(node);
-      sender_.send(node, ReportRequestFrame{request, range}.encode());
+      sender_.send(node, question.encode());
     } else {
       gathering.found.unreachable.push_back(node);
     }
@@ -82,8 +105,11 @@ void ReplicaReports::gather(RangeId range, Done done) {
 }
 
 void ReplicaReports::on_request(NodeId from, std::string_view frame) {
-  if (const auto asked = ReportRequestFrame::decode(frame))
-    sender_.send(from, ReportFrame{asked->request, own(asked->range)}.encode());
+  const auto asked = ReportRequestFrame::decode(frame);
+  if (!asked) return;
+  const ReportFrame answer = asked->of_denials ? ReportFrame{asked->request, {}, own_denials()}
+                                               : ReportFrame{asked->request, own(asked->range)};
+  sender_.send(from, answer.encode());
 }
 
 void ReplicaReports::on_report(NodeId from, std::string_view frame) {
@@ -91,6 +117,7 @@ void ReplicaReports::on_report(NodeId from, std::string_view frame) {
   const auto found = told ? gatherings_.find(told->request) : gatherings_.end();
   if (found == gatherings_.end() || found->second.awaited.erase(from) == 0) return;
   if (told->report && told->report->node == from) found->second.found.replicas.push_back(std::move(*told->report));
+  std::ranges::move(told->denials, std::back_inserter(found->second.found.denials));
   if (found->second.awaited.empty()) finish(found->first);
 }
 

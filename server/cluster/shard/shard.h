@@ -122,7 +122,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   IndexTending index_tending_{part_, ranges_, range_router_, shared_rows_, transactions_};
   IndexWatch index_watch_{part_, ranges_, range_router_, shared_rows_};
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
-  ReplicaReports reports_{part_, ranges_, relay_};
+  ReplicaReports reports_{part_, ranges_, relay_, hub_.users.log};
   LentSessions lent_sessions_{loop_, router_};
   std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // as directory_changed() has seen them last
   bool ending_turn_ = false;

@@ -1,4 +1,5 @@
-// What one replica tells an operator about itself, and the frames that ask for it (docs/internals/formats/peer.md).
+// What a node tells an operator about one replica or about its denials, and the frames that ask for it
+// (docs/internals/formats/peer.md).
 #pragma once
 
 #include <cstdint>
@@ -28,21 +29,30 @@ struct ReplicaReport {
   friend bool operator==(const ReplicaReport&, const ReplicaReport&) = default;
 };
 
+// An entry of ACL LOG.
+struct ReportedDenial {
+  uint64_t node = 0, count = 0, age_ms = 0;
+  std::string reason, context, object, user, client;
+};
+
 struct RangeReport {
-  std::vector<ReplicaReport> replicas;  // by node
-  std::vector<NodeId> unreachable;      // they have not answered, or their build cannot
+  std::vector<ReplicaReport> replicas;       // by node
+  std::vector<NodeId> unreachable;           // they have not answered, or their build cannot
+  std::vector<ReportedDenial> denials = {};  // if they were asked for, in place of replicas
 };
 
 struct ReportRequestFrame {
   uint64_t request = 0;
   RangeId range;
+  bool of_denials = false;  // and of no range
   std::string encode() const;
   static std::optional<ReportRequestFrame> decode(std::string_view frame);
 };
 
 struct ReportFrame {
   uint64_t request = 0;
-  std::optional<ReplicaReport> report;  // none: the sender has no such replica
+  std::optional<ReplicaReport> report;       // none: the sender has no such replica
+  std::vector<ReportedDenial> denials = {};  // only without a report
   std::string encode() const;
   static std::optional<ReportFrame> decode(std::string_view frame);
 };

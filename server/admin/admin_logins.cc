@@ -1,0 +1,239 @@
+#include "server/admin/admin_logins.h"
+
+#include <fmt/format.h>
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <array>
+#include <ranges>
+
+#include "server/admin/admin_api.h"
+#include "server/cluster/node_admin.h"
+#include "server/commands/acl/secrets.h"
+#include "server/commands/acl/user_table.h"
+#include "server/runtime/event_loop.h"
+#include "server/session/users/users.h"
+
+namespace cairn::server {
+namespace {
+
+using Proof = Caller::Proof;
+
+constexpr Duration kUsersLook = 2 * kMillisecond;
+constexpr Duration kUsersAwaited = 8 * kSecond;
+constexpr Duration kRangeLoopAwaited = 3 * kSecond;
+constexpr std::string_view kUnknownUser = "(unknown)";  // What names no user may be a password in the wrong place.
+
+struct WrongLogin {
+  std::string why;
+  std::string user = std::string(kUnknownUser);
+};
+using Identified = std::expected<Caller, WrongLogin>;
+
+Caller caller_for(acl::UserTable::Pointer user, Proof proof) {
+  static_assert(static_cast<int>(acl::Role::kAdmin) == static_cast<int>(Access::kAdmin));
+  const auto role = static_cast<Access>(user->role);
+  return {proof, role, std::move(user)};
+}
+
+std::string from_base64(std::string_view text) {
+  const std::vector<unsigned char> in(text.begin(), text.end());
+  std::vector<unsigned char> out(in.size() + 3);
+  const int size = EVP_DecodeBlock(out.data(), in.data(), static_cast<int>(in.size()));
+  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
+  return {out.begin(), out.begin() + std::max(size - padding, 0)};
+}
+
+// Only stored passwords count: neither `nopass` nor `requirepass` opens this API.
+Identified by_password(const AdminRequest& request, std::string_view encoded, const acl::UserTable& table) {
+  if (!request.tls && !request.from_loopback)
+    return std::unexpected(WrongLogin{"a password is taken only over TLS or loopback"});
+  const std::string pair = from_base64(encoded);
+  WrongLogin wrong{"the user or the password is wrong, or the user is off"};
+  // Names may have colons too.
+  for (size_t colon = pair.find(':'); colon <= acl::UserTable::kNameBytesMax; colon = pair.find(':', colon + 1)) {
+    const auto user = table.find(std::string_view(pair).substr(0, colon));
+    if (user == nullptr && colon != pair.find(':')) continue;
+    const std::string hash = acl::hash_of_secret(std::string_view(pair).substr(colon + 1));
+    if (user == nullptr) continue;
+    const auto is_it = [&](const std::string& known) { return acl::same_hash(known, hash); };
+    if (std::ranges::any_of(user->password_hashes, is_it) && user->enabled) return caller_for(user, Proof::kPassword);
+    wrong.user = user->name;
+  }
+  return std::unexpected(std::move(wrong));
+}
+
+Identified by_token(std::string_view secret, const acl::UserTable& table, uint64_t wall_ms) {
+  const std::string hash = acl::hash_of_secret(secret);
+  for (const auto& [name, user] : table.users()) {
+    for (const acl::Token& token : user->tokens) {
+      if (!acl::same_hash(token.hash, hash)) continue;
+      if (token.expires_ms != 0 && token.expires_ms <= wall_ms)
+        return std::unexpected(WrongLogin{"the token has expired", name});
+      if (!user->enabled) return std::unexpected(WrongLogin{"the user of the token is off", name});
+      return caller_for(user, Proof::kToken);
+    }
+  }
+  return std::unexpected(WrongLogin{"the token is wrong"});
+}
+
+// A caller without a proof has not tried to log in.
+Identified identify(const AdminRequest& request, const acl::UserTable& table) {
+  if (const auto basic = credentials_of(request, "basic")) return by_password(request, *basic, table);
+  if (request.header("authorization") != nullptr)
+    return by_token(credentials_of(request, "bearer").value_or(""), table, RealClock().wall_ms());
+  if (request.certificate_name.empty()) return Caller{};
+  const auto user = table.find(request.certificate_name);
+  if (user != nullptr && user->enabled) return caller_for(user, Proof::kCertificate);
+  return std::unexpected(WrongLogin{"the certificate names no user who is on", request.certificate_name});
+}
+
+Problem login_needed(std::string why, bool with_roles) {
+  return {
+      .status = 401,
+      .detail = std::move(why),
+      .hint = with_roles
+                  ? "Log in as a user with a role: by Basic, a bearer token or a certificate. admin.token is an admin."
+                  : "Send the header Authorization: Bearer TOKEN, with admin.token of this node's configuration."};
+}
+
+}  // namespace
+
+struct AdminLogins::Admission {
+  std::shared_ptr<const AdminRequest> request;
+  const Route* route = nullptr;
+  Admitted done;  // null: it has been called; on the admin thread, as the next one
+  TimerId limit = 0;
+  Duration waited = 0;  // on the range loop
+};
+
+void AdminLogins::adopt(Table table) {
+  const std::scoped_lock lock(mutex_);
+  table_ = std::move(table);
+}
+
+AdminLogins::Table AdminLogins::table() const {
+  static const Table kInitial = std::make_shared<const acl::UserTable>();
+  const std::scoped_lock lock(mutex_);
+  return table_ != nullptr ? table_ : kInitial;
+}
+
+void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Admitted done) const {
+  const auto admission = std::make_shared<Admission>(request, route, std::move(done));
+  const Table last = table();
+  if (route == nullptr || last->version() == 0 || guard_.carries_token(*request)) return decide(*admission, last, false);
+  // What tells why the range loop hangs must not wait for it.
+  if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
+    admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
+      admission->limit = 0;
+      decide(*admission, table(), false);
+    });
+  }
+  sources_.range_executor->post([this, admission] { await_users(admission); });
+}
+
+void AdminLogins::await_users(const std::shared_ptr<Admission>& admission) const {
+  using enum UserStore::Standing;
+  Users& users = sources_.node->users();
+  const UserStore::Standing standing = users.store->standing();
+  if (standing == kAsking && (admission->waited += kUsersLook) < kUsersAwaited) {
+    sources_.range_executor->run_after(kUsersLook, [this, admission] { await_users(admission); });
+    return;
+  }
+  sources_.admin_executor->post([this, admission, outdated = standing == kAsking || standing == kOutdated] {
+    if (admission->limit != 0) sources_.admin_executor->cancel(admission->limit);
+    decide(*admission, table(), outdated);
+  });
+}
+
+void AdminLogins::decide(Admission& admission, const Table& table, bool outdated) const {
+  const Admitted done = std::exchange(admission.done, nullptr);
+  if (!done) return;
+  const AdminRequest& request = *admission.request;
+  const bool with_roles = has_roles(*table);
+  if (!with_roles && !guard_.has_token()) return done(Caller{.role = Access::kAdmin, .users_outdated = outdated});
+  const Identified caller =
+      guard_.carries_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin} : identify(request, *table);
+  if (!caller || caller->proof == Proof::kNone) {
+    guard_.metrics().wrong_token.add();
+    if (!caller) note_refusal(sources_, request, caller.error().user, "auth", "admin-api");
+    const std::string why = !caller ? caller.error().why : with_roles ? "a login is needed" : "a token is needed";
+    return done(std::unexpected(login_needed(why, with_roles)));
+  }
+  if (outdated) return done(std::unexpected(users_outdated()));
+  const Access needed = admission.route != nullptr ? admission.route->access.least : Access::kViewer;
+  if (caller->role < needed) {
+    note_refusal(sources_, request, name_of(*caller), "role", audited_text(request, admission.route));
+    return done(
+        std::unexpected(Problem{.status = 403,
+                                .detail = fmt::format("this needs the role {}, and '{}' has {}", to_string(needed),
+                                                      name_of(*caller), acl::to_string(caller->user->role))}));
+  }
+  if (sources_.audit) {
+    const std::string object = fmt::format("admin-api {}", to_string(caller->proof));
+    sources_.audit({"login", name_of(*caller), request.peer_host, object, "ok"}, true);
+  }
+  done(*caller);
+}
+
+Problem users_outdated() {
+  return {.status = 503,
+          .detail = "this node cannot tell whether its users are current",
+          .hint = "Ask another node, or use admin.token."};
+}
+
+bool has_roles(const acl::UserTable& table) {
+  return std::ranges::any_of(table.users(), [](const auto& one) { return one.second->role != acl::Role::kNone; });
+}
+
+std::string_view to_string(Caller::Proof proof) {
+  constexpr auto kNames = std::to_array<std::string_view>({"none", "admin.token", "password", "token", "certificate"});
+  return kNames.at(static_cast<size_t>(proof));
+}
+
+std::string name_of(const Caller& caller) {
+  if (caller.user != nullptr) return caller.user->name;
+  return caller.proof == Proof::kAdminToken ? "(admin.token)" : "(anybody)";
+}
+
+// Of the query only what the route knows, and no key.
+std::string audited_text(const AdminRequest& request, const Route* route) {
+  if (route == nullptr) return "(no such operation)";
+  const size_t mark = std::min(request.target.find('?'), request.target.size());
+  std::string text = fmt::format("{} {}", route->method, request.target.substr(0, mark));
+  const std::string_view query = std::string_view(request.target).substr(std::min(mark + 1, request.target.size()));
+  for (const auto part : std::views::split(query, '&')) {
+    const std::string_view item(part.begin(), part.end());
+    std::string name;
+    if (!percent_decode(item.substr(0, item.find('=')), true, name)) continue;
+    const auto known = std::ranges::find(route->parameters, name, &Parameter::name);
+    if (known != route->parameters.end() && known->kind != ParameterKind::kBytes)
+      text.append(text.contains('?') ? "&" : "?").append(item);
+  }
+  return text;
+}
+
+void audit(const AdminSources& sources, const AdminRequest& request, std::string_view action, std::string_view object) {
+  if (sources.audit) sources.audit({action, name_of(request.caller), request.peer_host, object, "ok"}, false);
+}
+
+void note_refusal(const AdminSources& sources, const AdminRequest& request, std::string user, std::string reason,
+                  std::string object) {
+  const bool login = reason == "auth";
+  if (sources.audit) {
+    sources.audit({login ? "login" : "denial", user, request.peer_host, login ? object : reason + " " + object,
+                   login ? "WRONGPASS" : "NOPERM"},
+                  false);
+  }
+  object.resize(std::min(object.size(), acl::UserTable::kNameBytesMax));
+  DenialLog::Entry entry{std::move(reason), "admin-api", std::move(object), std::move(user),
+                         "addr=" + request.peer_host};
+  sources.range_executor->post([node = sources.node, login, entry = std::move(entry)]() mutable {
+    if (node == nullptr) return;
+    (login ? node->users().failed_logins : node->users().denials).add();
+    entry.at = node->now();
+    node->users().log.add(std::move(entry));
+  });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,53 @@
+// Who has sent a request to the admin API, and whether his role allows it (docs/operating/access.md).
+#pragma once
+
+#include <expected>
+#include <functional>
+#include <memory>
+#include <mutex>
+
+#include "server/http/http_guard.h"
+#include "server/http/route.h"
+
+namespace cairn::server {
+namespace acl {
+class UserTable;
+}
+struct AdminSources;
+
+// With stored users a request waits on the range loop until the node knows that they are current, as a command does.
+// Thread safety: admit() on the admin thread, adopt() on any.
+class AdminLogins {
+ public:
+  using Table = std::shared_ptr<const acl::UserTable>;
+  using Admitted = std::function<void(const std::expected<Caller, Problem>&)>;
+
+  AdminLogins(const AdminSources& sources, const HttpGuard& guard) : sources_(sources), guard_(guard) {}
+  void adopt(Table table);
+  // `route` is null if the request names none. `done` runs once, on the admin thread.
+  void admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Admitted done) const;
+
+ private:
+  struct Admission;
+  Table table() const;
+  void await_users(const std::shared_ptr<Admission>& admission) const;
+  void decide(Admission& admission, const Table& table, bool outdated) const;
+
+  const AdminSources& sources_;
+  const HttpGuard& guard_;
+  mutable std::mutex mutex_;
+  Table table_;  // null: none was adopted; guarded by mutex_
+};
+
+Problem users_outdated();
+bool has_roles(const acl::UserTable& table);
+std::string_view to_string(Caller::Proof proof);
+// These never show a secret. Thread safety: any thread.
+std::string name_of(const Caller& caller);
+std::string audited_text(const AdminRequest& request, const Route* route);
+void audit(const AdminSources& sources, const AdminRequest& request, std::string_view action, std::string_view object);
+// For ACL LOG, the metrics and the audit log. `reason` is "auth" for a failed login.
+void note_refusal(const AdminSources& sources, const AdminRequest& request, std::string user, std::string reason,
+                  std::string object);
+
+}  // namespace cairn::server

@@ -1,0 +1,341 @@
+// Users, their roles and tokens, and what they were denied.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <openssl/rand.h>
+
+#include <algorithm>
+#include <array>
+
+#include "config/node_config.h"
+#include "server/admin/data_routes.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/wire/replica_report.h"
+#include "server/commands/acl/acl_file.h"
+#include "server/commands/acl/secrets.h"
+#include "server/session/users/users.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr size_t kTokensOfUserMax = 100;
+
+Error no_such(std::string_view what) { return {ErrorCode::kNotFound, fmt::format("no {} of that name", what)}; }
+
+AdminReply refusal_of_edit(const Error& error) {
+  const unsigned status = error.code == ErrorCode::kNotFound ? 404 : error.code == ErrorCode::kInUse ? 409 : 400;
+  return Problem{.status = status, .detail = error.message, .hint = "Nothing was changed"}.reply();
+}
+
+// Without a login the API must not give more than a client without one has.
+std::optional<Problem> refuse_anybody(const AdminSources& s, const RouteCall& call) {
+  if (auto refused = refuse_without_token(s, call)) return refused;
+  if (call.request.caller.proof != Caller::Proof::kNone || s.node->users().table()->default_user()->unrestricted())
+    return std::nullopt;
+  return Problem{.status = 403,
+                 .detail = "clients have rules, and this API needs no login",
+                 .hint = "Set admin.token, and send it as the bearer token."};
+}
+
+bool locks_admins_out(const acl::UserTable& table) {
+  const auto is_admin = [](const auto& one) { return one.second->role == acl::Role::kAdmin && one.second->enabled; };
+  return has_roles(table) && std::ranges::none_of(table.users(), is_admin);
+}
+
+// `edit` gives the reply. The audit log gets `change` once all nodes have it.
+using UserEdit = std::function<Result<AdminReply>(acl::UserTable&)>;
+void change_users(const AdminSources& s, const CallPointer& call, const AdminDone& done, const std::string& change,
+                  const UserEdit& edit) {
+  const bool has_token = s.config != nullptr && !s.config->admin_token.empty();
+  const auto outcome = std::make_shared<Result<AdminReply>>();
+  const auto checked = [edit, outcome, has_token](acl::UserTable& table) -> Result<void> {
+    const bool locked = locks_admins_out(table);
+    *outcome = edit(table);
+    if (*outcome && !has_token && !locked && locks_admins_out(table))
+      *outcome = Error{ErrorCode::kInUse, "there would be roles, but neither an admin who is on nor admin.token"};
+    return *outcome ? Result<void>() : outcome->error();
+  };
+  if (is_dry_run(*call)) {
+    acl::UserTable copy = *s.node->users().table();
+    return done(checked(copy) ? **outcome : refusal_of_edit(outcome->error()));
+  }
+  s.node->users().store->edit(checked, [&s, call, done, change, outcome](std::string_view reply) {
+    if (!*outcome) return done(refusal_of_edit(outcome->error()));
+    if (reply.starts_with('-')) {
+      return done(Problem{.status = reply.starts_with("-ERR ") ? 409U : 503U,
+                          .detail = std::string(reply.substr(1, reply.find('\r') - 1))}
+                      .reply());
+    }
+    audit(s, call->request, "users", change);
+    done(**outcome);
+  });
+}
+
+json user_json(const acl::User& user) {
+  acl::Words rules = user.words({});
+  std::erase_if(rules, [&](const std::string& rule) {
+    return rule.starts_with('#') || rule == "on" || rule == "off" || rule == "nopass" || rule == user.payload_flag;
+  });
+  json object = {{"role", acl::to_string(user.role)},
+                 {"enabled", user.enabled},
+                 {"nopass", user.no_password},
+                 {"requirepass", user.node_passwords},
+                 {"passwords", user.password_hashes.size()},
+                 {"tokens", user.tokens.size()}};
+  put_bytes_as(object, "name", user.name);
+  put_bytes_as(object, "rules", acl::joined(rules));
+  return object;
+}
+
+void list_users(const AdminSources& s, const CallPointer&, const AdminDone& done) {
+  json list = json::array();
+  for (const auto& [name, user] : s.node->users().table()->users()) list.push_back(user_json(*user));
+  done(json_reply(list));
+}
+
+void get_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const auto user = s.node->users().table()->find(*call->text("name"));
+  done(user != nullptr ? json_reply(user_json(*user))
+                       : Problem{.status = 404, .detail = no_such("user").message, .field = "name"}.reply());
+}
+
+acl::Words rules_of_change(const json& body, bool is_new) {
+  acl::Words rules;
+  if (is_new) rules.emplace_back("on");
+  if (body.contains("rules")) {
+    rules.insert(rules.end(), {"clearselectors", "nocommands", "resetkeys", "resetchannels", "alldbs"});
+    std::ranges::move(acl::split_at_blanks(body.value("rules", "")), std::back_inserter(rules));
+  }
+  if (body.contains("enabled")) rules.emplace_back(body.value("enabled", true) ? "on" : "off");
+  if (body.contains("password")) rules.insert(rules.end(), {"resetpass", ">" + body.value("password", "")});
+  return rules;
+}
+
+Result<AdminReply> edit_user(acl::UserTable& table, const std::string& name, const json& body, uint32_t level) {
+  const bool is_new = table.find(name) == nullptr;
+  CAIRN_TRY_VOID(acl::apply_rules(table, name, {}, level));
+  if (const auto role = acl::parse_role(body.value("role", ""))) {
+    if (name == acl::kDefaultName && *role != acl::Role::kNone)
+      return acl::rule_error("`default` cannot have a role: it is every client that names no user");
+    acl::User user = *table.find(name);
+    user.role = *role;
+    if (*role == acl::Role::kNone) user.tokens.clear();
+    table.put(std::move(user));
+  }
+  CAIRN_TRY_VOID(acl::apply_rules(table, name, rules_of_change(body, is_new), level));
+  return json_reply(user_json(*table.find(name)), is_new ? 201 : 200);
+}
+
+void put_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const std::string& name = *call->text("name");
+  std::string change = "set " + name;
+  for (const auto& [member, value] : call->body.items())
+    change += " " + member + (member == "role" ? "=" + value.get<std::string>() : "");
+  change_users(s, call, done, change, [call, level = s.node->level()](acl::UserTable& table) {
+    return edit_user(table, *call->text("name"), call->body, level);
+  });
+}
+
+void delete_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const std::string& name = *call->text("name");
+  change_users(s, call, done, "delete " + name, [name](acl::UserTable& table) -> Result<AdminReply> {
+    if (name == acl::kDefaultName) return Error{ErrorCode::kInUse, "`default` cannot be deleted; switch it off"};
+    CAIRN_TRY(const bool was_there, table.delete_user(name, acl::Role::kAdmin));
+    if (!was_there) return no_such("user");
+    return json_reply({{"deleted", name}});
+  });
+}
+
+void import_users(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const Result<acl::AclFile> file = acl::AclFile::parse(call->request.body);
+  if (!file) return done(refusal_of_edit(file.error()));
+  std::string change = "import";
+  for (const acl::AclFile::Line& line : file->lines) change += " " + line.user;
+  change_users(
+      s, call, done, change,
+      [file = *file, dry_run = is_dry_run(*call),
+       level = s.node->level()](acl::UserTable& table) -> Result<AdminReply> {
+        acl::Words created, replaced;
+        for (const auto& line : file.lines) (table.find(line.user) ? replaced : created).push_back(line.user);
+        CAIRN_TRY_VOID(file.apply_to(table, level));
+        return json_reply({{"dry_run", dry_run}, {"created", created}, {"replaced", replaced}, {"notes", file.notes}});
+      });
+}
+
+json token_json(const std::string& user, const acl::Token& token) {
+  return {{"user", user},
+          {"name", token.name},
+          {"expires_ms", token.expires_ms != 0 ? json(token.expires_ms) : json(nullptr)}};
+}
+
+void list_tokens(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const Caller& caller = call->request.caller;
+  json list = json::array();
+  for (const auto& [name, user] : s.node->users().table()->users()) {
+    if (caller.role != Access::kAdmin && name != caller.user->name) continue;
+    for (const acl::Token& token : user->tokens) list.push_back(token_json(name, token));
+  }
+  done(json_reply(list));
+}
+
+// Whose tokens the request is about. `named` is empty for the caller's own.
+std::expected<std::string, Problem> token_owner(const AdminSources& s, const RouteCall& call,
+                                                const std::string& named) {
+  const Caller& caller = call.request.caller;
+  if (named.empty() && caller.user == nullptr)
+    return std::unexpected(Problem{.status = 400, .detail = "name the user of the token", .field = "user"});
+  if (named.empty()) return caller.user->name;
+  if (caller.role == Access::kAdmin || named == caller.user->name) return named;
+  note_refusal(s, call.request, name_of(caller), "role", "tokens of " + named);
+  return std::unexpected(Problem{.status = 403, .detail = "the tokens of another user need the role admin"});
+}
+
+Result<void> add_token(acl::UserTable& table, const std::string& owner, const acl::Token& token, uint64_t now_ms) {
+  if (table.find(owner) == nullptr) return no_such("user");
+  acl::User user = *table.find(owner);
+  const auto conflict = [](std::string why) { return Error{ErrorCode::kInUse, std::move(why)}; };
+  if (user.role == acl::Role::kNone) return conflict("the user has no role, so a token would open nothing");
+  std::erase_if(user.tokens, [&](const acl::Token& old) {
+    return old.hash == token.hash || (old.expires_ms != 0 && old.expires_ms <= now_ms);
+  });
+  if (std::ranges::count(user.tokens, token.name, &acl::Token::name) != 0)
+    return conflict("the user has a token of that name");
+  if (user.tokens.size() >= kTokensOfUserMax) return conflict(fmt::format("the user has {} tokens", kTokensOfUserMax));
+  user.tokens.push_back(token);
+  table.put(std::move(user));
+  return {};
+}
+
+void create_token(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const auto owner = token_owner(s, *call, call->body.value("user", ""));
+  if (!owner) return done(owner.error().reply());
+  const Caller& caller = call->request.caller;
+  if (caller.proof == Caller::Proof::kToken && caller.role != Access::kAdmin) {  // It would outlive its revocation.
+    return done(Problem{.status = 403, .detail = "a token makes no token", .hint = "Log in by password or certificate."}
+                    .reply());
+  }
+  const std::string name = call->body.value("name", "");
+  if (std::ranges::any_of(name, [](unsigned char c) { return c < ' '; }))
+    return done(Problem{.status = 400, .detail = "`name` holds control characters", .field = "name"}.reply());
+  std::array<unsigned char, 32> bytes{};
+  if (RAND_bytes(bytes.data(), bytes.size()) != 1)
+    return done(Problem{.status = 503, .detail = "the system gives no random bytes"}.reply());
+  const std::string secret = fmt::format("cairn_{:02x}", fmt::join(bytes, ""));
+  const uint64_t now_ms = s.node->wall_ms(), lifetime_s = call->body.value("lifetime_s", uint64_t{0});
+  const acl::Token token{name, acl::hash_of_secret(secret), lifetime_s != 0 ? now_ms + lifetime_s * 1000 : 0};
+  change_users(s, call, done, fmt::format("create token {} of {}", name, *owner),
+               [owner = *owner, token, secret, now_ms](acl::UserTable& table) -> Result<AdminReply> {
+                 CAIRN_TRY_VOID(add_token(table, owner, token, now_ms));
+                 json made = token_json(owner, token);
+                 made["token"] = secret;
+                 return json_reply(made, 201);
+               });
+}
+
+void revoke_token(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const auto owner = token_owner(s, *call, call->text("user") != nullptr ? *call->text("user") : "");
+  if (!owner) return done(owner.error().reply());
+  const std::string& name = *call->text("name");
+  change_users(s, call, done, fmt::format("revoke token {} of {}", name, *owner),
+               [owner = *owner, name](acl::UserTable& table) -> Result<AdminReply> {
+                 if (table.find(owner) == nullptr) return no_such("user");
+                 acl::User user = *table.find(owner);
+                 if (std::erase_if(user.tokens, [&](const acl::Token& one) { return one.name == name; }) == 0)
+                   return no_such("token");
+                 table.put(std::move(user));
+                 return json_reply({{"deleted", name}});
+               });
+}
+
+void list_denials(const AdminSources& s, const CallPointer&, const AdminDone& done) {
+  s.node->gather_denials([&s, done](RangeReport found) {
+    std::ranges::stable_sort(found.denials, {}, &ReportedDenial::age_ms);
+    json entries = json::array(), unreachable = json::array();
+    for (const ReportedDenial& d : found.denials) {
+      json& entry = entries.emplace_back(json{
+          {"node", d.node}, {"count", d.count}, {"age_ms", d.age_ms}, {"reason", d.reason}, {"context", d.context}});
+      // What names no user may be a password in the wrong place.
+      const bool known = d.reason != "auth" || s.node->users().table()->find(d.user) != nullptr;
+      put_bytes_as(entry, "user", known ? d.user : "(unknown)");
+      put_bytes_as(entry, "object", d.object);
+      put_bytes_as(entry, "client", d.client);
+    }
+    for (const NodeId node : found.unreachable) unreachable.push_back(node.value);
+    done(json_reply({{"entries", std::move(entries)}, {"unreachable", std::move(unreachable)}}));
+  });
+}
+
+void who_am_i(const CallPointer& call, const AdminDone& done) {
+  const Caller& caller = call->request.caller;
+  done(json_reply({{"user", caller.user != nullptr ? json(caller.user->name) : json(nullptr)},
+                   {"role", to_string(caller.role)},
+                   {"login", to_string(caller.proof)}}));
+}
+
+using UserHandler = void (*)(const AdminSources&, const CallPointer&, const AdminDone&);
+Route user_route(const AdminSources& s, std::string_view method, std::string_view path, std::string_view id,
+                 std::string_view summary, Access access, std::vector<Answer> answers, UserHandler run,
+                 std::vector<Parameter> parameters = {}, std::string_view body = {}) {
+  if (path.contains('{') || id == "createToken")
+    answers.push_back({404, kProblemJson, "Problem", "No such user or token"});
+  if (method != "GET") answers.push_back({409, kProblemJson, "Problem", "It cannot be, and why"});
+  return {.method = method,
+          .path = path,
+          .id = id,
+          .summary = summary,
+          .access = access,
+          .parameters = std::move(parameters),
+          .body = body,
+          .answers = std::move(answers),
+          .run = [&s, run](const CallPointer& call, const AdminDone& done) {
+            const auto refused = refuse_anybody(s, *call);
+            refused ? done(refused->reply()) : run(s, call, done);
+          }};
+}
+
+}  // namespace
+
+void add_user_routes(RouteTable& table, const AdminSources& s) {
+  using enum Access;
+  const Parameter user{.name = "name", .help = "name of the user", .example = "default"};
+  table.push_back({.method = "GET",
+                   .path = "/v1/whoami",
+                   .id = "whoAmI",
+                   .summary = "The user and the role of this request",
+                   .access = kViewer,
+                   .runs_on = RunsOn::kAdminThread,
+                   .parameters = {},
+                   .body = {},
+                   .answers = {{200, kJson, "Caller", "As this node sees him"}},
+                   .run = who_am_i});
+  table.push_back(user_route(s, "GET", "/v1/users", "listUsers", "The users, with their roles and rules", kAdmin,
+                             {{200, kJson, "Users", "By name"}}, list_users));
+  table.push_back(user_route(s, "GET", "/v1/users/{name}", "getUser", "One user", kAdmin,
+                             {{200, kJson, "User", "The user"}}, get_user, {user}));
+  table.push_back(user_route(s, "PUT", "/v1/users/{name}", "putUser",
+                             "Creates a user, or replaces his role, rules or password", kAdmin,
+                             {{200, kJson, "User", "As he is on all nodes"}, {201, kJson, "User", "He is new"}},
+                             put_user, {user}, "UserChange"));
+  table.push_back(user_route(s, "DELETE", "/v1/users/{name}", "deleteUser",
+                             "Deletes a user, and closes his connections", kAdmin,
+                             {{200, kJson, "Deleted", "He is gone"}}, delete_user, {user}));
+  table.push_back(user_route(s, "GET", "/v1/tokens", "listTokens", "The caller's tokens; for an admin, all", kViewer,
+                             {{200, kJson, "Tokens", "Without their secrets"}}, list_tokens));
+  table.push_back(user_route(
+      s, "POST", "/v1/tokens", "createToken", "Makes a bearer token for the caller; an admin may name another user",
+      kViewer, {{201, kJson, "Token", "With its secret, which is shown only now"}}, create_token, {}, "NewToken"));
+  table.push_back(user_route(s, "DELETE", "/v1/tokens/{name}", "revokeToken", "Revokes a token", kViewer,
+                             {{200, kJson, "Deleted", "It is gone"}}, revoke_token,
+                             {{.name = "name", .help = "name of the token", .example = "laptop"},
+                              {.name = "user", .help = "its user, if that is not the caller", .example = "alice"}}));
+  table.push_back(user_route(s, "POST", "/v1/acl/import", "importUsers",
+                             "Takes the users of an ACL file or a redis.conf, all or none", kAdmin,
+                             {{200, kJson, "Import", "What has changed, or would"}}, import_users,
+                             {dry_run_parameter()}, R"({"type": "string", "description": "the file"})"));
+  table.back().body_type = "text/plain";
+  table.push_back(user_route(s, "GET", "/v1/acl/log", "getAclLog", "The latest denials and failed logins of all nodes",
+                             kAdmin, {{200, kJson, "AclLog", "The newest first"}}, list_denials));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,151 @@
+// cairnd user, cairnd token and cairnd acl.
+#include <fmt/format.h>
+
+#include "server/cli/operator/operator_call.h"
+#include "server/cli/operator/operator_commands.h"
+#include "server/cli/parts/terminal_text.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+JsonView bytes_cell(const std::string& name) {
+  return [name](const json& item) {
+    return item.contains(name) ? value_cell(item.at(name)) : escaped_cell(item.at(name + "_escaped"));
+  };
+}
+
+std::string users_view(const json& users) {
+  return table_view({{"USER", "", bytes_cell("name")},
+                     {"ROLE", "/role"},
+                     {"ON", "/enabled"},
+                     {"PASSWORDS", "/passwords"},
+                     {"TOKENS", "/tokens"},
+                     {"RULES", "", bytes_cell("rules")}})(users);
+}
+
+JsonView deleted_view(std::string_view what) {
+  return
+      [what](const json& answer) { return terminal_text(value_cell(answer.at("deleted")) + std::string(what)) + "\n"; };
+}
+
+std::string user_path(const OperatorCall& call) { return "/v1/users/" + url_text(call.input.text("name")); }
+
+Result<void> set_user(const OperatorCall& call) {
+  const CliInput& input = call.input;
+  if (input.has("--on") && input.has("--off")) return Error{ErrorCode::kInvalidArgument, "give either --on or --off"};
+  json change = json::object();
+  if (input.has("--role")) change["role"] = input.text("--role");
+  if (input.has("--rules")) change["rules"] = input.text("--rules");
+  if (input.has("--on") || input.has("--off")) change["enabled"] = input.has("--on");
+  if (input.has("--new-password-file")) {
+    CAIRN_TRY(change["password"], password_of_file(input.text("--new-password-file")));
+  }
+  CAIRN_TRY(const json user, call.client.call("PUT", user_path(call), change));
+  call.show(user, [](const json& one) { return users_view(json::array({one})); });
+  return {};
+}
+
+Result<void> delete_user(const OperatorCall& call) {
+  CAIRN_TRY_VOID(call.client.get(user_path(call)));
+  CAIRN_TRY_VOID(call.confirm("the user " + call.input.text("name") + " is deleted, with his tokens and connections"));
+  CAIRN_TRY(const json answer, call.client.call("DELETE", user_path(call)));
+  call.show(answer, deleted_view(" is deleted"));
+  return {};
+}
+
+Result<void> create_token(const OperatorCall& call) {
+  json wanted = {{"name", call.input.text("name")}};
+  if (call.input.has("--for")) wanted["user"] = call.input.text("--for");
+  if (call.input.has("--lifetime")) wanted["lifetime_s"] = call.number("--lifetime");
+  CAIRN_TRY(const json token, call.client.call("POST", "/v1/tokens", wanted));
+  call.show(token, [](const json& made) { return terminal_text(value_cell(made.at("token"))) + "\n"; });
+  return {};
+}
+
+Result<void> revoke_token(const OperatorCall& call) {
+  const std::string query = call.input.has("--for") ? "?user=" + url_text(call.input.text("--for")) : "";
+  CAIRN_TRY(const json answer, call.client.call("DELETE", "/v1/tokens/" + url_text(call.input.text("name")) + query));
+  call.show(answer, deleted_view(" is revoked"));
+  return {};
+}
+
+std::string import_view(const json& answer) {
+  std::string text = answer.at("dry_run").get<bool>() ? "dry run: nothing was changed\n" : "";
+  for (const char* what : {"created", "replaced"}) {
+    if (!answer.at(what).empty())
+      text += terminal_text(fmt::format("{}: {}", what, value_cell(answer.at(what)))) + "\n";
+  }
+  for (const json& note : answer.at("notes")) text += terminal_text(value_cell(note)) + "\n";
+  return text;
+}
+
+Result<void> import_users(const OperatorCall& call) {
+  const std::string path = call.input.text("file");
+  CAIRN_TRY(const std::string text, text_of_file(path));
+  if (text.empty()) return Error{ErrorCode::kInvalidArgument, path + ": it is empty"};
+  CAIRN_TRY(const HttpAnswer answer,
+            call.client.send("POST", call.with_query("/v1/acl/import", {"--dry-run"}), text, "text/plain"));
+  call.show(json::parse(answer.body), import_view);
+  return {};
+}
+
+std::string denials_view(const json& log) {
+  const auto seconds = [](const json& ms) { return std::to_string(ms.get<uint64_t>() / 1000); };
+  std::string text = table_view({{"NODE", "/node"},
+                                 {"AGE S", "/age_ms", seconds},
+                                 {"COUNT", "/count"},
+                                 {"USER", "", bytes_cell("user")},
+                                 {"REASON", "/reason"},
+                                 {"CONTEXT", "/context"},
+                                 {"OBJECT", "", bytes_cell("object")}})(log.at("entries"));
+  for (const json& node : log.at("unreachable"))
+    text += fmt::format("node {} has not answered\n", node.get<uint64_t>());
+  return text;
+}
+
+OperatorRun listing(std::string path, JsonView view) {
+  return [path = std::move(path), view = std::move(view)](const OperatorCall& call) { return call.list(path, view); };
+}
+
+}  // namespace
+
+void add_user_commands(CliTable& table) {
+  const CliArgument user{"name", "USER", "name of the user", true}, token{"name", "TOKEN", "name of the token", true};
+  const CliArgument owner{"--for", "USER", "whose token it is; default: who has logged in"};
+  table.insert(
+      table.end(),
+      {{.name = "user", .summary = "users and their roles"},
+       operator_command("user list", "show the users", {}, listing("/v1/users", users_view)),
+       operator_command("user show", "show one user", {user},
+                        [](const OperatorCall& call) { return call.list(user_path(call), fields_view); }),
+       operator_command("user set", "create a user, or change what is named",
+                        {user,
+                         {"--role", "ROLE", "in the admin API", false, false, {"none", "viewer", "operator", "admin"}},
+                         {"--rules", "RULES", "as for ACL SETUSER, in one word; they replace his rights"},
+                         {"--new-password-file", "FILE", "its first line replaces his passwords; - is standard input"},
+                         {"--on", "", "let him log in, as a new user may"},
+                         {"--off", "", "refuse his logins and tokens"}},
+                        set_user),
+       operator_command("user delete", "delete a user, and close his connections", {user, kYesOption}, delete_user),
+       operator_command("user whoami", "show the user and the role of this login", {},
+                        listing("/v1/whoami", fields_view)),
+       {.name = "token", .summary = "bearer tokens of the admin API"},
+       operator_command("token list", "show the tokens, without their secrets", {},
+                        listing("/v1/tokens",
+                                table_view({{"USER", "/user"},
+                                            {"NAME", "/name"},
+                                            {"EXPIRES", "/expires_ms",
+                                             [](const json& ms) { return ms.is_null() ? "never" : time_cell(ms); }}}))),
+       operator_command("token create", "make a token, and print it once",
+                        {token, owner, {"--lifetime", "SECONDS", "until it expires; default: never"}}, create_token),
+       operator_command("token revoke", "end a token", {token, owner}, revoke_token),
+       {.name = "acl", .summary = "Redis' files of users, and what was denied"},
+       operator_command("acl import", "take the users of an ACL file or a redis.conf, all or none",
+                        {{"file", "FILE", "- is standard input", true}, kDryRunOption}, import_users),
+       operator_command("acl log", "show the latest denials and failed logins of all nodes", {},
+                        listing("/v1/acl/log", denials_view))});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,141 @@
+#include "server/daemon/audit_log.h"
+
+#include <fcntl.h>
+#include <fmt/chrono.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <system_error>
+
+#include "server/admin/data_routes.h"
+#include "server/observe/logging.h"
+
+namespace cairn::server {
+namespace {
+
+// A pipe that nobody reads must not hold the node.
+Result<int> open_audit_file(const std::string& path) {
+  const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK, 0600);
+  if (fd >= 0) return fd;
+  return Error{ErrorCode::kInvalidArgument,
+               fmt::format("audit.file {} cannot be opened: {}", path, std::generic_category().message(errno))};
+}
+
+// Each connection of a client has another port. The admin API names none.
+std::string_view without_port(std::string_view address) {
+  const size_t colon = address.rfind(':');
+  const bool has_port = colon != std::string_view::npos && (address.find(':') == colon || address.starts_with('['));
+  return has_port ? address.substr(0, colon) : address;
+}
+
+}  // namespace
+
+AuditLog::~AuditLog() {
+  if (!thread_.joinable()) return;
+  {
+    const std::scoped_lock lock(mutex_);
+    stops_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+  ::close(fd_);
+}
+
+Result<void> AuditLog::start(const std::string& path) {
+  path_ = path;
+  CAIRN_TRY(fd_, open_audit_file(path));
+  thread_ = std::thread([this] {
+    pthread_setname_np(pthread_self(), "cairn-audit");
+    sigset_t signals;  // The reader of a pipe may go.
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGPIPE);
+    pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+    work();
+  });
+  return {};
+}
+
+void AuditLog::note(const AuditEvent& event, bool often) {
+  const auto cut = [](std::string_view text) { return std::string(text.substr(0, kTextBytesMax)); };
+  Line line{clock_.wall_ms(), 1, cut(event.action), cut(event.user), cut(event.address), cut(event.object),
+            cut(event.result)};
+  const bool failed = event.result != "ok" && event.result != "begun" && event.result != "in EXEC";
+  const std::scoped_lock lock(mutex_);
+  if (often || failed) {
+    const std::string kind = fmt::format("{} {} {} {} {} {}", line.action, line.result, without_port(line.address),
+                                         line.user.size(), line.user, line.object);
+    if (const auto known = repeated_.find(kind); known != repeated_.end()) {
+      line.count += known->second.line.count;
+      known->second.line = std::move(line);
+      return;
+    }
+    if (repeated_.size() < kRepeatedMax) repeated_[kind] = {clock_.now(), {0, 0, {}, {}, {}, {}, {}}};
+  }
+  if (waiting_.size() >= kWaitingMax) return lost_.add();
+  waiting_.push_back(std::move(line));
+  changed_.notify_one();
+}
+
+void AuditLog::reopen() {
+  const std::scoped_lock lock(mutex_);
+  reopens_ = true;
+  changed_.notify_one();
+}
+
+void AuditLog::take_repeated(std::vector<Line>& lines, bool all) {
+  const Instant now = clock_.now();
+  std::erase_if(repeated_, [&](const auto& one) {
+    if (!all && now < one.second.since + kTogether) return false;
+    if (one.second.line.count != 0) lines.push_back(one.second.line);
+    return true;
+  });
+}
+
+void AuditLog::work() {
+  for (bool last = false; !last;) {
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, std::chrono::seconds(1), [this] { return stops_ || reopens_ || !waiting_.empty(); });
+    last = stops_;
+    const bool reopens = std::exchange(reopens_, false);
+    std::vector<Line> lines = std::exchange(waiting_, {});
+    take_repeated(lines, last || reopens);
+    lock.unlock();
+    if (reopens) open_anew();
+    for (const Line& line : lines) write(line);
+    if (lost_.get() != lost_told_ && !failing_) write({clock_.wall_ms(), 1, "audit", {}, {}, {}, "lost"});
+  }
+}
+
+void AuditLog::open_anew() {
+  const Result<int> fd = open_audit_file(path_);
+  if (!fd) return log_line(LogLevel::kError, fd.error().message + "; the lines go on in the old file");
+  ::close(std::exchange(fd_, *fd));
+  failing_ = false;
+}
+
+void AuditLog::write(const Line& line) {
+  const auto second = static_cast<std::time_t>(line.wall_ms / 1000);
+  nlohmann::json object = {{"time", fmt::format("{:%FT%T}.{:03}Z", fmt::gmtime(second), line.wall_ms % 1000)},
+                           {"node", node_.load()},
+                           {"action", line.action},
+                           {"address", line.address},
+                           {"result", line.result},
+                           {"count", line.count}};
+  put_bytes_as(object, "user", line.user);
+  put_bytes_as(object, "object", line.object);
+  const uint64_t lost = lost_.get();
+  if (lost != lost_told_) object["lost"] = lost - lost_told_;
+  const std::string text =
+      (torn_ ? "\n" : "") + object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
+  const ssize_t written = ::write(fd_, text.data(), text.size());
+  const bool whole = written == std::ssize(text);
+  if (written > 0) torn_ = !whole;
+  if (whole) lost_told_ = lost;
+  if (!whole) lost_.add();
+  if (std::exchange(failing_, !whole) || whole) return;
+  log_line(LogLevel::kError, fmt::format("audit.file {} loses lines: {}", path_,
+                                         std::generic_category().message(written < 0 ? errno : ENOSPC)));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,124 @@
+#include "server/daemon/user_file.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include <system_error>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "server/commands/acl/user_table.h"
+#include "server/observe/logging.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kUsersMagic = "CAIRNUS1";
+
+std::string user_file_bytes(const std::string& row) {
+  std::string bytes(kUsersMagic);
+  put_u32(bytes, crc32c(row));
+  return bytes + row;
+}
+
+Result<acl::UserTable> table_of_user_file(std::string_view bytes) {
+  constexpr size_t kHeadBytes = kUsersMagic.size() + 4;
+  const auto damaged = [](std::string why) { return Error{ErrorCode::kCorruption, std::move(why)}; };
+  if (bytes.size() <= kHeadBytes) return damaged("it is too short");
+  if (!bytes.starts_with(kUsersMagic)) return damaged("it is no file of users, or one of a later version");
+  const std::string row(bytes.substr(kHeadBytes));
+  if (user_file_bytes(row) != bytes) return damaged("its checksum is wrong");
+  acl::UserTable table = acl::UserTable::decode(row);
+  if (table.encode() != row) return damaged("this version cannot read its users");
+  return table;
+}
+
+// That a role exists closes the admin API too.
+Users::Table closed_user_table() {
+  acl::UserTable table;
+  table.next_version();
+  table.put({.name = std::string(acl::kDefaultName), .role = acl::Role::kViewer});
+  return std::make_shared<const acl::UserTable>(std::move(table));
+}
+}  // namespace
+
+UserFile::~UserFile() {
+  if (!thread_.joinable()) return;
+  {
+    const std::scoped_lock lock(mutex_);
+    stops_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+Users::Table UserFile::load() {
+  exists_ = ::access(path_.c_str(), F_OK) == 0;
+  if (!exists_) return nullptr;
+  const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path_);
+  Result<acl::UserTable> table = bytes ? table_of_user_file(*bytes) : bytes.error();
+  if (!table) {
+    log_line(LogLevel::kError, fmt::format("{} cannot be used: {}. No user logs in until group 0 has told the users",
+                                           path_, table.error().message));
+    return closed_user_table();
+  }
+  written_ = *bytes;
+  return std::make_shared<const acl::UserTable>(std::move(*table));
+}
+
+void UserFile::save(Users::Table table) {
+  if (!thread_.joinable()) {
+    if (table->version() == 0 && !exists_) return;
+    thread_ = std::thread([this] {
+      pthread_setname_np(pthread_self(), "cairn-users");
+      work();
+    });
+  }
+  const std::scoped_lock lock(mutex_);
+  next_ = std::move(table);
+  changed_.notify_one();
+}
+
+// A table that could not be written is tried again every few seconds.
+void UserFile::work() {
+  Users::Table unwritten;
+  for (bool last = false; !last;) {
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, std::chrono::seconds(5), [this] { return stops_ || next_ != nullptr; });
+    last = stops_;
+    const bool is_new = next_ != nullptr;
+    if (is_new) unwritten = std::exchange(next_, nullptr);
+    lock.unlock();
+    if (unwritten == nullptr) continue;
+    const Result<void> done = write(*unwritten);
+    if (done) unwritten.reset();
+    if (!done && is_new)
+      log_line(LogLevel::kWarn, fmt::format("{} could not be written: {}", path_, done.error().message));
+  }
+}
+
+Result<void> UserFile::write(const acl::UserTable& table) {
+  const auto fs = storage::make_real_file_system();
+  if (table.version() == 0) {
+    written_.clear();
+    return ::unlink(path_.c_str()) == 0 ? fs->sync_dir(dir_) : Result<void>();
+  }
+  std::string bytes = user_file_bytes(table.encode());
+  if (bytes == written_) return {};
+  const std::string fresh = path_ + ".tmp";
+  ::unlink(fresh.c_str());
+  const int fd = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);  // It has hashes of passwords.
+  if (fd < 0) return Error{ErrorCode::kIoError, std::generic_category().message(errno)};
+  ::close(fd);
+  CAIRN_TRY(const auto file, fs->open(fresh, storage::OpenMode::kReadWrite));
+  CAIRN_TRY_VOID(file->write_at(0, bytes));
+  CAIRN_TRY_VOID(file->sync());
+  CAIRN_TRY_VOID(fs->rename(fresh, path_));
+  CAIRN_TRY_VOID(fs->sync_dir(dir_));
+  written_ = std::move(bytes);
+  return {};
+}
+
+}  // namespace cairn::server
