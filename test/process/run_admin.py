@@ -104,6 +104,7 @@ def request_body(document, operation):
 OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409}
 ONCE = ("createKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
 PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them
+OF_USERS = ("putUser", "deleteUser", "createToken", "revokeToken", "importUsers")  # run_roles.py does
 
 
 def check_order(port, document, operation, target):
@@ -145,7 +146,7 @@ def every_operation(workspace):
                 jsonschema.validate(parameter["example"], parameter["schema"])
                 if parameter["in"] == "path":
                     target = target.replace("{%s}" % parameter["name"], str(parameter["example"]))
-            if operation["operationId"] in ONCE + PROTOBUF:
+            if operation["operationId"] in ONCE + PROTOBUF + OF_USERS:
                 continue
             if method == "post" and "dry_run" in (parameter["name"] for parameter in operation["parameters"]):
                 check_order(port, document, operation, target)

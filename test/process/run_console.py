@@ -13,6 +13,7 @@ from browser import Browser
 from cluster import Cluster, Runner, expect, http_get, wait_for
 from operations import contend, get
 from run_admin import TOKEN, single
+from run_roles import set_user
 
 SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
 
@@ -161,6 +162,59 @@ def asks_for_the_token(workspace):
         browser.close()
 
 
+def follows_the_role(workspace):
+    node = single(workspace, {"admin.token": TOKEN})
+    odd = "<img/src=x>é"
+    for name, role in (("ada", "admin"), ("otto", "operator"), (odd, "viewer"), ("shop", "none")):
+        set_user(node, name, role=role, password="pä ss:" + role, rules="~shop:* +@read")
+    browser = Browser(workspace.path)
+
+    def log_in(name, password):
+        browser.until("document.getElementById('gate')?.hidden === false", "the login")
+        browser.value("user.value = %s; token.value = %s; gate.requestSubmit()" % (json.dumps(name), json.dumps(password)))
+
+    def shown():
+        return set(browser.value("[...document.querySelectorAll('main .act, #views a')].filter(e => e.checkVisibility()).map(e => e.innerText)"))
+
+    try:
+        browser.open("http://127.0.0.1:%d/" % node.admin)
+        for name, password, told in (("ada", "wrong", "password is wrong"), ("shop", "pä ss:none", "has none")):
+            log_in(name, password)
+            browser.until("!wrong.hidden && wrong.innerText.includes('%s')" % told, "why %s stays out" % name)
+        shoot(browser, workspace, "login")
+        seen = {}
+        for name, role in ((odd, "viewer"), ("otto", "operator"), ("ada", "admin")):
+            if seen:
+                browser.value("document.getElementById('log-out').click()")
+            log_in(name, "pä ss:" + role)
+            browser.until("!board.hidden && document.querySelector('#ranges tbody tr') !== null", "the board")
+            expect(browser.text("#caller-name") == "%s · %s" % (name, role), "who has logged in")
+            seen[role] = shown()
+        expect(seen["viewer"] == {"Cluster", "Range", "Ring", "Commands", "Protocols"}, "a viewer sees %s" % seen["viewer"])
+        expect("Drain" in seen["operator"] and seen["admin"] - seen["operator"] == {"Users", "Decommission", "Change", "New keyspace…", "Add a node…"},
+               "the buttons of the roles: %s" % seen)
+        browser.value("location.hash = 'users'; document.getElementById('new-user').click()")
+        save = "{ const f = document.getElementById('user-form'); f.user.value = 'new'; f.password.value = 'secret'; f.rules.value = '%s'; f.requestSubmit() }"
+        browser.value(save % "+nosuch")
+        browser.until("document.getElementById('user-wrong').innerText.includes('+nosuch')", "a wrong rule is told")
+        shoot(browser, workspace, "user-form")
+        browser.value(save % "~new:* +get")
+        browser.until("users.innerText.includes('~new:*') && denials.innerText.includes('shop')", "the new user, and the denials")
+        with node.client_connection() as client:
+            expect(client("AUTH", "new", "secret") == b"OK" and client("GET", "new:1") is None, "the new user logs in")
+        expect(odd in browser.text("#users") and browser.value("users.querySelector('img')") is None, "a name stays text")
+        expect(browser.value("JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])") == '[0,0,""]', "a secret is kept")
+        shoot(browser, workspace, "users")
+        browser.size(390, 800, dark=True, mobile=True)
+        fits(browser, 390)
+        shoot(browser, workspace, "users-phone")
+        set_user(node, "ada", enabled=False)
+        browser.until("document.getElementById('gate')?.hidden === false && users.tBodies[0].rows.length === 0", "the end of the login")
+        clean(browser, node.admin, allowed=("400", "401", "403"))
+    finally:
+        browser.close()
+
+
 def draws_series(workspace):
     node = single(workspace)
     markup = "<img/src=x>"
@@ -210,7 +264,7 @@ def draws_series(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (shows_the_cluster, asks_for_the_token, draws_series):
+    for check in (shows_the_cluster, asks_for_the_token, follows_the_role, draws_series):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

@@ -3,11 +3,17 @@ import { sentence } from "./text.js";
 
 export class Unauthorized extends Error {}
 
-export const access = { token: null };
+// With `user`, the token is his password.
+export const access = { token: null, user: "" };
+
+function authorization() {
+  if (!access.user) return "Bearer " + access.token;
+  return "Basic " + btoa(String.fromCharCode(...new TextEncoder().encode(access.user + ":" + access.token)));
+}
 
 // An error that is thrown has `problem`, if the node has told one.
 export async function ask(path, method = "GET", body = undefined) {
-  const headers = access.token ? { Authorization: "Bearer " + access.token } : {};
+  const headers = access.token ? { Authorization: authorization() } : {};
   if (body !== undefined) headers["Content-Type"] = "application/json";
   const reply = await fetch(path, {
     method,
@@ -16,9 +22,9 @@ export async function ask(path, method = "GET", body = undefined) {
     cache: "no-store",
     credentials: "omit",
   });
-  if (reply.status === 401) throw new Unauthorized();
   if (!reply.ok) {
     const problem = await reply.json().catch(() => ({}));
+    if (reply.status === 401) throw new Unauthorized(problem.detail);
     throw Object.assign(new Error(problem.detail || "the node answers " + reply.status), { problem });
   }
   return reply;
@@ -27,7 +33,7 @@ export async function ask(path, method = "GET", body = undefined) {
 export const askJson = async (path, method, body) => (await ask(path, method, body)).json();
 
 export function reason(error) {
-  if (error instanceof Unauthorized) return "the token is no longer accepted";
+  if (error instanceof Unauthorized) return "the login is no longer accepted";
   return error instanceof TypeError ? "the node does not answer" : error.message;
 }
 

@@ -60,13 +60,13 @@ function propose(name, path, choices = {}) {
   selects.every((s) => s.value) ? send(true) : tell("There is no other node for it.", true);
 }
 
-// `actions`: [word, path, choices].
+// `actions`: [word, path, choices, role].
 export function buttons(what, actions) {
   return holding(
     "div",
     "acts",
-    ...actions.map(([word, path, choices]) =>
-      action(word, `${word} ${what}`, () => propose(`${word} ${what}`, path, choices)),
+    ...actions.map(([word, path, choices, needs]) =>
+      action(word, `${word} ${what}`, () => propose(`${word} ${what}`, path, choices), needs),
     ),
   );
 }

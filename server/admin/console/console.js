@@ -16,6 +16,7 @@ import { forgetTimeline, showTimeline } from "/console/timeline.js";
 import { indexesFailed, showIndexes } from "/console/indexes.js";
 import { showTransactions, transactionsFailed } from "/console/transactions.js";
 import { forgetTree, showTree } from "/console/tree.js";
+import { showUsers, usersFailed } from "/console/users.js";
 import "/console/series.js";
 
 const LOOK_MS = 100; // for what is due
@@ -26,16 +27,32 @@ function connection(on, text) {
   $("live").lastElementChild.textContent = text;
 }
 
-function showGate(wrong) {
+// Nothing of the last login stays for the next one.
+function showGate(why) {
+  if (view.locked) return;
   view.locked = true;
-  $("loading").hidden = $("board").hidden = true;
+  $("loading").hidden = $("board").hidden = $("caller").hidden = true;
   $("gate").hidden = false;
-  $("wrong").hidden = !wrong;
+  $("wrong").hidden = access.token === null;
+  $("wrong").textContent = sentence(why || "that was not accepted") + ".";
+  if (document.body.dataset.role) return location.reload();
   connection(false, "locked");
-  $("token").focus();
+  $(access.user || access.token ? "token" : "user").focus();
+  access.token = null;
+}
+
+async function askCaller() {
+  const { user, role, login } = await askJson("/v1/whoami").catch((error) => {
+    throw error.problem?.status === 403 ? new Unauthorized(error.message) : error;
+  });
+  document.body.dataset.role = role;
+  $("caller").hidden = login === "none";
+  $("caller-name").textContent = user === null ? "admin.token" : `${user} · ${role}`;
+  $("log-out").hidden = access.token === null;
 }
 
 async function askCluster() {
+  await askCaller();
   const [cluster, nodes, jobs] = await Promise.all(
     ["/v1/cluster", "/v1/nodes", "/v1/jobs"].map((path) => askJson(path)),
   );
@@ -66,7 +83,8 @@ function clusterFailed(error) {
 async function askFigures() {
   const [text, figures, decisions, slow] = await Promise.all([
     ask("/metrics").then((reply) => reply.text()),
-    ...["/v1/node/keyspaces", "/v1/balancer/decisions", "/v1/node/slow-commands?limit=10"].map((path) => askJson(path)),
+    ...["/v1/node/keyspaces", "/v1/balancer/decisions"].map((path) => askJson(path)),
+    document.body.dataset.role === "viewer" ? [] : askJson("/v1/node/slow-commands?limit=10"),
   ]);
   const decided = decisions[0]?.at_ms ?? 0;
   view.moving ||= decided !== view.decided;
@@ -129,6 +147,7 @@ const tasks = [
       $("n-ranges").textContent = reason(error);
     },
   },
+  { view: "users", run: showUsers, period: () => 2000, failed: usersFailed },
   { view: "range", run: askRange, period: () => 2000 },
   { view: "range", run: askInside, period: () => 500, failed: insideFailed },
   {
@@ -148,7 +167,7 @@ async function runTask(task) {
     task.failures = 0;
   } catch (error) {
     task.failures += 1;
-    if (error instanceof Unauthorized) showGate(access.token !== null);
+    if (error instanceof Unauthorized) showGate(error.message);
     else task.failed?.(error);
   }
   Object.assign(task, { running: false, ended: performance.now() });
@@ -164,9 +183,9 @@ function runWhatIsDue() {
   state.stale = false;
 }
 
-// #ring, #commands, #range/7, or else the cluster.
+// #ring, #commands, #users, #range/7, or else the cluster.
 function followAddress() {
-  const [, name = "cluster", range = 1] = /^#(ring|commands|range)(?:\/(\d{1,15}))?$/.exec(location.hash) ?? [];
+  const [, name = "cluster", range = 1] = /^#(ring|commands|users|range)(?:\/(\d{1,15}))?$/.exec(location.hash) ?? [];
   Object.assign(view, { name, range: Number(range) });
   for (const section of document.querySelectorAll("[data-view]")) section.hidden = section.dataset.view !== name;
   for (const link of $("views").children) link.ariaCurrent = link.dataset.shows === name ? "page" : null;
@@ -182,11 +201,13 @@ function followAddress() {
 
 $("gate").addEventListener("submit", (event) => {
   event.preventDefault();
-  access.token = $("token").value.trim();
+  access.user = $("user").value.trim();
+  access.token = access.user ? $("token").value : $("token").value.trim();
   $("token").value = "";
   view.locked = false;
   state.stale = true;
 });
+$("log-out").addEventListener("click", () => location.reload());
 // A page that is opened by a link carries no token, so this one asks and shows the answer.
 for (const link of document.querySelectorAll("footer nav a")) {
   link.addEventListener("click", async (event) => {

@@ -30,9 +30,10 @@ function keyspaceRow(k) {
   const acts = holding(
     "div",
     "acts",
-    action("Change", "Change keyspace " + k.name, () => editKeyspace(k)),
+    action("Change", "Change keyspace " + k.name, () => editKeyspace(k), "admin"),
   );
-  if (k.name !== "default") acts.append(action("Delete", "Delete keyspace " + k.name, () => deleteKeyspace(k)));
+  if (k.name !== "default")
+    acts.append(action("Delete", "Delete keyspace " + k.name, () => deleteKeyspace(k), "admin"));
   acts.hidden = k.number === null; // the node keeps such a one for itself
   return holding(
     "tr",

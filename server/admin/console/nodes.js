@@ -59,10 +59,8 @@ export function showNodes(nodes, led) {
 function nodeButtons({ id, membership }) {
   const path = `/v1/nodes/${id}/`,
     first = membership === "up" ? ["Drain", path + "drain"] : ["Resume", path + "resume"];
-  return buttons(
-    "node " + id,
-    membership === "lost" ? [] : membership === "leaving" ? [first] : [first, ["Decommission", path + "decommission"]],
-  );
+  const second = ["Decommission", path + "decommission", {}, "admin"];
+  return buttons("node " + id, membership === "lost" ? [] : membership === "leaving" ? [first] : [first, second]);
 }
 
 $("join").addEventListener("click", () => {

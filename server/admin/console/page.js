@@ -27,8 +27,10 @@ export function holding(tag, className, ...children) {
 
 export const nodeName = (node) => holding("span", "who", make("i", "swatch " + colour(node)), "node " + node);
 
-export function action(word, label, act) {
+// It shows only to the role that it `needs`, and to those above.
+export function action(word, label, act, needs = "operator") {
   const button = make("button", "act", word);
+  button.dataset.needs = needs;
   button.setAttribute("aria-label", label);
   button.addEventListener("click", act);
   return button;

@@ -84,7 +84,7 @@ export async function showTransactions() {
   $("no-hot-locks").hidden = locks?.length > 0;
   $("no-hot-locks").textContent = locks
     ? "No command has waited for the lock of a key."
-    : "No keys are shown: clients need a password, and this node has no admin.token.";
+    : "No keys are shown: clients need a password and this node has no admin.token, or you may not read all keys.";
 }
 
 export function transactionsFailed(error) {
