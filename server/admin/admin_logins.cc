@@ -79,6 +79,9 @@ Identified by_token(std::string_view secret, const acl::UserTable& table, uint64
 
 // A caller without a proof has not tried to log in.
 Identified identify(const AdminRequest& request, const acl::UserTable& table) {
+  if (!has_roles(table))
+    return request.header("authorization") == nullptr ? Identified()
+                                                      : std::unexpected(WrongLogin{"the token is wrong"});
   if (const auto basic = credentials_of(request, "basic")) return by_password(request, *basic, table);
   if (request.header("authorization") != nullptr)
     return by_token(credentials_of(request, "bearer").value_or(""), table, RealClock().wall_ms());
@@ -121,7 +124,8 @@ AdminLogins::Table AdminLogins::table() const {
 void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Admitted done) const {
   const auto admission = std::make_shared<Admission>(request, route, std::move(done));
   const Table last = table();
-  if (route == nullptr || last->version() == 0 || guard_.carries_token(*request)) return decide(*admission, last, false);
+  if (route == nullptr || last->version() == 0 || guard_.carries_token(*request))
+    return decide(*admission, last, false);
   // What tells why the range loop hangs must not wait for it.
   if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {

@@ -103,7 +103,8 @@ void AuditLog::work() {
     lock.unlock();
     if (reopens) open_anew();
     for (const Line& line : lines) write(line);
-    if (lost_.get() != lost_told_ && !failing_) write({clock_.wall_ms(), 1, "audit", {}, {}, {}, "lost"});
+    if (lost_.get() != lost_told_ && (lines.empty() || !failing_))
+      write({clock_.wall_ms(), 0, "audit", {}, {}, {}, "lost"});
   }
 }
 
@@ -132,7 +133,7 @@ void AuditLog::write(const Line& line) {
   const bool whole = written == std::ssize(text);
   if (written > 0) torn_ = !whole;
   if (whole) lost_told_ = lost;
-  if (!whole) lost_.add();
+  if (!whole && line.count != 0) lost_.add();
   if (std::exchange(failing_, !whole) || whole) return;
   log_line(LogLevel::kError, fmt::format("audit.file {} loses lines: {}", path_,
                                          std::generic_category().message(written < 0 ? errno : ENOSPC)));

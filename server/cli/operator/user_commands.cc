@@ -10,19 +10,19 @@ namespace {
 
 using nlohmann::json;
 
-JsonView bytes_cell(const std::string& name) {
+JsonView member_cell(const std::string& name) {
   return [name](const json& item) {
     return item.contains(name) ? value_cell(item.at(name)) : escaped_cell(item.at(name + "_escaped"));
   };
 }
 
 std::string users_view(const json& users) {
-  return table_view({{"USER", "", bytes_cell("name")},
+  return table_view({{"USER", "", member_cell("name")},
                      {"ROLE", "/role"},
                      {"ON", "/enabled"},
                      {"PASSWORDS", "/passwords"},
                      {"TOKENS", "/tokens"},
-                     {"RULES", "", bytes_cell("rules")}})(users);
+                     {"RULES", "", member_cell("rules")}})(users);
 }
 
 JsonView deleted_view(std::string_view what) {
@@ -96,10 +96,10 @@ std::string denials_view(const json& log) {
   std::string text = table_view({{"NODE", "/node"},
                                  {"AGE S", "/age_ms", seconds},
                                  {"COUNT", "/count"},
-                                 {"USER", "", bytes_cell("user")},
+                                 {"USER", "", member_cell("user")},
                                  {"REASON", "/reason"},
                                  {"CONTEXT", "/context"},
-                                 {"OBJECT", "", bytes_cell("object")}})(log.at("entries"));
+                                 {"OBJECT", "", member_cell("object")}})(log.at("entries"));
   for (const json& node : log.at("unreachable"))
     text += fmt::format("node {} has not answered\n", node.get<uint64_t>());
   return text;
