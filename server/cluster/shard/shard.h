@@ -105,7 +105,6 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   Relay relay_{part_};
   Messaging messaging_{part_, ranges_, relay_, range_router_, shared_rows_, hub_};
   SharedRows shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
-  UserRow user_row_{part_, shared_rows_, hub_};
   DiskWatch disk_watch_{*env_.writer, *env_.clock};
   ShardStorage storage_;
   WriteAdmission admission_{part_, storage_, ranges_, host_};
@@ -117,6 +116,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   Reshapes reshapes_{part_, storage_, ranges_, driver_};
   LogPurge purge_{ranges_};
   SessionHub hub_{node_.options.parameters};
+  UserRow user_row_{part_, shared_rows_, hub_};  // It enters itself into both.
   RangeRouter range_router_;
   Transactions transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
   IndexTending index_tending_{part_, ranges_, range_router_, shared_rows_, transactions_};
