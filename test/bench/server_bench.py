@@ -18,6 +18,7 @@ SECTION is one of
     any-keys      MSET, EXEC, a script and MGET on keys of several ranges, beside keys that lie together
     indexes       queries and writes with local and global indexes, and GET during a backfill
     tls           what TLS leaves of GET, beside Redis; SET on three nodes with TLS between them, beside without
+    users         GET and SET of a user with ten key patterns, beside `default`; five rounds at least
     all
 
 The servers of a section run side by side and take turns, round by round; a figure is the median of its rounds, and only
@@ -39,6 +40,7 @@ import any_keys_sections
 import connection_sections
 import index_sections
 import tls_sections
+import user_sections
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "process"))
 from cluster import Cluster, Demo, Workspace, free_base, wait_for  # noqa: E402
@@ -90,6 +92,9 @@ class RedisTarget:
 
     def with_tls(self, port, authority):
         return RedisTarget(self.name + "-tls", port, self.pids, self.clustered, ("--tls", "--cacert", authority))
+
+    def with_user(self, user, password):
+        return RedisTarget(self.name + "-" + user, self.port, self.pids, self.clustered, ("--user", user, "-a", password))
 
     def run(self, test, requests, clients, pipeline, limit):
         custom = isinstance(test, CustomTest)
@@ -214,7 +219,7 @@ class Bench:
 
     # Measuring
 
-    def measure(self, section, targets, test, clients, pipeline):
+    def measure(self, section, targets, test, clients, pipeline, rounds=0):
         """{target name: [figures of each round]}: a probe sizes each target's call, then they take turns."""
         sizes, found = {}, {t.name: [] for t in targets}
         for t in targets:
@@ -223,7 +228,7 @@ class Bench:
                 got = t.run(test, n, clients, pipeline, min(60, self.time_left()))
                 n = int(min(max(got["rps"] * self.a.seconds * 0.5, n), 2_000_000))
             sizes[t.name] = int(min(max(got["rps"] * self.a.seconds, 200), 3_000_000))
-        for number in range(self.a.rounds):
+        for number in range(rounds or self.a.rounds):
             for t in targets if number % 2 == 0 else reversed(targets):
                 cpu, own, busy, began = cpu_seconds(t.pids), children_seconds(), machine_busy_seconds(), time.monotonic()
                 got = t.run(test, sizes[t.name], clients, pipeline, min(60, self.time_left()))
@@ -238,9 +243,9 @@ class Bench:
                     self.out.flush()
         return found
 
-    def cell(self, section, targets, test, clients, pipeline):
+    def cell(self, section, targets, test, clients, pipeline, rounds=0):
         """{target name: {figure: median}}"""
-        found, medians = self.measure(section, targets, test, clients, pipeline), {}
+        found, medians = self.measure(section, targets, test, clients, pipeline, rounds), {}
         for name, rows in found.items():
             medians[name] = {k: statistics.median(r[k] for r in rows) for k in rows[0]}
             m = medians[name]
@@ -345,7 +350,7 @@ class Bench:
     def section(self, name):
         print("%s:" % name, flush=True)
         try:
-            for module in (connection_sections, any_keys_sections, index_sections, tls_sections):
+            for module in (connection_sections, any_keys_sections, index_sections, tls_sections, user_sections):
                 if name in module.SECTIONS:
                     return module.SECTIONS[name](self)
             {"etcd-set": self.etcd_set, "etcd-latency": self.etcd_latency, "pipeline": self.pipeline, "one-node": self.one_node,
@@ -359,7 +364,7 @@ class Bench:
             print("| %s | %s | %s | %s |" % (what, value, bar, "met" if met else "MISSED"))
 
 
-SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys", "indexes", "tls")
+SECTIONS = ("etcd-set", "etcd-latency", "pipeline", "one-node", "get", "idle", *connection_sections.SECTIONS, "any-keys", "indexes", "tls", "users")
 WITH_OPTIONS = ("before", "forwarded")  # not part of "all"
 
 

@@ -1,0 +1,124 @@
+"""Random rules and commands get the decisions and texts of another server."""
+import contextlib
+import random
+import re
+import shutil
+
+from cluster import Cluster, expect
+from differential import start_redis
+from resp import Client, Error
+from users_grammar import KEYS, PATTERNS, Calls, Rules, describe, pairs
+
+CALLS_OF_RULE = 25
+IN_SCRIPT = "local r = redis.pcall(unpack(ARGV)); return {type(r) == 'table' and r.err or '', redis.acl_check_cmd(unpack(ARGV))}"
+
+
+@contextlib.contextmanager
+def both(workspace, program):
+    """For Cairn and the other server: a connection of `default`, and one of the user `u`."""
+    node = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start().nodes[0]
+    server, port, directory = start_redis(program)
+    try:
+        sides = [(Client(one), Client(one)) for one in (node.client, port)]
+        for admin, user in sides:
+            expect([admin("ACL", "SETUSER", "u", "on", "nopass"), user("AUTH", "u", "x")] == [b"OK"] * 2, "the login")
+        yield sides
+    finally:
+        server.kill()
+        server.wait()
+        shutil.rmtree(directory)
+
+
+def grammars(rng, ours, theirs, databases=False):
+    def word(kind, name, _):
+        if name in ("index", "index1", "index2", "db", "destination-db") and kind == "integer":
+            return rng.randrange(4)
+        return rng.choice(KEYS) if kind == "key" or "channel" in name else rng.choice(PATTERNS) if kind == "pattern" else None
+    known = describe(ours)
+    commands = {name: one for name, one in describe(theirs).items() if name in known}
+    return Calls(rng, commands, word), Rules(rng, commands, [name.decode() for name in theirs("ACL", "CAT") if name in ours("ACL", "CAT")], databases)
+
+
+def sorts_by_pattern(argv):
+    """Redis denies that only when it runs."""
+    return argv[0].startswith("SORT") and ("GET" in argv or "BY" in argv)
+
+
+def denial(reply):
+    text = reply[0].decode("latin1") if isinstance(reply, list) and reply and isinstance(reply[0], bytes) else reply
+    return text if isinstance(text, str) and re.search("NOPERM|The user executing|ACL permissions", text) else None
+
+
+def meaning(user, with_commands):
+    fields = dict(pairs(user))
+    fields[b"commands"] = sorted(fields[b"commands"].split()) if with_commands else None
+    fields[b"keys"] = re.sub(rb"%RW~", b"~", fields[b"keys"])
+    fields[b"selectors"] = [meaning(one, with_commands) for one in fields.get(b"selectors", [])]
+    return fields
+
+
+def same_description(ours, theirs, history):
+    """Redis puts the rules on commands into words of its own, so it reads Cairn's first."""
+    wanted = theirs("ACL", "GETUSER", "u")
+    got = ours("ACL", "GETUSER", "u")
+    expect(meaning(got, False) == meaning(wanted, False), "GETUSER after %r:\n  cairn %r\n  redis %r" % (history, got, wanted))
+    line = next(line for line in ours("ACL", "LIST") if line.startswith(b"user u "))
+    _, loaded, copy = theirs.pipeline([("ACL", "DELUSER", "copy"), ("ACL", "SETUSER", "copy", *line.split(b" ")[2:]), ("ACL", "GETUSER", "copy")])
+    expect(loaded == b"OK" and meaning(copy, True) == meaning(wanted, True), "Redis reads %r: %r\n  as %r\n  not %r" % (line, loaded, copy, wanted))
+
+
+def beside_redis(workspace, count, seed):
+    rng = random.Random(seed)
+    with both(workspace, "redis-server") as sides:
+        (ours, _), (theirs, _) = sides
+        calls, rules = grammars(rng, ours, theirs)
+        names, history, denied, ran = sorted(calls.commands), [], 0, 0
+
+        def same(what, asked, who, view=lambda reply: reply):
+            replies = [side[who].pipeline(asked) for side in sides]
+            for argv, got, wanted in zip(asked, *replies):
+                expect(view(got) == view(wanted), "%s %r, seed %d, after %r:\n  cairn %r\n  redis %r" % (what, argv, seed, history, got, wanted))
+            return replies[1]
+
+        def harmless(argv):
+            docs, entry = calls.commands[argv[0].lower() if argv[0].lower() in calls.commands else "|".join(argv[:2]).lower()]
+            return argv[0] == "PUBLISH" or (entry[8] and b"blocking" not in entry[2] and docs[b"group"] not in (b"pubsub", b"scripting"))
+
+        for _ in range(count // CALLS_OF_RULE):
+            words = rules.next()
+            if len(history) > 5:
+                words, history = ["reset", *rng.choice([[], ["+@all"]])], []
+            history.append(words)
+            same("rules", [("ACL", "SETUSER", "u", *words)], 0)
+            same_description(ours, theirs, history)
+            asked = [calls.of(rng.choice(names + ["get", "set", "select", "publish", "bitfield", "subscribe", "psubscribe"] * 4)) for _ in range(CALLS_OF_RULE)]
+            plain = [argv for argv in asked if not sorts_by_pattern(argv)]
+            verdicts = same("DRYRUN", [("ACL", "DRYRUN", "u", *argv) for argv in plain], 0)
+            refused = [argv for argv, verdict in zip(plain, verdicts) if isinstance(verdict, bytes) and verdict != b"OK"]
+            real = refused + [argv for argv in plain if argv not in refused and harmless(argv)]
+            same("the command", real, 1, denial)
+            same("the script", [("EVAL", IN_SCRIPT, 0, *argv) for argv in real[::3]], 1,
+                 lambda reply: (denial(reply), reply[1:] if isinstance(reply, list) else None))
+            same("SORT", [argv for argv in asked if sorts_by_pattern(argv)], 1, lambda reply: denial(reply) is None)
+            denied, ran = denied + len(refused), ran + len(real)
+    expect(count // 10 < denied < count * 9 // 10, "%d of %d were denied" % (denied, count))
+    print("  %d commands under %d rules are judged as by Redis; %d were denied, %d were also sent" % (count, count // CALLS_OF_RULE, denied, ran), flush=True)
+
+
+def beside_valkey(workspace, program, count, seed):
+    """Valkey has other texts, so only the decisions on databases are compared."""
+    rng = random.Random(seed)
+    with both(workspace, program) as sides:
+        (ours, _), (theirs, _) = sides
+        calls, rules = grammars(rng, ours, theirs, databases=True)
+        names = ["select", "move", "swapdb", "copy", "flushall", "flushdb", "dbsize", "keys", "scan", "randomkey", "get", "mset", "del", "watch",
+                 "ping", "publish", "eval", "multi", "info"]
+        for _ in range(count // CALLS_OF_RULE):
+            own = [[rule for rule in (rules.of_selector() for _ in range(6)) if "db" in rule] for _ in range(2)]
+            words = ["reset", "+@all", "~*", "&*", *own[0], "(+@%s ~a* %s)" % (rng.choice(["read", "keyspace", "all"]), " ".join(own[1]))]
+            asked = [("SELECT", rng.randrange(4)), ("ACL", "SETUSER", "u", *words)]
+            asked += [("ACL", "DRYRUN", "u", *calls.of(rng.choice(names))) for _ in range(CALLS_OF_RULE)]
+            for argv, got, wanted in zip(asked, ours.pipeline(asked), theirs.pipeline(asked)):
+                expect((got == b"OK", isinstance(got, Error)) == (wanted == b"OK", isinstance(wanted, Error)),
+                       "%r after %r:\n  cairn %r\n  valkey %r" % (argv, asked[:2], got, wanted))
+    print("  %d commands are judged as by Valkey" % count, flush=True)
