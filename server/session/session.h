@@ -164,7 +164,7 @@ class Session {
   // session_admission.cc
   bool admit(Argv argv);
   bool default_is_open() const;
-  std::string_view await_users(const CommandSpec& spec);
+  std::string_view await_users(const Invocation& command);
   bool follow_login();
   std::string denial_of(const Invocation& sent);
   bool run_held();

@@ -40,6 +40,20 @@ bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& com
          (command.spec->session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), holds));
 }
 
+// It reads no row, and changes nothing on other nodes.
+bool concerns_only_this_node(const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  const uint64_t flags = spec.flags | command.flags();
+  if (spec.place != CommandPlace::kConnection || spec.first_key != 0 || (flags & (kListens | kWrite | kInRange)) != 0)
+    return false;
+  if (spec.name == "ACL" || spec.name == "CLUSTER") return (flags & kAdmin) == 0;
+  const auto has = [&](std::string_view word) {
+    return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
+  };
+  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("notify-keyspace-events");
+  return spec.name != "SCRIPT" || !has("FLUSH");
+}
+
 // A subscriber of RESP2 could not tell other replies from messages.
 bool subscribers_may_run(const CommandSpec& spec) {
   return spec.session == SessionCommand::kPing || spec.session == SessionCommand::kSubscription ||
@@ -111,18 +125,30 @@ bool Session::default_is_open() const {
 
 // False: its user was deleted. Commands that were handed over get their replies, and then the connection ends.
 bool Session::follow_login() {
-  if (client_.login.generation == hub_.users.generation() || guard_of(client_, sink_).follow_table()) return true;
-  client_.closing = true;
-  return false;
+  if (client_.login.generation == hub_.users.generation()) return true;
+  const std::shared_ptr<const acl::User> before = client_.login.user;
+  if (!guard_of(client_, sink_).follow_table()) {
+    client_.closing = true;
+    return false;
+  }
+  if (client_.login.user->encoded_selectors != before->encoded_selectors) hub_.listeners.tracking.forget_cache(*this);
+  return true;
 }
 
 // Postpones the command until the node knows its users. Returns why it is refused, or nothing.
-std::string_view Session::await_users(const CommandSpec& spec) {
+std::string_view Session::await_users(const Invocation& command) {
   Users& users = hub_.users;
+  if (users.store == nullptr) return {};
+  if (!users.in_doubt()) {
+    client_.login.provisional = false;  // There were no users, so a later first one is no reason to judge it again.
+    return {};
+  }
+  const CommandSpec& spec = *command.spec;
   // A node that knows of no users answers what concerns only itself.
   const bool logs_in = spec.session == SessionCommand::kAuth || spec.session == SessionCommand::kHello;
-  const bool local = spec.place == CommandPlace::kConnection && (spec.flags & kListens) == 0;
-  if (users.store == nullptr || (!users.stored() && local && !(logs_in && hub_.keyspaces.known))) return {};
+  if (!users.stored() && concerns_only_this_node(command) && !(logs_in && hub_.keyspaces.known) &&
+      !users.store->has_lease())
+    return {};
   if (!users_checked_) {
     const UserStore::Standing standing = users.store->standing();
     postponed_ = standing == UserStore::Standing::kAsking;
@@ -165,7 +191,6 @@ bool Session::follow_users() {
     sender_.deny_blocked("NOPERM the user of this connection was deleted");
     return true;
   }
-  if (!same) hub_.listeners.tracking.forget_cache(*this);
   if (const Barrier& barrier = sender_.waiting(); barrier.kind == Barrier::Kind::kBlocked && client_.login.restricted) {
     const std::vector<std::string_view> argv(barrier.words.begin(), barrier.words.end());
     if (const std::string error = denial_of({barrier.spec, nullptr, argv}); !error.empty()) sender_.deny_blocked(error);
@@ -175,7 +200,7 @@ bool Session::follow_users() {
 
 // A command that has waited for earlier ones begins now, so it needs the present rules.
 bool Session::run_held() {
-  std::string error(hub_.users.in_doubt() ? await_users(*sender_.waiting().spec) : "");
+  std::string error(hub_.users.in_doubt() ? await_users({sender_.waiting().spec, nullptr, {}}) : "");
   if (postponed_) return false;
   const Barrier held = sender_.lift_barrier();
   const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
@@ -246,7 +271,7 @@ bool Session::admit(Argv argv) {
   if (once) command = *once;
   const CommandSpec* spec = command.spec;
   std::string_view refusal;  // if it would have to wait, and cannot
-  if (spec != nullptr && hub_.users.in_doubt()) refusal = await_users(*spec);
+  if (spec != nullptr && (hub_.users.in_doubt() || client_.login.provisional)) refusal = await_users(command);
   if (postponed_) return false;
   if (!refusal.empty()) {
     spec = nullptr;  // It waits for nothing else.

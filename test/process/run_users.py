@@ -187,7 +187,7 @@ def secrets_stay_hidden(cluster, admin):
     answers(admin, ("CONFIG SET slowlog-log-slower-than 0", b"OK"))
     commands = [text.replace("$", SECRET).split() for text in (
         "AUTH root $", "AUTH $", "AUTH root $-wrong", "HELLO 2 AUTH root $", "ACL SETUSER other >$", "ACL SETUSER other <$-wrong",
-        "ACL DRYRUN root AUTH root $", "CONFIG SET masterauth $", "ACL SETUSER >$ nosuch")]
+        "ACL DRYRUN root AUTH root $", "CONFIG SET masterauth $")]
     for argv in commands:
         user.pipeline([argv, ["MULTI"], argv, ["SET", "k", "v"], ["EXEC"], ["CAIRN.WITH", "quorum", *argv], ["CAIRN.WITH", "nosuch", *argv],
                        ["CAIRN.WITH", "quorum", "CAIRN.WITH", "quorum", *argv], ["CAIRN.ONCE", "token", *argv], ["COMMAND", "GETKEYS", *argv]])

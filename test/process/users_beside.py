@@ -51,7 +51,7 @@ def denial(reply):
 
 def meaning(user, with_commands):
     fields = dict(pairs(user))
-    fields[b"commands"] = sorted(fields[b"commands"].split()) if with_commands else None
+    fields[b"commands"] = sorted(fields[b"commands"].lower().split()) if with_commands else None
     fields[b"keys"] = re.sub(rb"%RW~", b"~", fields[b"keys"])
     fields[b"selectors"] = [meaning(one, with_commands) for one in fields.get(b"selectors", [])]
     return fields
@@ -119,6 +119,9 @@ def beside_valkey(workspace, program, count, seed):
             asked = [("SELECT", rng.randrange(4)), ("ACL", "SETUSER", "u", *words)]
             asked += [("ACL", "DRYRUN", "u", *calls.of(rng.choice(names))) for _ in range(CALLS_OF_RULE)]
             for argv, got, wanted in zip(asked, ours.pipeline(asked), theirs.pipeline(asked)):
-                expect((got == b"OK", isinstance(got, Error)) == (wanted == b"OK", isinstance(wanted, Error)),
+                # Valkey forgets the selected database in these two.
+                stricter = argv[3:4] in (("COPY",), ("MOVE",)) and got != b"OK" and any(
+                    "db=" in rule and str(asked[0][1]) not in rule or "resetdbs" in rule for rule in own[0] + own[1])
+                expect(stricter or (got == b"OK", isinstance(got, Error)) == (wanted == b"OK", isinstance(wanted, Error)),
                        "%r after %r:\n  cairn %r\n  valkey %r" % (argv, asked[:2], got, wanted))
     print("  %d commands are judged as by Valkey" % count, flush=True)

@@ -15,6 +15,10 @@ namespace {
 constexpr size_t kPatternsMax = 10'000;  // of keys, of channels; numbers of databases
 
 bool has_blank(std::string_view text) { return text.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos; }
+// In Redis 7.0 no star matches the empty name.
+bool matches(std::string_view pattern, std::string_view name) {
+  return name.empty() ? pattern.empty() : glob_matches(pattern, name);
+}
 Error too_many(std::string_view what) { return rule_error(fmt::format("more than {} {}", kPatternsMax, what)); }
 }  // namespace
 
@@ -106,7 +110,7 @@ void Selector::drop_database(uint32_t number) {
 bool Selector::allows_key(std::string_view key, uint8_t need) const {
   return all_keys_ || std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
            if ((pattern.need & need) != need) return false;
-           return pattern.is_prefix && !key.empty() ? key.starts_with(pattern.head()) : glob_matches(pattern.text, key);
+           return pattern.is_prefix && !key.empty() ? key.starts_with(pattern.head()) : matches(pattern.text, key);
          });
 }
 
@@ -118,7 +122,7 @@ bool Selector::allows_prefix(std::string_view prefix, uint8_t need) const {
 
 bool Selector::allows_channel(std::string_view name, bool is_pattern) const {
   return all_channels_ || std::ranges::any_of(channels_, [&](const std::string& pattern) {
-           return is_pattern ? pattern == name : glob_matches(pattern, name);
+           return is_pattern ? pattern == name : matches(pattern, name);
          });
 }
 

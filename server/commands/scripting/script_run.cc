@@ -1,5 +1,7 @@
 #include "server/commands/scripting/script_run.h"
 
+#include <algorithm>
+
 #include "server/commands/acl/judge.h"
 #include "server/commands/databases.h"
 #include "server/commands/key_access.h"
@@ -102,7 +104,12 @@ class ScriptRun final : private lua::Host {
     return look_up(argv).known() ? "" : "ERR Invalid command passed to redis.acl_check_cmd()";
   }
 
-  bool may_run(Argv argv) override { return !denial_of(look_up(argv)); }
+  // Scripts also ask with a command's name alone.
+  bool may_run(Argv argv) override {
+    const Invocation command = look_up(argv);
+    if (selectors_ == nullptr || command.has_arity()) return !denial_of(command);
+    return std::ranges::any_of(*selectors_, [&](const acl::Selector& one) { return one.commands().allows(command); });
+  }
 
   std::optional<acl::Denial> denial_of(const Invocation& command) const {
     return selectors_ == nullptr ? std::nullopt : acl::judge(*selectors_, command, acl::Scene(number_of(ctx_)));
