@@ -133,7 +133,10 @@ def databases(cluster, admin):
     get = "return redis.call('GET',KEYS[1])"
     answers(login(cluster.nodes[1], "u"), ("GET log:1", "NOPERM"), ("MGET k log:1", "NOPERM"), (("EVAL", get, 1, "log:1"), "NOPERM"),
             (("EVAL", "return redis.call('GET','log:1')", 0), "ERR"), ("SELECT 1", "NOPERM"), ("SELECT 20", "NOPERM"), ("MOVE k 1", "NOPERM"),
-            ("COPY k l DB 1", "NOPERM"), ("SWAPDB 0 1", "NOPERM"), ("FLUSHALL", "NOPERM"), ("SELECT 2", b"OK"), ("DBSIZE", 0))
+            ("COPY k l DB 1", "NOPERM"), ("SWAPDB 0 1", "NOPERM"), ("FLUSHALL", "NOPERM"), ("TS.MGET FILTER a=b", "NOPERM"),
+            ("TS.MRANGE - + FILTER a=b", "NOPERM"), ("SELECT 2", b"OK"), ("DBSIZE", 0), ("TS.MGET FILTER a=b", []))
+    set_user(admin, "u db=0,20")
+    answers(login(cluster.nodes[1], "u"), ("TS.MGET FILTER a=b", []))
     set_user(admin, "u db=20")
     client = login(cluster.nodes[1], "u")
     across = "redis.call('SET',KEYS[1],1) return redis.call('INCR',KEYS[2])"
@@ -144,6 +147,15 @@ def databases(cluster, admin):
     create_keyspace(cluster, name="next", number=20, ranges=1)
     answers(client, ("SELECT 20", "NOPERM"))
     expect(b"resetdbs" in admin("ACL", "GETUSER", "u"), "the number of a deleted keyspace stays in a rule")
+
+
+def hidden_reads(node, admin):
+    """They look like writes, but tell of a value, or copy it."""
+    set_user(admin, "u reset on >%s +@all %%W~{w}secret ~{w}own" % SECRET)
+    answers(login(node, "u"), ("SET {w}secret b IFEQ a", "NOPERM"), ("DELIFEQ {w}secret a", "NOPERM"), ("DELEX {w}secret IFNE a", "NOPERM"),
+            ("DELEX {w}secret", 0), ("TS.CREATE {w}secret", b"OK"), ("TS.CREATE {w}own", b"OK"),
+            ("TS.CREATERULE {w}secret {w}own AGGREGATION last 1", "NOPERM"), ("TS.CREATERULE {w}own {w}secret AGGREGATION last 1", b"OK"),
+            ("ACL DELUSER u", 1))
 
 
 def denials_are_logged(nodes, admin):
@@ -167,6 +179,7 @@ def revocation(workspace, rounds):
     revoke_waiting(nodes, admin)
     revoke_tracking(nodes, admin)
     denials_are_logged(nodes, admin)
+    hidden_reads(nodes[1], admin)
     databases(cluster, admin)
     revoke_while_paused(cluster, admin)
 
@@ -226,6 +239,28 @@ def first_answer(node, *argv):
     return wait_for(ask, "an answer of node %d" % node.number, pause=0.001)[0]
 
 
+def first_users(workspace):
+    """A node that has missed the very first change has no users of its own to go by."""
+    cluster = Cluster(workspace.path, 3, {**QUIET, "requirepass": "old"})
+    for node in cluster.nodes:
+        node.start()
+    early = wait_for(lambda: Client(cluster.ports()[0]), "the port", pause=0.001)
+    answers(early, ("AUTH old", b"OK"))
+    cluster.wait_ready()
+    answers(early, ("GET k", None))
+    cluster.nodes[2].kill()
+    wait_for(lambda: early("ACL", "SETUSER", "default", "resetpass", ">new") == b"OK", "a change without a node")
+    answers(early, ("ACL USERS", [b"default"]))
+    cluster.nodes[2].start()
+
+    def intrude():
+        with Client(cluster.ports()[2]) as client:
+            reply = client.pipeline([("AUTH", "old"), ("ACL", "SETUSER", "intruder", "on")])[1]
+        expect(isinstance(reply, Error), "a node that starts changes users by the old password")
+        return reply.startswith("NOAUTH")
+    wait_for(intrude, "the node knows its users", pause=0.001)
+
+
 def logins(workspace):
     cluster = Cluster(workspace.path, 3, QUIET).start()
     nodes, admin = cluster.nodes, Client(cluster.ports()[0])
@@ -239,6 +274,7 @@ def logins(workspace):
     answers(Client(nodes[1].client), ("GET k", "NOAUTH"), ("AUTH own", "WRONGPASS"), ("AUTH stored", b"OK"))
     set_user(admin, "default resetpass")
     answers(Client(nodes[0].client), ("AUTH own", "WRONGPASS"))
+    answers(admin, ("CONFIG SET requirepass other", "ACL SETUSER default"))
     set_user(admin, "default nopass off")
     for node in nodes:
         answers(Client(node.client), ("GET k", "NOAUTH"), ("AUTH default x", "WRONGPASS"), ("HELLO 3", "NOAUTH"), ("GET k", "NOAUTH"),
@@ -277,6 +313,7 @@ def main():
         runner.check("users_paths_in_default", lambda workspace: in_keyspaces(workspace, rounds, seed, 0))
     runner.check("users_paths_in_databases", lambda workspace: in_databases(workspace, rounds if full else 1, seed))
     runner.check("users_revocation", lambda workspace: revocation(workspace, 300 if full else 9))
+    runner.check("users_first", first_users)
     runner.check("users_logins", logins)
     runner.finish()
 

@@ -97,7 +97,10 @@ class Hearing {
   bool unnamed_keys() {
     switch (needs_.unnamed) {
       case Needs::Unnamed::kNone: return true;
-      case Needs::Unnamed::kAllKeys: return prefix({}, kReads);
+      case Needs::Unnamed::kAllKeys:
+        return prefix({}, kReads) &&
+               (!selector_.databases() ||
+                std::ranges::all_of(scene_.databases_of_rules(), [&](uint32_t one) { return database(one); }));
       case Needs::Unnamed::kInterval:
         return database_of(argv_[1]) && database_of(argv_[2]) && prefix(prefix_of_interval(argv_[1], argv_[2]), kReads);
       case Needs::Unnamed::kSortPatterns: {

@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/commands/acl/user.h"
 
@@ -37,6 +38,8 @@ class Scene {
   virtual ~Scene() = default;
   uint32_t selected() const { return selected_; }
   virtual uint32_t database_of(std::string_view /*key*/) const { return selected_; }  // by the prefix rules
+  // The other ones that prefix rules give keys to. TS.MRANGE and its kin search them too.
+  virtual std::vector<uint32_t> databases_of_rules() const { return {}; }
   // The keys that an FT command reaches begin with these.
   virtual Words index_prefixes(const Invocation& /*command*/) const { return {""}; }
 

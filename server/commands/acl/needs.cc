@@ -47,7 +47,7 @@ Needs derive_needs(const Invocation& command) {
   if (flags == "not_key") needs.keys = {};
   needs.of_first_key = need_of_flags(flags.substr(0, flags.find('|')));
   needs.of_other_keys = need_of_flags(flags.substr(flags.rfind('|') + 1));
-  needs.by_arguments = flags.contains("variable_flags");
+  needs.by_arguments = flags.contains("variable_flags") || spec.name == "DELEX" || spec.name == "DELIFEQ";
   needs.channels = channels_of(spec);
   needs.unnamed = unnamed_of(spec);
   needs.databases = databases_of(command);
@@ -79,8 +79,9 @@ const Needs& needs_of(const Invocation& command) {
 
 uint8_t need_by_arguments(const Invocation& command) {
   if (command.spec->name == "BITFIELD") return need_of_bitfield(command.argv);
-  if (command.spec->name != "SET") return kReadsAndWrites;
   // A comparison tells of the value too.
+  if (command.spec->name == "DELEX" && command.argv.size() == 2) return kWrites;
+  if (command.spec->name != "SET") return kReadsAndWrites;
   const auto reads = [](std::string_view word) {
     return equals_ignoring_case(word, "GET") || equals_ignoring_case(word.substr(0, 2), "IF");
   };

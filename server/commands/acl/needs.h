@@ -24,7 +24,7 @@ struct Needs {
 };
 
 const Needs& needs_of(const Invocation& command);
-uint8_t need_by_arguments(const Invocation& command);  // SET and BITFIELD
+uint8_t need_by_arguments(const Invocation& command);  // SET, BITFIELD, DELEX and DELIFEQ
 
 // All keys from `start` up to, but without, `end` begin so. The bounds are those of CAIRN.RANGE.
 std::string_view prefix_of_interval(std::string_view start, std::string_view end);

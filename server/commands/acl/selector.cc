@@ -61,8 +61,9 @@ Result<void> Selector::add_keys(std::string_view rule) {
   const size_t tilde = std::min(rule.find('~'), rule.size());
   uint8_t need = tilde == 0 ? kReadsAndWrites : kNames;
   for (const char letter : ascii_lower(tilde == 0 ? "" : rule.substr(1, tilde - 1))) {
-    if (letter != 'r' && letter != 'w') return rule_error();
-    need |= letter == 'r' ? kReads : kWrites;
+    const uint8_t bit = letter == 'r' ? kReads : letter == 'w' ? kWrites : kNames;
+    if ((bit & ~need) == 0) return rule_error();
+    need |= bit;
   }
   const std::string_view text = rule.substr(std::min(tilde + 1, rule.size()));
   if (need == kNames || has_blank(text)) return rule_error();

@@ -59,7 +59,7 @@ inline constexpr auto kSeriesCommands = std::to_array<CommandSpec>({
      .summary = "Makes an empty time series", .since = "1.0.0"},
     {.name = "TS.CREATERULE", .arity = -6, .flags = kWrite | kDenyOom | kFollowsRules, .first_key = 1, .last_key = 2,
      .step = 1, .categories = kAclWrite | kAclTimeSeries | kAclSlow, .place = CommandPlace::kRange,
-     .evaluate = &with_call<series::run_createrule>, .key_flags = "RW update",
+     .evaluate = &with_call<series::run_createrule>, .key_flags = "RW access update|RW update",
      .arguments = "source:key destination:key AGGREGATION " CAIRN_AGGREGATORS " bucket-duration:int"
                   " [align-timestamp:int]",
      .summary = "Lets a series write its buckets to another one", .since = "1.0.0"},

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "consensus/protocol.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/search/definition.h"
@@ -19,6 +20,14 @@ class ConnectionScene final : public acl::Scene {
     if (holder == selection_.keyspace) return selection_.number;
     const auto found = std::ranges::find(keyspaces_.by_number, holder, [](const auto& one) { return one.second; });
     return found != keyspaces_.by_number.end() ? found->first : is_default(holder) ? 0 : UINT32_MAX;
+  }
+
+  std::vector<uint32_t> databases_of_rules() const override {
+    std::vector<uint32_t> numbers;
+    for (const KeyspaceChoices::Rule& rule : keyspaces_.rules) {
+      if (!consensus::is_convergent(rule.to)) numbers.push_back(database_of(rule.prefix));
+    }
+    return numbers;
   }
 
   // An index that this node does not know may have any keys.
