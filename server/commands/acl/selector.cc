@@ -67,7 +67,7 @@ Result<void> Selector::add_keys(std::string_view rule) {
   }
   const std::string_view text = rule.substr(std::min(tilde + 1, rule.size()));
   if (need == kNames || has_blank(text)) return rule_error();
-  const auto known = std::ranges::find(keys_, text, &KeyPattern::text);
+  const auto known = given_again(text) ? std::ranges::find(keys_, text, &KeyPattern::text) : keys_.end();
   if (known != keys_.end()) {
     known->need |= need;
     return {};
@@ -84,7 +84,7 @@ Result<void> Selector::add_channels(std::string_view pattern) {
         "Try 'resetchannels' to start with an empty list of channels");
   }
   if (has_blank(pattern)) return rule_error();
-  if (allows_channel(pattern, true)) return {};
+  if (given_again(pattern) && allows_channel(pattern, true)) return {};
   if (channels_.size() == kPatternsMax) return too_many("channel patterns");
   channels_.emplace_back(pattern);
   return {};

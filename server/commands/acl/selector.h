@@ -1,6 +1,7 @@
 // One set of rights: commands, keys, channels and databases. A command needs one selector that allows all of it. Pure.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -49,11 +50,13 @@ class Selector {
   Result<void> add_keys(std::string_view rule);
   Result<void> add_channels(std::string_view pattern);
   Result<void> set_databases(std::string_view list);
+  bool given_again(std::string_view pattern) { return !seen_.insert(std::hash<std::string_view>()(pattern)).second; }
 
   CommandRules commands_;
   bool all_keys_ = false, all_channels_ = false;
   std::vector<KeyPattern> keys_;
   Words channels_;
+  std::set<size_t> seen_;  // hashes of all patterns that were given, so that a new one needs no search
   std::optional<std::set<uint32_t>> databases_;
 };
 
