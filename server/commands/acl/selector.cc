@@ -15,6 +15,10 @@ namespace {
 constexpr size_t kPatternsMax = 10'000;  // of keys, of channels; numbers of databases
 
 bool has_blank(std::string_view text) { return text.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos; }
+// In Redis 7.0 no star matches the empty name.
+bool matches(std::string_view pattern, std::string_view name) {
+  return name.empty() ? pattern.empty() : glob_matches(pattern, name);
+}
 Error too_many(std::string_view what) { return rule_error(fmt::format("more than {} {}", kPatternsMax, what)); }
 }  // namespace
 
@@ -57,12 +61,13 @@ Result<void> Selector::add_keys(std::string_view rule) {
   const size_t tilde = std::min(rule.find('~'), rule.size());
   uint8_t need = tilde == 0 ? kReadsAndWrites : kNames;
   for (const char letter : ascii_lower(tilde == 0 ? "" : rule.substr(1, tilde - 1))) {
-    if (letter != 'r' && letter != 'w') return rule_error();
-    need |= letter == 'r' ? kReads : kWrites;
+    const uint8_t bit = letter == 'r' ? kReads : letter == 'w' ? kWrites : kNames;
+    if ((bit & ~need) == 0) return rule_error();
+    need |= bit;
   }
   const std::string_view text = rule.substr(std::min(tilde + 1, rule.size()));
   if (need == kNames || has_blank(text)) return rule_error();
-  const auto known = std::ranges::find(keys_, text, &KeyPattern::text);
+  const auto known = given_again(text) ? std::ranges::find(keys_, text, &KeyPattern::text) : keys_.end();
   if (known != keys_.end()) {
     known->need |= need;
     return {};
@@ -79,7 +84,7 @@ Result<void> Selector::add_channels(std::string_view pattern) {
         "Try 'resetchannels' to start with an empty list of channels");
   }
   if (has_blank(pattern)) return rule_error();
-  if (allows_channel(pattern, true)) return {};
+  if (given_again(pattern) && allows_channel(pattern, true)) return {};
   if (channels_.size() == kPatternsMax) return too_many("channel patterns");
   channels_.emplace_back(pattern);
   return {};
@@ -106,7 +111,7 @@ void Selector::drop_database(uint32_t number) {
 bool Selector::allows_key(std::string_view key, uint8_t need) const {
   return all_keys_ || std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
            if ((pattern.need & need) != need) return false;
-           return pattern.is_prefix && !key.empty() ? key.starts_with(pattern.head()) : glob_matches(pattern.text, key);
+           return pattern.is_prefix && !key.empty() ? key.starts_with(pattern.head()) : matches(pattern.text, key);
          });
 }
 
@@ -118,7 +123,7 @@ bool Selector::allows_prefix(std::string_view prefix, uint8_t need) const {
 
 bool Selector::allows_channel(std::string_view name, bool is_pattern) const {
   return all_channels_ || std::ranges::any_of(channels_, [&](const std::string& pattern) {
-           return is_pattern ? pattern == name : glob_matches(pattern, name);
+           return is_pattern ? pattern == name : matches(pattern, name);
          });
 }
 
