@@ -86,7 +86,8 @@ def compare(keyspace, index, prefix, old_tags=(), old_numbers=()):
         same_keys(keys, wanted, "%s %s" % (index, query))
         read = sum(one["documents"] for one in asked if one["role"] == "documents")
         left_out = sum(fields.get("t", "").lower() == query[4:-1] for key, fields in stored.items() if key not in documents)  # keep their sound terms
-        expect(len(wanted) <= read <= len(wanted) + left_out or any(one["by_scan"] for one in asked), "%s %s reads %d documents for %d hits" % (index, query, read, len(wanted)))
+        expect(len(wanted) <= read <= len(wanted) + left_out or any(one["by_scan"] for one in asked),
+               "%s %s reads %d documents for %d hits" % (index, query, read, len(wanted)))
     same_keys(sorted(client.must("FT.TAGVALS", index, "t")), sorted(tag for tag, keys in tags.items() if keys), "FT.TAGVALS of " + index)
     counts = int(info["num_docs"]), int(info["hash_indexing_failures"])
     expect(counts == (len(documents), len(stored) - len(documents)), "FT.INFO of %s counts %s of %d hashes" % (index, counts, len(stored)))
