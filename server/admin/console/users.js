@@ -61,7 +61,7 @@ function loginText(user) {
 
 function userRow(user) {
   const name = textOf(user, "name"),
-    text = "His tokens end, and his connections are closed on every node.",
+    text = "Its tokens end, and its connections are closed on every node.",
     remove = () => confirmFirst("Delete user " + name, text, () => ask(pathOf(user), "DELETE"));
   return holding(
     "tr",

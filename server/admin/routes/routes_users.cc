@@ -307,19 +307,19 @@ void add_user_routes(RouteTable& table, const AdminSources& s) {
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {},
                    .body = {},
-                   .answers = {{200, kJson, "Caller", "As this node sees him"}},
+                   .answers = {{200, kJson, "Caller", "As this node sees it"}},
                    .run = who_am_i});
   table.push_back(user_route(s, "GET", "/v1/users", "listUsers", "The users, with their roles and rules", kAdmin,
                              {{200, kJson, "Users", "By name"}}, list_users));
   table.push_back(user_route(s, "GET", "/v1/users/{name}", "getUser", "One user", kAdmin,
                              {{200, kJson, "User", "The user"}}, get_user, {user}));
   table.push_back(user_route(s, "PUT", "/v1/users/{name}", "putUser",
-                             "Creates a user, or replaces his role, rules or password", kAdmin,
-                             {{200, kJson, "User", "As he is on all nodes"}, {201, kJson, "User", "He is new"}},
+                             "Creates a user, or replaces its role, rules or password", kAdmin,
+                             {{200, kJson, "User", "As it is on all nodes"}, {201, kJson, "User", "It is new"}},
                              put_user, {user}, "UserChange"));
   table.push_back(user_route(s, "DELETE", "/v1/users/{name}", "deleteUser",
-                             "Deletes a user, and closes his connections", kAdmin,
-                             {{200, kJson, "Deleted", "He is gone"}}, delete_user, {user}));
+                             "Deletes a user, and closes its connections", kAdmin,
+                             {{200, kJson, "Deleted", "It is gone"}}, delete_user, {user}));
   table.push_back(user_route(s, "GET", "/v1/tokens", "listTokens", "The caller's tokens; for an admin, all", kViewer,
                              {{200, kJson, "Tokens", "Without their secrets"}}, list_tokens));
   table.push_back(user_route(

@@ -49,7 +49,7 @@ Result<void> set_user(const OperatorCall& call) {
 
 Result<void> delete_user(const OperatorCall& call) {
   CAIRN_TRY_VOID(call.client.get(user_path(call)));
-  CAIRN_TRY_VOID(call.confirm("the user " + call.input.text("name") + " is deleted, with his tokens and connections"));
+  CAIRN_TRY_VOID(call.confirm("the user " + call.input.text("name") + " is deleted, with its tokens and connections"));
   CAIRN_TRY(const json answer, call.client.call("DELETE", user_path(call)));
   call.show(answer, deleted_view(" is deleted"));
   return {};
@@ -123,12 +123,12 @@ void add_user_commands(CliTable& table) {
        operator_command("user set", "create a user, or change what is named",
                         {user,
                          {"--role", "ROLE", "in the admin API", false, false, {"none", "viewer", "operator", "admin"}},
-                         {"--rules", "RULES", "as for ACL SETUSER, in one word; they replace his rights"},
-                         {"--new-password-file", "FILE", "its first line replaces his passwords; - is standard input"},
-                         {"--on", "", "let him log in, as a new user may"},
-                         {"--off", "", "refuse his logins and tokens"}},
+                         {"--rules", "RULES", "as for ACL SETUSER, in one word; they replace its rights"},
+                         {"--new-password-file", "FILE", "its first line replaces its passwords; - is standard input"},
+                         {"--on", "", "let it log in, as a new user may"},
+                         {"--off", "", "refuse its logins and tokens"}},
                         set_user),
-       operator_command("user delete", "delete a user, and close his connections", {user, kYesOption}, delete_user),
+       operator_command("user delete", "delete a user, and close its connections", {user, kYesOption}, delete_user),
        operator_command("user whoami", "show the user and the role of this login", {},
                         listing("/v1/whoami", fields_view)),
        {.name = "token", .summary = "bearer tokens of the admin API"},
