@@ -25,6 +25,7 @@
 #include "server/cli/restore.h"
 #include "server/cli/status.h"
 #include "server/cli/table_parser.h"
+#include "server/cli/transfer_commands.h"
 #include "server/commands/table/commands_page.h"
 #include "server/daemon/credentials.h"
 #include "server/daemon/daemon.h"
@@ -226,6 +227,7 @@ CliTable all_commands() {
        .arguments = {{"--data-dir", "DIR", "the copy of a node's data_dir; no node may run on it", true},
                      {"--name", "NAME", "of the copy, the same for the directories of all its nodes", true}},
        .run = [](const CliInput& input) { return run_restore(input.text("--data-dir"), input.text("--name")); }});
+  add_transfer_commands(table);
   add_api_commands(table);
   add_lab_commands(table);
   add_bench_commands(table);

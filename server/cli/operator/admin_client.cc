@@ -50,15 +50,8 @@ Result<HttpTls> tls_to(std::string_view address, const CliInput& input, const co
     return Error{ErrorCode::kInvalidArgument, "--cacert, --cert and --key go with https://, not with http://"};
   const bool wanted = address.starts_with("https://") || has_options || config.tls.admin_mode != config::AdminTls::kOff;
   if (!wanted || address.starts_with("http://")) return HttpTls{};
-  const std::string certificate = input.text("--cert");
-  if (certificate.empty() && input.has("--key"))
-    return Error{ErrorCode::kInvalidArgument, "--key is the private key of a certificate: name that with --cert"};
-  const std::string beside = certificate.empty() ? "" : std::filesystem::path(certificate).replace_extension(".key");
-  const std::string bundle = input.text("--cacert", tls_files_of(config.tls, TlsUse::kAdmin).ca);
-  CAIRN_TRY(TlsFileSet files, read_tls_files({certificate, input.text("--key", beside), bundle}));
   HttpTls tls;
-  CAIRN_TRY(tls.context,
-            TlsContext::make(std::move(files), {.trusts_system = !input.has("--cacert")}, std::time(nullptr)));
+  CAIRN_TRY(tls.context, tls_of_options(input, tls_files_of(config.tls, TlsUse::kAdmin).ca));
   if (address.empty()) tls.more_names = {split_address(config.admin_advertise).first};
   return tls;
 }
@@ -69,12 +62,7 @@ Result<std::string> login_of(const CliInput& input) {
     return Error{ErrorCode::kInvalidArgument, "--password-file goes with --user"};
   }
   if (input.has("--token-file")) return Error{ErrorCode::kInvalidArgument, "give either --user or --token-file"};
-  const char* variable = std::getenv("CAIRN_PASSWORD");
-  std::string password = variable != nullptr ? variable : "";
-  if (input.has("--password-file")) {
-    CAIRN_TRY(password, password_of_file(input.text("--password-file")));
-  }
-  if (password.empty()) return Error{ErrorCode::kInvalidArgument, "--user needs --password-file or CAIRN_PASSWORD"};
+  CAIRN_TRY(const std::string password, password_of_options(input));
   return input.text("--user") + ":" + password;
 }
 
@@ -173,6 +161,24 @@ Result<std::string> password_of_file(const std::string& path) {
   text.resize(std::min(text.find_first_of("\r\n"), text.size()));
   if (!text.empty() && !text.contains('\0')) return text;
   return Error{ErrorCode::kInvalidArgument, path + ": its first line is empty, or no text in UTF-8"};
+}
+
+Result<std::string> password_of_options(const CliInput& input) {
+  if (input.has("--password-file")) return password_of_file(input.text("--password-file"));
+  const char* variable = std::getenv("CAIRN_PASSWORD");
+  const std::string password = variable != nullptr ? variable : "";
+  if (!password.empty() || !input.has("--user")) return password;
+  return Error{ErrorCode::kInvalidArgument, "--user needs --password-file or CAIRN_PASSWORD"};
+}
+
+Result<std::shared_ptr<const TlsContext>> tls_of_options(const CliInput& input, const std::string& bundle) {
+  const std::string certificate = input.text("--cert");
+  if (certificate.empty() && input.has("--key"))
+    return Error{ErrorCode::kInvalidArgument, "--key is the private key of a certificate: name that with --cert"};
+  const std::string beside = certificate.empty() ? "" : std::filesystem::path(certificate).replace_extension(".key");
+  CAIRN_TRY(TlsFileSet files,
+            read_tls_files({certificate, input.text("--key", beside), input.text("--cacert", bundle)}));
+  return TlsContext::make(std::move(files), {.trusts_system = !input.has("--cacert")}, std::time(nullptr));
 }
 
 Result<std::string> admin_address(std::string_view text) {

@@ -45,9 +45,12 @@ struct ClusterMember {
 Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only = 0);
 
 Result<std::string> text_of_file(const std::string& path);  // "-" is standard input; at most as much as a request takes
-Result<std::string> password_of_file(const std::string& path);  // its first line
-Result<std::string> admin_address(std::string_view text);       // HOST:PORT of that, or of a URL
-std::string url_text(std::string_view text);                    // as a part of a path, or as a value in a query
+Result<std::string> password_of_file(const std::string& path);   // its first line
+Result<std::string> admin_address(std::string_view text);        // HOST:PORT of that, or of a URL
+std::string url_text(std::string_view text);                     // as a part of a path, or as a value in a query
+Result<std::string> password_of_options(const CliInput& input);  // --password-file or CAIRN_PASSWORD; --user needs one
+// By --cacert, --cert and --key. Without the first it trusts `bundle` and the authorities of the machine.
+Result<std::shared_ptr<const TlsContext>> tls_of_options(const CliInput& input, const std::string& bundle = {});
 // The reason and the advice in an answer that is an error, in one line and with commands for routes; empty: it has
 // none.
 std::string problem_text(const std::string& body);

@@ -1,48 +1,17 @@
 #include "server/cli/parts/http_client.h"
 
 #include <fmt/format.h>
-#include <netdb.h>
 #include <openssl/evp.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <array>
-#include <cerrno>
 #include <charconv>
-#include <expected>
 
+#include "server/cli/parts/blocking_stream.h"
 #include "server/cluster/wire/address.h"
 #include "server/tls/tls_stream.h"
 
 namespace cairn::server {
 namespace {
-
-std::expected<int, HttpAnswer::Failure> connect_to(const std::string& address, int timeout_s) {
-  const size_t colon = address.rfind(':');
-  std::string host = address.substr(0, colon);
-  if (host.size() > 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (::getaddrinfo(host.c_str(), address.substr(colon + 1).c_str(), &hints, &found) != 0)
-    return std::unexpected(HttpAnswer::Failure::kUnknownHost);
-  int connected = -1;
-  for (const addrinfo* one = found; one != nullptr && connected < 0; one = one->ai_next) {
-    const int fd = ::socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) continue;
-    const timeval limit{timeout_s, 0};
-    ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    ::setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    if (::connect(fd, one->ai_addr, one->ai_addrlen) == 0) {
-      connected = fd;
-    } else {
-      ::close(fd);
-    }
-  }
-  ::freeaddrinfo(found);
-  if (connected < 0) return std::unexpected(HttpAnswer::Failure::kNoConnection);
-  return connected;
-}
 
 std::string authorization_line(const HttpCall& call) {
   if (call.login.empty()) return call.token.empty() ? "" : "Authorization: Bearer " + call.token + "\r\n";
@@ -58,64 +27,6 @@ std::string request_text(const HttpCall& call) {
                      call.body.empty() ? "" : fmt::format("Content-Type: {}\r\n", call.body_type), call.body.size(),
                      call.body);
 }
-
-// A connection on which every call waits, with TLS or without.
-class BlockingStream {
- public:
-  BlockingStream(int fd, std::unique_ptr<TlsStream> tls) : fd_(fd), tls_(std::move(tls)) {}
-  ~BlockingStream() { ::close(fd_); }
-  BlockingStream(const BlockingStream&) = delete;
-  BlockingStream& operator=(const BlockingStream&) = delete;
-
-  bool shake() {  // false: it has not come to an end
-    if (!tls_) return true;
-    do {
-      tls_->shake();
-      flush();
-    } while (tls_->state() == TlsStream::State::kShaking && fill());
-    return tls_->state() == TlsStream::State::kOpen;
-  }
-
-  void send(std::string_view bytes) {
-    if (!tls_) return (void)!::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-    tls_->write(bytes);
-    flush();
-  }
-
-  size_t receive(std::span<char> space) {  // 0: no more
-    if (!tls_) return receive_raw(space);
-    size_t got = 0;
-    while ((got = tls_->read(space)) == 0 && tls_->state() == TlsStream::State::kOpen && fill()) continue;
-    return got;
-  }
-
-  bool timed_out() const { return timed_out_; }
-  std::string failure() const { return tls_ ? tls_->failure() : std::string(); }
-
- private:
-  size_t receive_raw(std::span<char> space) {
-    const ssize_t got = ::recv(fd_, space.data(), space.size(), 0);
-    timed_out_ = got < 0 && errno == EAGAIN;
-    return got > 0 ? static_cast<size_t>(got) : 0;
-  }
-
-  bool fill() {
-    std::array<char, kTlsRecordBytes> records{};
-    const size_t got = receive_raw(records);
-    tls_->feed({records.data(), got});
-    return got > 0;
-  }
-
-  void flush() {
-    const std::string_view records = tls_->output();
-    if (!records.empty()) (void)!::send(fd_, records.data(), records.size(), MSG_NOSIGNAL);
-    tls_->sent(records.size());
-  }
-
-  const int fd_;
-  const std::unique_ptr<TlsStream> tls_;
-  bool timed_out_ = false;
-};
 
 std::unique_ptr<TlsStream> tls_for(const HttpCall& call) {
   if (!call.tls.context) return nullptr;
@@ -143,7 +54,8 @@ HttpAnswer http_call(const HttpCall& call) {
   HttpAnswer answer;
   const auto fd = connect_to(call.address, call.timeout_s);
   if (!fd) {
-    answer.failure = fd.error();
+    using Failure = HttpAnswer::Failure;
+    answer.failure = fd.error() == NoConnection::kUnknownHost ? Failure::kUnknownHost : Failure::kNoConnection;
     return answer;
   }
   BlockingStream stream(*fd, tls_for(call));

@@ -23,8 +23,7 @@ void end_item(std::string& items, size_t start) {
 }
 }  // namespace
 
-uint64_t checksum(std::string_view bytes) {
-  uint64_t crc = 0;
+uint64_t checksum(std::string_view bytes, uint64_t crc) {
   for (const char byte : bytes) crc = kCrcTable[(crc ^ static_cast<uint8_t>(byte)) % 256] ^ crc >> 8;
   return crc;
 }
@@ -53,6 +52,13 @@ void put_length(std::string& out, uint64_t length) {
 void put_string(std::string& out, std::string_view bytes) {
   put_length(out, bytes.size());
   out += bytes;
+}
+
+std::string module_name(uint64_t id) {
+  constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  std::string name;
+  for (; name.size() < 9; id <<= 6) name += kLetters[id >> 58];
+  return name;
 }
 
 size_t back_length_bytes(size_t length) {

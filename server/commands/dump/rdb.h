@@ -1,4 +1,4 @@
-// The parts of Redis' RDB format that DUMP and RESTORE share.
+// The parts of Redis' RDB format that DUMP, RESTORE and the reader of files share.
 //
 //   payload: type u8 | value | RDB version u16 | CRC-64 of all before it
 #pragma once
@@ -38,13 +38,15 @@ enum class Type : uint8_t {
   kExpiringListpack = 25,
   kStream86 = 26,
   kStream88 = 27,
+  kArray = 28,
   kSeries = 200,  // Cairn's own
 };
 inline constexpr size_t kFooterBytes = 10;
+inline constexpr uint16_t kValkeyVersions = 80;                       // and above
 inline constexpr uint8_t kLibrary = 245;                              // in front of each text of FUNCTION DUMP
 inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // flags of a stream's entry
 
-uint64_t checksum(std::string_view bytes);
+uint64_t checksum(std::string_view bytes, uint64_t crc = 0);  // goes on from `crc`
 void put_footer(std::string& payload, uint16_t version);
 struct Payload {
   std::string_view body;
@@ -54,6 +56,8 @@ std::optional<Payload> check_footer(std::string_view payload);  // none: the che
 
 void put_length(std::string& out, uint64_t length);
 void put_string(std::string& out, std::string_view bytes);
+
+std::string module_name(uint64_t id);  // Its id has nine letters of six bits, and a version.
 
 // Items of a listpack, and the listpack around them.
 void put_packed(std::string& items, std::string_view bytes);

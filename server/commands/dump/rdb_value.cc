@@ -8,75 +8,64 @@
 #include <unordered_set>
 
 #include "server/commands/dump/packed.h"
-#include "server/commands/dump/rdb.h"
 #include "server/commands/hash/hash_view.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/resp/number.h"
 
 namespace cairn::server::rdb {
 namespace {
-constexpr uint16_t kValkeyVersions = 80;
 
-// The first fault fails the decoder, which ends every loop.
+// The first fault fails the input, which ends every loop.
 class ValueReader {
  public:
-  ValueReader(std::string_view bytes, uint16_t version, const std::function<bool(size_t)>& admit)
-      : in_(bytes), size_(bytes.size()), version_(version), admit_(admit) {}
+  ValueReader(Input& in, uint16_t version, const Admit& admit, const Cutting& cutting)
+      : in_(in), version_(version), admit_(admit), cutting_(cutting), long_texts_(in.long_texts()) {}
 
-  std::expected<Value, std::string> read() {
-    value_.type = read_typed(static_cast<Type>(in_.u8()));
-    const bool hash = value_.type == ValueType::kHash;
-    need(in_.at_end(), "more bytes follow the value");
-    need(!value_.items.empty() || value_.type == ValueType::kStream, "the collection is empty");
-    need(!hash || value_.items.size() % 2 == 0, "a field has no value");
-    need(std::ranges::none_of(value_.scores, [](double score) { return std::isnan(score); }), "a score is no number");
-    need(std::ranges::all_of(value_.expiries, [](uint64_t ms) { return ms <= kFieldExpiryMax; }),
-         "the expiry of a field is out of range");
-    if (hash || value_.type == ValueType::kSet || value_.type == ValueType::kSortedSet) {
-      std::unordered_set<std::string_view> names;
-      for (size_t i = 0; i < value_.items.size() && in_.ok(); i += hash ? 2 : 1)
-        need(names.insert(value_.items[i]).second, "a member or field occurs twice");
-    }
-    if (in_.ok()) return std::move(value_);
-    return std::unexpected(fault_.empty() ? "the payload ends inside the value" : fault_);
-  }
-
-  std::optional<std::vector<std::string>> read_libraries() {
-    while (in_.ok() && !in_.at_end()) {
-      if (need(in_.u8() == kLibrary)) add(text());
-    }
-    return in_.ok() ? std::optional(std::move(value_.items)) : std::nullopt;
+  Value read(Type type) {
+    read_typed(type);
+    check_piece();
+    return std::move(value_);
   }
 
  private:
   using Container = bool (*)(std::string_view, const ItemSink&);
 
-  bool need(bool condition, std::string_view fault = {}) {
-    if (!condition && in_.ok()) {
-      fault_ =
-          fault.empty() ? fmt::format("the value is malformed in front of byte {}", size_ - in_.remaining()) : fault;
-      in_.fail();
-    }
-    return in_.ok();
+  bool need(bool condition, std::string_view fault = {}) { return in_.need(condition, fault); }
+  uint64_t length() { return in_.length(); }
+  std::string text() { return in_.text(admit_); }
+  bool lacks_text() const { return in_.long_texts() != long_texts_; }
+
+  void check_piece() {
+    const bool hash = value_.type == ValueType::kHash;
+    need(!hash || value_.items.size() % 2 == 0, "a field has no value");
+    need(std::ranges::none_of(value_.scores, [](double score) { return std::isnan(score); }), "a score is no number");
+    need(std::ranges::all_of(value_.expiries, [](uint64_t ms) { return ms <= kFieldExpiryMax; }),
+         "the expiry of a field is out of range");
+    if (lacks_text() || !(hash || value_.type == ValueType::kSet || value_.type == ValueType::kSortedSet)) return;
+    std::unordered_set<std::string_view> names;
+    for (size_t i = 0; i < value_.items.size() && in_.ok(); i += hash ? 2 : 1)
+      need(names.insert(value_.items[i]).second, "a member or field occurs twice");
   }
 
-  uint64_t length() {
-    const uint64_t first = in_.u8();
-    if (first < 0x40) return first;
-    if (first < 0x80) return first % 64 << 8 | in_.u8();
-    need(first <= 0x81);
-    return first == 0x80 ? std::byteswap(in_.u32()) : std::byteswap(in_.u64());
-  }
-
-  std::string text() {
-    if (Decoder(in_).u8() < 0xc0) return std::string(in_.raw(length()));
-    const unsigned form = in_.u8() % 64;
-    if (form < 3) return signed_text(in_.raw(1u << form));
-    const uint64_t packed = length(), size = length();
-    std::string expanded;
-    need(size <= kStringBytesMax, "a string has more than 33554432 bytes");
-    need(form == 3 && admit_(size) && expand_lzf(in_.raw(packed), size, expanded));
-    return expanded;
+  // Behind an element, field or entry of so many items. If it has overfilled the piece, it begins the next one.
+  void end_element(size_t items) {
+    const size_t before = std::exchange(ended_bytes_, piece_bytes_);
+    if (piece_bytes_ <= cutting_.piece_bytes || value_.items.size() <= items) return;
+    const auto move_last = [](auto& from, auto& to, size_t count) {
+      const auto first = from.end() - static_cast<ptrdiff_t>(std::min(count, from.size()));
+      to.assign(std::move_iterator(first), std::move_iterator(from.end()));
+      from.erase(first, from.end());
+    };
+    Value next;
+    next.type = value_.type;
+    move_last(value_.items, next.items, items);
+    move_last(value_.scores, next.scores, 1);
+    move_last(value_.expiries, next.expiries, 1);
+    move_last(value_.entries, next.entries, 1);
+    check_piece();
+    need(in_.ok() && cutting_.take(value_));
+    value_ = std::move(next);
+    ended_bytes_ = piece_bytes_ -= before;
   }
 
   int64_t number_of(std::string_view item) {
@@ -87,6 +76,7 @@ class ValueReader {
 
   bool add(std::string_view item) {
     if (need(admit_(item.size()))) value_.items.emplace_back(item);
+    piece_bytes_ += item.size() + cutting_.item_bytes;
     return in_.ok();
   }
 
@@ -95,103 +85,116 @@ class ValueReader {
     for (uint64_t left = length(); left > 0 && in_.ok(); --left) read_one();
   }
 
-  // With a `period`, the last item of each goes to `other`.
-  void unpack(Container container, size_t period = 0, const ItemSink& other = {}) {
+  // An element has `items` items, and then one more for `other` if there is that.
+  void unpack(Container container, size_t items = 1, const ItemSink& other = {}) {
+    const size_t period = items + (other ? 1 : 0);
+    const std::string packed = text();
     size_t count = 0;
-    need(container(
-        text(), [&](std::string_view item) { return period != 0 && ++count % period == 0 ? other(item) : add(item); }));
-    need(period == 0 || count % period == 0);
+    need(lacks_text() || container(packed, [&](std::string_view item) {
+           const bool good = count++ % period == items ? other(item) : add(item);
+           if (good && count % period == 0) end_element(items);
+           return good && in_.ok();
+         }));
+    need(!other || count % period == 0);
   }
 
-  ValueType read_typed(Type type) {
-    switch (type) {
-      case Type::kString: add(text()); return ValueType::kString;
-      case Type::kList: repeat([&] { add(text()); }); return ValueType::kList;
-      case Type::kListZiplist: unpack(read_ziplist); return ValueType::kList;
-      case Type::kListZiplists: repeat([&] { unpack(read_ziplist); }); return ValueType::kList;
-      case Type::kListListpacks: repeat([&] { read_list_node(); }); return ValueType::kList;
-      case Type::kSet: repeat([&] { add(text()); }); return ValueType::kSet;
-      case Type::kSetIntset: unpack(read_intset); return ValueType::kSet;
-      case Type::kSetListpack: unpack(read_listpack); return ValueType::kSet;
+  ValueReader& as(ValueType type) {
+    value_.type = type;
+    return *this;
+  }
+
+  void read_typed(Type type) {
+    const bool valkeys_own = version_ >= kValkeyVersions && type > Type::kExpiringHashEarly;
+    switch (valkeys_own ? Type::kSeries : type) {
+      case Type::kString: return void(add(text()));
+      case Type::kList: return as(ValueType::kList).repeat([&] { read_element(); });
+      case Type::kListZiplist: return as(ValueType::kList).unpack(read_ziplist);
+      case Type::kListZiplists: return as(ValueType::kList).repeat([&] { unpack(read_ziplist); });
+      case Type::kListListpacks: return as(ValueType::kList).repeat([&] { read_list_node(); });
+      case Type::kSet: return as(ValueType::kSet).repeat([&] { read_element(); });
+      case Type::kSetIntset: return as(ValueType::kSet).unpack(read_intset);
+      case Type::kSetListpack: return as(ValueType::kSet).unpack(read_listpack);
       case Type::kSortedSet:
-      case Type::kSortedSetText: repeat([&] { read_scored(type); }); return ValueType::kSortedSet;
-      case Type::kSortedSetZiplist: unpack_scored(read_ziplist); return ValueType::kSortedSet;
-      case Type::kSortedSetListpack: unpack_scored(read_listpack); return ValueType::kSortedSet;
-      case Type::kHash: repeat([&] { read_field(); }); return ValueType::kHash;
-      case Type::kHashZipmap: unpack(read_zipmap); return ValueType::kHash;
-      case Type::kHashZiplist: unpack(read_ziplist); return ValueType::kHash;
-      case Type::kHashListpack: unpack(read_listpack); return ValueType::kHash;
+      case Type::kSortedSetText: return as(ValueType::kSortedSet).repeat([&] { read_scored(type); });
+      case Type::kSortedSetZiplist: return as(ValueType::kSortedSet).unpack_scored(read_ziplist);
+      case Type::kSortedSetListpack: return as(ValueType::kSortedSet).unpack_scored(read_listpack);
+      case Type::kHash: return as(ValueType::kHash).repeat([&] { read_element(2); });
+      case Type::kHashZipmap: return as(ValueType::kHash).unpack(read_zipmap, 2);
+      case Type::kHashZiplist: return as(ValueType::kHash).unpack(read_ziplist, 2);
+      case Type::kHashListpack: return as(ValueType::kHash).unpack(read_listpack, 2);
       case Type::kExpiringHashEarly:
       case Type::kExpiringListpackEarly:
       case Type::kExpiringHash:
-      case Type::kExpiringListpack: read_expiring_hash(type); return ValueType::kHash;
+      case Type::kExpiringListpack: return as(ValueType::kHash).read_expiring_hash(type);
       case Type::kStream5:
       case Type::kStream:
       case Type::kStream72:
       case Type::kStream86:
-      case Type::kStream88: read_stream(type); return ValueType::kStream;
+      case Type::kStream88: return as(ValueType::kStream).read_stream(type);
       case Type::kModuleEarly:
       case Type::kModule: need(false, "the value belongs to a module, and Cairn loads none"); break;
+      case Type::kArray:
       case Type::kSeries: break;
     }
     need(false,
          fmt::format("Cairn does not know the value type {} of RDB version {}", static_cast<int>(type), version_));
-    return {};
+  }
+
+  void read_element(size_t items = 1) {
+    for (size_t i = 0; i < items; ++i) add(text());
+    end_element(items);
   }
 
   void read_list_node() {
     constexpr uint64_t kPlain = 1, kPacked = 2;
     const uint64_t form = length();
-    form == kPacked ? unpack(read_listpack) : void(need(form == kPlain && add(text())));
+    if (need(form == kPlain || form == kPacked)) form == kPacked ? unpack(read_listpack) : read_element();
   }
 
   void read_scored(Type type) {
     constexpr uint8_t kInfinity = 254, kMinusInfinity = 255;
     add(text());
-    if (type == Type::kSortedSet) return value_.scores.push_back(std::bit_cast<double>(in_.u64()));
-    const uint8_t size = in_.u8();
-    need(parse_score(size == kInfinity        ? "inf"
-                     : size == kMinusInfinity ? "-inf"
-                                              : in_.raw(size),
-                     value_.scores.emplace_back()));
+    double& score = value_.scores.emplace_back();
+    if (type == Type::kSortedSet) {
+      score = std::bit_cast<double>(in_.u64());
+    } else {
+      const uint8_t size = in_.u8();
+      need(parse_score(size == kInfinity ? "inf" : size == kMinusInfinity ? "-inf" : in_.raw(size), score));
+    }
+    end_element(1);
   }
 
   void unpack_scored(Container container) {
-    unpack(container, 2, [&](std::string_view item) { return parse_score(item, value_.scores.emplace_back()); });
-  }
-
-  void read_field() {
-    add(text());
-    add(text());
+    unpack(container, 1, [&](std::string_view item) { return parse_score(item, value_.scores.emplace_back()); });
   }
 
   void read_expiring_hash(Type type) {
     const uint64_t earliest = type >= Type::kExpiringHash ? in_.u64() : 1;
     if (type == Type::kExpiringListpack || type == Type::kExpiringListpackEarly) {
-      return unpack(read_listpack, 3, [&](std::string_view item) {
+      return unpack(read_listpack, 2, [&](std::string_view item) {
         value_.expiries.push_back(static_cast<uint64_t>(number_of(item)));
         return in_.ok();
       });
     }
     repeat([&] {
       const uint64_t later = version_ < kValkeyVersions ? length() : 0;
-      read_field();
+      add(text());
+      add(text());
       const uint64_t ms = version_ >= kValkeyVersions ? in_.u64() : later == 0 ? 0 : earliest + later - 1;
       value_.expiries.push_back(ms == UINT64_MAX ? 0 : ms);
+      end_element(2);
     });
   }
 
   StreamId id() { return {length(), length()}; }
-  static StreamId raw_id(Decoder& in) { return {std::byteswap(in.u64()), std::byteswap(in.u64())}; }
+  static StreamId raw_id(auto& in) { return {std::byteswap(in.u64()), std::byteswap(in.u64())}; }
 
   void read_stream(Type type) {
     repeat([&] { read_stream_node(); });
-    value_.added = length();
+    value_.miscounted = length() != entries_;
+    value_.added = entries_;
     value_.last_id = id();
-    need(value_.added == value_.entries.size() &&
-             (value_.entries.empty() || value_.entries.back().first <= value_.last_id),
-         "the length or the last id of the stream does not fit its entries");
-    value_.counts_reads = type >= Type::kStream;
+    need(newest_ <= value_.last_id, "the last id of the stream does not fit its entries");
     if (type >= Type::kStream) {
       id();  // of the first entry
       value_.highest_deleted = id();
@@ -209,6 +212,7 @@ class ValueReader {
     length();  // for how long
     length();  // how many of each
     repeat([&] {
+      value_.had_producers = true;
       text();
       repeat([&] {
         text();
@@ -221,12 +225,13 @@ class ValueReader {
 
   // Its entries give their ids as differences to that of the node, and may leave out the fields that the node names.
   void read_stream_node() {
-    const std::string key = text();
+    const std::string key = text(), packed = text();
+    if (lacks_text()) return;
     Decoder key_bytes(key);
     const StreamId base = raw_id(key_bytes);
     std::vector<std::string> items;
     need(key_bytes.ok() && key_bytes.at_end() &&
-         read_listpack(text(), [&](std::string_view item) { return admit_(items.emplace_back(item).size()); }));
+         read_listpack(packed, [&](std::string_view item) { return admit_(items.emplace_back(item).size()); }));
     size_t at = 0;
     const auto next = [&] { return need(at < items.size()) ? std::string_view(items[at++]) : ""; };
     const auto number = [&] { return static_cast<uint64_t>(number_of(next())); };
@@ -241,19 +246,33 @@ class ValueReader {
       const size_t before = value_.items.size(), pairs = shared ? fields.size() : number();
       for (size_t i = 0; i < pairs && add(shared ? fields[i] : next()); ++i) add(next());
       number();  // of the entry's items, for going backwards
-      (flags & kEntryDeleted) != 0 ? value_.items.resize(before) : add_entry(id, 2 * pairs);
+      (flags & kEntryDeleted) != 0 ? drop_entry(before) : add_entry(id, 2 * pairs);
     }
     need(at == items.size());
   }
 
+  void drop_entry(size_t first_item) {
+    value_.items.resize(first_item);
+    piece_bytes_ = ended_bytes_;
+  }
+
   void add_entry(StreamId id, size_t items) {
-    need(items > 0 && id > (value_.entries.empty() ? kLowestId : value_.entries.back().first));
+    if (!need(items > 0 && id > newest_)) return;
+    newest_ = id;
+    if (entries_++ == 0) oldest_ = id;
     value_.entries.emplace_back(id, items);
+    end_element(items);
+  }
+
+  // Groups of Redis 5 and 6 do not say how many entries they have read. That is plain only at the ends of the stream.
+  uint64_t entries_up_to(StreamId id) const {
+    if (entries_ == 0 || id == value_.last_id) return entries_;
+    return id > oldest_ ? UINT64_MAX : id == oldest_;
   }
 
   void read_group(Type type, StreamGroup& group) {
     group.last_id = id();
-    if (const uint64_t read = type >= Type::kStream ? length() : UINT64_MAX; read != UINT64_MAX)
+    if (const uint64_t read = type >= Type::kStream ? length() : entries_up_to(group.last_id); read != UINT64_MAX)
       group.entries_read = read;
     std::map<StreamId, Delivery> unowned;
     repeat([&] {
@@ -283,23 +302,73 @@ class ValueReader {
     need(unowned.empty(), "a pending entry has no consumer");
   }
 
-  Decoder in_;
-  const size_t size_;
+  Input& in_;
   const uint16_t version_;
-  const std::function<bool(size_t)>& admit_;
+  const Admit& admit_;
+  const Cutting& cutting_;
+  const uint64_t long_texts_;  // in front of this value
   Value value_;
-  std::string fault_;  // empty where the decoder has failed by itself
+  size_t piece_bytes_ = 0, ended_bytes_ = 0;  // of value_; the second without the element that is being read
+  uint64_t entries_ = 0;                      // of a stream, in all pieces
+  StreamId oldest_, newest_;
 };
 }  // namespace
 
-std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version,
-                                             const std::function<bool(size_t)>& admit) {
-  return ValueReader(bytes, version, admit).read();
+std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version, const Admit& admit) {
+  Input in(bytes);
+  const auto type = static_cast<Type>(in.u8());
+  Value value = ValueReader(in, version, admit, {}).read(type);
+  in.need(in.long_texts() == 0, "a string has more than 33554432 bytes");
+  in.need(in.at_end(), "more bytes follow the value");
+  in.need(!value.items.empty() || value.type == ValueType::kStream, "the collection is empty");
+  in.need(!value.miscounted, "the length of the stream does not fit its entries");
+  if (in.ok()) return value;
+  return std::unexpected(in.fault().empty() ? "the payload ends inside the value" : in.fault());
+}
+
+Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting) {
+  return ValueReader(
+             in, version, [](size_t) { return true; }, cutting)
+      .read(type);
+}
+
+std::string groups_payload(const std::map<std::string, StreamGroup>& groups) {
+  std::string out(1, static_cast<char>(Type::kStream72));
+  out.append(9, '\0');  // no nodes, the length, three ids, and no entries added
+  put_length(out, groups.size());
+  for (const auto& [name, group] : groups) {
+    put_string(out, name);
+    for (const uint64_t number : {group.last_id.ms, group.last_id.sequence, group.entries_read.value_or(UINT64_MAX)})
+      put_length(out, number);
+    put_length(out, group.deliveries.size());
+    std::map<std::string_view, std::string> held;  // ids by consumer
+    for (const Delivery& delivery : group.deliveries) {
+      const std::string id = id_row({}, delivery.id);
+      held[delivery.consumer] += id;
+      put_u64(out += id, delivery.time_ms);
+      put_length(out, delivery.count);
+    }
+    put_length(out, group.consumers.size());
+    for (const auto& [consumer, times] : group.consumers) {
+      put_string(out, consumer);
+      put_u64(out, times.seen_ms);
+      put_u64(out, times.active_ms.value_or(UINT64_MAX));
+      put_length(out, held[consumer].size() / sizeof(StreamId));
+      out += held[consumer];
+    }
+  }
+  put_footer(out, 11);
+  return out;
 }
 
 std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max) {
-  size_t taken = 0;  // a compressed text counts twice
-  return ValueReader(bytes, 0, [&](size_t more) { return (taken += more) <= 2 * bytes_max; }).read_libraries();
+  Input in(bytes);
+  std::vector<std::string> texts;
+  for (size_t taken = 0; !in.at_end() && in.need(in.u8() == kLibrary);) {
+    taken += texts.emplace_back(in.text([&](size_t more) { return taken + more <= bytes_max; })).size();
+    in.need(taken <= bytes_max && in.long_texts() == 0);
+  }
+  return in.ok() ? std::optional(std::move(texts)) : std::nullopt;
 }
 
 }  // namespace cairn::server::rdb

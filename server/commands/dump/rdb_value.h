@@ -1,4 +1,4 @@
-// One value of RDB, read into memory and checked.
+// One value of RDB, read and checked: whole, or in pieces.
 #pragma once
 
 #include <expected>
@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "server/commands/dump/rdb.h"
+#include "server/commands/dump/rdb_input.h"
 #include "server/commands/series/payload.h"
 #include "server/commands/stream/group_rows.h"
 
@@ -28,16 +30,29 @@ struct Value {
   std::vector<std::pair<StreamId, size_t>> entries;  // each has the next so many items
   StreamId last_id, highest_deleted;
   uint64_t added = 0;
-  bool counts_reads = true;  // Groups of Redis 5 and 6 do not say how many entries they have read.
+  bool miscounted = false;     // the stream states another length than it has
+  bool had_producers = false;  // of XADD IDMP; they are dropped
   std::map<std::string, StreamGroup> groups;
 
   series::Dumped series;  // series::check_dumped() reads it
 };
 
-// `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.8. `admit` is asked before so many bytes are
-// taken. The error tells users what is wrong with them, unless `admit` has said no.
-std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version,
-                                             const std::function<bool(size_t bytes)>& admit);
+// `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.8. The error tells users what is wrong with them,
+// unless `admit` has said no.
+std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version, const Admit& admit);
+
+// A piece has whole elements, fields or entries: one, or as many as fit.
+struct Cutting {
+  size_t piece_bytes = SIZE_MAX;
+  size_t item_bytes = 0;                        // what each item counts besides its own
+  std::function<bool(const Value&)> take = {};  // with false the reading fails
+};
+// Returns the last piece, which also has the ids and groups of a stream. `in` tells of faults and of long texts.
+// A member that occurs twice is noticed only within a piece.
+Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting);
+
+// The payload of a stream with these groups, and without entries. XADD can then fill it from the lowest id on.
+std::string groups_payload(const std::map<std::string, StreamGroup>& groups);
 
 // The texts of the libraries in a payload of FUNCTION DUMP, without its footer. Without a value it is malformed.
 std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max);

@@ -36,15 +36,10 @@ bool parse_restore_options(Call& call, RestoreOptions& options) {
   return true;
 }
 
-// The type of a module's value is followed by the module's name, nine letters of six bits, and by a version.
 bool is_of_redis_time_series(std::string_view body) {
-  constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  constexpr unsigned kVersionBits = 10;
-  uint64_t name = 0;
-  for (const char letter : to_string(ValueType::kSeries)) name = name * kLetters.size() + kLetters.find(letter);
-  Decoder in(body);
-  return static_cast<rdb::Type>(in.u8()) == rdb::Type::kModule && in.u8() == 0x81 &&
-         std::byteswap(in.u64()) >> kVersionBits == name;
+  rdb::Input in(body);
+  return static_cast<rdb::Type>(in.u8()) == rdb::Type::kModule &&
+         rdb::module_name(in.length()) == to_string(ValueType::kSeries);
 }
 
 std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
@@ -103,7 +98,7 @@ void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
     Group group(stream, name);
     group.create();
     group.last_id = dumped.last_id;
-    group.entries_read = value.counts_reads ? dumped.entries_read : stream.ordinal(dumped.last_id);
+    group.entries_read = dumped.entries_read;
     for (const auto& [consumer, times] : dumped.consumers) group.restore_consumer(consumer, times);
     for (const Delivery& delivery : dumped.deliveries) group.add_delivery(delivery);
     group.save();

@@ -10,8 +10,8 @@ constexpr std::string_view kNoRoles =
     "ERR every range elects its own leader; no node is a master or replica of another. Stopping a node with SIGTERM "
     "hands its leaderships to the others";
 constexpr std::string_view kFollowsNobody =
-    "ERR Cairn replicates each range by itself and follows no other server; to bring data in, use RESTORE or send an "
-    "append-only file with redis-cli --pipe";
+    "ERR Cairn replicates each range by itself and follows no other server; to bring data in, run `cairnd import` "
+    "with an RDB file";
 constexpr std::string_view kFeedsNobody =
     "ERR Cairn sends no replication stream and no RDB file; to copy data out, use CLUSTERSCAN and DUMP";
 // An OK would make a backup tool copy a file that does not exist.

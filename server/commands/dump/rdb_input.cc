@@ -1,0 +1,94 @@
+#include "server/commands/dump/rdb_input.h"
+
+#include <fmt/format.h>
+
+#include <bit>
+
+#include "server/commands/dump/packed.h"
+#include "server/commands/dump/rdb.h"
+#include "server/commands/rows/row_format.h"
+
+namespace cairn::server::rdb {
+
+bool Input::need(bool condition, std::string_view fault) {
+  if (condition || !ok_) return ok_;
+  fault_ = fault.empty() ? fmt::format("the value is malformed in front of byte {}", offset()) : fault;
+  received_ = offset();
+  rest_ = unsettled_ = {};
+  return ok_ = false;
+}
+
+void Input::settle() {
+  const std::string_view read = unsettled_.substr(0, unsettled_.size() - rest_.size());
+  unsettled_ = rest_;
+  checksum_ = rdb::checksum(read, checksum_);
+  if (kept_max_ == 0) return;
+  if (kept_.size() + read.size() <= kept_max_) return void(kept_ += read);
+  kept_.clear();
+  kept_max_ = 0;
+}
+
+bool Input::refill() {
+  if (!ok_ || !more_) return false;
+  settle();
+  rest_ = unsettled_ = more_();
+  received_ += rest_.size();
+  return !rest_.empty();
+}
+
+std::string_view Input::raw(size_t bytes) {
+  if (bytes <= rest_.size()) return std::exchange(rest_, rest_.substr(bytes)).substr(0, bytes);
+  joined_.clear();
+  while (joined_.size() < bytes && !at_end()) joined_ += raw(std::min(bytes - joined_.size(), rest_.size()));
+  ok_ = joined_.size() == bytes;
+  return ok_ ? joined_ : std::string_view();
+}
+
+void Input::skip(uint64_t bytes) {
+  while (bytes > 0 && !at_end()) bytes -= raw(std::min<uint64_t>(bytes, rest_.size())).size();
+  ok_ = ok_ && bytes == 0;
+}
+
+uint64_t Input::length_from(uint64_t first) {
+  if (first < 0x40) return first;
+  if (first < 0x80) return first % 64 << 8 | u8();
+  need(first <= 0x81);
+  return first == 0x80 ? std::byteswap(u32()) : std::byteswap(u64());
+}
+
+std::string Input::text(const Admit& admit) {
+  constexpr unsigned kInteger = 0xc0, kCompressed = 0xc3;
+  const unsigned first = u8();
+  if (first >= kInteger && first < kCompressed) return signed_text(raw(1u << (first - kInteger)));
+  const uint64_t stored = first == kCompressed ? length() : length_from(first);
+  const uint64_t size = first == kCompressed ? length() : stored;
+  std::string out;
+  if (size > kStringBytesMax) {
+    ++long_texts_;
+    skip(stored);
+  } else if (first == kCompressed) {
+    need(stored <= 2 * size && (!admit || admit(size)) && expand_lzf(raw(stored), size, out));
+  } else {
+    out = raw(size);
+  }
+  return out;
+}
+
+uint64_t Input::checksum() {
+  settle();
+  return checksum_;
+}
+
+void Input::keep(char first, size_t bytes_max) {
+  settle();
+  kept_.assign(1, first);
+  kept_max_ = bytes_max;
+}
+
+std::string_view Input::kept() {
+  settle();
+  kept_max_ = 0;
+  return kept_;
+}
+
+}  // namespace cairn::server::rdb

@@ -1,0 +1,60 @@
+// The numbers and strings of RDB, from memory or from a stream of any length.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+namespace cairn::server::rdb {
+
+using Admit = std::function<bool(size_t bytes)>;  // is asked before so many bytes are taken
+
+// Foreign bytes are fine. After the first fault every read gives zero or nothing, which ends every loop.
+class Input {
+ public:
+  using More = std::function<std::string_view()>;  // the next bytes, valid until the next call; empty: the end
+  explicit Input(std::string_view bytes) : rest_(bytes), unsettled_(bytes), received_(bytes.size()) {}
+  explicit Input(More more) : more_(std::move(more)) {}
+
+  bool ok() const { return ok_; }
+  const std::string& fault() const { return fault_; }  // empty: the bytes have ended too early
+  bool need(bool condition, std::string_view fault = {});
+  uint64_t offset() const { return received_ - rest_.size(); }
+  bool at_end() { return rest_.empty() && !refill(); }
+
+  std::string_view raw(size_t bytes);  // valid until the next read
+  void skip(uint64_t bytes);
+  uint8_t u8() { return fixed<uint8_t>(); }
+  uint32_t u32() { return fixed<uint32_t>(); }
+  uint64_t u64() { return fixed<uint64_t>(); }
+  uint64_t length() { return length_from(u8()); }
+  // One above kStringBytesMax is passed over, counted, and comes as empty. `admit` is asked for a compressed one.
+  std::string text(const Admit& admit = {});
+  uint64_t long_texts() const { return long_texts_; }
+
+  uint64_t checksum();  // of all that has been read
+  // Keeps what is read from here on, behind `first`. kept() ends that, and is empty if it was more than `bytes_max`.
+  void keep(char first, size_t bytes_max);
+  std::string_view kept();
+
+ private:
+  template <class T>
+  T fixed() {
+    T value = 0;
+    raw(sizeof value).copy(reinterpret_cast<char*>(&value), sizeof value);
+    return value;
+  }
+  uint64_t length_from(uint64_t first);
+  bool refill();
+  void settle();
+
+  More more_;
+  std::string_view rest_, unsettled_;  // of the present bytes; the second begins where checksum_ and kept_ end
+  uint64_t received_ = 0, checksum_ = 0, long_texts_ = 0;
+  std::string joined_, kept_, fault_;
+  size_t kept_max_ = 0;
+  bool ok_ = true;
+};
+
+}  // namespace cairn::server::rdb

@@ -1,0 +1,245 @@
+#include "server/transfer/comparison.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/checksum.h"
+#include "server/commands/dump/rdb_value.h"
+#include "server/commands/sorted_set/sorted_set_rows.h"
+#include "server/resp/reply_parser.h"
+
+namespace cairn::server::transfer {
+
+// An expected reply in RESP2. The null of RESP3 stands for any reply.
+class Comparison::Reply {
+ public:
+  Reply& array(size_t count) { return line('*', count); }
+  Reply& number(uint64_t value) { return line(':', static_cast<int64_t>(value)); }
+  Reply& status(std::string_view text) { return line('+', text); }
+  Reply& null() { return line('$', -1); }
+  Reply& text(std::string_view text) {
+    line('$', text.size()).bytes.append(text) += "\r\n";
+    return *this;
+  }
+  Reply& texts(std::span<const std::string> all) {
+    array(all.size());
+    for (const std::string& one : all) text(one);
+    return *this;
+  }
+  Reply& any(size_t count = 1) {
+    while (count-- > 0) line('_', "");
+    return *this;
+  }
+
+  static bool matches(std::string_view wanted, std::string_view got) {
+    for (ReplyHead head; read_reply_head(wanted, head) == ReplyState::kComplete; wanted.remove_prefix(head.bytes)) {
+      size_t length = head.bytes;
+      if (head.type == '_' ? reply_length(got, length) != ReplyState::kComplete
+                           : !got.starts_with(wanted.substr(0, length)))
+        return false;
+      got.remove_prefix(length);
+    }
+    return true;
+  }
+
+  std::string bytes;
+
+ private:
+  Reply& line(char type, const auto& value) {
+    fmt::format_to(std::back_inserter(bytes), "{}{}\r\n", type, value);
+    return *this;
+  }
+};
+
+namespace {
+constexpr uint64_t kNoExpiry = UINT64_MAX;  // -1
+constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
+
+std::string difference(uint64_t database, std::string_view key, std::string_view what) {
+  return fmt::format("db {} key {}: {}", database, shown(key), what);
+}
+}  // namespace
+
+// `what` is a literal.
+void Comparison::expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
+                        std::span<const std::string> more) {
+  if (!outcome_ || subject_->reported) return;
+  Request request;
+  request.add(words, more).reply_bytes = wanted.bytes.size();
+  request.done = [this, subject = subject_, bytes = wanted.bytes, what](std::string_view reply, bool) -> Result<void> {
+    if (subject->reported || Reply::matches(bytes, reply)) return {};
+    const Key& key = subject->key;
+    if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
+        !reply.starts_with("-ERR no such key"))
+      return with_context(leaves_of(reply).error(), key.text());
+    if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
+    subject->reported = true;
+    const bool unfinished = reply.substr(1).starts_with(kUnfinished);
+    report_(difference(key.database, key.name,
+                       reply == "+none\r\n" ? "missing"
+                       : unfinished         ? "its import is unfinished"
+                                            : what));
+    return {};
+  };
+  outcome_ = target_.send(subject_->key.database, std::move(request));
+}
+
+Result<void> Comparison::take(const Piece& piece) {
+  const Key& key = piece.key;
+  if (piece.first()) {
+    const uint64_t* database = plan_.database_of(key);
+    subject_.reset();
+    if (database == nullptr || is_due(key.expire_ms, clock_)) return {};
+    subject_ = std::make_shared<Subject>(Subject{{*database, key.name, key.expire_ms, key.offset}, key.expire_ms});
+  }
+  if (!subject_) return {};
+  const bool first_to_count = subject_->elements == 0;
+  const uint64_t now = clock_.wall_ms();
+  for (const uint64_t ms : piece.value.expiries) {
+    if (ms > now && (subject_->changes_ms == 0 || ms < subject_->changes_ms)) subject_->changes_ms = ms;
+  }
+  subject_->elements += piece.through() - piece.before -
+                        static_cast<uint64_t>(std::ranges::count_if(piece.value.expiries,
+                                                                    [&](uint64_t ms) { return ms != 0 && ms <= now; }));
+  const bool stream = piece.value.type == ValueType::kStream;
+  if (subject_->elements == 0 && !stream) return {};  // A hash without fields is no key.
+  if (first_to_count) {
+    seen_.push_back(hash64(key.name, subject_->key.database));
+    expect(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
+    expect(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry", {"PEXPIRETIME", key.name});
+  }
+  compare_elements(piece);
+  return outcome_;
+}
+
+void Comparison::compare_elements(const Piece& piece) {
+  const std::string& key = piece.key.name;
+  const std::vector<std::string>& items = piece.value.items;
+  const auto expect_length = [&](std::string_view command) {
+    if (piece.last) expect(Reply().number(subject_->elements), "another length", {command, key});
+  };
+  Reply each;
+  switch (piece.value.type) {
+    case ValueType::kString: return expect(Reply().text(items[0]), "another value", {"GET", key});
+    case ValueType::kList:
+      expect(Reply().texts(items), "other elements",
+             {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.through() - 1)});
+      return expect_length("LLEN");
+    case ValueType::kSet:
+      each.array(items.size());
+      for (size_t i = 0; i < items.size(); ++i) each.number(1);
+      expect(each, "other members", {"SMISMEMBER", key}, items);
+      return expect_length("SCARD");
+    case ValueType::kSortedSet:
+      each.array(items.size());
+      for (const double score : piece.value.scores) each.text(score_text(score == 0 ? 0 : score));  // Cairn has no -0
+      expect(each, "other members or scores", {"ZMSCORE", key}, items);
+      return expect_length("ZCARD");
+    case ValueType::kHash: compare_fields(piece); return expect_length("HLEN");
+    case ValueType::kStream:
+      compare_entries(piece);
+      if (piece.last) compare_groups(piece);
+      return;
+    case ValueType::kSeries: return;  // no source has any
+  }
+}
+
+void Comparison::compare_fields(const Piece& piece) {
+  const rdb::Value& value = piece.value;
+  const size_t count = value.items.size() / 2;
+  std::vector<std::string> names;
+  Reply values, expiries;
+  values.array(count);
+  expiries.array(count);
+  for (size_t i = 0; i < count; ++i) {
+    const uint64_t ms = value.expiries.empty() ? 0 : value.expiries[i];
+    const bool due = is_due(ms, clock_);
+    names.push_back(value.items[2 * i]);
+    due ? values.null() : values.text(value.items[2 * i + 1]);
+    due ? expiries.any() : expiries.number(ms == 0 ? kNoExpiry : ms);
+  }
+  expect(values, "other fields or values", {"HMGET", piece.key.name}, names);
+  expect(expiries, "other expiries of fields", {"HPEXPIRETIME", piece.key.name, "FIELDS", std::to_string(count)},
+         names);
+}
+
+void Comparison::compare_entries(const Piece& piece) {
+  const rdb::Value& value = piece.value;
+  const std::string& key = piece.key.name;
+  if (!value.entries.empty()) {
+    Reply entries;
+    entries.array(value.entries.size());
+    size_t at = 0;
+    for (const auto& [id, items] : value.entries)
+      entries.array(2).text(id.text()).texts(std::span(value.items).subspan(std::exchange(at, at + items), items));
+    expect(entries, "other entries",
+           {"XRANGE", key, value.entries.front().first.text(), value.entries.back().first.text(), "COUNT",
+            std::to_string(value.entries.size() + 1)});
+  }
+  if (!piece.last) return;
+  Reply info;
+  info.array(20).text("length").number(piece.through()).any(4).text("last-generated-id").text(value.last_id.text());
+  info.text("max-deleted-entry-id").text(value.highest_deleted.text()).text("entries-added").number(value.added);
+  expect(info, "another length, or other ids", {"XINFO", "STREAM", key});
+}
+
+// Without the times of consumers and deliveries: commands show only how long ago they were.
+void Comparison::compare_groups(const Piece& piece) {
+  constexpr size_t kPage = 10'000;
+  const std::string& key = piece.key.name;
+  Reply groups;
+  groups.array(piece.value.groups.size());
+  for (const auto& [name, group] : piece.value.groups) {
+    groups.array(12).text("name").text(name).any(2).text("pending").number(group.deliveries.size());
+    groups.text("last-delivered-id").text(group.last_id.text()).text("entries-read");
+    (group.entries_read ? groups.number(*group.entries_read) : groups.null()).any(2);
+  }
+  expect(groups, "other groups", {"XINFO", "GROUPS", key});
+  for (const auto& [name, group] : piece.value.groups) {
+    Reply consumers;
+    consumers.array(group.consumers.size());
+    for (const auto& consumer : group.consumers) consumers.array(8).text("name").text(consumer.first).any(6);
+    expect(consumers, "other consumers", {"XINFO", "CONSUMERS", key, name});
+    std::vector<Delivery> pending = group.deliveries;
+    std::ranges::sort(pending, {}, &Delivery::id);
+    for (size_t at = 0; at < pending.size(); at += kPage) {
+      const auto page = std::span(pending).subspan(at, std::min(kPage, pending.size() - at));
+      Reply listed;
+      listed.array(page.size());
+      for (const Delivery& one : page) listed.array(4).text(one.id.text()).text(one.consumer).any().number(one.count);
+      expect(listed, "other pending entries",
+             {"XPENDING", key, name, page[0].id.text(), "+", std::to_string(page.size())});
+    }
+  }
+}
+
+Result<void> Comparison::find_strangers(uint64_t database) {
+  std::string cursor = "0";
+  do {
+    CAIRN_TRY(const std::string reply, target_.call(database, {"SCAN", cursor, "COUNT", "5000"}));
+    CAIRN_TRY(const std::vector<std::string> page, leaves_of(reply));
+    if (page.empty()) return Error{ErrorCode::kUnsupported, "the cluster's answer to SCAN is malformed"};
+    cursor = page[0];
+    for (const std::string& key : std::span(page).subspan(1)) {
+      if (!std::ranges::binary_search(seen_, hash64(key, database)))
+        report_(difference(database, key, "only in the cluster"));
+    }
+  } while (cursor != "0");
+  return {};
+}
+
+Result<void> Comparison::finish() {
+  CAIRN_TRY_VOID(target_.wait());
+  std::ranges::sort(seen_);
+  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(find_strangers(database));
+  if (plan_.libraries.empty()) return {};
+  CAIRN_TRY(auto present, libraries_of(target_));
+  for (const auto& [name, text] : plan_.libraries) {
+    if (present[name] != text)
+      report_(fmt::format("library {}: {}", name, present[name].empty() ? "missing" : "another text"));
+  }
+  return {};
+}
+
+}  // namespace cairn::server::transfer

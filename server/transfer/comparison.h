@@ -1,0 +1,46 @@
+// Compares the keys of a source with those of a cluster, by the replies that commands must give for them.
+#pragma once
+
+#include <memory>
+
+#include "server/transfer/survey.h"
+
+namespace cairn::server::transfer {
+
+class Comparison final : public Sink {
+ public:
+  using Report = std::function<void(const std::string& line)>;  // once for each key or library that differs
+  Comparison(Target& target, const Plan& plan, const Clock& clock, Report report)
+      : target_(target), plan_(plan), clock_(clock), report_(std::move(report)) {}
+
+  Result<void> take(const Piece& piece) override;
+  // Looks at the libraries, and for keys that only the cluster has, in the databases of the plan.
+  Result<void> finish();
+
+ private:
+  class Reply;
+  void expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
+              std::span<const std::string> more = {});
+  void compare_elements(const Piece& piece);
+  void compare_fields(const Piece& piece);
+  void compare_entries(const Piece& piece);
+  void compare_groups(const Piece& piece);
+  Result<void> find_strangers(uint64_t database);
+
+  struct Subject {
+    Key key;
+    uint64_t changes_ms = 0;  // when it or one of its fields expires, if ever; a later difference says nothing
+    bool reported = false;
+    uint64_t elements = 0;  // so far, without fields that are due
+  };
+
+  Target& target_;
+  const Plan& plan_;
+  const Clock& clock_;
+  const Report report_;
+  std::shared_ptr<Subject> subject_;  // null: the present key is not compared
+  Result<void> outcome_;              // of expect()
+  std::vector<uint64_t> seen_;        // hashes of database and key
+};
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,21 @@
+#include "server/transfer/piece.h"
+
+#include <fmt/format.h>
+
+#include "server/commands/dump/rdb_value.h"
+
+namespace cairn::server::transfer {
+
+std::string shown(std::string_view name) {
+  constexpr size_t kShownMax = 200;
+  return fmt::format("'{}'{}", name.substr(0, kShownMax), name.size() > kShownMax ? "..." : "");
+}
+
+std::string Key::text() const { return fmt::format("key {} of database {} at byte {}", shown(name), database, offset); }
+
+uint64_t Piece::through() const {
+  if (value.type == ValueType::kStream) return before + value.entries.size();
+  return before + value.items.size() / (value.type == ValueType::kHash ? 2 : 1);
+}
+
+}  // namespace cairn::server::transfer

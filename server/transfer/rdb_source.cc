@@ -1,0 +1,225 @@
+#include "server/transfer/rdb_source.h"
+
+#include <fmt/format.h>
+
+#include <charconv>
+
+#include "server/commands/dump/rdb_value.h"
+
+namespace cairn::server::transfer {
+namespace {
+
+// What stands between the keys. Any other byte is the type of a key.
+enum Opcode : uint8_t {
+  kEnterpriseIdle = 107,
+  kKeyNotes = 243,  // of modules; in Valkey: slots that are arriving
+  kSlotSizes = 244,
+  kEarlyLibrary = 246,
+  kModuleNotes = 247,
+  kIdle = 248,
+  kFrequency = 249,
+  kNote = 250,
+  kSizes = 251,
+  kExpiryMs = 252,
+  kExpirySeconds = 253,
+  kDatabase = 254,
+  kEnd = 255,
+};
+
+bool begins_aof(std::string_view bytes) { return bytes.starts_with('*') || bytes.starts_with("#TS:"); }
+
+std::string not_rdb(std::string_view start) {
+  if (start.empty()) return "it is empty";
+  if (begins_aof(start)) return fmt::format("it is an append-only file. {}", kAofAdvice);
+  if (start.starts_with("file ")) return fmt::format("it is the manifest of append-only files. {}", kAofAdvice);
+  constexpr std::pair<std::string_view, std::string_view> kPackers[] = {
+      {"\x28\xb5\x2f\xfd", "zstd"}, {"\xfd\x37zXZ", "xz"}, {"BZh", "bzip2"}, {"PK\3\4", "zip"}, {"\4\x22M\x18", "lz4"}};
+  for (const auto& [magic, packer] : kPackers) {
+    if (start.starts_with(magic))
+      return fmt::format("it is packed with {}. Unpack it first; only gzip is read", packer);
+  }
+  return "it is no RDB file, which begins with REDIS or VALKEY and a version. `redis-cli --rdb dump.rdb` makes one";
+}
+
+class RdbReader {
+ public:
+  RdbReader(rdb::Input::More bytes, size_t piece_bytes, Sink& sink)
+      : in_(std::move(bytes)), piece_bytes_(piece_bytes), sink_(sink) {}
+
+  Result<void> read() {
+    read_head();
+    while (in_.ok()) {
+      key_.offset = in_.offset();
+      const uint8_t first = in_.u8();
+      if (first == kEnd) break;
+      if (in_.ok()) read_record(first);
+    }
+    if (in_.ok()) read_end();
+    if (in_.ok() || !outcome_) return outcome_;
+    const std::string why =
+        in_.fault().empty() ? fmt::format("the file is cut off at byte {}", in_.offset()) : in_.fault();
+    return Error{ErrorCode::kCorruption, in_key_ ? key_.text() + ": " + why : why};
+  }
+
+ private:
+  bool pass(Result<void> done) {
+    if (!done) outcome_ = std::move(done);
+    return in_.need(outcome_.has_value());
+  }
+  void pass_over(const Key* key, const std::string& what) {
+    if (in_.ok()) pass(sink_.unsupported(key, what));
+  }
+  std::string start_of_rest(size_t bytes) {
+    std::string start;
+    while (start.size() < bytes && !in_.at_end()) start += in_.raw(1);
+    return start;
+  }
+
+  void read_head() {
+    const std::string head = start_of_rest(9);
+    const size_t name = head.starts_with("REDIS") ? 5 : head.starts_with("VALKEY") ? 6 : 0;
+    const bool good = name != 0 && head.size() == 9 &&
+                      std::from_chars(&head[name], &head[9], version_).ptr == &head[9] && version_ > 0;
+    in_.need(good, not_rdb(head));
+  }
+
+  void read_end() {
+    constexpr uint16_t kFirstWithChecksum = 5;
+    const uint64_t computed = in_.checksum(), stated = version_ >= kFirstWithChecksum ? in_.u64() : 0;
+    in_.need(stated == 0 || stated == computed,
+             fmt::format("the file is damaged: its checksum at byte {} does not fit", key_.offset + 1));
+    const std::string rest = start_of_rest(4);
+    if (begins_aof(rest)) in_.need(false, not_rdb(rest));
+    if (in_.ok() && !rest.empty()) sink_.warn("bytes follow the end of the file; like Redis, Cairn ignores them");
+    while (!in_.at_end()) in_.skip(1);  // gzip has its own checksum there
+  }
+
+  void read_record(uint8_t first) {
+    switch (first) {
+      case kDatabase: key_.database = in_.length(); return;
+      case kExpirySeconds: return set_expiry(int64_t{static_cast<int32_t>(in_.u32())} * 1000);
+      case kExpiryMs: return set_expiry(static_cast<int64_t>(in_.u64()));
+      case kFrequency: return in_.skip(1);
+      case kEnterpriseIdle:
+      case kIdle: return skip_lengths(1);
+      case kSizes: return skip_lengths(2);
+      case kSlotSizes: return skip_lengths(3);
+      case kNote: return read_note();
+      case rdb::kLibrary: return pass_code(Code::kLibrary, in_.text());
+      case kEarlyLibrary: return read_early_library();
+      case kModuleNotes: return pass_over(nullptr, skip_module());
+      case kKeyNotes: return skip_key_notes();
+      default: return read_key(static_cast<rdb::Type>(first));
+    }
+  }
+
+  void set_expiry(int64_t ms) { key_.expire_ms = ms == -1 ? 0 : static_cast<uint64_t>(std::max<int64_t>(ms, 1)); }
+  void skip_lengths(int count) {
+    while (count-- > 0) in_.length();
+  }
+  void pass_code(Code kind, std::string_view text) {
+    if (in_.ok()) pass(sink_.take_code(kind, text));
+  }
+
+  void read_note() {
+    const std::string name = in_.text(), text = in_.text();
+    if (name == "lua") pass_code(Code::kScript, text);
+    if (name == "aof-base" && text == "1")
+      sink_.warn("this is the base of an append-only file; the writes in its increments are not part of it");
+  }
+
+  // Of Redis 7.0 before its release.
+  void read_early_library() {
+    const std::string name = in_.text(), engine = in_.text();
+    if (in_.length() != 0) in_.text();  // a description
+    pass_code(Code::kLibrary, fmt::format("#!{} name={}\n{}", engine, name, in_.text()));
+  }
+
+  void read_key(rdb::Type type) {
+    const uint64_t long_texts = in_.long_texts();
+    key_.name = in_.text();
+    in_key_ = in_.ok();
+    if (type == rdb::Type::kModule) {
+      pass_over(&key_, skip_module());
+    } else if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
+      skip_array();
+      pass_over(&key_, "an array of Redis 8.8");
+    } else {
+      read_value(type, long_texts);
+    }
+    in_key_ = in_key_ && !in_.ok();
+    key_.expire_ms = 0;
+  }
+
+  void read_value(rdb::Type type, uint64_t long_texts) {
+    uint64_t before = 0;
+    const auto take = [&](const rdb::Value& value) {
+      const Piece piece{key_, value, before, false};
+      before = piece.through();
+      return pass(sink_.take(piece));
+    };
+    in_.keep(static_cast<char>(type), piece_bytes_);
+    const rdb::Value last =
+        rdb::read_pieces(in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
+    const std::string_view whole = in_.kept();
+    if (in_.long_texts() != long_texts) return pass_over(&key_, "a string of more than 32 MiB");
+    if (!in_.ok() || (last.items.empty() && last.type != ValueType::kStream)) return;  // Redis drops an empty key too
+    if (last.miscounted) sink_.warn("a stream states another length than it has; its entries were counted");
+    if (last.had_producers) sink_.warn("a stream loses what Redis remembers for XADD IDMP");
+    pass(sink_.take({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
+  }
+
+  std::string skip_module() {
+    const std::string name = rdb::module_name(in_.length());
+    skip_marked_parts();
+    return "data of the module type " + name;
+  }
+
+  void skip_marked_parts() {
+    enum : uint8_t { kSigned = 1, kUnsigned, kFloat, kDouble, kText };
+    while (const uint64_t mark = in_.length()) {
+      if (mark == kSigned || mark == kUnsigned) in_.length();
+      if (mark == kFloat || mark == kDouble) in_.skip(mark == kFloat ? 4 : 8);
+      if (mark == kText) in_.text();
+      in_.need(mark <= kText);
+    }
+  }
+
+  void skip_key_notes() {
+    in_.need(version_ < rdb::kValkeyVersions,
+             "Valkey has saved it while slots were arriving. Save it again afterwards");
+    for (uint64_t left = in_.length(); left > 0 && in_.ok(); --left) {
+      in_.skip(4);  // whose they are
+      skip_marked_parts();
+    }
+    pass_over(nullptr, "a module's notes on a key");
+  }
+
+  void skip_array() {
+    enum : uint8_t { kText, kInteger, kDouble, kShortText };
+    uint64_t left = in_.length();
+    if (in_.length() != 0) in_.length();  // where it inserts
+    for (; left > 0 && in_.ok(); --left) {
+      in_.length();  // the index
+      const uint64_t form = in_.length();
+      in_.need(form <= kShortText);
+      form == kInteger || form == kDouble ? in_.skip(8) : void(in_.text());
+    }
+  }
+
+  rdb::Input in_;
+  const size_t piece_bytes_;
+  Sink& sink_;
+  uint16_t version_ = 0;
+  Key key_;
+  bool in_key_ = false;
+  Result<void> outcome_;  // of the sink
+};
+
+}  // namespace
+
+Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink) {
+  return RdbReader(std::move(bytes), piece_bytes, sink).read();
+}
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,134 @@
+#include "server/transfer/survey.h"
+
+#include <fmt/format.h>
+
+#include "server/commands/dump/rdb_value.h"
+#include "server/lua/vm/engine.h"
+
+namespace cairn::server::transfer {
+namespace {
+constexpr std::string_view kExistsAdvice =
+    "exists in the cluster. --existing skip keeps what exists, and finishes an interrupted import; --existing replace "
+    "overwrites it";
+
+Error refusal(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
+
+bool fits(const Piece& piece, const TargetFacts& facts) {
+  size_t longest = piece.key.name.size(), all = longest + piece.whole.size() + 16 * kItemBytes;
+  for (const std::string& item : piece.value.items) {
+    longest = std::max(longest, item.size());
+    if (piece.whole.empty()) all += item.size() + kItemBytes;
+  }
+  return longest <= facts.argument_bytes && all <= facts.command_bytes;
+}
+}  // namespace
+
+const uint64_t* Plan::database_of(const Key& key) const {
+  const auto found = databases.find(key.database);
+  return found == databases.end() || left_out.contains(key.offset) ? nullptr : &found->second;
+}
+
+bool is_present(std::string_view expiry) { return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished); }
+
+Result<std::map<std::string, std::string>> libraries_of(Target& target) {
+  CAIRN_TRY(const std::string reply, target.call(0, {"FUNCTION", "DUMP"}));
+  CAIRN_TRY(const std::vector<std::string> dump, leaves_of(reply));
+  const auto payload = rdb::check_footer(dump.empty() ? std::string_view() : dump[0]);
+  const auto texts = payload ? rdb::read_libraries(payload->body, reply.size()) : std::nullopt;
+  if (!texts) return refusal("the cluster's answer to FUNCTION DUMP is malformed");
+  std::map<std::string, std::string> libraries;
+  for (const std::string& text : *texts) {
+    CAIRN_TRY(const lua::Library library, lua::check_library(text));
+    libraries[library.name] = text;
+  }
+  return libraries;
+}
+
+Result<void> Survey::take(const Piece& piece) {
+  const Key& key = piece.key;
+  if (plan_.left_out.contains(key.offset)) return {};
+  if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(check_database(key.database));
+  if (!fits(piece, facts_)) return unsupported(&key, "an element above limits.value_max or limits.command_bytes");
+  if (!piece.last) return {};
+  if (piece.value.type == ValueType::kStream && piece.whole.empty()) {
+    if (piece.value.added < piece.through() || piece.value.added > INT64_MAX ||
+        piece.value.highest_deleted > piece.value.last_id)
+      return unsupported(&key, "a large stream whose counters XSETID would refuse");
+    std::string groups = rdb::groups_payload(piece.value.groups);
+    if (groups.size() > std::min(facts_.argument_bytes, facts_.command_bytes / 8 * 7))
+      return unsupported(&key, "a stream with more pending entries than fit into limits.value_max");
+    plan_.groups[key.offset] = std::move(groups);
+  }
+  const bool due = is_due(key.expire_ms, clock_);
+  ++(due ? plan_.due : plan_.keys);
+  return due || choices_.existing != Existing::kFail || empty_.contains(key.database) ? Result<void>()
+                                                                                      : check_absent(key);
+}
+
+Result<void> Survey::check_database(uint64_t database) {
+  const auto chosen = choices_.databases.find(database);
+  const uint64_t number = chosen == choices_.databases.end() ? database : chosen->second;
+  const auto wrong = [&](std::string_view why) {
+    return refusal(fmt::format("database {0} would go to keyspace {1}, {2}. Name another one with --db {0}=NAME",
+                               database, number, why));
+  };
+  for (const auto& [other, taken] : plan_.databases) {
+    if (taken == number) return wrong(fmt::format("as database {} does", other));
+  }
+  const auto size = target_.call(number, {"DBSIZE"});
+  if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
+  const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);  // a new one is like 0
+  if (keyspace != facts_.keyspaces.end() && keyspace->second.convergent) return wrong("which is convergent");
+  const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;  // perhaps; DBSIZE lacks those keys
+  if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
+  plan_.databases[database] = number;
+  return {};
+}
+
+Result<void> Survey::check_absent(const Key& key) {
+  Request request;
+  request.add({"PEXPIRETIME", key.name}).done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
+    if (reply.starts_with('-')) return with_context(leaves_of(reply).error(), key.text());
+    if (is_present(reply)) return refusal(fmt::format("{} {}", key.text(), kExistsAdvice));
+    return {};
+  };
+  return target_.send(plan_.databases[key.database], std::move(request));
+}
+
+Result<void> Survey::take_code(Code kind, std::string_view text) {
+  if (text.size() > facts_.argument_bytes) return unsupported(nullptr, "a script or library above limits.value_max");
+  if (kind == Code::kScript) {
+    plan_.scripts.emplace_back(text);
+    return {};
+  }
+  const auto library = lua::check_library(text);
+  if (!library) return unsupported(nullptr, fmt::format("a library that does not load ({})", library.error().message));
+  plan_.libraries[library->name] = text;
+  return {};
+}
+
+Result<void> Survey::unsupported(const Key* key, const std::string& what) {
+  if (!choices_.skip_unsupported) {
+    return refusal(fmt::format("{} holds {}, which Cairn cannot take. --skip-unsupported leaves it out",
+                               key != nullptr ? key->text() : "the file", what));
+  }
+  if (key == nullptr || plan_.left_out.insert(key->offset).second) warn("left out: " + what);
+  return {};
+}
+
+Result<Plan> Survey::finish() {
+  CAIRN_TRY_VOID(target_.wait());
+  if (plan_.libraries.empty() || choices_.existing == Existing::kReplace) return std::move(plan_);
+  CAIRN_TRY(const auto present, libraries_of(target_));
+  for (const auto& [name, text] : present) {
+    const auto own = plan_.libraries.find(name);
+    if (own == plan_.libraries.end() || own->second == text) continue;
+    if (choices_.existing == Existing::kFail)
+      return refusal(fmt::format("another library {} {}", shown(name), kExistsAdvice));
+    warn("another library of the same name is kept: " + name);
+    plan_.libraries.erase(own);
+  }
+  return std::move(plan_);
+}
+
+}  // namespace cairn::server::transfer

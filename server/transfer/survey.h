@@ -1,0 +1,68 @@
+// The first pass over a source: all that can be known before anything is written or compared.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "server/transfer/piece.h"
+#include "server/transfer/target.h"
+
+namespace cairn::server::transfer {
+
+enum class Existing : uint8_t { kFail, kSkip, kReplace };
+
+struct Choices {
+  std::map<uint64_t, uint64_t> databases = {};  // of the source -> of the target; the others keep their numbers
+  Existing existing = Existing::kFail;
+  bool skip_unsupported = false;
+};
+
+// What the second pass must know beforehand.
+struct Plan {
+  std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices
+  std::set<uint64_t> left_out;             // offsets of keys
+  std::map<uint64_t, std::string> groups;  // of large streams, by their offsets: rdb::groups_payload()
+  std::map<std::string, std::string> libraries;
+  std::vector<std::string> scripts;
+  uint64_t keys = 0, due = 0;
+  std::map<std::string, uint64_t> warnings;  // and how often each applies
+
+  // Null: the key is left out.
+  const uint64_t* database_of(const Key& key) const;
+};
+
+// A large key has this expiry, the last millisecond but 41 of the year 9999, until its last piece is written.
+// So any later import knows that the key is unfinished, and begins it again.
+inline constexpr std::string_view kUnfinished = "253402300799958";
+bool is_present(std::string_view expiry);  // by the reply to PEXPIRETIME; an unfinished key is not
+inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
+
+Result<std::map<std::string, std::string>> libraries_of(Target& target);  // name -> text
+
+class Survey final : public Sink {
+ public:
+  Survey(Target& target, const TargetFacts& facts, const Choices& choices, const Clock& clock)
+      : target_(target), facts_(facts), choices_(choices), clock_(clock) {}
+
+  Result<void> take(const Piece& piece) override;
+  Result<void> take_code(Code kind, std::string_view text) override;
+  Result<void> unsupported(const Key* key, const std::string& what) override;
+  void warn(std::string_view text) override { ++plan_.warnings[std::string(text)]; }
+  Result<Plan> finish();
+
+ private:
+  Result<void> check_database(uint64_t database);
+  Result<void> check_absent(const Key& key);
+
+  Target& target_;
+  const TargetFacts& facts_;
+  const Choices& choices_;
+  const Clock& clock_;
+  Plan plan_;
+  std::set<uint64_t> empty_;  // databases of the source that go to an empty one
+};
+
+}  // namespace cairn::server::transfer

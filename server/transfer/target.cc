@@ -1,0 +1,70 @@
+#include "server/transfer/target.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <ranges>
+
+#include "config/node_config.h"
+#include "server/resp/reply_parser.h"
+#include "server/resp/writer.h"
+#include "server/transfer/piece.h"
+
+namespace cairn::server::transfer {
+
+Request& Request::add(std::initializer_list<std::string_view> words, std::span<const std::string> more) {
+  RespWriter out(bytes, 2);
+  out.array(words.size() + more.size());
+  for (const std::string_view word : words) out.bulk(word);
+  for (const std::string& word : more) out.bulk(word);
+  ++commands;
+  return *this;
+}
+
+Result<std::string> Target::call(uint64_t database, Request request) {
+  std::string answer;
+  request.done = [&](std::string_view reply, bool /*repeated*/) {
+    answer = reply;
+    return Result<void>();
+  };
+  CAIRN_TRY_VOID(wait());
+  CAIRN_TRY_VOID(send(database, std::move(request)));
+  CAIRN_TRY_VOID(wait());
+  return answer;
+}
+
+Result<std::string> Target::call(uint64_t database, std::initializer_list<std::string_view> words) {
+  return call(database, std::move(Request().add(words)));
+}
+
+Result<std::vector<std::string>> leaves_of(std::string_view reply) {
+  std::vector<std::string> leaves;
+  for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
+    if (head.type == '-') return Error{ErrorCode::kUnsupported, "the cluster answers: " + std::string(head.text)};
+    if (head.type != '*') leaves.push_back(head.type == ':' ? std::to_string(head.number) : std::string(head.text));
+  }
+  return leaves;
+}
+
+Result<TargetFacts> TargetFacts::of(Target& target) {
+  TargetFacts facts;
+  for (auto [name, limit] :
+       {std::pair{"limits.value_max", &facts.argument_bytes}, {"limits.command_bytes", &facts.command_bytes}}) {
+    CAIRN_TRY(const std::string reply, target.call(0, {"CONFIG", "GET", name}));
+    const auto pair = leaves_of(reply);
+    if (pair && pair->size() == 2) *limit = config::parse_bytes(pair->back()).value_or(*limit);
+  }
+  CAIRN_TRY(const std::string info, target.call(0, {"INFO", "consensus"}));
+  for (const auto part : std::views::split(info, '\n')) {
+    const std::string line(part.begin(), part.end());
+    unsigned number = 0;
+    std::array<char, 65> name{};
+    if (std::sscanf(line.c_str(), "keyspace_%5u:name=%64[^,]", &number, name.data()) == 2)
+      facts.keyspaces[number] = {name.data(), line.contains("consensus=quorum") || line.contains("consensus=sites")};
+  }
+  return facts;
+}
+
+size_t TargetFacts::piece_bytes() const { return std::min({kPieceBytesMax, argument_bytes / 2, command_bytes / 4}); }
+
+}  // namespace cairn::server::transfer
