@@ -25,6 +25,12 @@ bool is_passing(std::string_view reply) {
          std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
 }
 
+std::string why_ended(const BlockingStream& stream, bool at_plain_greeting) {
+  if (!stream.failure().empty()) return stream.failure();
+  if (stream.timed_out()) return "no answer in time";
+  return at_plain_greeting ? "it has hung up; it may be no port for clients, or need --tls" : "it has hung up";
+}
+
 std::string_view line_of(std::string_view reply) { return reply.substr(1, reply.find('\r') - 1); }
 }  // namespace
 
@@ -84,11 +90,7 @@ Result<std::string_view> ClientPipeline::receive(size_t replies) {
     std::array<char, kBatchBytes> space;
     const size_t got = stream_->receive(space);
     if (got == 0 && end > 0 && received_[used_ + chosen] == '-' && open_.empty()) break;  // its last word on a greeting
-    if (got == 0 && !stream_->failure().empty()) return failure(ErrorCode::kUnavailable, stream_->failure());
-    if (got == 0)
-      return failure(ErrorCode::kUnavailable, stream_->timed_out() ? "no answer in time"
-                                              : access_.tls        ? "it has hung up"
-                                                                   : "it has hung up; a port for TLS needs --tls");
+    if (got == 0) return failure(ErrorCode::kUnavailable, why_ended(*stream_, open_.empty() && !access_.tls));
     received_.erase(0, std::exchange(used_, 0)).append(space.data(), got);
   }
   return std::string_view(received_).substr(std::exchange(used_, used_ + end) + chosen, chosen_bytes);

@@ -17,6 +17,8 @@ if(CAIRN_FUZZ)
   cairn_fuzz(series_fuzz cairn_server_core)
   cairn_fuzz(search_fuzz cairn_server_core)
   cairn_fuzz(acl_fuzz cairn_server_core)
+  cairn_fuzz(rdb_fuzz cairn_server_core)
+  target_sources(rdb_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/transfer/rdb_source.cc ${CMAKE_SOURCE_DIR}/server/transfer/piece.cc)
   # The framing of the peer protocol stands beside the sockets, but needs none.
   cairn_fuzz(peer_fuzz cairn_server_core OpenSSL::Crypto)
   target_sources(peer_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)

@@ -1,0 +1,47 @@
+// Any bytes as an RDB file. The size of the reads and of the pieces changes nothing, and RESTORE's reader takes every
+// payload that an import would send.
+#include <fmt/format.h>
+
+#include <cstdint>
+
+#include "server/commands/dump/rdb_value.h"
+#include "server/transfer/rdb_source.h"
+#include "test/fuzz/check.h"
+
+using namespace cairn;
+using namespace cairn::server;
+using fuzz::check;
+
+namespace {
+struct Collector final : transfer::Sink {
+  Result<void> take(const transfer::Piece& piece) override {
+    const auto restores = [](std::string_view bytes, uint16_t version) {
+      return rdb::read_value(bytes, version, [](size_t) { return true; }).has_value();
+    };
+    check(piece.last || piece.through() > piece.before, "an empty piece");
+    check(piece.whole.empty() || restores(piece.whole, piece.version), "RESTORE refuses a small key");
+    const std::string groups = rdb::groups_payload(piece.value.groups);
+    check(restores(rdb::check_footer(groups)->body, 11), "RESTORE refuses the groups of a stream");
+    for (const std::string& item : piece.value.items) seen += fmt::format("{}:{}", item.size(), item);
+    if (piece.last) seen += fmt::format("{} has {}\n", piece.key.text(), piece.through());
+    return {};
+  }
+  std::string seen;
+};
+
+std::optional<std::string> read_in_steps(std::string_view file, size_t read_bytes, size_t piece_bytes) {
+  Collector sink;
+  const auto more = [&] {
+    return std::exchange(file, file.substr(std::min(read_bytes, file.size()))).substr(0, read_bytes);
+  };
+  return transfer::read_rdb(more, piece_bytes, sink) ? std::optional(sink.seen) : std::nullopt;
+}
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const std::string_view file(reinterpret_cast<const char*>(data), size);
+  const auto large = read_in_steps(file, SIZE_MAX, SIZE_MAX), small = read_in_steps(file, 7, 300);
+  // Only a large piece shows that a member occurs twice.
+  check(!large || large == small, "small reads and pieces give other keys");
+  return 0;
+}
