@@ -247,7 +247,8 @@ def kills(workspace, size, victims):
         for victim in victims:
             leader = cluster.leader_of("list")
             others = [node for node in cluster.nodes if node is not leader]
-            words = [BINARY, "import", to(leader, *others) if victim == "connected leader" else to(*others), file, "--timeout=%d" % (1 if victim == "all" else 60)]
+            nodes = [leader, *others] if victim == "connected leader" else others
+            words = [BINARY, "import", to(*nodes), file, "--timeout=%d" % (1 if victim == "all" else 60)]
             with others[0].client_connection(60) as new:
                 run_all(new, [("FLUSHALL",)])
                 with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as importer:
