@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "server/call/outcome.h"
 #include "server/cluster/indexes/index_query.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/shared_rows.h"
@@ -38,6 +39,19 @@ std::vector<std::string_view> words_of_question(const CommandSpec& spec, Argv ar
   words[0] = searches ? "FT.SEARCH" : "FT.AGGREGATE";
   words.erase(words.begin() + 2, words.begin() + static_cast<ptrdiff_t>(query));
   return words;
+}
+
+// Group 0 keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
+void ask_group_zero(SharedRows& shared, const Loop& loop, const Request& request, Instant deadline, ReplyDone done) {
+  shared.request(request, [&shared, &loop, request, deadline, done = std::move(done)](std::string_view reply) {
+    if (request.kind != Request::Kind::kDropIndex || outcome_of(reply) != Outcome::kUnknown || loop.now() >= deadline)
+      return done(reply);
+    const auto settle = [&shared, done, doubt = std::string(reply)](std::string_view second) {
+      second.starts_with(kNoSuchThing) ? shared.spread(done) : done(second.starts_with('-') ? doubt : second);
+    };
+    loop.run_later(
+        [&shared, &loop, request, deadline, settle] { ask_group_zero(shared, loop, request, deadline, settle); });
+  });
 }
 }  // namespace
 
@@ -181,19 +195,21 @@ void IndexClients::want_labels(KeyspaceId keyspace) {
 void IndexClients::request(const Request& request, ReplyDone done, bool awaits_ranges) {
   const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
   awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
-  shared_rows_.request(request, [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
-    std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
-    if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
-    if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
-    const auto all_follow = [this, keyspace, version = node_.directory.indexes(keyspace).record.version] {
-      return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
-        const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
-        return row.index_version >= version && !row.order.fences;
-      });
-    };
-    loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
-                     [this, done, text] { loop_.run_later([done, text] { done(text); }); });
-  });
+  ask_group_zero(shared_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
+                 [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
+                   std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+                   if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
+                   if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
+                   const auto all_follow = [this, keyspace,
+                                            version = node_.directory.indexes(keyspace).record.version] {
+                     return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
+                       const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
+                       return row.index_version >= version && !row.order.fences;
+                     });
+                   };
+                   loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
+                                    [this, done, text] { loop_.run_later([done, text] { done(text); }); });
+                 });
 }
 
 ReplyDone IndexClients::delivery(const CommandCall& call) {
