@@ -85,10 +85,8 @@ Result<void> check_cluster_port(const NodeConfig& config, const Origin& origin) 
 
 Result<void> check_tls_port(const NodeConfig& config, const Origin& origin) {
   if (!config.has_tls_port()) {
-    if (!config.has_plain_port())
-      return invalid(origin("client.listen"), "`client.listen` is off, so clients need `client.tls_listen`");
-    if (config.client_tls_advertise.empty()) return {};
-    return invalid(origin("client.tls_advertise"), "`client.tls_advertise` is set, but `client.tls_listen` is off");
+    if (config.has_plain_port()) return {};
+    return invalid(origin("client.listen"), "`client.listen` is off, so clients need `client.tls_listen`");
   }
   const std::string& listen = config.client_tls_listen;
   const auto collides = [&](const std::string& other) {
@@ -228,9 +226,7 @@ Result<NodeConfig> load(const LoadRequest& request) {
   for (TlsFiles* files : {&config.tls.all, &config.tls.client, &config.tls.peer, &config.tls.admin}) {
     for (std::string* path : {&files->cert, &files->key, &files->ca}) absolute(*path);
   }
-  // A TLS port that has taken the place of the plain one is reached where that was.
-  if (!config.has_plain_port() && config.has_tls_port() && config.client_tls_advertise.empty())
-    config.client_tls_advertise = config.client_advertise;
+  if (!config.has_tls_port()) config.client_tls_advertise.clear();
   advertise(config.client_tls_advertise, config.client_tls_listen,
             config.client_advertise.empty() ? config.peer_advertise : config.client_advertise);
   advertise(config.client_advertise, config.client_listen, config.peer_advertise);

@@ -8,7 +8,7 @@
 #include "server/cluster/node_admin.h"
 #include "server/commands/acl/judge.h"
 #include "server/commands/acl/user_table.h"
-#include "server/session/users/users.h"
+#include "server/session/users/guard.h"
 
 namespace cairn::server {
 namespace {
@@ -19,13 +19,16 @@ const acl::User* ruled_user(const AdminSources& sources, const Caller& caller) {
 
 }  // namespace
 
+bool lets_anybody_in(const acl::UserTable& users, bool node_has_password) {
+  const acl::User& usual = *users.default_user();
+  return usual.enabled && usual.no_password && !(usual.node_passwords && node_has_password);
+}
+
 std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call) {
   const Caller& caller = call.request.caller;
   if (caller.proof != Caller::Proof::kNone) return std::nullopt;
   if (caller.users_outdated) return users_outdated();
-  const acl::User& usual = *ruled_user(sources, caller);
-  if (usual.enabled && usual.no_password && !(usual.node_passwords && sources.node->has_password()))
-    return std::nullopt;
+  if (lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
   return Problem{.status = 403,
                  .detail = "clients need a password, and this API needs none",
                  .hint = "Set admin.token, and send it as the bearer token."};
@@ -37,13 +40,19 @@ std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteC
   const acl::User* user = ruled_user(sources, call.request.caller);
   if (user == nullptr || user->unrestricted()) return std::nullopt;
   const uint32_t number = sources.node->directory().keyspace(keyspace).number;
-  const acl::Scene scene(number == 0 && !is_default(keyspace) ? UINT32_MAX : number);
-  const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
+  const Selection selected{number == 0 && !is_default(keyspace) ? UINT32_MAX : number, keyspace};
+  const KeyspaceChoices& choices = sources.node->keyspace_choices();
+  std::vector<std::string_view> argv(command.words.begin(), command.words.end());
   const Invocation asked = look_up(argv);
   CAIRN_ASSERT(asked.known() && asked.has_arity());
-  std::optional<acl::Denial> denial = acl::judge(user->selectors, asked, scene);
+  std::optional<acl::Denial> denial = judge_among(choices, user->selectors, asked, selected);
+  for (const KeyspaceChoices::Rule& rule : choices.rules) {
+    if (denial || !command.writes_any_key || !rule.prefix.starts_with(command.words[1])) continue;
+    argv[1] = rule.prefix;
+    denial = judge_among(choices, user->selectors, asked, selected);
+  }
   const auto writes_all = [&](const acl::Selector& one) {
-    return one.allows_prefix({}, acl::kWrites) && !acl::judge({&one, 1}, asked, scene);
+    return one.allows_prefix({}, acl::kWrites) && !judge_among(choices, {&one, 1}, asked, selected);
   };
   if (!denial && command.writes_any_key && std::ranges::none_of(user->selectors, writes_all))
     denial = {acl::Denial::Reason::kKey, "*"};

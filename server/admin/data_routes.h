@@ -7,10 +7,16 @@
 
 namespace cairn::server {
 
+namespace acl {
+class UserTable;
+}
+
+bool lets_anybody_in(const acl::UserTable& users, bool node_has_password);  // of clients
+
 // The command that a request stands for.
 struct Equivalent {
   std::vector<std::string> words;
-  bool writes_any_key = false;
+  bool writes_any_key = false;  // that begins like the first argument
 };
 
 // The API must not be a way around the passwords and rules of clients. A user has his own rules, a request without a

@@ -125,10 +125,26 @@ Result<void> list_certificates(const CliInput& input) {
 
 // ---- cert enable ----
 
+Result<void> check_hosts(const Path& certificate, const std::vector<std::string>& hosts) {
+  CAIRN_TRY(const PemFile file, read_pem_file(certificate));
+  for (const std::string& host : hosts) {
+    const bool bracketed = host.starts_with('[') && host.ends_with(']');
+    if (certificate_names_host(file, bracketed ? host.substr(1, host.size() - 2) : host).value_or(false)) continue;
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("{} does not name {}; --overwrite replaces it", certificate.string(), host)};
+  }
+  return {};
+}
+
 // The service runs as the owner of its data, and has to read the key.
 Result<void> give_to_service(const Path& dir, const std::string& data_dir) {
   struct stat data {};
-  if (::geteuid() != 0 || ::stat(data_dir.c_str(), &data) != 0) return {};
+  if (::geteuid() != 0) return {};
+  if (::stat(data_dir.c_str(), &data) != 0) {
+    fmt::print("{}\n",
+               terminal_text(fmt::format("only root reads the key: give {} to the account of the node", dir.string())));
+    return {};
+  }
   for (const Path& path : {dir, dir / kBundleFile, dir / kNodeCertificateFile, dir / kNodeKeyFile}) {
     if (::lchown(path.c_str(), data.st_uid, data.st_gid) != 0)
       return Error{ErrorCode::kIoError, fmt::format("{} cannot be given to the owner of {}", path.string(), data_dir)};
@@ -150,8 +166,11 @@ Result<void> enable_tls(const CliInput& input) {
 
   const std::string dir = std::filesystem::absolute(folder.dir).lexically_normal();
   ConfigValues changes{{"tls.dir", dir}, {"peer.tls", "require"}, {"admin.tls", "require"}};
-  if (!config.has_tls_port())
+  if (!config.has_tls_port()) {
     changes.insert(changes.end(), {{"client.tls_listen", config.client_listen}, {"client.listen", "off"}});
+    if (config.origins.at("client.advertise") != "default")
+      changes.emplace_back("client.tls_advertise", config.client_advertise);
+  }
   changes.insert(changes.end(), input.settings.begin(), input.settings.end());
   for (const auto& [key, value] : changes) CAIRN_TRY_VOID(config::set_key(config, key, value, "flag --" + key));
   CAIRN_TRY_VOID(config::validate(config));
@@ -161,6 +180,7 @@ Result<void> enable_tls(const CliInput& input) {
   CAIRN_TRY(const Written written, folder.complete(std::move(hosts), lifetime));
   CAIRN_TRY_VOID(tell_written(written));
   CAIRN_TRY_VOID(check_pair(folder.dir / kNodeCertificateFile, folder.now));
+  CAIRN_TRY_VOID(check_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));
   CAIRN_TRY_VOID(give_to_service(folder.dir, config.data_dir));
   CAIRN_TRY_VOID(LiveConfig(std::move(config), request, {}).rewrite());
   fmt::print("{}\n", terminal_text(fmt::format("{} has TLS now, from the next start on. Clients need {}", file.string(),

@@ -66,7 +66,7 @@ KeyspaceFacts NodeAdmin::system_keyspace() const {
 }
 
 KeyspaceId NodeAdmin::keyspace_of(KeyspaceId selected, std::string_view key) const {
-  return shards_.system().router().hub().keyspaces.keyspace_of({.keyspace = selected}, key);
+  return keyspace_choices().keyspace_of({.keyspace = selected}, key);
 }
 
 // ---- data ----
@@ -233,6 +233,8 @@ LentSessions& NodeAdmin::lent_sessions() { return shards_.system().lent_sessions
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
 uint32_t NodeAdmin::level() const { return state_.level(); }
+const KeyspaceChoices& NodeAdmin::keyspace_choices() const { return shards_.system().router().hub().keyspaces; }
+
 Users& NodeAdmin::users() const { return shards_.system().router().hub().users; }
 
 void NodeAdmin::gather_denials(std::function<void(RangeReport)> done) {

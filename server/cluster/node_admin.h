@@ -36,6 +36,7 @@ struct Advice;
 struct DirectoryChange;
 struct HealthSummary;
 struct Job;
+struct KeyspaceChoices;
 struct RangeFacts;
 struct RangeReport;
 struct ReplicaReport;
@@ -152,6 +153,7 @@ class NodeAdmin : NodePart {
   LentSessions& lent_sessions();
   bool has_password() const;  // for clients
   Users& users() const;
+  const KeyspaceChoices& keyspace_choices() const;
   void gather_denials(std::function<void(RangeReport)> done);  // ACL LOG of all nodes
   // See Survival.
   Result<Losses> losses(const std::set<NodeId>& lost) const;

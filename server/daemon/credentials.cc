@@ -42,7 +42,8 @@ void Credentials::keep_looking() {
 }
 
 void Credentials::report_to(NodeAdmin& node) const {
-  node.set_tls({tls_.settings().peer_step, std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon)});
+  node.set_tls(
+      {tls_.settings().peer_step, std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon) || !tls_.faults().empty()});
 }
 
 std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls) {

@@ -540,6 +540,8 @@ class Daemon {
     for (const std::string& key : done->waiting) {
       log_line(LogLevel::kWarn, fmt::format("configuration: {} is another one in the file; it needs a restart", key));
     }
+    for (const std::string& key : done->kept)
+      log_line(LogLevel::kWarn, fmt::format("configuration: {} stays as it was set; write that into the file", key));
     log_line(LogLevel::kInfo, fmt::format("configuration reloaded, {} changes", done->applied.size()));
   }
 

@@ -35,6 +35,9 @@ std::string_view matter_of(std::string_view warning) {
   return warning.substr(std::min(warning.find(": "), warning.size()));
 }
 
+// The SIGHUP that rotates a log must not turn TLS off.
+bool switches_tls(std::string_view key) { return key == "peer.tls" || key == "admin.tls" || key == "client.tls_auth"; }
+
 }  // namespace
 
 LiveConfig::LiveConfig(config::NodeConfig config, config::LoadRequest request,
@@ -90,6 +93,8 @@ Result<ConfigReload> LiveConfig::reload() {
     const std::string name(key.name), wanted = config::value_text(*loaded, key);
     if (wanted == config::value_text(config_, key)) {
       next.origins[name] = loaded->origins[name];
+    } else if (switches_tls(name) && next.origins[name] == config::kRuntime) {
+      out.kept.push_back(name);
     } else if (key.reload) {
       CAIRN_TRY_VOID(config::set_key(next, name, wanted, loaded->origins[name]));
     } else {

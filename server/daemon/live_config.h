@@ -16,6 +16,7 @@ namespace cairn::server {
 struct ConfigReload {
   std::vector<ConfigChange> applied;
   std::vector<std::string> waiting;  // keys that changed and need a restart
+  std::vector<std::string> kept;     // switches of TLS that were set at runtime, and differ in the file
 };
 
 // Thread safety: on the range loop.

@@ -185,7 +185,7 @@ constexpr FixedGroup kFixedGroups[] = {
     {"a long script is named in the log after 5 s and ended after 60 s; other clients never get BUSY because of it",
      "busy-reply-threshold=5000,lua-time-limit=5000"},
     {"a string has at most 32 MiB", "proto-max-bulk-len=33554432"},
-    {"there is one user, who may use all channels", "acl-pubsub-default=allchannels"},
+    {"a new user has no channels; give it `&*`", "acl-pubsub-default=resetchannels"},
     {"INFO latencystats has these three percentiles; LATENCY HISTOGRAM tells more",
      "latency-tracking-info-percentiles=50 99 99.9"},
     {"a write always needs a majority of its range; WAIT asks for more copies",

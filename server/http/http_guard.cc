@@ -32,11 +32,12 @@ std::string host_of(std::string_view text) {
 }
 
 bool equal_in_constant_time(std::string_view given, std::string_view secret) {
+  if (secret.empty()) return false;
   unsigned char different = given.size() == secret.size() ? 0 : 1;
   for (size_t i = 0; i < given.size(); ++i) {
-    different |= static_cast<unsigned char>(given[i] ^ secret[secret.empty() ? 0 : i % secret.size()]);
+    different |= static_cast<unsigned char>(given[i] ^ secret[i % secret.size()]);
   }
-  return different == 0 && !secret.empty();
+  return different == 0;
 }
 
 std::optional<std::string_view> credentials_of(const AdminRequest& request, std::string_view scheme) {

@@ -48,7 +48,8 @@ void audit_account(const Users& users, const ClientState& client, const Account&
   if (account.commands == nullptr) return audit_command(users, client, account, result);
   std::vector<std::string_view> words;
   for (const QueuedCommand& queued : *account.commands) {
-    if (!audited_action(*queued.spec, queued.subcommand).empty() && read_words(queued.words, words))
+    const std::string_view action = audited_action(*queued.spec, queued.subcommand);
+    if (!action.empty() && action != "users" && read_words(queued.words, words))  // no user changes there
       audit_command(users, client, {queued.spec, queued.subcommand, words}, is_error(result) ? result : "in EXEC");
   }
 }

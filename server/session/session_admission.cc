@@ -54,6 +54,15 @@ bool concerns_only_this_node(const Invocation& command) {
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
+// Of AUTH and HELLO. Only group 0 can know another user than `default`.
+bool names_stored_user(const Invocation& login) {
+  const Argv argv = login.argv;
+  if (login.spec->session == SessionCommand::kAuth) return argv.size() == 3 && argv[1] != acl::kDefaultName;
+  const auto auth =
+      std::ranges::find_if(argv, [](std::string_view word) { return equals_ignoring_case(word, "AUTH"); });
+  return argv.end() - auth > 2 && auth[1] != acl::kDefaultName;
+}
+
 // A subscriber of RESP2 could not tell other replies from messages.
 bool subscribers_may_run(const CommandSpec& spec) {
   return spec.session == SessionCommand::kPing || spec.session == SessionCommand::kSubscription ||
@@ -146,9 +155,8 @@ std::string_view Session::await_users(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   // A node that knows of no users answers what concerns only itself.
   const bool logs_in = spec.session == SessionCommand::kAuth || spec.session == SessionCommand::kHello;
-  if (!users.stored() && concerns_only_this_node(command) && !(logs_in && hub_.keyspaces.known) &&
-      !users.store->has_lease())
-    return {};
+  const bool needs_users = logs_in && (hub_.keyspaces.known || names_stored_user(command));
+  if (!users.stored() && concerns_only_this_node(command) && !needs_users && !users.store->has_lease()) return {};
   if (!users_checked_) {
     const UserStore::Standing standing = users.store->standing();
     postponed_ = standing == UserStore::Standing::kAsking;

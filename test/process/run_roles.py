@@ -75,7 +75,7 @@ def example_of(document, path, operation):
     query = {p["name"]: values[p["name"]] for p in operation["parameters"] if p["in"] == "query" and (p["required"] or p["name"] == "values")}
     target = path.format(**values) + "?" + urllib.parse.urlencode(query)
     kind = next(iter(operation.get("requestBody", {}).get("content", {})), "")
-    special = {"writePrometheus": write_request([({"__name__": "up"}, [(1, 1.0)])]), "readPrometheus": read_request(0, "room", "hall"),
+    special = {"writePrometheus": write_request([([("__name__", "up")], [(1, 1.0)])]), "readPrometheus": read_request(0, "room", "hall"),
                "importUsers": "user intruder on nopass", "runCommands": '{"commands": ["GET a", "SET b 1", "FLUSHALL"]}'}
     return target, special.get(operation["operationId"]) or (json.dumps(request_body(document, operation)) if kind else None), kind
 
@@ -128,9 +128,16 @@ def every_route(workspace):
         expect(call(node, basic("reader"), "GET", "/v1/keyspaces/sorted/keys?" + bounds).status == status, "%s with %s" % (bounds, rules))
     for rules, status in (("~up* +@all", 403), ("%R~* +@all", 403), ("db=0 %W~* +ts.add", 204)):
         set_user(node, "reader", rules=rules)
-        answer = ask(node.admin, "POST", "/v1/keyspaces/default/prometheus/write", write_request([({"__name__": "up"}, [(2, 1.0)])]),
+        answer = ask(node.admin, "POST", "/v1/keyspaces/default/prometheus/write", write_request([([("__name__", "up")], [(2, 1.0)])]),
                      {**basic("reader"), "Content-Type": "application/x-protobuf"})
         expect(answer.status == status, "remote write with %s: %d" % (rules, answer.status))
+    call(node, ROOT_LOGIN, "POST", "/v1/keyspaces", {"name": "ruled", "prefixes": ["prom:f", "log:"]})
+    set_user(node, "reader", rules="db=0 ~* +@all")
+    for method, path, operation in operations:
+        if operation["operationId"] in OF_DATA[1:]:
+            target, body, kind = example_of(document, path, operation)
+            answer = ask(node.admin, method.upper(), target.replace("temperature", "log:a"), body, {**basic("reader"), "Content-Type": kind})
+            expect(answer.status == 403, "%s goes around a prefix rule: %d" % (path, answer.status))
     set_user(node, "reader", rules="~a +@all")
     lines = ["ACL WHOAMI", "GET a", "GET b", "ACL SETUSER admin >mine", "RESET", "GET b"]
     texts = [reply["text"] for reply in call(node, basic("reader"), "POST", "/v1/commands", {"commands": lines}).json()["replies"]]
@@ -195,7 +202,8 @@ def audit_log(workspace):
     with node.client_connection() as client:
         client.pipeline([("AUTH", "ada", SECRET + "!")] * 50 + [("AUTH", SECRET, "ada"), ("AUTH", SECRET)])
         for command in (("ACL", "SETUSER", "shop", "on", ">" + SECRET, "~shop:*", "+@all"), ("CONFIG", "SET", "requirepass", SECRET),
-                        ("CONFIG", "SET", SECRET, "requirepass"), ("FUNCTION", "LOAD", library), ("FLUSHALL",), ("MULTI",), ("FLUSHDB",), ("EXEC",),
+                        ("CONFIG", "SET", SECRET, "requirepass"), ("FUNCTION", "LOAD", library), ("FLUSHALL",),
+                        ("MULTI",), ("CONFIG", "SET", "timeout", "0"), ("EXEC",),
                         ("AUTH", "shop", SECRET), ("SET", 'a"\n{}', VALUE), ("SET", b"\xff", VALUE)):
             client(*command)
         expect(str(client("CONFIG", "SET", "audit.file", "other")).startswith("ERR"), "CONFIG SET moves the audit log")
@@ -214,7 +222,7 @@ def audit_log(workspace):
                    ("login", "ada", "admin-api password", "ok"), ("login", "(unknown)", "admin-api", "WRONGPASS"), ("config", "ada", "requirepass", "ok"),
                    ("admin", "ada", "POST /v1/probe", "400"), ("users", "default", "ACL SETUSER shop", "ok"), ("config", "default", "CONFIG SET requirepass", "ok"),
                    ("config", "default", "CONFIG SET", "ERR"), ("functions", "default", "FUNCTION LOAD", "ok"), ("flush", "default", "FLUSHALL", "ok"),
-                   ("flush", "default", "FLUSHDB 0", "in EXEC"), ("login", "shop", "", "ok"), ("denial", "shop", 'key a"\n{}', "NOPERM"),
+                   ("config", "default", "CONFIG SET timeout", "in EXEC"), ("login", "shop", "", "ok"), ("denial", "shop", 'key a"\n{}', "NOPERM"),
                    ("denial", "shop", "key%20%FF", "NOPERM"), ("users", "ada", "delete shop", "ok")):
         expect(wanted in seen, "no line %s in %s" % (wanted, seen))
     counts = [line["count"] for line in lines if (line["user"], line["result"]) == ("ada", "WRONGPASS")]
@@ -255,7 +263,8 @@ def imports(workspace):
 
     good, before = b"user one on >1 ~* +@all\n", state_of(node)
     for data, told in ((good + b"\r\nuser two +nosuch", "line 3: the rule '+nosuch': Unknown command"), (good + good, "line 2: the user 'one' is in line 1"),
-                       (good + b"usr two on >2", "line 2: it begins neither"), (good + b"  +get ~a", "line 2"), (good + b"user", "line 2: `user` needs"),
+                       (good + b"usr two on >2", "line 2: it begins neither"), (good + b"usre two off", "line 2"), (good + b"userr two off", "line 2"),
+                       (b"port 1\n" + good + b" resetchannels -flushall", "line 3"), (good + b"  +get ~a", "line 2"), (good + b"user", "line 2: `user` needs"),
                        (good + b'user two "on', "line 2: its quotes"), (good + b"user two <" + SECRET.encode(), "line 2: a rule with a password"),
                        (good + b"user two (+get", "line 2: Unmatched"), (good + b"user ada on nopass", "line 2: a user with a role"),
                        (good.decode().encode("utf-16"), "UTF-16"), (b"port 6379\naclfile /etc/users.acl\n", "import that file"), (b"", "empty")):
@@ -269,21 +278,31 @@ def imports(workspace):
     text = run(b'bind 127.0.0.1 -::1\nsave ""\nrequirepass x\nacl-pubsub-default allchannels\nuser "two" on >"a b\\x21" ~* # Tom\'s\n')
     expect("line 3: requirepass is not imported" in text and logs_in("two", "a b!"), "a redis.conf: " + text)
     expect("&*" in call(node, ROOT_LOGIN, "GET", "/v1/users/two").json()["rules"], "acl-pubsub-default")
+    with node.client_connection() as client:
+        client("CONFIG", "SET", "requirepass", SECRET)
+        expect("without a password" in run(b"user default on nopass ~* +@all", code=2), "an import opens the cluster")
+        client.pipeline([("AUTH", SECRET), ("CONFIG", "SET", "requirepass", "")])
     listed = state_of(node)[2]
     run(b"\n".join(listed))
     expect([line.replace(b" sanitize-payload", b"") for line in state_of(node)[2]] == [line.replace(b" sanitize-payload", b"") for line in listed], "ACL LIST")
     expect("none" in cairnd(node, "token", "list", CAIRN_ADMIN__TOKEN=TOKEN) and "ada" in cairnd(node, "acl", "log", CAIRN_ADMIN__TOKEN=TOKEN), "the log")
 
 
+def stored_default_is_on(file):
+    """Behind the name of a user stand the version that made it, and its flags."""
+    return file[file.index(b"default") + len(b"default") + 1] & 1
+
+
 def while_loading(workspace):
     node = single(workspace, {**QUIET, "cluster.wait_for_leader": "0", "storage.memtable_bytes": "512MiB", "storage.memtable_budget_bytes": "512MiB"})
     path = os.path.join(node.directory, "data", "USERS")
     with node.client_connection() as client:
-        client.pipeline([("SET", "k%d" % i, "v" * 1000000) for i in range(30)])
+        client.pipeline([("SET", "k%d" % i, "v" * 1000000) for i in range(100)])
         expect(not os.path.exists(path), "a file without users")
         set_user(node, "ada", {}, role="admin", password=SECRET, rules="~* +@all")
         client("ACL", "SETUSER", "default", "off")
-    node.terminate()
+    wait_for(lambda: os.path.exists(path) and not stored_default_is_on(read(node, path)), "the file")
+    node.kill()
     expect(os.stat(path).st_mode & 0o777 == 0o600 and SECRET.encode() not in read(node, path), "the file")
 
     def early_replies():

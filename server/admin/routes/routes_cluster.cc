@@ -6,12 +6,14 @@
 #include "base/checksum.h"
 #include "base/version.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/data_routes.h"
 #include "server/admin/node_watch.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
@@ -70,7 +72,8 @@ void add_tls_messages(json& list, const NodeAdmin& node, const NodeTls& tls) {
     if (peer.record.id == node.identity().node || !facts || !facts->certificate_ends) continue;
     list.push_back(
         message("certificate_expires", false,
-                fmt::format("a certificate of node {} expires within 14 days, or has expired", peer.record.id.value),
+                fmt::format("a certificate of node {} expires within 14 days, has expired, or cannot be loaded",
+                            peer.record.id.value),
                 "That node names the file. " + std::string(kRenew)));
   }
   for (const std::string& fault : tls.faults()) {
@@ -96,6 +99,11 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   const HealthSummary& health = node.health();
   const Advice advice = node.advice();
   json messages = messages_of(node, advice, ready ? "" : why);
+  if (node.has_password() && lets_anybody_in(*node.users().table(), true)) {
+    messages.push_back(message("requirepass_unused", false,
+                               "requirepass is set, but the user `default` is nopass: clients need no password",
+                               "Send ACL SETUSER default >PASSWORD, or switch that user off."));
+  }
   if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);
   done(json_reply({{"id", to_hex(node.identity().cluster)},
                    {"version", kVersion},

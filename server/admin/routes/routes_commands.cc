@@ -65,7 +65,11 @@ Problem problem_of_commands(const Error& error) {
   if (error.code == ErrorCode::kInvalidArgument)
     return {.status = 400, .detail = error.message, .hint = kNoneRan, .field = "commands"};
   if (error.code != ErrorCode::kUnsupported) return {.status = 503, .detail = error.message, .hint = kNoneRan};
-  return {.status = 403, .detail = error.message, .hint = "Send requirepass as `password`.", .field = "password"};
+  if (error.message.starts_with("NOPERM")) return {.status = 403, .detail = error.message, .hint = kNoneRan};
+  return {.status = 403,
+          .detail = error.message,
+          .hint = "Send requirepass as `password`. If the user `default` is off, log in as a user with a role.",
+          .field = "password"};
 }
 
 void run_commands(const AdminSources& s, const RouteCall& call, const AdminDone& done) {

@@ -81,7 +81,7 @@ void remote_write(const RemotePointer& call) {
   auto decoded = prometheus::decode_write(call->body());
   if (!decoded) return call->fail(decoded.error());
   const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
-  call->with_keyspace({{"TS.ADD", "*", "0", "0"}, true}, [call, request](KeyspaceId keyspace) {
+  call->with_keyspace({{"TS.ADD", "prom:", "0", "0"}, true}, [call, request](KeyspaceId keyspace) {
     call->sources.node->series().store(keyspace, {request, &request->parcels},
                                        [call, request](const Result<series::Refusals>& refusals) {
                                          if (!refusals) return call->fail(refusals.error());

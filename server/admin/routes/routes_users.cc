@@ -154,11 +154,17 @@ void import_users(const AdminSources& s, const CallPointer& call, const AdminDon
   for (const acl::AclFile::Line& line : file->lines) change += " " + line.user;
   change_users(
       s, call, done, change,
-      [file = *file, dry_run = is_dry_run(*call),
-       level = s.node->level()](acl::UserTable& table) -> Result<AdminReply> {
+      [file = *file, dry_run = is_dry_run(*call), level = s.node->level(),
+       has_password = s.node->has_password()](acl::UserTable& table) -> Result<AdminReply> {
+        const bool was_open = lets_anybody_in(table, has_password);
         acl::Words created, replaced;
         for (const auto& line : file.lines) (table.find(line.user) ? replaced : created).push_back(line.user);
         CAIRN_TRY_VOID(file.apply_to(table, level));
+        if (!was_open && lets_anybody_in(table, has_password)) {
+          return acl::rule_error(
+              "the line of the user `default` would let every client in without a password. Remove it; or, if that is "
+              "meant, first send ACL SETUSER default on nopass");
+        }
         return json_reply({{"dry_run", dry_run}, {"created", created}, {"replaced", replaced}, {"notes", file.notes}});
       });
 }

@@ -232,12 +232,12 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   auto settings = input.settings;
   settings.emplace_back("insecure", "true");
   if (file.empty()) settings.emplace_back("data_dir", "/");  // required, and not looked at
-  const auto config =
-      config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
-                    variables_to_ask(std::move(environment.variables), input, with_token && !input.has("--user"))});
+  const bool by_user = input.has("--user") || (input.has("--cert") && !input.has("--token-file"));
+  const auto config = config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
+                                    variables_to_ask(std::move(environment.variables), input, with_token && !by_user)});
   if (!config) return Error{ErrorCode::kInvalidArgument, config.error().message};
   AdminClient client{named.empty() ? on_this_machine(config->admin_listen) : named,
-                     with_token ? config->admin_token : "", environment.unreadable};
+                     with_token && !by_user ? config->admin_token : "", environment.unreadable};
   if (with_token) {  // What needs none answers without TLS too.
     CAIRN_TRY(client.tls, tls_to(as_written, input, *config));
     CAIRN_TRY(client.login, login_of(input));

@@ -198,7 +198,8 @@ void LentSessions::finish(uint64_t id) {
   const std::string& name = loan->commands[loan->next - 1].front();
   if (!reply.starts_with('-')) return loan->done(Error{ErrorCode::kUnavailable, name + " had no reply in time"});
   if (name == "AUTH") return loan->done(Error{ErrorCode::kUnsupported, "that is not the password of clients"});
-  loan->done(Error{ErrorCode::kUnavailable, reply.substr(1, reply.find('\r') - 1)});
+  const ErrorCode code = reply.starts_with("-NOPERM") ? ErrorCode::kUnsupported : ErrorCode::kUnavailable;
+  loan->done(Error{code, reply.substr(1, reply.find('\r') - 1)});
 }
 
 }  // namespace cairn::server

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <map>
 
 #include "base/ascii.h"
@@ -11,6 +12,7 @@
 namespace cairn::server::acl {
 namespace {
 constexpr std::string_view kBlanks = " \t\r\n\v\f";
+constexpr std::string_view kStrangeLine = "it begins neither with `user` nor with a directive of Redis";
 
 Error line_error(size_t number, std::string_view why) { return rule_error(fmt::format("line {}: {}", number, why)); }
 
@@ -53,11 +55,24 @@ bool is_directive(const Words& words) {
   if (name.front() == '-' || name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_.") != std::string::npos)
     return false;
   if (name.contains("pass") || name.contains("auth")) return name != "nopass" && name != "resetpass";
-  const auto is_rule = [](const std::string& word) {
-    return word.starts_with('>') || word.starts_with("+@") || word.starts_with("-@") || word == "~*" ||
-           word == "nopass" || word == "allkeys" || word == "allcommands";
+  constexpr auto kRuleWords = std::to_array<std::string_view>(
+      {"nopass", "allkeys", "allchannels", "allcommands", "nocommands", "resetkeys", "resetchannels", "~*", "&*"});
+  const auto is_rule = [&](const std::string& word) {
+    const bool of_command = word.size() > 1 && (word[0] == '+' || word[0] == '-') && (word[1] == '@' || word[1] >= 'A');
+    return word.starts_with('>') || of_command || std::ranges::count(kRuleWords, word) != 0;
   };
-  return words.size() > 1 && std::ranges::none_of(words, is_rule);
+  if (name == "loadmodule" || name == "acl-pubsub-default") return words.size() > 1;
+  const bool like_user = name == "usr" || name == "users" || std::ranges::is_permutation(name, std::string("user"));
+  return words.size() > 1 && !like_user && name != "on" && name != "off" && std::ranges::none_of(words, is_rule);
+}
+
+// A file without any of these is an ACL file, in which every line names a user.
+bool marks_configuration(std::string_view name) {
+  constexpr auto kUsual = std::to_array<std::string_view>(
+      {"acl-pubsub-default", "aclfile",     "appendonly", "bind",    "cluster-enabled", "daemonize", "databases",
+       "dbfilename",         "dir",         "include",    "logfile", "loglevel",        "maxmemory", "port",
+       "protected-mode",     "requirepass", "save",       "timeout", "tls-port",        "unixsocket"});
+  return std::ranges::count(kUsual, name) != 0;
 }
 
 std::string_view note_on_directive(std::string_view name) {
@@ -92,8 +107,6 @@ Result<void> apply_rules(UserTable& table, std::string_view name, const Words& r
   const std::vector<std::string_view> views(rules.begin(), rules.end());
   if (const Result<void> set = table.set_user(name, views, Role::kAdmin, level); !set)
     return rule_error(cause_for_people(set.error().message));
-  const UserTable::Pointer user = table.find(name);
-  if (user->role != Role::kNone && user->no_password) return rule_error("a user with a role cannot be nopass");
   return {};
 }
 
@@ -102,6 +115,7 @@ Result<AclFile> AclFile::parse(std::string_view text) {
   const std::vector<std::string_view> all = lines_of_file(text);
   AclFile file;
   std::vector<size_t> of_users;
+  size_t first_other = 0;
   bool is_configuration = false, all_channels = false;
   for (size_t number = 1; number <= all.size(); ++number) {
     const Words words = without_comment(split_at_blanks(all[number - 1]));
@@ -111,12 +125,14 @@ Result<AclFile> AclFile::parse(std::string_view text) {
       of_users.push_back(number);
       continue;
     }
-    if (!is_directive(words)) return line_error(number, "it begins neither with `user` nor with a directive of Redis");
-    is_configuration = true;
+    if (!is_directive(words)) return line_error(number, kStrangeLine);
+    is_configuration = is_configuration || marks_configuration(name);
+    if (first_other == 0) first_other = number;
     if (name == "acl-pubsub-default") all_channels = ascii_lower(words[1]).contains("allchannels");
     if (const std::string_view note = note_on_directive(name); !note.empty())
       file.notes.push_back(fmt::format("line {}: {}", number, note));
   }
+  if (first_other != 0 && !is_configuration) return line_error(first_other, kStrangeLine);
   std::map<std::string, size_t> seen;
   for (const size_t number : of_users) {
     CAIRN_TRY(const Words words, words_of_user(number, all[number - 1], is_configuration));

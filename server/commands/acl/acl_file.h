@@ -25,7 +25,7 @@ struct AclFile {
 };
 
 Words split_at_blanks(std::string_view text);
-// As UserTable::set_user() by an admin, with errors for people. A user with a role cannot be `nopass`.
+// As UserTable::set_user() by an admin, with errors for people.
 Result<void> apply_rules(UserTable& table, std::string_view name, const Words& rules, uint32_t level);
 
 }  // namespace cairn::server::acl

@@ -106,6 +106,7 @@ Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor,
   if (const Result<void> allowed = check_editor(before, editor); !allowed) return allowed;
   User user = before != nullptr ? *before : User{std::string(name), version_};
   if (const Result<void> applied = user.apply(rules, level); !applied) return applied;
+  if (user.role != Role::kNone && user.no_password) return rule_error("ERR a user with a role cannot be nopass");
   put(std::move(user));
   return {};
 }

@@ -51,6 +51,11 @@ class ConnectionScene final : public acl::Scene {
 
 }  // namespace
 
+std::optional<acl::Denial> judge_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
+                                       const Invocation& command, const Selection& selected) {
+  return acl::judge(selectors, command, ConnectionScene(keyspaces, selected));
+}
+
 void Guard::become(std::shared_ptr<const acl::User> user, bool authenticated) {
   Login& login = client_.login;
   login.user = std::move(user);
@@ -105,7 +110,7 @@ void Guard::confirm() {
 
 std::optional<acl::Denial> Guard::judge(const acl::User& user, const Invocation& command,
                                         const Selection& selected) const {
-  return acl::judge(user.selectors, command, ConnectionScene(keyspaces_, selected));
+  return judge_among(keyspaces_, user.selectors, command, selected);
 }
 
 std::optional<acl::Denial> Guard::judge(const Invocation& command) const {

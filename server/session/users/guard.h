@@ -12,6 +12,10 @@
 
 namespace cairn::server {
 
+// As for a connection that has selected this, with the prefix rules and indexes of the cluster.
+std::optional<acl::Denial> judge_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
+                                       const Invocation& command, const Selection& selected);
+
 // A view of the connection's login. Thread safety: none; part of its session.
 class Guard {
  public:

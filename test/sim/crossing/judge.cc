@@ -86,7 +86,7 @@ size_t Judge::copies_beyond(LogIndex index) {
 Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit, Manner manner, bool& wrote) {
   // The first write of a database stores the row that maps databases, also if it changes no key. The subject may have
   // that row from a write in doubt, so it must not count as the effect of this unit.
-  if (allowance_.no_ok || allowance_.copies != 0) plain.require({"DEL", "absent"});
+  if (allowance_.no_ok || allowance_.copies != 0) plain.require({"DEL", stage_.commands().key("absent")});
   const Counter& writes = stage_.plain().machines().front()->node()->shard(0).counters().replica.writes_acked;
   const uint64_t before = writes.get();
   manner.level = {};

@@ -146,7 +146,7 @@ TEST_CASE("the ports of clients are checked and advertised") {
   CHECK_THAT(fault_of(load({{"client.listen", "off"}})), Contains("need `client.tls_listen`"));
   CHECK_THAT(fault_of(load({{"client.tls_listen", "127.0.0.1:6379"}})), Contains("or `client.listen: off`"));
   CHECK_THAT(fault_of(load({{"client.tls_listen", "0.0.0.0:6380"}})), Contains("beyond loopback"));
-  CHECK_THAT(fault_of(load({{"client.tls_advertise", "db1:6380"}})), Contains("`client.tls_listen` is off"));
+  CHECK(load({{"client.tls_advertise", "db1:6380"}}).value().client_tls_advertise.empty());
   const auto advertised = [&](const char* plain) {
     return load({{"insecure", "true"},
                  {"client.listen", plain},
@@ -156,7 +156,7 @@ TEST_CASE("the ports of clients are checked and advertised") {
         .client_tls_advertise;
   };
   CHECK(advertised("0.0.0.0:6379") == "db1:6380");
-  CHECK(advertised("off") == "db1:1");
+  CHECK(advertised("off") == "db1:6380");
 }
 
 }  // namespace cairn::server
