@@ -299,7 +299,7 @@ def while_loading(workspace):
     with node.client_connection() as client:
         client.pipeline([("SET", "k%d" % i, "v" * 1000000) for i in range(100)])
         expect(not os.path.exists(path), "a file without users")
-        set_user(node, "ada", {}, role="admin", password=SECRET, rules="~* +@all")
+        set_user(node, "ada", {}, role="admin", password=SECRET, rules="~* &* +@all")  # A restricted user's GET would wait.
         client("ACL", "SETUSER", "default", "off")
     wait_for(lambda: os.path.exists(path) and not stored_default_is_on(read(node, path)), "the file")
     node.kill()
