@@ -108,7 +108,13 @@ class Browser:
         return self.value("(document.querySelector(%s) || {}).innerText || ''" % json.dumps(selector))
 
     def until(self, expression, what, limit=40):
-        return wait_for(lambda: self.value(expression), what, limit, 0.1)
+        def look():
+            try:
+                return self.value(expression)
+            except Failure as failure:  # A page may load itself anew.
+                if not any(word in str(failure) for word in ("navigated or closed", "context was destroyed", "Cannot find context")):
+                    raise
+        return wait_for(look, what, limit, 0.1)
 
     def size(self, width, height, dark=False, mobile=False):
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=mobile)

@@ -185,7 +185,8 @@ def follows_the_role(workspace):
         seen = {}
         for name, role in ((odd, "viewer"), ("otto", "operator"), ("ada", "admin")):
             if seen:
-                browser.value("document.getElementById('log-out').click()")
+                browser.value("window.leaves = setTimeout(() => document.getElementById('log-out').click(), 50)")
+                browser.until("!window.leaves && document.readyState === 'complete'", "the page after the logout")
             log_in(name, "pä ss:" + role)
             browser.until("!board.hidden && document.querySelector('#ranges tbody tr') !== null", "the board")
             expect(browser.text("#caller-name") == "%s · %s" % (name, role), "who has logged in")
@@ -209,7 +210,7 @@ def follows_the_role(workspace):
         fits(browser, 390)
         shoot(browser, workspace, "users-phone")
         set_user(node, "ada", enabled=False)
-        browser.until("document.getElementById('gate')?.hidden === false && users.tBodies[0].rows.length === 0", "the end of the login")
+        browser.until("document.readyState === 'complete' && !gate.hidden && users.tBodies[0].rows.length === 0", "the end of the login")
         clean(browser, node.admin, allowed=("400", "401", "403"))
     finally:
         browser.close()

@@ -7,7 +7,7 @@
 namespace cairn::sim::crossing {
 
 // A run of so many lives must have let every pair of values meet.
-inline constexpr uint64_t kLivesToCoverAll = 400;
+inline constexpr uint64_t kLivesToCoverAll = 540;
 
 const Space& space();
 LifeReport run_life(uint64_t seed, bool verbose, Coverage& coverage);

@@ -170,7 +170,9 @@ void Judge::compare_contents(uint32_t selected, bool all_keys) {
   std::string difference = difference_of_contents(stage_, selected, keys);
   if (!difference.empty() && doubt_) {
     bool wrote = false;
-    repeat(*stage_.connect_plain(stage_.plain_number()), *doubt_->form, doubt_->unit, doubt_->manner, wrote);
+    const auto plain = stage_.connect_plain(stage_.plain_number());
+    plain->require(stage_.login());
+    repeat(*plain, *doubt_->form, doubt_->unit, doubt_->manner, wrote);
     const std::string otherwise = difference_of_contents(stage_, selected, keys);
     difference = otherwise.empty() ? "" : difference + "; or, if the command in doubt has run, " + otherwise;
   }
