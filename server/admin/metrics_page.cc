@@ -406,8 +406,9 @@ void add_users(MetricsText& page, const AdminSources& s) {
                users.denials);
   page.counter("cairn_acl_failed_logins_total", "Logins of clients and at the admin API that have failed.",
                users.failed_logins);
-  if (s.audit_lines_lost != nullptr)
-    page.counter("cairn_audit_lost_lines_total", "Lines that the audit log could not take.", *s.audit_lines_lost);
+  const Counter none;
+  page.counter("cairn_audit_lost_lines_total", "Lines that the audit log could not take.",
+               s.audit_lines_lost != nullptr ? *s.audit_lines_lost : none);
 }
 
 void add_prometheus(MetricsText& page, const PrometheusMetrics& metrics) {

@@ -35,7 +35,11 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   const HealthReport report = sample();
   const std::string bytes = report.encode();
   CHECK(HealthReport::decode(bytes) == report);
-  CHECK(HealthReport::decode(bytes + "more") == report);
+  HealthReport newest = report;
+  newest.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};
+  newest.facts->transactions = TransactionFacts();
+  newest.facts->users = {7, true};
+  CHECK(HealthReport::decode(newest.encode() + "more") == newest);
   HealthReport earlier = report;  // of a build that says nothing of itself
   earlier.facts.reset();
   const size_t known = earlier.encode().size();

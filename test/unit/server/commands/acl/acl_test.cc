@@ -95,7 +95,7 @@ TEST_CASE("every command that reaches rows is held by keys or by a database") {
     const Needs& needs = needs_of(command);
     INFO(spec.name);
     CHECK((needs.keys.any() || needs.databases != Needs::Databases::kNone));
-    if (needs.keys.any() && (spec.flags & kWrite) != 0)
+    if (needs.keys.any() && (spec.flags & kWrite) != 0 && spec.name != "XREADGROUP")  // as in Redis
       CHECK(((needs.of_first_key | needs.of_other_keys) & kWrites) != 0);
   }
 }
