@@ -86,7 +86,7 @@ size_t Judge::copies_beyond(LogIndex index) {
 Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit, Manner manner, bool& wrote) {
   // The first write of a database stores the row that maps databases, also if it changes no key. The subject may have
   // that row from a write in doubt, so it must not count as the effect of this unit.
-  if (allowance_.no_ok || allowance_.copies != 0) plain.require({"DEL", "absent"});
+  if (allowance_.no_ok || allowance_.copies != 0) plain.require({"DEL", stage_.commands().key("absent")});
   const Counter& writes = stage_.plain().machines().front()->node()->shard(0).counters().replica.writes_acked;
   const uint64_t before = writes.get();
   manner.level = {};
@@ -170,7 +170,9 @@ void Judge::compare_contents(uint32_t selected, bool all_keys) {
   std::string difference = difference_of_contents(stage_, selected, keys);
   if (!difference.empty() && doubt_) {
     bool wrote = false;
-    repeat(*stage_.connect_plain(stage_.plain_number()), *doubt_->form, doubt_->unit, doubt_->manner, wrote);
+    const auto plain = stage_.connect_plain(stage_.plain_number());
+    plain->require(stage_.login());
+    repeat(*plain, *doubt_->form, doubt_->unit, doubt_->manner, wrote);
     const std::string otherwise = difference_of_contents(stage_, selected, keys);
     difference = otherwise.empty() ? "" : difference + "; or, if the command in doubt has run, " + otherwise;
   }
