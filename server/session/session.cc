@@ -36,7 +36,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
 void Session::take_over(ClientState client, const Queued& queued) {
   client_ = std::move(client);
   client_.login.generation = 0;
-  if (!follow_login()) return;
+  if (!login_.follow_table()) return;
   for (const std::vector<std::string>& words : queued) {
     const std::vector<std::string_view> argv(words.begin(), words.end());
     client_.skip_next = !client_.replies_off;
@@ -154,7 +154,7 @@ void Session::on_close() {
 void Session::process() {
   if (processing_ || yields_) return;  // a reply came while a command was being handed over, or others come first
   processing_ = true;
-  users_checked_ = false;
+  login_.new_input();
   leave_room();
   if (has_work() && may_run()) accounts_.begin_work();
   while (has_work() && (may_run() || scatter_.under_way())) {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/session/login_check.h"
 #include "server/session/parts/large_commands.h"
 #include "server/session/parts/output_buffer.h"
 #include "server/session/scatter.h"
@@ -127,13 +128,12 @@ class Session {
   size_t memory_bytes() const {
     return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
   }
-  bool authenticated() const { return client_.authenticated || default_is_open(); }
+  bool authenticated() const { return client_.authenticated || login_.default_is_open(); }
   // The table of users has changed. True: the connection has output, or wants to close.
   bool follow_users();
   bool of_cluster_client() const { return is_cluster_client(client_, sink_); }
   // The slot of the channel has gone to another node. A cluster client subscribes there, so it is unsubscribed here.
   void channel_moved(const std::string& channel);
-  bool read_only() const { return client_.read_only; }  // READONLY was sent: reads may be served by followers
   Instant last_input() const { return accounts_.last_input(); }
   Instant now() const { return sink_.now(); }
   Instant created() const { return created_; }
@@ -163,12 +163,7 @@ class Session {
   void refuse_room();
   // session_admission.cc
   bool admit(Argv argv);
-  bool default_is_open() const;
-  std::string_view await_users(const Invocation& command);
-  bool follow_login();
-  std::string denial_of(const Invocation& sent);
   bool run_held();
-  bool needs_shared_values(const CommandSpec& spec, Argv argv) const;
   std::string_view await_keyspace(const Invocation& command, bool has_token);
   std::string objection(const Invocation& command) const;
   void execute(const Invocation& sent, std::string_view refusal = {});
@@ -188,6 +183,7 @@ class Session {
   Scatter scatter_;
   TransactionCommands transactions_;
   Upload upload_;
+  LoginCheck login_{*this, client_, sink_};
   Vacancies vacancies_{client_, hub_.keyspaces};
 
   const Instant created_;
@@ -197,7 +193,6 @@ class Session {
   bool client_ended_ = false;
   bool yields_ = false;
   bool may_block_ = true;
-  bool users_checked_ = false;  // in this call of process()
   const CommandSpec* last_command_ = nullptr;
   const SubcommandSpec* last_subcommand_ = nullptr;
 };

@@ -40,29 +40,6 @@ bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& com
          (command.spec->session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), holds));
 }
 
-// It reads no row, and changes nothing on other nodes.
-bool concerns_only_this_node(const Invocation& command) {
-  const CommandSpec& spec = *command.spec;
-  const uint64_t flags = spec.flags | command.flags();
-  if (spec.place != CommandPlace::kConnection || spec.first_key != 0 || (flags & (kListens | kWrite | kInRange)) != 0)
-    return false;
-  if (spec.name == "ACL" || spec.name == "CLUSTER") return (flags & kAdmin) == 0;
-  const auto has = [&](std::string_view word) {
-    return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
-  };
-  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("notify-keyspace-events");
-  return spec.name != "SCRIPT" || !has("FLUSH");
-}
-
-// Of AUTH and HELLO. Only group 0 can know another user than `default`.
-bool names_stored_user(const Invocation& login) {
-  const Argv argv = login.argv;
-  if (login.spec->session == SessionCommand::kAuth) return argv.size() == 3 && argv[1] != acl::kDefaultName;
-  const auto auth =
-      std::ranges::find_if(argv, [](std::string_view word) { return equals_ignoring_case(word, "AUTH"); });
-  return argv.end() - auth > 2 && auth[1] != acl::kDefaultName;
-}
-
 // A subscriber of RESP2 could not tell other replies from messages.
 bool subscribers_may_run(const CommandSpec& spec) {
   return spec.session == SessionCommand::kPing || spec.session == SessionCommand::kSubscription ||
@@ -117,6 +94,21 @@ void switch_replies(ClientState& client, ReplyQueue& replies, std::string_view m
   }
 }
 
+// FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
+// refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
+// key.
+bool needs_shared_values(const ClientState& client, CommandSink& sink, const Invocation& command, bool prefixed) {
+  const CommandSpec& spec = *command.spec;
+  const Argv argv = command.argv;
+  if (spec.form == CommandForm::kFunction) return true;
+  if (spec.session == SessionCommand::kSelect)
+    return argv.size() == 2 && sink.level() >= kOrdersLevel && !find_selection(sink, argv[1]);
+  if (sink.hub().keyspaces.known || sink.level() < kOrdersLevel) return false;
+  if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
+  return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
+         client.transaction.open() || prefixed;
+}
+
 }  // namespace
 
 // This says why the client may not run the command, whatever the state of the node is. Empty: it may.
@@ -127,69 +119,10 @@ std::string Session::objection(const Invocation& command) const {
   return {};
 }
 
-bool Session::default_is_open() const {
-  const acl::User& user = *hub_.users.table()->default_user();
-  return user.enabled && user.is_open(node_passwords(sink_));
-}
-
-// False: its user was deleted. Commands that were handed over get their replies, and then the connection ends.
-bool Session::follow_login() {
-  if (client_.login.generation == hub_.users.generation()) return true;
-  const std::shared_ptr<const acl::User> before = client_.login.user;
-  if (!guard_of(client_, sink_).follow_table()) {
-    client_.closing = true;
-    return false;
-  }
-  if (client_.login.user->encoded_selectors != before->encoded_selectors) hub_.listeners.tracking.forget_cache(*this);
-  return true;
-}
-
-// Postpones the command until the node knows its users. Returns why it is refused, or nothing.
-std::string_view Session::await_users(const Invocation& command) {
-  Users& users = hub_.users;
-  if (users.store == nullptr) return {};
-  if (!users.in_doubt()) {
-    client_.login.provisional = false;  // There were no users, so a later first one is no reason to judge it again.
-    return {};
-  }
-  const CommandSpec& spec = *command.spec;
-  // A node that knows of no users answers what concerns only itself.
-  const bool logs_in = spec.session == SessionCommand::kAuth || spec.session == SessionCommand::kHello;
-  const bool needs_users = logs_in && (hub_.keyspaces.known || names_stored_user(command));
-  if (!users.stored() && concerns_only_this_node(command) && !needs_users && !users.store->has_lease()) return {};
-  if (!users_checked_) {
-    const UserStore::Standing standing = users.store->standing();
-    postponed_ = standing == UserStore::Standing::kAsking;
-    if (postponed_) return {};
-    if (standing == UserStore::Standing::kOutdated) {
-      return hub_.keyspaces.known
-                 ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"
-                 : "CLUSTERDOWN this node is not a member of its cluster yet";
-    }
-    users_checked_ = true;
-  }
-  if (!follow_login()) return "NOAUTH the user of this connection was deleted";
-  if (client_.login.provisional) guard_of(client_, sink_).confirm();
-  return {};
-}
-
-// Requires: the login is restricted. Empty: the user may run it.
-std::string Session::denial_of(const Invocation& sent) {
-  const std::optional<acl::Denial> denial = guard_of(client_, sink_).judge(sent);
-  if (!denial) return {};
-  hub_.note_denial({std::string(denial->reason_name()),
-                    client_.transaction.open() ? "multi" : "toplevel",
-                    denial->object,
-                    client_.login.user->name,
-                    {}},
-                   this);
-  return denial->reply();
-}
-
 bool Session::follow_users() {
   if (client_.closing) return false;
   const std::shared_ptr<const acl::User> before = client_.login.user;
-  const bool exists = follow_login();
+  const bool exists = login_.follow_table();
   const acl::User& user = *client_.login.user;
   const bool same = user.encoded_selectors == before->encoded_selectors;
   if (exists && !client_.login.restricted && same) return false;
@@ -201,20 +134,21 @@ bool Session::follow_users() {
   }
   if (const Barrier& barrier = sender_.waiting(); barrier.kind == Barrier::Kind::kBlocked && client_.login.restricted) {
     const std::vector<std::string_view> argv(barrier.words.begin(), barrier.words.end());
-    if (const std::string error = denial_of({barrier.spec, nullptr, argv}); !error.empty()) sender_.deny_blocked(error);
+    if (const std::string error = login_.denial_of({barrier.spec, nullptr, argv}); !error.empty())
+      sender_.deny_blocked(error);
   }
   return true;
 }
 
 // A command that has waited for earlier ones begins now, so it needs the present rules.
 bool Session::run_held() {
-  std::string error(hub_.users.in_doubt() ? await_users({sender_.waiting().spec, nullptr, {}}) : "");
+  std::string error(hub_.users.in_doubt() ? login_.await_users({sender_.waiting().spec, nullptr, {}}, postponed_) : "");
   if (postponed_) return false;
   const Barrier held = sender_.lift_barrier();
   const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
   const std::string_view name = held.spec->name;  // EXEC has no words
   if (error.empty() && client_.login.restricted)
-    error = denial_of({held.spec, nullptr, argv.empty() ? Argv(&name, 1) : Argv(argv)});
+    error = login_.denial_of({held.spec, nullptr, argv.empty() ? Argv(&name, 1) : Argv(argv)});
   if (error.empty()) {
     dispatch({held.spec, nullptr, argv});
     return true;
@@ -224,19 +158,6 @@ bool Session::run_held() {
   if (was_exec) client_.transaction.end();
   sender_.answer_error(was_exec ? "EXECABORT Transaction discarded because of: " + error : error);
   return true;
-}
-
-// FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
-// refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
-// key.
-bool Session::needs_shared_values(const CommandSpec& spec, Argv argv) const {
-  if (spec.form == CommandForm::kFunction) return true;
-  if (spec.session == SessionCommand::kSelect)
-    return argv.size() == 2 && sink_.level() >= kOrdersLevel && !find_selection(sink_, argv[1]);
-  if (hub_.keyspaces.known || sink_.level() < kOrdersLevel) return false;
-  if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
-  return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
-         client_.transaction.open() || sender_.with();
 }
 
 // Postpones the command while group 0 is asked for its keyspace. Returns why it is refused, or nothing.
@@ -279,7 +200,8 @@ bool Session::admit(Argv argv) {
   if (once) command = *once;
   const CommandSpec* spec = command.spec;
   std::string_view refusal;  // if it would have to wait, and cannot
-  if (spec != nullptr && (hub_.users.in_doubt() || client_.login.provisional)) refusal = await_users(command);
+  if (spec != nullptr && (hub_.users.in_doubt() || client_.login.provisional))
+    refusal = login_.await_users(command, postponed_);
   if (postponed_) return false;
   if (!refusal.empty()) {
     spec = nullptr;  // It waits for nothing else.
@@ -287,7 +209,9 @@ bool Session::admit(Argv argv) {
              ((once && hub_.pauses(kExecCommand)) || is_paused(hub_, client_, command))) {
     postponed_ = !client_ended_;
     refusal = kClientClosed;
-  } else if (spec != nullptr && (needs_shared_values(*spec, command.argv) || (once && !hub_.keyspaces.known)) &&
+  } else if (spec != nullptr &&
+             (needs_shared_values(client_, sink_, command, sender_.with().has_value()) ||
+              (once && !hub_.keyspaces.known)) &&
              spec->level <= sink_.level() && objection(command).empty() &&
              hub_.shared != nullptr) {  // null: the node loads
     const SharedValues::Currency currency = hub_.shared->currency();
@@ -336,7 +260,7 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
   if (!refusal.empty()) return reject(refusal);
   if (const std::string error = objection(command); !error.empty()) return reject(error);
   if (client_.login.restricted) {
-    if (const std::string error = denial_of(sender_.with() ? look_up(parser_.argv()) : sent); !error.empty())
+    if (const std::string error = login_.denial_of(sender_.with() ? look_up(parser_.argv()) : sent); !error.empty())
       return reject(error);
   }
   if (const CommandSpec* newest = once && sent.spec->level > spec->level ? sent.spec : spec;

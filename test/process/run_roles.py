@@ -220,7 +220,8 @@ def audit_log(workspace):
     seen = [(line["action"], line["user"], line.get("object", line.get("object_escaped")), line["result"]) for line in lines]
     for wanted in (("users", "(admin.token)", "set ada password role=admin", "ok"), ("admin", "ada", "POST /v1/tokens", "ok"),
                    ("login", "ada", "admin-api password", "ok"), ("login", "(unknown)", "admin-api", "WRONGPASS"), ("config", "ada", "requirepass", "ok"),
-                   ("admin", "ada", "POST /v1/probe", "400"), ("users", "default", "ACL SETUSER shop", "ok"), ("config", "default", "CONFIG SET requirepass", "ok"),
+                   ("admin", "ada", "POST /v1/probe", "400"), ("users", "default", "ACL SETUSER shop", "ok"),
+                   ("config", "default", "CONFIG SET requirepass", "ok"),
                    ("config", "default", "CONFIG SET", "ERR"), ("functions", "default", "FUNCTION LOAD", "ok"), ("flush", "default", "FLUSHALL", "ok"),
                    ("config", "default", "CONFIG SET timeout", "in EXEC"), ("login", "shop", "", "ok"), ("denial", "shop", 'key a"\n{}', "NOPERM"),
                    ("denial", "shop", "key%20%FF", "NOPERM"), ("users", "ada", "delete shop", "ok")):
@@ -271,7 +272,8 @@ def imports(workspace):
         text = run(data, code=2)
         expect(told in text and SECRET not in text, "%s: %s" % (data, text))
     expect("created: one" in run(good, "--dry-run") and state_of(node) == before, "a refused import has changed something")
-    text = run(b"\xef\xbb\xbfuser ada on >it's ~new (+get ~b)\r\n# caf\xe9\r\n\r\n\tUSER  one on #%s +@read # Tom's\r\n" % hashlib.sha256(b"1").hexdigest().encode())
+    text = run(b"\xef\xbb\xbfuser ada on >it's ~new (+get ~b)\r\n# caf\xe9\r\n\r\n\tUSER  one on #%s +@read # Tom's\r\n"
+               % hashlib.sha256(b"1").hexdigest().encode())
     expect("replaced: ada" in text and logs_in("ada", "it's") and not logs_in("ada", "old") and logs_in("one", "1"), "an ACL file: " + text)
     ada = call(node, ROOT_LOGIN, "GET", "/v1/users/ada").json()
     expect(ada["role"] == "viewer" and "~old" not in ada["rules"] and "~b" in ada["rules"], "%s" % ada)

@@ -123,7 +123,8 @@ class Stage:
                     expect(not denied or any(reason in text for reason in reasons), told)
             self.sent += len(forms)
         after = self.rows()
-        expect(changes or after == before, "%s changes %r" % (what, [pair for pair in zip([before[0], *before[1]], [after[0], *after[1]]) if pair[0] != pair[1]]))
+        expect(changes or after == before,
+               "%s changes %r" % (what, [pair for pair in zip([before[0], *before[1]], [after[0], *after[1]]) if pair[0] != pair[1]]))
 
 
 def try_all(stage, other, rounds):

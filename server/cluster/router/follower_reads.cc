@@ -292,7 +292,7 @@ void FollowerReads::fail_all(std::string_view error) {
 bool FollowerReads::may_read_here(uint64_t session, Execution execution) const {
   const Session* found = hub_.find(session);
   // A follower could answer with a value whose invalidation has left already.
-  return found != nullptr && (found->read_only() || execution != Execution::kOnAnyReplica) &&
+  return found != nullptr && (found->client().read_only || execution != Execution::kOnAnyReplica) &&
          !hub_.listeners.tracking.tracks(session);
 }
 

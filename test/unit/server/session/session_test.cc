@@ -287,7 +287,7 @@ TEST_CASE("MOVED is told only to whom it concerns") {
   CHECK(h.bytes(get) == "-MOVED 12182 10.0.0.2:6380\r\n");
   h.sink.redirect = RedirectMode::kNever;
   h({"READONLY"});
-  CHECK(h.session->read_only());
+  CHECK(h.session->client().read_only);
   CHECK(h.bytes(get) == "$-1\r\n");
 }
 

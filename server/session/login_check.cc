@@ -1,0 +1,95 @@
+#include "server/session/login_check.h"
+
+#include <algorithm>
+
+#include "base/ascii.h"
+#include "server/commands/acl/user_table.h"
+#include "server/session/session.h"
+#include "server/session/users/guard.h"
+
+namespace cairn::server {
+namespace {
+
+// It reads no row, and changes nothing on other nodes.
+bool concerns_only_this_node(const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  const uint64_t flags = spec.flags | command.flags();
+  if (spec.place != CommandPlace::kConnection || spec.first_key != 0 || (flags & (kListens | kWrite | kInRange)) != 0)
+    return false;
+  if (spec.name == "ACL" || spec.name == "CLUSTER") return (flags & kAdmin) == 0;
+  const auto has = [&](std::string_view word) {
+    return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
+  };
+  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("notify-keyspace-events");
+  return spec.name != "SCRIPT" || !has("FLUSH");
+}
+
+// Of AUTH and HELLO. Only group 0 can know another user than `default`.
+bool names_stored_user(const Invocation& login) {
+  const Argv argv = login.argv;
+  if (login.spec->session == SessionCommand::kAuth) return argv.size() == 3 && argv[1] != acl::kDefaultName;
+  const auto auth =
+      std::ranges::find_if(argv, [](std::string_view word) { return equals_ignoring_case(word, "AUTH"); });
+  return argv.end() - auth > 2 && auth[1] != acl::kDefaultName;
+}
+
+}  // namespace
+
+bool LoginCheck::default_is_open() const {
+  const acl::User& user = *sink_.hub().users.table()->default_user();
+  return user.enabled && user.is_open(node_passwords(sink_));
+}
+
+bool LoginCheck::follow_table() {
+  SessionHub& hub = sink_.hub();
+  if (client_.login.generation == hub.users.generation()) return true;
+  const std::shared_ptr<const acl::User> before = client_.login.user;
+  if (!guard_of(client_, sink_).follow_table()) {
+    client_.closing = true;
+    return false;
+  }
+  if (client_.login.user->encoded_selectors != before->encoded_selectors) hub.listeners.tracking.forget_cache(session_);
+  return true;
+}
+
+std::string_view LoginCheck::await_users(const Invocation& command, bool& postponed) {
+  Users& users = sink_.hub().users;
+  if (users.store == nullptr) return {};
+  if (!users.in_doubt()) {
+    client_.login.provisional = false;  // There were no users, so a later first one is no reason to judge it again.
+    return {};
+  }
+  // A node that knows of no users answers what concerns only itself.
+  const SessionCommand own = command.spec->session;
+  const bool is_member = sink_.hub().keyspaces.known,
+             logs_in = own == SessionCommand::kAuth || own == SessionCommand::kHello;
+  const bool needs_users = logs_in && (is_member || names_stored_user(command));
+  if (!users.stored() && concerns_only_this_node(command) && !needs_users && !users.store->has_lease()) return {};
+  if (!checked_) {
+    const UserStore::Standing standing = users.store->standing();
+    postponed = standing == UserStore::Standing::kAsking;
+    if (postponed) return {};
+    if (standing == UserStore::Standing::kOutdated) {
+      return is_member ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"
+                       : "CLUSTERDOWN this node is not a member of its cluster yet";
+    }
+    checked_ = true;
+  }
+  if (!follow_table()) return "NOAUTH the user of this connection was deleted";
+  if (client_.login.provisional) guard_of(client_, sink_).confirm();
+  return {};
+}
+
+std::string LoginCheck::denial_of(const Invocation& sent) {
+  const std::optional<acl::Denial> denial = guard_of(client_, sink_).judge(sent);
+  if (!denial) return {};
+  sink_.hub().note_denial({std::string(denial->reason_name()),
+                           client_.transaction.open() ? "multi" : "toplevel",
+                           denial->object,
+                           client_.login.user->name,
+                           {}},
+                          &session_);
+  return denial->reply();
+}
+
+}  // namespace cairn::server
