@@ -145,7 +145,7 @@ void TabletImpl::flush_committed(Result<bool> result) {
   store_.mutable_metrics().flush_time.record_owned(store_.env().clock->now() - flush_began_);
   store_.sample_rates();
   account();
-  serve_checkpoints();
+  serve_images();
   sweeper_.flushed();
   maybe_compact();
   next_flush();
@@ -256,16 +256,10 @@ void TabletImpl::replace(uint64_t life, std::shared_ptr<const Version> version, 
 }
 
 void TabletImpl::end_pending(const Error& error) {
-  auto pending = std::move(checkpoints_);
-  checkpoints_.clear();
-  for (auto& checkpoint : pending) answer_later(*store_.env().loop, std::move(checkpoint.done), error);
+  for (auto& image : std::exchange(images_, {})) answer_later(*store_.env().loop, std::move(image.done), error);
   while (!full_.empty()) end_full(error);
-  end_freeze(error);
-  if (census_) census_->end(error);
-}
-
-void TabletImpl::end_freeze(const Error& error) {
   if (quiet_) answer_later(*store_.env().loop, std::exchange(quiet_, {}), error);
+  if (census_) census_->end(error);
 }
 
 }  // namespace cairn::storage

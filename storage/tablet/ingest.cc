@@ -191,7 +191,7 @@ Result<void> TabletImpl::ingested(IngestJob& job) {
   empty_stretches_.forget();
   sweeper_.wrote(0, job.raw_bytes());
   thaw();
-  serve_checkpoints();
+  serve_images();
   if (store_.env().on_flushed) store_.env().on_flushed(range_);  // last: the owner may drop the tablet
   return {};
 }

@@ -6,6 +6,7 @@
 #include "storage/sstable/table_scrub.h"
 #include "storage/tablet/install.h"
 #include "storage/tablet/snapshot_check.h"
+#include "storage/tablet/tablet_image.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/edit.h"
 
@@ -18,10 +19,9 @@ constexpr uint32_t kVersion = 1;
 // Checks every block of a table, in slices, then links and hashes it: damage must not travel.
 class CheckpointJob {
  public:
-  CheckpointJob(std::shared_ptr<StoreShared> shared, std::shared_ptr<const Version> version,
-                const AppliedPosition& position, std::string state)
-      : shared_(std::move(shared)), version_(std::move(version)), all_(tables_of(*version_)), state_(std::move(state)) {
-    checkpoint_.position = position;
+  CheckpointJob(std::shared_ptr<StoreShared> shared, const TabletImage& image)
+      : shared_(std::move(shared)), version_(image.version()), all_(tables_of(*version_)), state_(image.state()) {
+    checkpoint_.position = image.position();
   }
   bool step() {
     auto more = work();
@@ -153,19 +153,28 @@ std::string state_of_snapshot(std::string_view manifest) {
   return decode_snapshot_manifest(manifest, &state) ? state : std::string();
 }
 
-void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) {
+void TabletImpl::image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) {
   if (const auto error = unfit()) return answer_later(*store_.env().loop, std::move(done), *error);
-  checkpoints_.push_back({applied_.index, std::move(done)});
+  images_.push_back({applied_.index, std::move(done)});
   flush();
-  serve_checkpoints();
+  serve_images();
 }
 
-void TabletImpl::serve_checkpoints() {
-  while (!checkpoints_.empty() && checkpoints_.front().target <= flushed_.index) {
-    auto job = std::make_shared<CheckpointJob>(store_.shared(), version_, flushed_, flushed_state_);
-    auto done =
-        std::make_shared<std::move_only_function<void(Result<Checkpoint>)>>(std::move(checkpoints_.front().done));
-    checkpoints_.erase(checkpoints_.begin());
+// Each sealed memtable is a flush of its own, and this follows each one. So an image has nothing behind its target.
+void TabletImpl::serve_images() {
+  while (!images_.empty() && images_.front().target <= flushed_.index) {
+    auto done = std::move(images_.front().done);
+    images_.erase(images_.begin());
+    done(std::make_shared<const TabletImage>(*store_.env().fs, version_, flushed_, flushed_state_));
+  }
+}
+
+// An error may come when the tablet is gone, and an image only while it lives.
+void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> answer) {
+  auto done = std::make_shared<decltype(answer)>(std::move(answer));
+  image([this, done](Result<std::shared_ptr<const TabletImage>> made) {
+    if (!made) return (*done)(std::move(made).error());
+    auto job = std::make_shared<CheckpointJob>(store_.shared(), **made);
     store_.env().background->submit(JobPriority::kLow, [job, done, loop = store_.env().loop, store = store_.alive(),
                                                         weak = weak_from_this(), life = life_] {
       if (job->step()) return true;
@@ -177,7 +186,7 @@ void TabletImpl::serve_checkpoints() {
       });
       return false;
     });
-  }
+  });
 }
 
 void TabletImpl::examine(const std::string& file) {

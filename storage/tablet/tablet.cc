@@ -306,7 +306,7 @@ void TabletImpl::report_corruption(const Error& error) {
   if (corruption_ || dropped_) return;
   corruption_ = error;
   while (!full_.empty()) end_full(error);
-  end_freeze(error);
+  if (quiet_) answer_later(*store_.env().loop, std::exchange(quiet_, {}), error);
   corrupt_since_ms_ = store_.env().clock->wall_ms();
   // Never from inside a read: the owner's answer is to tear the replica down.
   store_.env().loop->post([weak = weak_from_this(), error] {

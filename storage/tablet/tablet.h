@@ -23,6 +23,7 @@
 namespace cairn::storage {
 
 class PinnedRows;
+class TabletImage;
 
 class Tablet {
  public:
@@ -73,8 +74,10 @@ class Tablet {
   // under time windows into one for each of them. It takes the place of the strategy's compactions meanwhile. What is
   // asked for while one is under way begins after it. `done` on the loop.
   virtual void compact(std::move_only_function<void(Result<void>)> done) = 0;
-  // Flushes, then hard-links every live file into a fresh directory below snap/. The caller removes the
-  // directory.
+  // Flushes, and keeps exactly what is applied now. `done` runs on the loop, maybe inside this call, and must not
+  // change the tablet.
+  virtual void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) = 0;
+  // Hard-links every file of an image into a fresh directory below snap/. The caller removes the directory.
   virtual void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) = 0;
   // A file of a checkpoint (SnapshotFile::name) is not what it was when that was made. Reads it in the background as a
   // scrub does, if the tablet still has it; damage is reported likewise.

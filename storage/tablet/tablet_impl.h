@@ -58,6 +58,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   void report(const PinnedRows& rows) override;
   void flush() override;
   void compact(std::move_only_function<void(Result<void>)> done) override;
+  void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) override;
   void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) override;
   void ingest(const AppliedPosition& position, std::vector<std::string> paths,
               std::move_only_function<void(Result<void>)> done) override;
@@ -122,9 +123,9 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
     Tables output;
     std::string state;
   };
-  struct PendingCheckpoint {
+  struct PendingImage {
     LogIndex target;
-    std::move_only_function<void(Result<Checkpoint>)> done;
+    std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done;
   };
 
   // A compaction on request.
@@ -173,11 +174,10 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   uint64_t estimate_live() const;
   // `dead`: retired tables, and whatever else ends with the version before.
   void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
-  void serve_checkpoints();
+  void serve_images();
   void end_pending(const Error& error);
   void end_life(std::vector<std::shared_ptr<const void>> dead);
   void check_quiet();
-  void end_freeze(const Error& error);
   void start_ingest(std::shared_ptr<IngestJob> job, std::move_only_function<void(Result<void>)> done);
   Result<void> ingested(IngestJob& job);
 
@@ -230,7 +230,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   ScanWaste waste_;
   EmptyStretches empty_stretches_;
   Sweeper sweeper_{*this};
-  std::vector<PendingCheckpoint> checkpoints_;
+  std::vector<PendingImage> images_;
   std::optional<Error> corruption_;
   uint64_t corrupt_since_ms_ = 0;  // wall clock
 };

@@ -1,0 +1,48 @@
+// The SSTables of a tablet as of one entry of its log.
+#pragma once
+
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "storage/tablet/checkpoint.h"
+
+namespace cairn::storage {
+
+class FileSystem;
+class PinnedRows;
+struct Version;
+
+// Its files stay for as long as it lives, whatever becomes of the tablet. Making one reads nothing. Thread safety:
+// immutable.
+class TabletImage {
+ public:
+  TabletImage(FileSystem& fs, std::shared_ptr<const Version> version, const AppliedPosition& position,
+              std::string state)
+      : fs_(fs), version_(std::move(version)), position_(position), state_(std::move(state)) {}
+
+  const AppliedPosition& position() const { return position_; }
+  const std::shared_ptr<const Version>& version() const { return version_; }
+  const std::string& state() const { return state_; }
+  std::unique_ptr<PinnedRows> rows() const;
+
+  struct File {
+    std::string path;  // In one life of the process, a path always has the same bytes.
+    std::string name;  // in the directory of a snapshot
+    uint64_t bytes = 0;
+  };
+  std::vector<File> files() const;
+  Result<void> check(size_t file) const;  // reads all its blocks from the device
+  // As Checkpoint::manifest. `hashes`: the FileHash of each file.
+  std::string manifest(std::span<const uint64_t> hashes) const;
+
+ private:
+  FileSystem& fs_;
+  const std::shared_ptr<const Version> version_;
+  const AppliedPosition position_;
+  const std::string state_;
+};
+
+}  // namespace cairn::storage
