@@ -4,6 +4,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
 #include "server/call/row_steps.h"
 #include "server/call/transaction_steps.h"
@@ -117,6 +118,9 @@ const CommandSpec* find_any_command(std::string_view name) {
                                             &kResolveStep,
                                             &kAskAnchorStep,
                                             &kForgetStep,
+                                            &kDrainStep,
+                                            &kMarkStep,
+                                            &kUnmarkStep,
                                             &kListenStep};
   if (!is_internal(name)) return find_command(name);
   const auto* const found = std::ranges::find(kBetweenNodes, name, &CommandSpec::name);

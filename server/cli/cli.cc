@@ -16,6 +16,7 @@
 #include "config/node_config.h"
 #include "server/cli/cert_commands.h"
 #include "server/cli/command_pages.h"
+#include "server/cli/export_command.h"
 #include "server/cli/lab/bench/bench_commands.h"
 #include "server/cli/lab/lab_commands.h"
 #include "server/cli/operator/operator_commands.h"
@@ -228,6 +229,7 @@ CliTable all_commands() {
                      {"--name", "NAME", "of the copy, the same for the directories of all its nodes", true}},
        .run = [](const CliInput& input) { return run_restore(input.text("--data-dir"), input.text("--name")); }});
   add_transfer_commands(table);
+  add_export_command(table);
   add_api_commands(table);
   add_lab_commands(table);
   add_bench_commands(table);

@@ -110,6 +110,18 @@ Result<void> ClientPipeline::send(uint64_t database, transfer::Request request) 
   return full || !again_.empty() ? drain(1) : Result<void>();
 }
 
+Result<void> ClientPipeline::follow(const transfer::Request& request,
+                                    const std::function<Result<bool>(std::string_view)>& take) {
+  stream_->send(request.bytes);
+  open_.push_back({request});
+  for (bool more = true; more;) {
+    CAIRN_TRY(const std::string_view reply, receive(1));
+    CAIRN_TRY(more, take(reply));
+  }
+  open_.clear();
+  return {};
+}
+
 void ClientPipeline::flush() {
   if (!unsent_.empty() && !stream_->send(unsent_)) lose(failure(ErrorCode::kUnavailable, "it takes no more").message);
   unsent_.clear();

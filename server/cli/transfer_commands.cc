@@ -10,6 +10,7 @@
 #include "config/node_config.h"
 #include "server/cli/client_pipeline.h"
 #include "server/cli/operator/operator_call.h"
+#include "server/cli/parts/progress_bar.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"
 #include "server/resp/number.h"
@@ -31,44 +32,6 @@ Error misuse(std::string why) { return {ErrorCode::kInvalidArgument, std::move(w
 std::optional<uint64_t> count_of(std::string_view text) {
   int64_t number = -1;
   return parse_integer(text, number) && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
-}
-
-// The last line of a terminal, until this ends.
-class ProgressBar {
- public:
-  explicit ProgressBar(std::string_view work) : work_(work) {}
-  ~ProgressBar() { erase(); }
-  ProgressBar(const ProgressBar&) = delete;
-  ProgressBar& operator=(const ProgressBar&) = delete;
-
-  void show(double share) {
-    const auto percent = static_cast<size_t>(std::min(share, 1.0) * 100);
-    if (std::exchange(shown_, percent) != percent && ::isatty(STDERR_FILENO) != 0)
-      fmt::print(stderr, "\r{} [{:<50}] {}%", work_, std::string(percent / 2, '#'), percent);
-  }
-  static void erase() {
-    if (::isatty(STDERR_FILENO) != 0) fmt::print(stderr, "\r\033[K");
-  }
-
- private:
-  const std::string_view work_;
-  size_t shown_ = SIZE_MAX;
-};
-
-Result<ClientAccess> access_of(const CliInput& input) {
-  ClientAccess access;
-  const std::string list = input.text("--to");
-  for (const auto part : std::views::split(list, ',')) access.addresses.emplace_back(std::string_view(part));
-  if (list.empty() || list.contains('/') || !std::ranges::all_of(access.addresses, config::is_address))
-    return misuse("--to takes HOST:PORT, or several of them with commas");
-  access.patience_s = count_of(input.text("--timeout", "60")).value_or(0);
-  if (access.patience_s == 0 || access.patience_s > 86'400) return misuse("--timeout takes 1 to 86400 seconds");
-  if (input.has("--tls") || input.has("--cacert") || input.has("--cert") || input.has("--key")) {
-    CAIRN_TRY(access.tls, tls_of_options(input));
-  }
-  access.user = input.text("--user");
-  CAIRN_TRY(access.password, password_of_options(input));
-  return access;
 }
 
 Result<transfer::Choices> choices_of(const CliInput& input, const transfer::TargetFacts& facts, Existing existing) {
@@ -191,16 +154,10 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
   arguments.insert(
       arguments.end(),
       {{"--db", "NUMBER=KEYSPACE", "that database belongs in the keyspace of this name or number", false, true},
-       {"--skip-unsupported", "", "leave out what Cairn cannot hold, such as data of modules"},
-       {"--timeout", "SECONDS", "give up after so long without progress; default: 60"},
-       {"--user", "USER", "log in as this user"},
-       {"--password-file", "FILE", "its first line is the password; default: CAIRN_PASSWORD"},
-       {"--tls", "", "use TLS, and trust the authorities of the machine"},
-       {"--cacert", "FILE", "use TLS, and trust these authorities"},
-       {"--cert", "FILE", "show this certificate to the node"},
-       {"--key", "FILE", "the private key of --cert (that file, with the ending .key)"}});
+       {"--skip-unsupported", "", "leave out what Cairn cannot hold, such as data of modules"}});
+  add_client_access_arguments(arguments);
   const auto attempt = [work](const CliInput& input) -> Result<int> {
-    CAIRN_TRY(ClientAccess access, access_of(input));
+    CAIRN_TRY(ClientAccess access, client_access_of(input, "--to"));
     CAIRN_TRY(transfer::SourceFile file, transfer::SourceFile::open(input.text("file")));
     FileTransfer job(std::move(file), std::move(access));
     return work(input, job);
@@ -212,6 +169,33 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
 }
 
 }  // namespace
+
+Result<ClientAccess> client_access_of(const CliInput& input, std::string_view option) {
+  ClientAccess access;
+  const std::string list = input.text(option);
+  for (const auto part : std::views::split(list, ',')) access.addresses.emplace_back(std::string_view(part));
+  if (list.empty() || list.contains('/') || !std::ranges::all_of(access.addresses, config::is_address))
+    return misuse(fmt::format("{} takes HOST:PORT, or several of them with commas", option));
+  access.patience_s = count_of(input.text("--timeout", "60")).value_or(0);
+  if (access.patience_s == 0 || access.patience_s > 86'400) return misuse("--timeout takes 1 to 86400 seconds");
+  if (input.has("--tls") || input.has("--cacert") || input.has("--cert") || input.has("--key")) {
+    CAIRN_TRY(access.tls, tls_of_options(input));
+  }
+  access.user = input.text("--user");
+  CAIRN_TRY(access.password, password_of_options(input));
+  return access;
+}
+
+void add_client_access_arguments(std::vector<CliArgument>& arguments) {
+  arguments.insert(arguments.end(),
+                   {{"--timeout", "SECONDS", "give up after so long without progress; default: 60"},
+                    {"--user", "USER", "log in as this user"},
+                    {"--password-file", "FILE", "its first line is the password; default: CAIRN_PASSWORD"},
+                    {"--tls", "", "use TLS, and trust the authorities of the machine"},
+                    {"--cacert", "FILE", "use TLS, and trust these authorities"},
+                    {"--cert", "FILE", "show this certificate to the node"},
+                    {"--key", "FILE", "the private key of --cert (that file, with the ending .key)"}});
+}
 
 void add_transfer_commands(CliTable& table) {
   table.push_back(transfer_command("import",

@@ -1,11 +1,18 @@
 // `cairnd import` and `cairnd verify`.
 #pragma once
 
+#include "base/result.h"
 #include "server/cli/parts/command.h"
 
 namespace cairn::server {
 
 // Exit code 2: an argument or the login is wrong. 1: any other error, or a difference.
+struct ClientAccess;
+
+// For all commands that connect to a client port. `option` names the addresses.
+void add_client_access_arguments(std::vector<CliArgument>& arguments);
+Result<ClientAccess> client_access_of(const CliInput& input, std::string_view option);
+
 void add_transfer_commands(CliTable& table);
 
 }  // namespace cairn::server

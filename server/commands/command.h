@@ -89,6 +89,8 @@ enum CommandFlag : uint64_t {
   kNoAuth = 1u << 5,  // allowed before AUTH
   kLoading = 1u << 6,
   kStale = 1u << 7,
+  kNoAsyncLoading = 1u << 8,  // only COMMAND looks at it
+  kNoMulti = 1u << 9,
   kNoScript = 1u << 10,
   kAllowBusy = 1u << 11,
   kSkipSlowlog = 1u << 12,

@@ -45,6 +45,26 @@ std::optional<uint64_t> FieldExpiries::find(std::string_view name) {
   return row.state == RowState::kFound ? Decoder(row.value).varint() : 0;
 }
 
+std::optional<FieldExpiries::Ahead> FieldExpiries::look_ahead() {
+  constexpr uint64_t kRowsAtOnce = 64;
+  Ahead ahead;
+  if (key_.meta().first_due.ms == 0) return ahead;
+  storage::RowPage page{.prefix = prefix(kByTimePart),
+                        .start_after = time_row(key_.meta().first_due, {}),
+                        .start_included = true,
+                        .rows_max = kRowsAtOnce};
+  const auto look = [&](std::string_view row, std::string_view) {
+    const uint64_t ms = get_big_u64(row.data() + page.prefix.size());
+    ms <= ctx_.rows.now_ms() ? ++ahead.due : ahead.next_ms = ms;
+    return ahead.next_ms == 0;
+  };
+  for (RowView::PageEnd end; !end.complete && ahead.next_ms == 0; page.start_included = false) {
+    if (ctx_.rows.page(page, look, end) == RowState::kNeedsRows) return std::nullopt;
+    page.start_after = end.reached;
+  }
+  return ahead;
+}
+
 bool FieldExpiries::set(std::string_view name, uint64_t ms) {
   const auto before = find(name);
   if (!before || *before == ms) return before.has_value();

@@ -29,6 +29,11 @@ class FieldExpiries {
   FieldExpiries(EvalContext& ctx, KeyAccess& loaded_hash) : ctx_(ctx), key_(loaded_hash) {}
 
   std::optional<uint64_t> find(std::string_view name);
+  struct Ahead {
+    uint64_t due = 0;      // fields that are still to be deleted
+    uint64_t next_ms = 0;  // the earliest expiry of the others
+  };
+  std::optional<Ahead> look_ahead();
   // These may write the meta row, which `loaded_hash` does not notice. Removing an expiry never does.
   bool set(std::string_view name, uint64_t ms);
   bool delete_due(size_t most);  // the last field takes the key with it

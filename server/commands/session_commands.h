@@ -128,6 +128,15 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .tips = "nondeterministic_output", .summary = "Time of this server", .since = "2.6.0"},
 });
 
+inline constexpr auto kExportCommands = std::to_array<CommandSpec>({
+    {.name = "REPLCONF", .arity = -1, .flags = kAdmin | kNoScript | kLoading | kStale | kAllowBusy | kNeedsNode, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
+     .summary = "Chooses the file that SYNC sends", .since = "3.0.0",
+     .differs = "Only the options of `redis-cli --rdb`. [Moving out](../operating/moving-out.md)"},
+    {.name = "SYNC", .arity = 1, .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kListens, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
+     .summary = "Sends one moment of the whole cluster as an RDB file", .since = "1.0.0",
+     .differs = "No stream of writes follows. [Moving out](../operating/moving-out.md)"},
+});
+
 inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
     {.name = "ASKING", .arity = 1, .flags = kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Accepted for cluster clients; slots never move half-way here", .since = "3.0.0",

@@ -1,7 +1,7 @@
 #include "server/replica/applier.h"
 
 #include "base/plant.h"
-#include "server/call/transaction_steps.h"
+#include "server/call/cut_steps.h"
 #include "server/replica/leadership.h"
 #include "storage/tablet/tablet.h"
 
@@ -84,7 +84,8 @@ bool Applier::apply_part(const consensus::Entry& entry, size_t& operations_left)
       replica_.clock.followed(position.time_ms, replica_.loop.now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
-  const std::string_view operations = data->operations.substr(part_place_);
+  const std::optional<uint64_t> cut = cut_marked_by(data->operations);  // It leaves no row, and so no further SSTable.
+  const std::string_view operations = cut ? "" : data->operations.substr(part_place_);
   size_t count = operations_left;
   const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
   const std::string_view part = whole ? operations : first_part(operations, count);
@@ -104,6 +105,7 @@ bool Applier::apply_part(const consensus::Entry& entry, size_t& operations_left)
     replica_.receipts.applied(entry.index, position.time_ms, data->receipts);
     replica_.write_receipts.applied(entry.index, position.time_ms, data->write_receipts);
     replica_.metrics.entries_applied.add_owned();
+    if (cut && sound()) replica_.host.marked(replica_.self, *cut);
   }
   if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
   return last;

@@ -163,7 +163,7 @@ void LongCommands::propose_ready() {
   }
 }
 
-// False: the log has no room yet.
+// False: the log has no room yet, or a cut holds the range.
 bool LongCommands::propose(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (runner_.is_void(waiting)) {
@@ -183,6 +183,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
     return true;
   }
+  if (runner_.participant().is_cut()) return false;
   batches_.propose_open();  // what was evaluated before comes first
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
@@ -45,6 +46,10 @@ bool sorts_by_pattern(const CommandCall& call) {
   });
 }
 
+Duration cut_time_of(const TransactionStep& step) {
+  return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
+}
+
 bool say(RespWriter& reply, std::string_view text) {
   reply.raw(text);
   return true;
@@ -78,6 +83,8 @@ void Participant::end(ReplyGate::Leftovers& left) {
 std::optional<Participant::Obstacle> Participant::obstacle(const CommandCall& call, const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
+  if (is_cut() && spec.place != CommandPlace::kHome)
+    return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
   if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
     if (CAIRN_PLANTED("clear-drops-intent") || drain()) return std::nullopt;
     Instant since = oldest_intent(UINT64_MAX);
@@ -207,6 +214,9 @@ bool Participant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCo
   if (spec == &kShareStep || spec == &kShareDeletingStep) return take_share(call, reply, waiting);
   if (spec == &kResolveStep) return resolve(call, reply, waiting);
   if (spec == &kListenStep) return listen(call, reply);
+  if (spec == &kDrainStep) return say(reply, drain_for_cut(step));
+  if (spec == &kMarkStep) return say(reply, mark(step));
+  if (spec == &kUnmarkStep) return unmark(call, reply);
   if (spec == &kRenewStep) return say(reply, renew(step));
   if (spec == &kForgetStep) {
     for (const std::string_view id : step.keys) decisions_.erase(std::string(id));
@@ -243,12 +253,7 @@ bool Participant::lock(const CommandCall& call, RespWriter& reply, const Waiting
   const Instant now = replica_.loop.now();
   const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
   if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) return say(reply, kKeysTaken);
-  if (holder == nullptr) {
-    std::string token;
-    for (const uint64_t part : {uint64_t{replica_.range.value}, term_.value, replica_.leaderships, ++tokens_})
-      put_varint(token, part);
-    holder = &locks_.add({std::string(step.id), std::move(token), mode});
-  }
+  if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
   holder->lease_end = std::max(holder->lease_end, (waiting != nullptr ? waiting->arrived : now) + kLockLease);
   for (const std::string_view key : step.keys) locks_.take(*holder, key);
 
@@ -349,7 +354,60 @@ std::string_view Participant::renew(const TransactionStep& step) {
   return holder->killed ? kScriptKilled : kStepDone;
 }
 
+// ---- cuts ----
+
+std::string_view Participant::drain_for_cut(const TransactionStep& step) {
+  drains_until_ = std::max(drains_until_, replica_.loop.now() + cut_time_of(step));
+  release_if([](const Holder& holder) { return !holder.of_cut; });
+  return locks_.empty() ? kStepDone : kKeysTaken;
+}
+
+// It need not wait for commands that are under way, for it reads no rows. They are held when they come to write.
+std::string Participant::mark(const TransactionStep& step) {
+  Batches& batches = runner_.batches();
+  if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
+  batches.propose_open();
+  if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
+  const std::string token = next_token();
+  const Instant lease_end = replica_.loop.now() + cut_time_of(step);
+  Holder& holder = locks_.add({std::string(step.id), token, LockMode::kWholeRange, lease_end});
+  holder.of_cut = true;
+  holder.seen_batch = runner_.evaluator().batch_number();
+  MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
+  for (const consensus::Member& member : replica_.core().configuration().members()) {
+    if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);
+  }
+  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(mark_row_of(step.id)); });
+  batches.propose_open();
+  if (runner_.leads() && !batches.has_open()) return answer.encode();
+  note_write();
+  return std::string(kKeysTaken);
+}
+
+// Writes go on at once. Only the answer waits until the mark is committed, and this leader is confirmed.
+bool Participant::unmark(const CommandCall& call, RespWriter& reply) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  if (drain_time_ == 0) drains_until_ = 0;
+  const Holder* holder = locks_.find(step.id);
+  if (holder == nullptr) return say(reply, kLocksLost);
+  const bool held = holder->token == step.token;
+  const uint64_t mark_batch = holder->seen_batch;
+  release(*holder);
+  return held ? confirm(call, reply, kStepDone, mark_batch) : say(reply, kLocksLost);
+}
+
+void Participant::note_write() {
+  if (is_cut()) release(*locks_.of_whole_range());
+}
+
 // ---- holders ----
+
+std::string Participant::next_token() {
+  std::string token;
+  for (const uint64_t part : {uint64_t{replica_.range.value}, term_.value, replica_.leaderships, ++tokens_})
+    put_varint(token, part);
+  return token;
+}
 
 LockTable::Holder* Participant::holder_of(const TransactionStep& step) {
   Holder* holder = locks_.find(step.id);
@@ -380,6 +438,7 @@ void Participant::release_if(Test test) {
 // A read passes shared locks, and deletes a key that has expired.
 void Participant::note_effects(const CommandCall& call, std::string_view operations) {
   if (!bells_.empty()) bells_.changed(operations);
+  if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (!locks_.has_shared()) return;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) {
     for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;

@@ -35,6 +35,8 @@ class Participant {
     return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
   }
   bool locks(std::string_view key) const { return !locks_.empty() && locks_.in_the_way(key, false) != nullptr; }
+  bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }  // writes wait
+  void note_write();                   // that could not wait: a cut loses its lock
   void hold(WaitingCommand& waiting);  // until it may run, or until it has no hope
 
   bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);  // of a step
@@ -72,10 +74,14 @@ class Participant {
   bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool misses_index(const TransactionStep& share);
   bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  std::string_view drain_for_cut(const TransactionStep& step);
+  std::string mark(const TransactionStep& step);
+  bool unmark(const CommandCall& call, RespWriter& reply);
   bool listen(const CommandCall& call, RespWriter& reply);
   std::string_view renew(const TransactionStep& step);
   bool confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
 
+  std::string next_token();
   Holder* holder_of(const TransactionStep& step);  // null: its token is not valid
   void keep_intent(Holder& holder, std::string_view anchor);
   void release(const Holder& holder);

@@ -278,6 +278,7 @@ void CommandRunner::send_back(const CommandCall& call, std::string& reply, const
 void CommandRunner::write(const std::function<void(RowView&)>& effects, const ReplyTarget& target) {
   begin_turn();
   if (!evaluator_.write(effects)) return replica_.host.deliver(target, "+OK\r\n");
+  participant_.note_write();
   leadership_.gate().add({target, "+OK\r\n", batches_.next_order()}, evaluator_.batch_number());
 }
 

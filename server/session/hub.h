@@ -37,6 +37,7 @@ struct NodePasswords;
 }
 struct ClientState;
 class CommandSink;
+class Exporter;
 class Guard;
 class Session;
 
@@ -91,8 +92,9 @@ class SessionHub {
   std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
   size_t slow_upload_bytes = 0;               // of large commands that come slowly, see kSlowUploadBytesMax
   CommandStats* stats = nullptr;              // for the commands of scripts; null: nobody counts
-  Peers* peers = nullptr;                     // the node sets these two when it has loaded
+  Peers* peers = nullptr;                     // the node sets these three when it has loaded
   SharedValues* shared = nullptr;
+  Exporter* exporter = nullptr;
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;

@@ -15,7 +15,7 @@ struct Answers {
 
   Answers() {
     for (const auto family :
-         {connection_answers(), client_answers(), cluster_answers(), config_answers(), node_answers(),
+         {connection_answers(), client_answers(), cluster_answers(), config_answers(), export_answers(), node_answers(),
           subscription_answers(), tracking_answers(), script_answers(), user_answers()}) {
       for (const auto& [name, answer] : family) *place(name) = answer;
     }

@@ -51,6 +51,7 @@ std::span<const OwnCommand> connection_answers();    // connection_commands.cc
 std::span<const OwnCommand> client_answers();        // client_commands.cc
 std::span<const OwnCommand> cluster_answers();       // cluster_reply.cc
 std::span<const OwnCommand> config_answers();        // config_commands.cc
+std::span<const OwnCommand> export_answers();        // export_commands.cc
 std::span<const OwnCommand> node_answers();          // node_commands.cc
 std::span<const OwnCommand> subscription_answers();  // subscription_commands.cc
 std::span<const OwnCommand> tracking_answers();      // tracking_commands.cc

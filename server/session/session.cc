@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/call/exporter.h"
 #include "server/commands/key_access.h"
 #include "server/session/users/guard.h"
 
@@ -134,6 +135,7 @@ void Session::resume() {
 
 void Session::on_output_sent() {
   accounts_.replies_sent(replies_.oldest());
+  if (client_.file.only_file && hub_.exporter != nullptr) hub_.exporter->output_sent(client_.id);
   process();
 }
 

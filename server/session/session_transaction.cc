@@ -122,7 +122,8 @@ void TransactionCommands::queue(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const SubcommandSpec* subcommand = command.subcommand;
   const Argv argv = command.argv;
-  if (spec.session == SessionCommand::kHello) return sender_.refuse("ERR Command not allowed inside a transaction");
+  if (spec.session == SessionCommand::kHello || (spec.flags & kNoMulti) != 0)
+    return sender_.refuse("ERR Command not allowed inside a transaction");
   const bool of_databases = concerns_databases(spec, argv);
   if (of_databases && spec.session != SessionCommand::kSelect) {
     if (!is_default(client_.transaction.place().value_or(KeyPlace()).keyspace))

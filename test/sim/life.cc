@@ -123,6 +123,7 @@ class Life {
       o.ranges = 1;
       o.whole = false;
       if (options_.mode == "series") o.replica.block_samples_min = static_cast<uint32_t>(r.between(2, 40));
+      if (options_.mode == "cuts") o.export_page_bytes = r.between(100, 4000);
       if (with_transactions() && r.chance(0.3)) o.wait_for_leader = r.between(200, 2000) * kMillisecond;
       // What only a silent replica has is lost with it.
       if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;
@@ -264,6 +265,7 @@ class Life {
         [this](Instant limit, const std::function<bool()>& done) { return run_until(limit, done); }};
     const bool convergent = is_convergent(choice_->keyspace.replication.protocol);
     const auto make = options_.mode == "series" ? &make_series_workload
+                      : options_.mode == "cuts" ? &make_moment_workload
                       : with_transactions()     ? &make_transaction_workload
                       : convergent              ? &make_convergent_workload
                                                 : &make_durability_workload;
@@ -494,6 +496,9 @@ class Life {
     report_.trace_hash = world_.hash();
     report_.simulated = world_.now();
     report_.events = world_.events();
+    for (auto& machine : machines_) {
+      if (protocol_ && machine->running()) protocol_->process_ends(*machine);
+    }
     clients_.clear();
     for (auto& machine : machines_) {
       machine->after_turn = nullptr;

@@ -86,6 +86,8 @@ inline std::vector<std::string_view> plants() {
           "query-ignores-stale-keys",
           "query-trusts-unbuilt",
           "segment-outlives-cut",
+          "cut-not-confirmed",
+          "late-checkpoint",
           "users-without-lease"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found

@@ -84,6 +84,9 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
   } else if (mode == "indexes") {
     draw_transactions(choice, false, random);
     if (choice.keyspace.sharding == server::Sharding::kRange) choice.keyspace.sharding = server::Sharding::kCompound;
+  } else if (mode == "cuts") {
+    if (random.chance(0.4)) draw_durability(choice, random);
+    draw_transactions(choice, false, random);
   } else {
     return std::nullopt;
   }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/cluster/convergent/convergent.h"
+#include "server/cluster/cut/holdings.h"
 #include "server/cluster/indexes/index_tending.h"
 #include "server/cluster/ranges/repairs.h"
 #include "server/cluster/ranges/reshapes.h"
@@ -158,6 +159,8 @@ void ReplicaDriver::forget(Replica& replica) {
 // ---- what replicas ask for ----
 
 RowSteps& ReplicaDriver::row_steps() { return convergent_.row_steps(); }
+
+void ReplicaDriver::marked(Replica& replica, uint64_t cut) { holdings_.marked(replica, cut); }
 
 void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
                           const storage::AppliedPosition& at) {

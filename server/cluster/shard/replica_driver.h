@@ -13,6 +13,7 @@
 
 namespace cairn::server {
 
+class Holdings;
 class IndexTending;
 class Snapshots;
 
@@ -20,7 +21,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
  public:
   ReplicaDriver(const ShardPart& part, ShardHost& host, ShardStorage& storage, Ranges& ranges,
                 WriteAdmission& admission, RangeRouter& range_router, Messaging& messaging, Convergent& convergent,
-                Snapshots& snapshots, Reshapes& reshapes, Repairs& repairs, IndexTending& index_tending)
+                Snapshots& snapshots, Reshapes& reshapes, Repairs& repairs, IndexTending& index_tending,
+                Holdings& holdings)
       : ShardPart(part),
         host_(host),
         storage_(storage),
@@ -32,7 +34,8 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
         snapshots_(snapshots),
         reshapes_(reshapes),
         repairs_(repairs),
-        index_tending_(index_tending) {}
+        index_tending_(index_tending),
+        holdings_(holdings) {}
 
   bool any_touched() const { return !touched_.empty(); }
   void end_turns();  // of the replicas that were touched
@@ -67,6 +70,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
+  void marked(Replica& replica, uint64_t cut) override;
   void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) override;
   void request(std::string_view encoded, const ReplyTarget& target) override { host_.request(encoded, target); }
   void event(Replica& replica, const consensus::Event& event) override;
@@ -93,6 +97,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   Reshapes& reshapes_;
   Repairs& repairs_;
   IndexTending& index_tending_;
+  Holdings& holdings_;
   uint64_t status_changes_ = 0;
   std::vector<RangeId> touched_;
   std::set<RangeId> gathering_;  // their effects are proposed when the running log write is done

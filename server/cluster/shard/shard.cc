@@ -54,6 +54,8 @@ void Shard::tick(Instant now) {
   router_.tick(now);
   transactions_.tick();
   index_watch_.tick();
+  holdings_.tick(log().has_room());
+  exports_.tick();
   convergent_.tick(now);
   messaging_.tick(now);
   purge_.tick(log().pinning_groups(node_.options.log_budget_bytes));
@@ -69,6 +71,7 @@ void Shard::tick(Instant now) {
 void Shard::stop() {
   convergent_.stop();
   transactions_.stop();
+  exports_.stop();
   for (const auto& [range, replica] : ranges_.all()) replica->abandon();
   router_.stop();
   range_router_.fail_all();

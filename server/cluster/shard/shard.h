@@ -6,6 +6,8 @@
 #include "server/cluster/clients/command_router.h"
 #include "server/cluster/clients/lent_sessions.h"
 #include "server/cluster/convergent/convergent.h"
+#include "server/cluster/cut/cuts.h"
+#include "server/cluster/cut/exports.h"
 #include "server/cluster/indexes/index_tending.h"
 #include "server/cluster/indexes/index_watch.h"
 #include "server/cluster/ranges/log_purge.h"
@@ -45,6 +47,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   RangeRouter& range_router() { return range_router_; }
   Ranges& ranges() { return ranges_; }
   Convergent& convergent() { return convergent_; }
+  Cuts& cuts() { return cuts_; }
   Repairs& repairs() { return repairs_; }
   Snapshots& snapshots() { return snapshots_; }
   const UserRow& user_row() const { return user_row_; }
@@ -107,9 +110,10 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   SharedRows shared_rows_{part_, ranges_, range_router_, messaging_, hub_};
   DiskWatch disk_watch_{*env_.writer, *env_.clock};
   ShardStorage storage_;
+  Holdings holdings_{part_, ranges_, convergent_};
   WriteAdmission admission_{part_, storage_, ranges_, host_};
-  ReplicaDriver driver_{part_,      host_,       storage_,   ranges_,   admission_, range_router_,
-                        messaging_, convergent_, snapshots_, reshapes_, repairs_,   index_tending_};
+  ReplicaDriver driver_{part_,       host_,      storage_,  ranges_,  admission_,     range_router_, messaging_,
+                        convergent_, snapshots_, reshapes_, repairs_, index_tending_, holdings_};
   Snapshots snapshots_{part_, storage_, ranges_, *this};
   Convergent convergent_{part_, *this};
   Ranges ranges_{part_, storage_, driver_, *this, convergent_, repairs_, reshapes_};
@@ -121,6 +125,8 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   Transactions transactions_{part_, ranges_, range_router_, hub_, messaging_.shared_audience()};
   IndexTending index_tending_{part_, ranges_, range_router_, shared_rows_, transactions_};
   IndexWatch index_watch_{part_, ranges_, range_router_, shared_rows_};
+  Cuts cuts_{part_, ranges_, range_router_, holdings_};
+  Exports exports_{part_, cuts_, hub_};  // It enters itself into the hub.
   CommandRouter router_{part_, host_, ranges_, range_router_, shared_rows_, transactions_, hub_};
   ReplicaReports reports_{part_, ranges_, relay_, hub_.users.log};
   LentSessions lent_sessions_{loop_, router_};

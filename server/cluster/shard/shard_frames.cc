@@ -15,6 +15,8 @@ void Shard::on_frame(const PeerIdentity& from, Channel channel, SharedBytes fram
     case FrameKind::kConvergent: return convergent_.on_frame(from, frame.view());
     case FrameKind::kReportRequest: return reports_.on_request(from.node, frame.view());
     case FrameKind::kReport: return reports_.on_report(from.node, frame.view());
+    case FrameKind::kCutRequest:
+    case FrameKind::kCutAnswer: return cuts_.calls().on_frame(from.node, frame.view());
     case FrameKind::kRelay:
       if (const auto arrived = relay_.on_relay(from, frame)) on_command_frame(arrived->origin, arrived->inner);
       return;
@@ -77,12 +79,14 @@ void Shard::on_unsent(NodeId peer, Channel channel) {
   if (loop_.stopped()) return;
   range_router_.forwarding().peer_unsent(peer, channel == Channel::kLarge);
   convergent_.peer_lost(peer);
+  cuts_.calls().peer_lost(peer);
 }
 
 void Shard::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
   if (loop_.stopped()) return;
   if (channel == Channel::kBulk) snapshots_.peer_lost(peer);
   if (!carries_forwards(channel)) return;
+  cuts_.calls().peer_lost(peer);
   relay_.peer_lost(peer);
   relay_.connection_lost(peer, channel);
   range_router_.peer_commands().connection_lost(peer, channel);
@@ -109,6 +113,7 @@ void Shard::liveness_changed(NodeId peer, bool met) {
 
 void Shard::peer_lost(NodeId peer) {
   range_router_.peer_lost(peer);
+  cuts_.calls().peer_lost(peer);
   relay_.peer_lost(peer);
   snapshots_.peer_lost(peer);
 }

@@ -42,6 +42,7 @@ struct NodeOptions : config::NodeSettings {
   ReplicaOptions replica;
   uint64_t snapshot_window_bytes = 4u << 20;  // sent and not confirmed by the receiver
   uint64_t snapshot_chunk_bytes = 256u << 10;
+  uint64_t export_page_bytes = 1u << 20;
 };
 
 struct ShardEnvironment : LoopEnvironment {

@@ -31,9 +31,11 @@ std::string member_row(std::string_view member) { return hash_bound(hash32(membe
 std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
 Interval member_rows() { return names_under(kMemberPart); }
 
-void visit_members(Collection& rows, const Collection::Visit& visit) {
+void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row) {
   rows.call().expect(rows.count);
-  rows.scan(member_rows(), {.expected = rows.count + 1},
+  Interval names = member_rows();
+  if (!first_row.empty()) names.from = first_row;
+  rows.scan(names, {.expected = rows.count + 1},
             [&](std::string_view name, std::string_view value) { return visit(member_of_row(name), value); });
 }
 

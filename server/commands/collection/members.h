@@ -12,8 +12,8 @@ std::string member_row(std::string_view member);
 std::string_view member_of_row(std::string_view row);
 Interval member_rows();
 
-// Calls `visit(member, value)`.
-void visit_members(Collection& rows, const Collection::Visit& visit);
+// Calls `visit(member, value)`, from `first_row` on if there is one.
+void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row = {});
 
 // Numbers below the number of members, each with the same chance. With a negative `count` they may repeat.
 std::vector<uint64_t> random_places(Collection& rows, int64_t count);

@@ -1,48 +1,57 @@
-// DUMP. It writes the oldest encoding that holds the value, so that as many versions of Redis as possible read it.
+// It writes the oldest encoding that holds the value, so that as many versions of Redis as possible read it.
+#include "server/commands/dump/dump.h"
+
 #include <bit>
 
 #include "server/commands/collection/members.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/generic/value_commands.h"
-#include "server/commands/hash/hash_view.h"
+#include "server/commands/hash/hash_access.h"
 #include "server/commands/list/list_rows.h"
 #include "server/commands/series/payload.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/commands/stream/group_rows.h"
 
-namespace cairn::server {
+namespace cairn::server::rdb {
 namespace {
+using Expiries = Dialect::FieldExpiries;
+using Stage = DumpPlace::Stage;
+
+constexpr Dialect kDialects[] = {{},
+                                 {"redis-7.0", Expiries::kNone},
+                                 {"redis-7.4", Expiries::kRedis, true},
+                                 {"redis-8", Expiries::kRedis, true, true},
+                                 {"valkey-9", Expiries::kValkey, true}};
 
 // The nodes of a stream. Each entry names its own fields.
 class StreamNodes {
  public:
+  explicit StreamNodes(const Dialect& dialect) : shortest_(dialect.short_back_lengths) {}
+
   void add(StreamId id, Argv fields) {
     if (entries_++ == 0) base_ = id;
     for (const uint64_t number : {uint64_t{0}, id.ms - base_.ms, id.sequence - base_.sequence, fields.size() / 2})
-      rdb::put_packed(items_, static_cast<int64_t>(number));
-    for (const std::string_view item : fields) rdb::put_packed(items_, item);
-    rdb::put_packed(items_, std::ssize(fields) + 4);
+      put_packed(items_, static_cast<int64_t>(number));
+    for (const std::string_view item : fields) put_packed(items_, item, shortest_);
+    put_packed(items_, std::ssize(fields) + 4);
     if (items_.size() >= kNodeBytes) end_node();
   }
-  size_t bytes() const { return nodes_.size(); }
-  void write(std::string& out) {
-    if (entries_ > 0) end_node();
-    rdb::put_length(out, count_);
-    out += nodes_;
+  void end_node() {
+    if (entries_ == 0) return;
+    std::string head;
+    put_packed(head, std::exchange(entries_, 0));
+    for (int i = 0; i < 3; ++i) put_packed(head, int64_t{0});  // deleted entries, shared fields, the end of these
+    put_string(nodes_, id_row({}, base_));
+    put_string(nodes_, listpack(head + std::exchange(items_, {})));
+    ++count_;
   }
+  const std::string& bytes() const { return nodes_; }  // of those that are ended
+  uint64_t count() const { return count_; }
 
  private:
   static constexpr size_t kNodeBytes = 4096;
 
-  void end_node() {
-    std::string head;
-    rdb::put_packed(head, std::exchange(entries_, 0));
-    for (int i = 0; i < 3; ++i) rdb::put_packed(head, int64_t{0});  // deleted entries, shared fields, the end of these
-    rdb::put_string(nodes_, id_row({}, base_));
-    rdb::put_string(nodes_, rdb::listpack(head + std::exchange(items_, {})));
-    ++count_;
-  }
-
+  const bool shortest_;
   std::string nodes_, items_;
   uint64_t count_ = 0;
   int64_t entries_ = 0;
@@ -51,137 +60,252 @@ class StreamNodes {
 
 class Dump {
  public:
-  explicit Dump(Call& call) : call_(call), key_(call.argv[1]) {}
+  Dump(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out)
+      : call_(call), name_(key), form_(form), place_(place), out_(out) {}
 
-  void run() {
-    KeyAccess key(call_.ctx, key_);
-    if (!call_.take(key.load_text()) || !key.found()) return call_.reply.null();
+  bool run() {
+    KeyAccess key(call_.ctx, name_);
+    if (!call_.take(key.peek()) || !key.found()) return true;
+    expire_ms_ = key.meta().expire_ms;
     switch (key.meta().type()) {
-      case ValueType::kString: begin(rdb::Type::kString, key.text_size()) += key.meta().payload; break;
-      case ValueType::kHash: hash(key); break;
+      case ValueType::kString: text(key); break;
+      case ValueType::kHash: key.exploded() ? exploded_hash(key) : inline_hash(key); break;
       case ValueType::kList: list(); break;
-      case ValueType::kSet: members(Encoding::kSet, rdb::Type::kSet); break;
-      case ValueType::kSortedSet: members(Encoding::kSortedSet, rdb::Type::kSortedSet); break;
+      case ValueType::kSet: members(Encoding::kSet, Type::kSet); break;
+      case ValueType::kSortedSet: members(Encoding::kSortedSet, Type::kSortedSet); break;
       case ValueType::kStream: stream(); break;
-      case ValueType::kSeries:
-        series::dump_series(call_, key_, out_.assign(1, static_cast<char>(rdb::Type::kSeries)));
-        break;
+      case ValueType::kSeries: series::dump_series(call_, name_, begin(Type::kSeries)); break;
     }
-    if (!call_.ok() || !call_.spend(out_.size() / 32)) return;
-    const auto type = static_cast<rdb::Type>(out_[0]);
-    rdb::put_footer(out_, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
-    call_.item(out_);
+    return !stopped_ || !call_.ok();
   }
 
  private:
-  std::string& begin(rdb::Type type, uint64_t count) {
-    out_.assign(1, static_cast<char>(type));
-    rdb::put_length(out_, count);
+  std::string& begin(Type type) {
+    if (form_.record) {
+      put_record_head(out_, type, name_, expire_ms_);
+    } else {
+      put_u8(out_, static_cast<uint8_t>(type));
+    }
+    place_.stage = Stage::kItems;
     return out_;
   }
-  bool fits(size_t bytes) {
-    if (bytes > kReplyBytesMax) call_.refuse(kReplyTooLong);
-    return call_.ok();
-  }
-  bool add(std::string_view bytes) {
-    rdb::put_string(out_, bytes);
-    return fits(out_.size());
+  bool begun() const { return place_.stage != Stage::kStart; }
+  // False: it goes on at that item the next time. `more`: bytes that are not in the output yet.
+  bool has_room(std::string_view item, size_t more = 0) {
+    stopped_ = out_.size() + more >= form_.bytes_max;
+    if (stopped_) place_.name = item;
+    return !stopped_;
   }
   void add_id(StreamId id) {
-    rdb::put_length(out_, id.ms);
-    rdb::put_length(out_, id.sequence);
+    put_length(out_, id.ms);
+    put_length(out_, id.sequence);
+  }
+  StreamId next_id() const { return {place_.ms, place_.sequence}; }
+  void go_on_at(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
+
+  void text(KeyAccess& key) {
+    put_length(begin(Type::kString), key.text_size());
+    call_.take(key.visit_text([&](std::string_view piece) { out_ += piece; }));
   }
 
   void list() {
-    List list(call_, key_);
-    begin(rdb::Type::kList, list.size());
-    list.read({0, list.size()}, End::kLow, [&](std::string_view, std::string_view element) { return add(element); });
-  }
-
-  void members(Encoding encoding, rdb::Type type) {
-    Collection rows(call_, key_, encoding);
-    begin(type, rows.count);
-    visit_members(rows, [&](std::string_view member, std::string_view score) {
-      add(member);
-      if (encoding == Encoding::kSortedSet) put_u64(out_, std::bit_cast<uint64_t>(score_of(score)));
-      return call_.ok();
+    List list(call_, name_);
+    if (!call_.expect(list.size())) return;
+    if (!begun()) put_length(begin(Type::kList), list.size());
+    list.walk_from(std::exchange(place_.name, {}), [&](std::string_view row, std::string_view element) {
+      if (has_room(row)) put_string(out_, element);
+      return !stopped_;
     });
   }
 
-  void hash(KeyAccess& key) {
+  void members(Encoding encoding, Type type) {
+    Collection rows(call_, name_, encoding);
+    const std::string first = begun() ? member_row(place_.name) : "";
+    if (!begun()) put_length(begin(type), rows.count);
+    const auto add = [&](std::string_view member, std::string_view score) {
+      if (!has_room(member)) return false;
+      put_string(out_, member);
+      if (encoding == Encoding::kSortedSet) put_u64(out_, std::bit_cast<uint64_t>(score_of(score)));
+      return true;
+    };
+    visit_members(rows, add, first);
+  }
+
+  void inline_hash(const KeyAccess& key) {
+    Fields& fields = fields_scratch();
+    if (!call_.take(inline_fields(call_.ctx, key, fields))) return;
+    put_length(begin(Type::kHash), fields.size());
+    for (const HashField& field : fields) add_field(field.name, field.value, 0);
+  }
+
+  // False: all its fields are due, or rows are missing.
+  bool begin_hash(KeyAccess& key) {
+    const auto ahead = FieldExpiries(call_.ctx, key).look_ahead();
+    if (!ahead) call_.rows_missing();
+    if (!ahead || ahead->due >= key.meta().count) return false;
+    const Expiries form = ahead->next_ms == 0 ? Expiries::kNone : form_.dialect.field_expiries;
+    begin(form == Expiries::kNone    ? Type::kHash
+          : form == Expiries::kRedis ? Type::kExpiringHash
+                                     : Type::kExpiringHashEarly);
+    if (form != Expiries::kNone) place_.number = ahead->next_ms;
+    if (form == Expiries::kRedis) put_u64(out_, ahead->next_ms);
+    put_length(out_, key.meta().count - ahead->due);
+    return true;
+  }
+
+  void exploded_hash(KeyAccess& key) {
+    if (!call_.spend(key.meta().count)) return;
+    const auto first = begun() ? std::optional(place_.name) : std::nullopt;
+    if (!begun() && !begin_hash(key)) return;
     struct Field {
-      std::string name, value;
-      uint64_t expiry = 0;
+      std::string name, whole;
+      ElementValue value;
     };
     std::vector<Field> fields;
-    if (!call_.take(visit_fields(
-            call_.ctx, key, Values::kRead, [&](size_t) { fields.clear(); },
-            [&](std::string_view name, std::string_view value) {
-              fields.push_back({std::string(name), std::string(value)});
-            })))
-      return;
-    HashView hash(call_, key_);
-    uint64_t earliest = UINT64_MAX;
-    for (Field& field : fields) {
-      field.expiry = hash.expiry(field.name);
-      if (field.expiry != 0) earliest = std::min(earliest, field.expiry);
+    size_t bytes = 0;
+    call_.take(walk_elements(call_.ctx, key, first, [&](std::string_view name, const ElementValue& value) {
+      if (!has_room(name, bytes)) return false;
+      bytes += 1 + name.size() + value.size();
+      fields.push_back({std::string(name), std::string(value.whole), value});
+      return true;
+    }));
+    if (!first && !stopped_ && fields.size() != key.meta().count) call_.refuse(kCorruptRow);
+    if (!call_.ok()) return;
+    for (Field& field : fields) {  // It asks for all missing rows together.
+      const auto expiry = FieldExpiries(call_.ctx, key).find(field.name);
+      if (!expiry) call_.rows_missing();
+      std::string_view text;
+      field.value.whole = field.whole;
+      const bool due = expiry && *expiry != 0 && *expiry <= call_.ctx.rows.now_ms();
+      if (!due && call_.take(element_text(call_.ctx, key.key_prefix(), key.meta().version, field.value, text)))
+        add_field(field.name, text, expiry.value_or(0));
     }
-    const bool expiring = earliest != UINT64_MAX;
-    out_.assign(1, static_cast<char>(expiring ? rdb::Type::kExpiringHash : rdb::Type::kHash));
-    if (expiring) put_u64(out_, earliest);
-    rdb::put_length(out_, fields.size());
-    for (const Field& field : fields) {
-      if (expiring) rdb::put_length(out_, field.expiry == 0 ? 0 : field.expiry - earliest + 1);
-      add(field.name);
-      add(field.value);
-    }
+  }
+
+  void add_field(std::string_view name, std::string_view value, uint64_t expiry) {
+    const Expiries form = place_.number == 0 ? Expiries::kNone : form_.dialect.field_expiries;
+    if (form == Expiries::kRedis) put_length(out_, expiry == 0 ? 0 : expiry - place_.number + 1);
+    put_string(out_, name);
+    put_string(out_, value);
+    if (form == Expiries::kValkey) put_u64(out_, expiry == 0 ? UINT64_MAX : expiry);
   }
 
   void stream() {
-    Stream stream(call_, key_);
-    StreamNodes nodes;
-    stream.visit_all([&](StreamId id, Argv fields) {
-      nodes.add(id, fields);
-      return fits(nodes.bytes());
-    });
-    nodes.write(out_.assign(1, static_cast<char>(rdb::Type::kStream)));
-    rdb::put_length(out_, stream.size());
-    for (const StreamId id : {stream.last_id(), stream.first_id(), stream.highest_deleted}) add_id(id);
-    rdb::put_length(out_, stream.added);
-    rdb::put_length(out_, stream.groups);
-    for (const std::string& name : group_names(stream)) {
-      add(name);
-      add_group(Group(stream, name));
+    Stream stream(call_, name_);
+    if (place_.stage < Stage::kGroup) add_entries(stream);
+    if (stopped_) return;
+    for (const auto names = group_names(stream); place_.number < names.size() && has_room(place_.name);) {
+      add_group(Group(stream, names[place_.number]), names[place_.number]);
+      if (stopped_) return;
+      place_ = {Stage::kGroup, place_.number + 1};
     }
   }
 
-  void add_group(Group group) {
-    add_id(group.last_id);
-    rdb::put_length(out_, group.entries_read.value_or(UINT64_MAX));
-    rdb::put_length(out_, group.pending().count);
-    std::map<std::string, std::string> held;  // ids by consumer
-    for (const Delivery& delivery : group.deliveries({})) {
-      const std::string id = id_row({}, delivery.id);
-      held[delivery.consumer] += id;
-      put_u64(out_ += id, delivery.time_ms);
-      rdb::put_length(out_, delivery.count);
+  // The number of the nodes stands in front of them. So those of a long stream are made twice.
+  void add_entries(Stream& stream) {
+    StreamNodes nodes(form_.dialect);
+    stream.visit_all(next_id(), [&](StreamId id, Argv fields) {
+      stopped_ = nodes.bytes().size() >= form_.bytes_max;
+      stopped_ ? go_on_at(id) : nodes.add(id, fields);
+      return !stopped_;
+    });
+    nodes.end_node();
+    if (place_.stage != Stage::kItems) {
+      const bool is_long = std::exchange(place_.stage, Stage::kCounting) == Stage::kCounting;
+      place_.number += nodes.count();
+      if (stopped_) return;
+      put_length(begin(form_.dialect.active_times ? Type::kStream72 : Type::kStream), place_.number);
+      go_on_at(kLowestId);
+      stopped_ = is_long;
+      if (stopped_) return;
     }
-    rdb::put_length(out_, group.consumer_count());
-    for (const auto& [name, consumer] : group.consumers()) {
-      add(name);
-      put_u64(out_, consumer.seen_ms);
-      rdb::put_length(out_, consumer.pending.count);
-      out_ += held[name];
+    out_ += nodes.bytes();
+    if (stopped_) return;
+    put_length(out_, stream.size());
+    for (const StreamId id : {stream.last_id(), stream.first_id(), stream.highest_deleted}) add_id(id);
+    put_length(out_, stream.added);
+    put_length(out_, stream.groups);
+    place_ = {Stage::kGroup};
+  }
+
+  void add_group(Group group, std::string_view name) {
+    if (place_.stage == Stage::kGroup) {
+      put_string(out_, name);
+      add_id(group.last_id);
+      put_length(out_, group.entries_read.value_or(UINT64_MAX));
+      put_length(out_, group.pending().count);
+      place_.stage = Stage::kPending;
     }
+    if (place_.stage == Stage::kPending) {
+      if (!add_deliveries(group, std::nullopt)) return;
+      put_length(out_, group.consumer_count());
+    }
+    const std::map<std::string, Consumer> consumers = group.consumers();
+    for (auto at = consumers.lower_bound(place_.name); at != consumers.end() && has_room(at->first); ++at) {
+      if (std::exchange(place_.stage, Stage::kHeld) != Stage::kHeld) {
+        put_string(out_, place_.name = at->first);
+        put_u64(out_, at->second.seen_ms);
+        if (form_.dialect.active_times) put_u64(out_, at->second.active_ms.value_or(UINT64_MAX));
+        put_length(out_, at->second.pending.count);
+      }
+      if (!add_deliveries(group, at->first)) return;
+    }
+  }
+
+  // Those of the group, or only the ids of a consumer's. False: more follow.
+  bool add_deliveries(Group& group, std::optional<std::string_view> consumer) {
+    const size_t most = form_.bytes_max / sizeof(StreamId) + 1;
+    std::vector<Delivery> deliveries = group.deliveries({.low = next_id(), .limit = most + 1, .consumer = consumer});
+    stopped_ = deliveries.size() > most;
+    go_on_at(stopped_ ? deliveries.back().id : kLowestId);
+    stopped_ ? deliveries.pop_back() : void(place_.stage = Stage::kConsumer);
+    for (const Delivery& delivery : deliveries) {
+      out_ += id_row({}, delivery.id);
+      if (consumer) continue;
+      put_u64(out_, delivery.time_ms);
+      put_length(out_, delivery.count);
+    }
+    return !stopped_;
   }
 
   Call& call_;
-  const std::string_view key_;
-  std::string out_;
+  const std::string_view name_;
+  const DumpForm& form_;
+  DumpPlace& place_;
+  std::string& out_;
+  uint64_t expire_ms_ = 0;
+  bool stopped_ = false;
 };
 
 }  // namespace
 
-void run_dump(Call& call) { Dump(call).run(); }
+std::string Dialect::head(bool has_field_expiries) const {
+  if (!has_field_expiries || field_expiries == Expiries::kNone) return active_times ? "REDIS0011" : "REDIS0010";
+  return field_expiries == Expiries::kRedis ? "REDIS0012" : "VALKEY080";
+}
+
+const Dialect* find_dialect(std::string_view name) {
+  const Dialect* found = std::ranges::find(kDialects, name, &Dialect::name);
+  return found != std::end(kDialects) ? found : nullptr;
+}
+
+bool dump_value(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out) {
+  return Dump(call, key, form, place, out).run();
+}
+
+}  // namespace cairn::server::rdb
+
+namespace cairn::server {
+
+void run_dump(Call& call) {
+  if (KeyAccess key(call.ctx, call.argv[1]); !call.take(key.load()) || !key.found()) return call.reply.null();
+  std::string out;
+  rdb::DumpPlace place;
+  if (!rdb::dump_value(call, call.argv[1], {rdb::kDialects[0], kReplyBytesMax}, place, out)) call.refuse(kReplyTooLong);
+  if (!call.ok() || !call.spend(out.size() / 32)) return;
+  const auto type = static_cast<rdb::Type>(out[0]);
+  rdb::put_footer(out, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
+  call.item(out);
+}
 
 }  // namespace cairn::server

@@ -16,8 +16,8 @@ constexpr auto kCrcTable = [] {
   return table;
 }();
 
-void end_item(std::string& items, size_t start) {
-  const size_t length = items.size() - start, bytes = back_length_bytes(length);
+void end_item(std::string& items, size_t start, bool shortest = false) {
+  const size_t length = items.size() - start, bytes = back_length_bytes(length, shortest);
   for (size_t i = bytes; i-- > 0;)
     put_u8(items, static_cast<uint8_t>((length >> 7 * i) % 128 + (i + 1 < bytes ? 128 : 0)));
 }
@@ -54,6 +54,11 @@ void put_string(std::string& out, std::string_view bytes) {
   out += bytes;
 }
 
+void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms) {
+  if (expire_ms != 0) put_u64(out += static_cast<char>(kExpiryRecord), expire_ms);
+  put_string(out += static_cast<char>(type), key);
+}
+
 std::string module_name(uint64_t id) {
   constexpr std::string_view kLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   std::string name;
@@ -61,11 +66,12 @@ std::string module_name(uint64_t id) {
   return name;
 }
 
-size_t back_length_bytes(size_t length) {
-  return size_t{1} + (length > 127) + (length >= 16383) + (length >= 2097151) + (length >= 268435455);
+size_t back_length_bytes(size_t length, bool shortest) {
+  const size_t counted = shortest ? length : length + 1;
+  return size_t{1} + (length > 127) + (counted > 16383) + (counted > 2097151) + (counted > 268435455);
 }
 
-void put_packed(std::string& items, std::string_view bytes) {
+void put_packed(std::string& items, std::string_view bytes, bool shortest) {
   const size_t start = items.size();
   if (bytes.size() < 1u << 6) {
     put_u8(items, static_cast<uint8_t>(0x80 | bytes.size()));
@@ -75,7 +81,7 @@ void put_packed(std::string& items, std::string_view bytes) {
     put_u8(items, 0xf0);
     put_u32(items, static_cast<uint32_t>(bytes.size()));
   }
-  end_item(items += bytes, start);
+  end_item(items += bytes, start, shortest);
 }
 
 void put_packed(std::string& items, int64_t number) {

@@ -42,8 +42,9 @@ enum class Type : uint8_t {
   kSeries = 200,  // Cairn's own
 };
 inline constexpr size_t kFooterBytes = 10;
-inline constexpr uint16_t kValkeyVersions = 80;                       // and above
-inline constexpr uint8_t kLibrary = 245;                              // in front of each text of FUNCTION DUMP
+inline constexpr uint16_t kValkeyVersions = 80;  // and above
+inline constexpr uint8_t kLibrary = 245;         // in front of each text of FUNCTION DUMP
+inline constexpr uint8_t kNoteRecord = 250, kExpiryRecord = 252, kDatabaseRecord = 254, kEndRecord = 255;  // of a file
 inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // flags of a stream's entry
 
 uint64_t checksum(std::string_view bytes, uint64_t crc = 0);  // goes on from `crc`
@@ -56,14 +57,16 @@ std::optional<Payload> check_footer(std::string_view payload);  // none: the che
 
 void put_length(std::string& out, uint64_t length);
 void put_string(std::string& out, std::string_view bytes);
+void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms);  // its value follows
 
 std::string module_name(uint64_t id);  // Its id has nine letters of six bits, and a version.
 
 // Items of a listpack, and the listpack around them.
-void put_packed(std::string& items, std::string_view bytes);
+void put_packed(std::string& items, std::string_view bytes, bool shortest = false);
 void put_packed(std::string& items, int64_t number);
 std::string listpack(std::string_view items);
-// Each item ends with its own length, in so many bytes.
-size_t back_length_bytes(size_t length);
+// Each item ends with its own length, in so many bytes. For 16,383 and 2,097,151 Redis 8.8 needs the `shortest` form,
+// and the other servers one byte more.
+size_t back_length_bytes(size_t length, bool shortest = false);
 
 }  // namespace cairn::server::rdb

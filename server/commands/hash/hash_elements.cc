@@ -5,6 +5,7 @@
 
 #include "base/codec.h"
 #include "sharding/key_encoding.h"
+#include "storage/rows/row_page.h"
 
 namespace cairn::server {
 namespace {
@@ -51,6 +52,25 @@ Answered element_text(EvalContext& ctx, std::string_view key_prefix, uint64_t ow
   std::string prefix;
   sharding::append_element_chunk_prefix(prefix, key_prefix, owner, value.version);
   return go_on(ctx, read_chunks(ctx, prefix, value.length, text));
+}
+
+Answered walk_elements(EvalContext& ctx, KeyAccess& key, const std::optional<std::string>& first_name,
+                       const std::function<bool(std::string_view name, const ElementValue& value)>& visit) {
+  storage::RowPage page{.prefix = element_prefix(HashRows(key)),
+                        .start_after = std::string(first_name ? key.element_key(key.meta().version, *first_name) : ""),
+                        .start_included = first_name.has_value()};
+  const size_t name_at = page.prefix.size() + kNameHashBytes;
+  bool more = true, malformed = false;
+  const auto see = [&](std::string_view row_key, std::string_view row) {
+    ElementValue value;
+    malformed = row_key.size() < name_at || !decode_element(key.meta().encoding, row, value);
+    return more = !malformed && visit(row_key.substr(name_at), value);
+  };
+  for (RowView::PageEnd end; more && !end.complete; page.start_included = false) {
+    if (ctx.rows.page(page, see, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+    page.start_after = end.reached;
+  }
+  return malformed ? Answered(fail(ctx, kCorruptRow)) : std::nullopt;
 }
 
 MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms) {

@@ -18,6 +18,10 @@ Answered find_element(EvalContext& ctx, KeyAccess& key, std::string_view name, s
 Answered element_text(EvalContext& ctx, std::string_view key_prefix, uint64_t owner, const ElementValue& value,
                       std::string_view& text);
 
+// Visits the fields of a loaded exploded hash in the order of their rows, until `visit` returns false.
+Answered walk_elements(EvalContext& ctx, KeyAccess& key, const std::optional<std::string>& first_name,
+                       const std::function<bool(std::string_view name, const ElementValue& value)>& visit);
+
 // The meta row of a hash that is going to be exploded.
 MetaRow new_exploded_hash(EvalContext& ctx, const KeyAccess& key, uint64_t expire_ms);
 // Whether put_element() writes it in chunks.

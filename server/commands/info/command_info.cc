@@ -33,6 +33,8 @@ constexpr auto kFlagNames = std::to_array<Named>({
     {kFast, "fast"},
     {kNoAuth, "no_auth"},
     {kNoMandatoryKeys, "no_mandatory_keys"},
+    {kNoAsyncLoading, "no_async_loading"},
+    {kNoMulti, "no_multi"},
     {kAllowBusy, "allow_busy"},
     {kAsking, "asking"},
     {kMovableKeys, "movablekeys"},

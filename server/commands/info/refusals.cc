@@ -13,7 +13,7 @@ constexpr std::string_view kFollowsNobody =
     "ERR Cairn replicates each range by itself and follows no other server; to bring data in, run `cairnd import` "
     "with an RDB file";
 constexpr std::string_view kFeedsNobody =
-    "ERR Cairn sends no replication stream and no RDB file; to copy data out, use CLUSTERSCAN and DUMP";
+    "ERR Cairn sends no replication stream; to copy data out, run `cairnd export` or `redis-cli --rdb`";
 // An OK would make a backup tool copy a file that does not exist.
 constexpr std::string_view kNoDumpFile =
     "ERR Cairn writes no RDB or append-only file, and every acknowledged write is on disk already; to back up, stop "
@@ -72,12 +72,10 @@ constexpr Refusal kRefusals[] = {
     {"PFDEBUG", "", kNoSketchTools},
     {"PFSELFTEST", "", kNoSketchTools},
     {"PSYNC", "", kFeedsNobody},
-    {"REPLCONF", "", kFeedsNobody},
     {"REPLICAOF", "", kFollowsNobody},
     {"SAVE", "", kNoDumpFile},
     {"SHUTDOWN", "", "ERR a client cannot stop a node; send it SIGTERM, as `systemctl stop cairn` does"},
     {"SLAVEOF", "", kFollowsNobody},
-    {"SYNC", "", kFeedsNobody},
 };
 
 }  // namespace

@@ -93,6 +93,12 @@ void List::walk(End from, uint64_t expected, const Collection::Visit& visit) {
              [&](std::string_view row, std::string_view element) { return visit(row, element) && --left > 0; });
 }
 
+void List::walk_from(std::string_view row, const Collection::Visit& visit) {
+  Interval rows = live_rows();
+  if (!row.empty()) rows.from = row;
+  rows_.scan(rows, {.expected = size() + 1}, visit);
+}
+
 void List::read(Slice slice, End from, const Collection::Visit& visit) {
   if (slice.count == 0 || !rows_.call().expect(slice.count)) return;
   const std::string start = row_at(from == End::kLow ? slice.first : slice.first + slice.count - 1);

@@ -21,6 +21,7 @@ class List {
 
   // These call `visit(row, element)`. The slice lies within the list.
   void walk(End from, uint64_t expected, const Collection::Visit& visit);
+  void walk_from(std::string_view row, const Collection::Visit& visit);  // upwards; empty: from the first
   void read(Slice slice, End from, const Collection::Visit& visit);
 
   void push(End end, std::string_view element);

@@ -32,6 +32,11 @@ std::string_view check_headers(Call& call, std::string_view blocks) {
 void dump_series(Call& call, std::string_view key, std::string& out) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return;
+  dump_head(series, out);
+  if (dump_blocks(series, 0, kReplyBytesMax, out)) call.refuse(kReplyTooLong);
+}
+
+void dump_head(Series& series, std::string& out) {
   put_u8(out, kPayloadFormat);
   series.head().options.encode(out);
   Settings settings = series.settings();
@@ -40,8 +45,14 @@ void dump_series(Call& call, std::string_view key, std::string& out) {
   std::string bytes;
   settings.encode(bytes);
   put_bytes(out, bytes);
+}
+
+std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out) {
+  Call& call = series.call();
   Samples block;
+  std::string bytes;
   uint64_t samples = 0;
+  std::optional<uint64_t> next_ms;
   const auto end_block = [&] {
     if (block.empty() || !call.spend(work_to_encode(block.size()))) return;
     bytes.clear();
@@ -49,17 +60,21 @@ void dump_series(Call& call, std::string_view key, std::string& out) {
     put_bytes(out, bytes);
     block.clear();
   };
-  series.scan(series.visible_from_ms(), kTimeMax, End::kLow, [&](std::span<const Sample> piece) {
+  series.scan(std::max(from_ms, series.visible_from_ms()), kTimeMax, End::kLow, [&](std::span<const Sample> piece) {
     for (const Sample& sample : piece) {
+      if (block.empty() && samples > 0 && out.size() >= bytes_max) {
+        next_ms = sample.ms;
+        return false;
+      }
       block.push_back(sample);
+      ++samples;
       if (block.size() == kDumpedBlockSamples) end_block();
     }
-    samples += piece.size();
     if (samples > kDumpedSamplesMax) call.refuse(kTooManyDumped);
-    if (out.size() > kReplyBytesMax) call.refuse(kReplyTooLong);
     return call.ok();
   });
   if (call.ok()) end_block();
+  return next_ms;
 }
 
 std::optional<Dumped> check_dumped(Call& call, std::string_view bytes) {

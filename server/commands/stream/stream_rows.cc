@@ -80,10 +80,10 @@ std::vector<StreamId> Stream::ids(StreamId low, StreamId high, uint64_t limit) {
   return found;
 }
 
-void Stream::visit_all(const std::function<bool(StreamId, Argv)>& visit) {
+void Stream::visit_all(StreamId from, const std::function<bool(StreamId, Argv)>& visit) {
   if (!rows.call().expect(size())) return;
   std::vector<std::string_view> words;
-  rows.scan(entries(first_, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
+  rows.scan(entries(from, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
     Decoder in(fields);
     const uint64_t items = in.varint();
     if (!read_words(in.rest(), words) || words.size() != items) rows.call().refuse(kCorruptRow);

@@ -30,7 +30,7 @@ class Stream {
   std::optional<StreamId> newest_entry();
   std::optional<std::string_view> fields(StreamId id);
   std::vector<StreamId> ids(StreamId low, StreamId high, uint64_t limit);  // both ends are included
-  void visit_all(const std::function<bool(StreamId, Argv fields)>& visit);
+  void visit_all(StreamId from, const std::function<bool(StreamId, Argv fields)>& visit);
 
   // These write to the reply. `low` and `high` are included.
   void write_entry(StreamId id, std::optional<std::string_view> fields);

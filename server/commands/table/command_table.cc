@@ -48,6 +48,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"pubsub", kMessageCommands, kCollectionsLevel},
     {"server", kMonitorCommands, kCollectionsLevel},
     {"server", kMigrationCommands, kCollectionsLevel},
+    {"server", kExportCommands, kTransferLevel},
     {"scripting", kScriptCommands, kCollectionsLevel},
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},

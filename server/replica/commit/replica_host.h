@@ -81,6 +81,7 @@ class ReplicaHost {
   virtual void status_changed(Replica& replica) = 0;  // role, term, leader or configuration
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   virtual void applied(Replica& replica, std::string_view operations) = 0;  // after the tablet, in log order
+  virtual void marked(Replica& replica, uint64_t cut) = 0;                  // the newest applied entry is its mark
   // The replica has reached an entry that splits it. The host splits the tablet, and calls Applier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;  // of an operator, to group 0

@@ -20,6 +20,7 @@ class LockTable {
     std::vector<std::string> keys = {};
     uint64_t seen_batch = 0;  // the newest one whose pending effects it has read
     bool runs_script = false, killed = false;
+    bool of_cut = false;  // It has the whole range, and lets reads pass.
     // Once it has an intent, only its anchor can end it.
     uint64_t intent_order = 0;  // among the commands of the leader; 0: it has none
     Instant intent_since = kNever;

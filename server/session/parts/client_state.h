@@ -15,6 +15,16 @@ namespace acl {
 struct User;
 }
 
+namespace rdb {
+struct Dialect;
+}
+
+// What REPLCONF has chosen for SYNC.
+struct FileWish {
+  bool only_file = false, takes_end_mark = false, lossy = false;
+  const rdb::Dialect* dialect = nullptr;  // `cairnd export` names one, and gets the file in frames
+};
+
 // See users/guard.h.
 struct Login {
   std::shared_ptr<const acl::User> user;  // `default` until the client has authenticated
@@ -46,6 +56,7 @@ struct ClientState {
   bool replies_off = false;  // CLIENT REPLY OFF
   bool skip_next = false;    // CLIENT REPLY SKIP was the last command
   bool subscribed = false, monitor = false;
+  FileWish file;
   Transaction transaction;
 
   // See cluster_clients.h.

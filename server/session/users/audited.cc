@@ -24,6 +24,7 @@ std::string audited_object(const Invocation& command, bool refused) {
 
 std::string_view audited_action(const CommandSpec& spec, const SubcommandSpec* subcommand) {
   if (spec.first_key != 0) return {};
+  if (spec.name == "SYNC") return "export";
   if (subcommand == nullptr)
     return spec.name == "FLUSHALL" || spec.name == "FLUSHDB" || spec.name == "SWAPDB" ? "flush" : "";
   const std::string_view word = subcommand->name;

@@ -18,6 +18,7 @@ constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"transfer", &transfer_leadership, Meanwhile::kReshapes, 2},
     {"flush", &flush_memtables},
     {"compaction", &compact_tables},
+    {"cut", &take_cut},
     {"restart", &restart_nodes, Meanwhile::kKills | Meanwhile::kReshapes},
     {"other node dies", &kill_other_node, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOneLoss, 3},
     {"replica down", &stop_replica, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kLacksCopy},

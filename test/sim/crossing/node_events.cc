@@ -5,6 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
+#include "storage/tablet/tablet_image.h"
 
 namespace cairn::sim::crossing {
 namespace {
@@ -145,6 +146,37 @@ std::optional<Happening> compact_tables(const Scene& scene) {
   return on_each_replica(scene, [](storage::Tablet& tablet, Task done) {
     tablet.compact([done = std::move(done)](const Result<void>& /*result*/) mutable { done(); });
   });
+}
+
+// Where its origin leads, that has an image of exactly the mark.
+std::optional<Happening> take_cut(const Scene& scene) {
+  SimMachine* origin = machine_where(scene, [&](SimMachine& machine) { return &machine != scene.door; });
+  struct Progress {
+    size_t awaited = 1;
+    std::string fault;
+  };
+  const auto progress = std::make_shared<Progress>();
+  const auto check = [origin, progress](const Result<server::Cut>& cut) {
+    --progress->awaited;
+    if (!cut) return void(progress->fault = cut.error().message);
+    server::Cuts& cuts = origin->node()->shard(0).cuts();
+    for (const server::CutPart& part : cut->parts) {
+      if (part.holders.front() != origin->node()->identity().node || part.convergent()) continue;
+      ++progress->awaited;
+      cuts.open(cut->id, part,
+                [&cuts, progress, id = cut->id, mark = part.mark](const Result<server::Cuts::Image>& image) {
+                  if (!image || (*image)->position().index != mark)
+                    progress->fault = "a leader has no image of its mark";
+                  if (--progress->awaited == 0) cuts.release(id);
+                });
+    }
+    if (progress->awaited == 0) cuts.release(cut->id);
+  };
+  return Happening{[origin, check] { origin->run_on_loop([=] { origin->node()->shard(0).cuts().take(check); }); },
+                   [progress] { return progress->awaited == 0; },
+                   [progress] {
+                     if (!progress->fault.empty()) throw Violation("the cut has failed: " + progress->fault);
+                   }};
 }
 
 std::optional<Happening> restart_nodes(const Scene& scene) {

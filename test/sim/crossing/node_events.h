@@ -11,6 +11,7 @@ std::optional<Happening> move_replica(const Scene& scene);
 std::optional<Happening> transfer_leadership(const Scene& scene);
 std::optional<Happening> flush_memtables(const Scene& scene);
 std::optional<Happening> compact_tables(const Scene& scene);
+std::optional<Happening> take_cut(const Scene& scene);
 std::optional<Happening> restart_nodes(const Scene& scene);
 std::optional<Happening> kill_other_node(const Scene& scene);
 std::optional<Happening> stop_replica(const Scene& scene);

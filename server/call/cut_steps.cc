@@ -1,0 +1,62 @@
+#include "server/call/cut_steps.h"
+
+#include "base/codec.h"
+#include "storage/rows/write_batch.h"
+
+namespace cairn::server {
+namespace {
+constexpr char kMarkAnswerTag = 'M';
+constexpr std::string_view kMarkRows = "\xff\xff\xff\xff\x10";
+constexpr size_t kMarkBytesMax = 32;
+
+// The Participant answers them.
+constexpr CommandSpec cut_step(std::string_view name) {
+  return internal_command(name, TransactionStep::kWords, kReadOnly | kOfTransaction | kForRange, nullptr);
+}
+}  // namespace
+
+const CommandSpec kDrainStep = cut_step("\001DRAIN");
+const CommandSpec kMarkStep = cut_step("\x01MARK");
+const CommandSpec kUnmarkStep = cut_step("\x01UNMARK");
+
+std::string cut_step_id(NodeId origin, uint64_t cut) {
+  std::string id;
+  put_varint(id, origin.value);
+  put_u64(id, cut);
+  return id;
+}
+
+std::string mark_row_of(std::string_view step_id) { return std::string(kMarkRows).append(step_id); }
+
+std::optional<uint64_t> cut_marked_by(std::string_view operations) {
+  if (operations.size() > kMarkBytesMax) return std::nullopt;
+  storage::BatchReader reader(operations);
+  storage::Op op;
+  if (!reader.next(op) || !op.key.starts_with(kMarkRows) || !reader.rest().empty()) return std::nullopt;
+  Decoder id(op.key.substr(kMarkRows.size()));
+  id.varint();
+  return id.u64();
+}
+
+std::string MarkAnswer::encode() const {
+  std::string out(1, kMarkAnswerTag), descriptor;
+  sharding::encode(descriptor, range);
+  put_bytes(out, token);
+  put_varint(out, index.value);
+  put_bytes(out, descriptor);
+  for (const NodeId node : nodes) put_varint(out, node.value);
+  return out;
+}
+
+std::optional<MarkAnswer> MarkAnswer::decode(std::string_view reply) {
+  Decoder in(reply);
+  if (in.u8() != kMarkAnswerTag) return std::nullopt;
+  MarkAnswer answer{std::string(in.bytes()), in.number<LogIndexTag>(), {}, {}};
+  auto range = sharding::decode_range_descriptor(in.bytes());
+  while (!in.at_end()) answer.nodes.push_back(in.number<NodeIdTag>());
+  if (!range || !in.ok()) return std::nullopt;
+  answer.range = std::move(*range);
+  return answer;
+}
+
+}  // namespace cairn::server

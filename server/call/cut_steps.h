@@ -1,0 +1,32 @@
+// What the origin of a cut asks of the leader of every range (docs/internals/decisions/cut.md). These are steps of a
+// transaction. The body of the first two says for how long they hold, as a varint.
+#pragma once
+
+#include "server/call/transaction_steps.h"
+#include "sharding/range_descriptor.h"
+
+namespace cairn::server {
+
+// The range takes no new transaction, and drops the locks that have no intent. Reply: kStepDone, or kKeysTaken.
+extern const CommandSpec kDrainStep;
+// Locks the whole range against writes, and proposes the mark. Reply: a MarkAnswer, or kKeysTaken.
+extern const CommandSpec kMarkStep;
+// As kReleaseStep: +OK says that nothing was written since the mark, and that this is committed.
+extern const CommandSpec kUnmarkStep;
+
+std::string cut_step_id(NodeId origin, uint64_t cut);
+// The only operation of a mark deletes this row.
+std::string mark_row_of(std::string_view step_id);
+std::optional<uint64_t> cut_marked_by(std::string_view operations);  // of any entry
+
+struct MarkAnswer {
+  std::string token;
+  LogIndex index;
+  sharding::RangeDescriptor range;
+  std::vector<NodeId> nodes;  // with a replica; the leader first
+
+  std::string encode() const;
+  static std::optional<MarkAnswer> decode(std::string_view reply);
+};
+
+}  // namespace cairn::server

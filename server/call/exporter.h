@@ -1,0 +1,17 @@
+// Who answers SYNC (docs/internals/decisions/cut.md#exports).
+#pragma once
+
+#include "server/call/peers.h"
+
+namespace cairn::server {
+
+// Thread safety: on the range loop.
+class Exporter {
+ public:
+  virtual ~Exporter() = default;
+  // The file goes to the connection as fast as that takes it. `done` gets the last bytes, or an error.
+  virtual void begin(uint64_t session, ReplyDone done) = 0;
+  virtual void output_sent(uint64_t session) = 0;
+};
+
+}  // namespace cairn::server

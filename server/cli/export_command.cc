@@ -1,0 +1,146 @@
+#include "server/cli/export_command.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstring>
+
+#include "server/call/outcome.h"
+#include "server/cli/client_pipeline.h"
+#include "server/cli/operator/operator_call.h"
+#include "server/cli/parts/progress_bar.h"
+#include "server/cli/parts/terminal_text.h"
+#include "server/cli/transfer_commands.h"
+#include "server/daemon/daemon.h"
+#include "server/runtime/event_loop.h"
+
+namespace cairn::server {
+namespace {
+
+// It takes its name when it is complete and on the disk. One at a time, for a signal removes it.
+class NewFile {
+ public:
+  explicit NewFile(std::string path) : path_(std::move(path)) {}
+  NewFile(const NewFile&) = delete;
+  NewFile& operator=(const NewFile&) = delete;
+  ~NewFile() {
+    if (fd_ < 0) return;
+    ::close(fd_);
+    ::unlink(unfinished().c_str());
+  }
+
+  Result<void> open() {
+    struct stat found = {};
+    if (path_.empty() || (::lstat(path_.c_str(), &found) == 0 && !S_ISREG(found.st_mode)))
+      return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no plain file, so it is not replaced", path_)};
+    unfinished() = path_ + ".part-XXXXXX";
+    fd_ = ::mkostemp(unfinished().data(), O_CLOEXEC);
+    if (fd_ < 0) return failure();
+    std::signal(SIGXFSZ, SIG_IGN);
+    for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
+      if (std::signal(number, remove_and_end) == SIG_IGN) std::signal(number, SIG_IGN);
+    }
+    return {};
+  }
+
+  Result<void> write(std::string_view bytes) {
+    bytes_ += bytes.size();
+    while (!bytes.empty()) {
+      const ssize_t written = ::write(fd_, bytes.data(), bytes.size());
+      if (written < 0) return failure();
+      bytes.remove_prefix(static_cast<size_t>(written));
+    }
+    // The last sync has little left to do.
+    ::sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WRITE);
+    return {};
+  }
+
+  Result<void> finish() {
+    if (::fsync(fd_) != 0 || ::rename(unfinished().c_str(), path_.c_str()) != 0) return failure();
+    ::close(std::exchange(fd_, -1));
+    const int folder = ::open((path_.substr(0, path_.rfind('/') + 1) + ".").c_str(), O_RDONLY | O_CLOEXEC);
+    if (folder < 0) return {};  // It may be written to, but not read.
+    Result<void> synced = ::fsync(folder) == 0 ? Result<void>() : failure();
+    ::close(folder);
+    return synced;
+  }
+
+  uint64_t bytes() const { return bytes_; }
+
+ private:
+  static std::string& unfinished() {
+    static std::string name;
+    return name;
+  }
+  static void remove_and_end(int caught) {
+    ::unlink(unfinished().c_str());
+    std::signal(caught, SIG_DFL);
+    std::raise(caught);
+  }
+  Error failure() const { return {ErrorCode::kIoError, fmt::format("{}: {}", path_, std::strerror(errno))}; }
+
+  const std::string path_;
+  int fd_ = -1;
+  uint64_t bytes_ = 0;
+};
+
+// The frames are in docs/internals/formats/cuts.md. Returns the number of keys.
+Result<uint64_t> receive_file(ClientPipeline& cluster, NewFile& file) {
+  ProgressBar bar("exporting");
+  uint64_t keys = 0;
+  CAIRN_TRY_VOID(cluster.follow(transfer::Request().add({"SYNC"}), [&](std::string_view frame) -> Result<bool> {
+    const ReplyHead head = take_head(frame);
+    if (head.type == '-')
+      return Error{ErrorCode::kUnavailable, std::string(head.text.substr(head.text.starts_with("ERR ") ? 4 : 0))};
+    if (head.type == ':') bar.show(static_cast<double>(head.number) / 1000);
+    if (head.type == '$') CAIRN_TRY_VOID(file.write(head.text));
+    if (head.type != '+') return true;
+    const std::string text(head.text.substr(head.text.find(' ') + 1));
+    if (head.text.starts_with("done ")) {
+      keys = std::strtoull(text.c_str(), nullptr, 10);
+      return false;
+    }
+    ProgressBar::erase();
+    fmt::print(stderr, "warning: {}\n", terminal_text(text));
+    return true;
+  }));
+  return keys;
+}
+
+Result<void> export_file(const CliInput& input) {
+  CAIRN_TRY(ClientAccess access, client_access_of(input, "--from"));
+  const std::string path = input.text("file");
+  NewFile file(path);
+  CAIRN_TRY_VOID(file.open());
+  const RealClock clock;
+  ClientPipeline cluster(std::move(access), clock);
+  CAIRN_TRY_VOID(cluster.open());
+  CAIRN_TRY(const std::string chosen, cluster.call(0, {"REPLCONF", "rdb-only", "1", "cairn-for", input.text("--for"),
+                                                       "cairn-lossy", input.has("--lossy") ? "1" : "0"}));
+  if (chosen.starts_with('-')) return error_in(chosen);
+  CAIRN_TRY(const uint64_t keys, receive_file(cluster, file));
+  CAIRN_TRY_VOID(file.finish());
+  fmt::print("exported {} to {} ({})\n", count_text(keys, "key"), terminal_text(path), size_text(file.bytes()));
+  return {};
+}
+
+}  // namespace
+
+void add_export_command(CliTable& table) {
+  std::vector<CliArgument> arguments{
+      {"file", "FILE", "the RDB file; it is replaced only by a complete one", true},
+      {"--from", "HOST:PORT,...", "client port of any node; the first one that answers is taken", true},
+      {"--for", "SERVER", "who is going to load it", true, false, {"redis-7.0", "redis-7.4", "redis-8", "valkey-9"}},
+      {"--lossy", "", "leave out what that server cannot hold, and name it"}};
+  add_client_access_arguments(arguments);
+  table.push_back({"export", "write one moment of a running cluster into an RDB file", std::move(arguments), false,
+                   [](const CliInput& input) -> int {
+                     const Result<void> done = export_file(input);
+                     return done ? kExitClean : exit_code_of(done.error());
+                   }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,105 @@
+#include "server/cluster/cut/cut_calls.h"
+
+#include <fmt/format.h>
+
+#include "server/cluster/cut/key_pages.h"
+#include "server/cluster/state/node_state.h"
+#include "server/cluster/wire/frame_codec.h"
+#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/tablet_image.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kAnswerAwaited = 15 * kSecond;
+
+Error silence_of(NodeId node) { return {ErrorCode::kUnavailable, fmt::format("node {} does not answer", node.value)}; }
+
+Result<std::string> read_part(const storage::TabletImage& image, const CutRequest& request) {
+  const sharding::RangeDescriptor& range = request.cut.parts.front().range;
+  if (request.kind == CutRequest::Kind::kRows) return read_versioned_rows(*image.rows(), range, request.body);
+  auto wish = PageWish::decode(request.body);
+  if (!wish) return Error{ErrorCode::kUnsupported, "the request for a page is malformed"};
+  wish->now_ms = std::max(wish->now_ms, image.position().time_ms);
+  CAIRN_TRY(const KeyPage page, read_key_page(*image.rows(), range, *wish));
+  return page.encode();
+}
+}  // namespace
+
+void CutCalls::ask(NodeId node, const CutRequest& request, Done done) {
+  if (node == node_.identity.node) return serve(request, std::move(done));
+  const uint64_t number = loop_.random();  // An answer to an earlier life of this node fits no request.
+  const bool reached = node_.reaches(node);
+  const TimerId timer =
+      loop_.run_after(reached ? kAnswerAwaited : 0, [this, number, node] { finish(number, silence_of(node)); });
+  open_[number] = {node, timer, std::move(done)};
+  if (reached) send(node, number, request);
+}
+
+void CutCalls::tell_all(CutRequest::Kind kind, uint64_t cut) {
+  const CutRequest request{kind, {cut, 0, {}}};
+  for (const auto& [node, record] : node_.directory.nodes()) {
+    if (node != node_.identity.node && node_.reaches(node)) send(node, 0, request);
+  }
+  serve(request, {});
+}
+
+void CutCalls::send(NodeId node, uint64_t number, const CutRequest& request) {
+  std::string frame = begin(FrameKind::kCutRequest);
+  put_u64(frame, number);
+  put_u8(frame, static_cast<uint8_t>(request.kind));
+  put_bytes(frame, request.cut.encode());
+  const bool large = (frame += request.body).size() > kLargeFrameBytes;
+  sender_.send(node, std::move(frame), large);
+}
+
+void CutCalls::on_frame(NodeId from, std::string_view frame) {
+  Decoder in(frame);
+  const bool asks = expect(in, FrameKind::kCutRequest);
+  const uint64_t number = in.u64();
+  const uint8_t code = in.u8();
+  if (!asks) {
+    if (!in.ok()) return;
+    std::string rest(in.rest());
+    return code == 0 ? finish(number, std::move(rest)) : finish(number, Error{ErrorCode::kUnavailable, rest});
+  }
+  const auto kind = static_cast<CutRequest::Kind>(code);
+  auto cut = Cut::decode(in.bytes());
+  if (!cut || kind > CutRequest::Kind::kRows || (kind >= CutRequest::Kind::kCopy && cut->parts.size() != 1)) return;
+  serve({kind, std::move(*cut), std::string(in.rest())}, [this, from, number](const Result<std::string>& result) {
+    std::string answer = begin(FrameKind::kCutAnswer);
+    put_u64(answer, number);
+    put_u8(answer, result ? 0 : 1);
+    const bool large = (answer += result ? *result : result.error().message).size() > kLargeFrameBytes;
+    sender_.send(from, std::move(answer), large);
+  });
+}
+
+void CutCalls::serve(const CutRequest& request, Done done) {
+  if (request.kind == CutRequest::Kind::kKeep) return holdings_.keep(request.cut.id);
+  if (request.kind == CutRequest::Kind::kRelease) return holdings_.release(request.cut.id);
+  auto read = [this, request, done = std::move(done)](Result<Holdings::Image> image) {
+    if (!image) return done(std::move(image).error());
+    if (request.kind == CutRequest::Kind::kCopy) return done(std::string());
+    const auto result = std::make_shared<Result<std::string>>();
+    loop_.run_long_command([result, request, image = std::move(*image)] { *result = read_part(*image, request); },
+                           [result, done] { done(std::move(*result)); });
+  };
+  const CutPart& part = request.cut.parts.front();
+  if (request.kind == CutRequest::Kind::kCopy) return holdings_.copy(request.cut.id, part.range.id, std::move(read));
+  holdings_.open(request.cut.id, part.range.id, part.mark, std::move(read));
+}
+
+void CutCalls::finish(uint64_t number, Result<std::string> answer) {
+  const auto call = open_.extract(number);
+  if (!call) return;
+  loop_.cancel(call.mapped().timer);
+  call.mapped().done(std::move(answer));
+}
+
+void CutCalls::peer_lost(NodeId peer) {
+  for (const auto& [number, call] : open_) {
+    if (call.node == peer) loop_.run_later([this, lost = number, peer] { finish(lost, silence_of(peer)); });
+  }
+}
+
+}  // namespace cairn::server

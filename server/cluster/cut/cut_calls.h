@@ -1,0 +1,48 @@
+// What nodes ask each other about the cuts that they hold (docs/internals/formats/cuts.md).
+#pragma once
+
+#include "server/cluster/cut/cut.h"
+#include "server/cluster/cut/holdings.h"
+
+namespace cairn::server {
+
+struct CutRequest {
+  enum class Kind : uint8_t {
+    kKeep,  // these two have no answer
+    kRelease,
+    kCopy,  // of a convergent range
+    kPage,  // body: a PageWish. Answer: a KeyPage
+    kRows,  // body: a place. Answer: see read_versioned_rows()
+  };
+  Kind kind = Kind::kKeep;
+  Cut cut;  // with the one part that it is about, if any
+  std::string body = {};
+};
+
+// It serves the requests of others too. Thread safety: on the range loop.
+class CutCalls : ShardPart {
+ public:
+  using Done = std::function<void(Result<std::string>)>;
+  CutCalls(const ShardPart& part, Holdings& holdings) : ShardPart(part), holdings_(holdings) {}
+
+  void ask(NodeId node, const CutRequest& request, Done done);  // also this node; `done` runs once, in a later turn
+  void tell_all(CutRequest::Kind kind, uint64_t cut);
+
+  void on_frame(NodeId from, std::string_view frame);
+  void peer_lost(NodeId peer);
+
+ private:
+  struct Open {
+    NodeId node;
+    TimerId timer = 0;
+    Done done;
+  };
+  void send(NodeId node, uint64_t number, const CutRequest& request);
+  void serve(const CutRequest& request, Done done);
+  void finish(uint64_t number, Result<std::string> answer);
+
+  Holdings& holdings_;
+  std::map<uint64_t, Open> open_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,235 @@
+#include "server/cluster/cut/cuts.h"
+
+#include <fmt/format.h>
+
+#include "base/plant.h"
+#include "server/call/cut_steps.h"
+#include "server/call/outcome.h"
+#include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/range_router.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/key_access.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kCutPatience = 15 * kSecond;
+constexpr Duration kFirstHold = 200 * kMillisecond;  // It doubles whenever a leader has needed longer.
+constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
+constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
+
+std::string refusal_text(RangeId range, std::string_view reply) {
+  const std::string_view what = reply == kKeysTaken   ? "is held by a transaction"
+                                : reply == kLocksLost ? "could not hold its writes"
+                                : reply == kReshaped  ? "has split or merged"
+                                                      : "has no leader";
+  return fmt::format("range {} {}", range.value, what);
+}
+
+// The holders of a convergent range have a node of every write quorum, in every site.
+bool meets_quorums(const CutPart& part, const Directory& directory) {
+  const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
+  std::map<std::string_view, std::pair<size_t, size_t>> sites;  // the members, and those that are missing
+  for (const auto& [node, replica] : part.range.members) {
+    const bool by_site = chosen.protocol == consensus::Protocol::kSites && directory.nodes().contains(node);
+    auto& [members, missing] = sites[by_site ? std::string_view(directory.nodes().at(node).zone) : ""];
+    ++members;
+    missing += std::ranges::count(part.holders, node) == 0 ? 1 : 0;
+  }
+  return std::ranges::all_of(sites, [&](const auto& site) {
+    const auto [members, missing] = site.second;
+    return missing < (chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : members / 2 + 1);
+  });
+}
+}  // namespace
+
+// Drains, marks and releases all ranges once. What it waits for keeps it alive.
+class Cuts::Attempt : public std::enable_shared_from_this<Attempt> {
+ public:
+  struct Plan {
+    std::function<void(Result<Cut>)> done;
+    Instant deadline = 0;
+    Duration hold = kFirstHold, pause = kFirstPause;
+  };
+
+  static void begin_after(Duration delay, Cuts& cuts, Plan plan) {
+    cuts.loop_.run_after(delay, [&cuts, plan = std::move(plan)] { std::make_shared<Attempt>(cuts, plan)->drain(); });
+  }
+  Attempt(Cuts& cuts, Plan plan) : cuts_(cuts), loop_(cuts.loop_), plan_(std::move(plan)) { cut_.id = loop_.random(); }
+
+ private:
+  using Step = void (Attempt::*)();
+
+  // The callback does nothing once the phase is over.
+  auto in_phase(auto callback) {
+    return [self = shared_from_this(), phase = phase_, callback](auto... arguments) {
+      if (self->phase_ == phase) callback(std::move(arguments)...);
+    };
+  }
+  void begin_phase(size_t answers, Step next) {
+    ++phase_;
+    awaited_ = answers + 1;  // and the call of answered() behind the last question
+    next_ = next;
+  }
+  void answered() {
+    if (--awaited_ == 0 && !failed_) (this->*next_)();
+  }
+  void give_up_after(Duration time, Task task) {
+    loop_.cancel(timer_);
+    timer_ = loop_.run_after(time, std::move(task));
+  }
+  Duration time_left() const { return plan_.deadline - std::min(plan_.deadline, loop_.now()) + plan_.hold; }
+
+  void send(const CommandSpec& spec, RangeId range, std::string_view token, Duration patience, ReplyDone done) {
+    const std::string id = cut_step_id(cuts_.node_.identity.node, cut_.id);
+    std::string hold;
+    put_varint(hold, plan_.hold);
+    const std::string_view argv[] = {spec.name, {}, id, token, hold};
+    cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
+  }
+
+  void drain() {
+    const NodeState& node = cuts_.node_;
+    if (node.level() != 0 && node.level() < kTransferLevel)
+      return plan_.done(Error{ErrorCode::kUnsupported, needs_level("one moment of the whole cluster").substr(4)});
+    if (node.level() == 0 || !cuts_.router_.ranges_known()) return fail("this node does not know the ranges yet");
+    cut_.parts.emplace_back();
+    for (const auto& [keyspace, record] : node.directory.keyspaces()) {
+      if (consensus::is_convergent(keyspace)) continue;
+      for (const auto& span : cuts_.ranges_.map().spans(keyspace)) cut_.parts.emplace_back().range.id = span.range;
+    }
+    tokens_.resize(cut_.parts.size());
+    begin_phase(tokens_.size(), &Attempt::mark);
+    give_up_after(time_left(), in_phase([this] { fail("a range has no leader"); }));
+    for (size_t i = 0; i < tokens_.size() && !failed_; ++i)
+      drain_range(cut_.parts[i].range.id, loop_.now() + plan_.hold);
+    answered();
+  }
+
+  void drain_range(RangeId range, Instant until) {
+    send(kDrainStep, range, {}, std::min(time_left(), kSecond), in_phase([=, this](std::string_view reply) {
+           if (reply == kStepDone) return answered();
+           if (reply != kKeysTaken || loop_.now() >= until) return fail(refusal_text(range, reply));
+           loop_.run_after(kDrainAgainAfter, in_phase([=, this] { drain_range(range, until); }));
+         }));
+  }
+
+  void mark() {
+    begin_phase(tokens_.size(), &Attempt::confirm);
+    give_up_after(plan_.hold, in_phase([this] {
+                    plan_.hold = std::min(2 * plan_.hold, kLockLease);
+                    fail("a leader has not answered in time");
+                  }));
+    for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
+      CutPart& part = cut_.parts[i];
+      send(kMarkStep, part.range.id, {}, plan_.hold, in_phase([this, i, &part](std::string_view reply) {
+             auto answer = MarkAnswer::decode(reply);
+             if (!answer) return fail(refusal_text(part.range.id, reply));
+             tokens_[i] = std::move(answer->token);
+             part = {std::move(answer->range), answer->index, std::move(answer->nodes)};
+             answered();
+           }));
+    }
+    answered();
+  }
+
+  // Now is the moment, if every range turns out to have held its writes until it hears this.
+  void confirm() {
+    cut_.wall_ms = loop_.wall_ms();
+    begin_phase(tokens_.size(), &Attempt::await_directory);
+    give_up_after(time_left(), in_phase([this] { fail("the marks were not committed in time"); }));
+    for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
+      const RangeId range = cut_.parts[i].range.id;
+      send(kUnmarkStep, range, tokens_[i], plan_.hold, in_phase([this, range](std::string_view reply) {
+             reply == kStepDone || CAIRN_PLANTED("cut-not-confirmed") ? answered() : fail(refusal_text(range, reply));
+           }));
+    }
+    answered();
+  }
+
+  void await_directory() {
+    tokens_.clear();
+    begin_phase(0, nullptr);
+    loop_.cancel(timer_);
+    cuts_.open(cut_.id, cut_.parts.front(), in_phase([this](const Result<Image>& image) {
+                 directory_ = cuts_.directory(cut_);
+                 if (!image || !directory_) return fail("this node lags behind group 0");
+                 covers_keyspaces() ? copy_convergent() : fail("ranges or keyspaces have changed");
+               }));
+  }
+
+  // The ranges were chosen by older knowledge. What counts is what their leaders and group 0 were at the marks.
+  bool covers_keyspaces() {
+    const auto& keyspaces = directory_->keyspaces();
+    std::erase_if(cut_.parts, [&](const CutPart& part) { return !keyspaces.contains(part.range.keyspace_id); });
+    std::map<RangeId, sharding::RangeDescriptor> ranges;
+    for (const CutPart& part : std::span(cut_.parts).subspan(1)) ranges[part.range.id] = part.range;
+    const sharding::RangeMap map(ranges);
+    return std::ranges::all_of(ranges, [&](const auto& range) { return map.has(range.first); }) &&
+           std::ranges::all_of(keyspaces, [&](const auto& keyspace) {
+             return (consensus::is_convergent(keyspace.first) ? directory_->range_map() : map).covers(keyspace.first);
+           });
+  }
+
+  void copy_convergent() {
+    begin_phase(0, &Attempt::finish);
+    for (const auto& [keyspace, record] : directory_->keyspaces()) {
+      if (!consensus::is_convergent(keyspace)) continue;
+      for (const auto& span : directory_->range_map().spans(keyspace)) {
+        const CutPart part = cut_.parts.emplace_back(CutPart{*directory_->find_range(span.range), {}, {}});
+        for (const auto* members : {&part.range.members, &part.range.joining}) {
+          for (const auto& [node, replica] : *members) copy(node, cut_.parts.size() - 1);
+        }
+      }
+    }
+    answered();
+  }
+
+  void copy(NodeId node, size_t part) {
+    ++awaited_;
+    cuts_.calls_.ask(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}},
+                     in_phase([=, this](const Result<std::string>& answer) {
+                       std::vector<NodeId>& holders = cut_.parts[part].holders;
+                       if (answer && std::ranges::count(holders, node) == 0) holders.push_back(node);
+                       answered();
+                     }));
+  }
+
+  void finish() {
+    for (const CutPart& part : cut_.parts) {
+      if (part.convergent() && !meets_quorums(part, *directory_))
+        return fail(fmt::format("too few replicas of range {} answer", part.range.id.value));
+    }
+    cuts_.keep(cut_.id);
+    plan_.done(std::move(cut_));
+  }
+
+  void fail(const std::string& why) {
+    failed_ = true;
+    ++phase_;
+    loop_.cancel(timer_);
+    for (size_t i = 0; i < tokens_.size(); ++i)
+      send(kUnmarkStep, cut_.parts[i].range.id, {}, plan_.hold, [](std::string_view /*reply*/) {});
+    if (!cut_.parts.empty()) cuts_.release(cut_.id);
+    if (loop_.now() >= plan_.deadline)
+      return plan_.done(Error{ErrorCode::kUnavailable, "no moment of the whole cluster could be taken: " + why});
+    const Duration pause = std::exchange(plan_.pause, std::min(2 * plan_.pause, kLongestPause));
+    begin_after(pause + loop_.random() % pause, cuts_, std::move(plan_));
+  }
+
+  Cuts& cuts_;
+  const Loop& loop_;
+  Plan plan_;
+  Cut cut_;
+  std::vector<std::string> tokens_;  // one for each part that may be drained or locked
+  std::shared_ptr<const Directory> directory_;
+  size_t phase_ = 0, awaited_ = 0;
+  Step next_ = nullptr;
+  TimerId timer_ = 0;
+  bool failed_ = false;
+};
+
+void Cuts::take(std::function<void(Result<Cut>)> done) {
+  Attempt::begin_after(0, *this, {std::move(done), loop_.now() + kCutPatience});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,33 @@
+// Sends cuts as RDB files to the connections that ask with SYNC (docs/internals/decisions/cut.md#exports).
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "server/call/exporter.h"
+#include "server/cluster/state/shard_part.h"
+
+namespace cairn::server {
+
+class Cuts;
+class SessionHub;
+
+// Thread safety: on the range loop.
+class Exports final : ShardPart, public Exporter {
+ public:
+  Exports(const ShardPart& part, Cuts& cuts, SessionHub& hub);
+
+  void begin(uint64_t session, ReplyDone done) override;
+  void output_sent(uint64_t session) override;
+  void tick();
+  void stop();
+
+ private:
+  class Export;
+
+  Cuts& cuts_;
+  SessionHub& hub_;
+  std::map<uint64_t, std::shared_ptr<Export>> running_;  // by session
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,52 @@
+// Pinned rows as commands read them.
+#pragma once
+
+#include "server/replica/evaluation/committed_rows.h"
+#include "storage/tablet/pinned_rows.h"
+
+namespace cairn::server {
+
+// It is for readers that leave alone what is due: effects are dropped. Thread safety: one thread at a time.
+class PinnedView final : public ReplicaView {
+ public:
+  PinnedView(storage::PinnedRows& rows, uint64_t now_ms) : rows_(rows), now_ms_(now_ms) {}
+
+  // A row that the caller has already, and keeps until the next call.
+  void know(std::string_view key, std::string_view value) { known_ = {key, value}; }
+
+  RowResult get(std::string_view row_key) override {
+    if (row_key == known_.first) return {RowState::kFound, known_.second};
+    auto value = rows_.get(row_key);
+    return value ? RowResult{RowState::kFound, keep(std::move(*value))} : RowResult();
+  }
+  RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override {
+    const bool read = visit_to_end(page, visit, end, [&](auto see) {
+      rows_.scan(page, see);
+      return !rows_.error();
+    });
+    return read ? RowState::kFound : RowState::kNeedsRows;
+  }
+  uint64_t now_ms() const override { return now_ms_; }
+
+  void put(std::string_view /*row_key*/, std::string_view /*value*/) override {}
+  void remove(std::string_view /*row_key*/) override {}
+  void remove_prefix(std::string_view /*prefix*/) override {}
+  void clear_all() override {}
+  ChunksWritten write_chunks(std::string_view /*key_prefix*/, uint64_t /*owner*/, std::string_view /*head*/,
+                             std::string_view /*tail*/) override {
+    return {};
+  }
+  uint64_t next_owner(std::string_view /*key_prefix*/) override { return 0; }
+  uint64_t next_version(std::string_view /*key_prefix*/) override { return 0; }
+  Effects written() const override { return {}; }
+  Moment watch(std::string_view /*key_prefix*/) override { return {}; }
+  bool changed_since(std::string_view /*key_prefix*/, const Moment& /*moment*/) override { return false; }
+  uint64_t random() override { return 0; }
+
+ private:
+  storage::PinnedRows& rows_;
+  const uint64_t now_ms_;
+  std::pair<std::string_view, std::string_view> known_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,43 @@
+// The encoder of values, for DUMP and for files. It can stop inside a value, and go on elsewhere with the same rows.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace cairn::server {
+class Call;
+}
+
+namespace cairn::server::rdb {
+
+// What a reader understands. DUMP has the defaults.
+struct Dialect {
+  enum class FieldExpiries : uint8_t { kRedis, kValkey, kNone };
+  std::string_view name = {};
+  FieldExpiries field_expiries = FieldExpiries::kRedis;
+  bool active_times = false;        // of consumers
+  bool short_back_lengths = false;  // see back_length_bytes()
+
+  std::string head(bool has_field_expiries) const;  // of a file, with the oldest version that holds its data
+};
+const Dialect* find_dialect(std::string_view name);  // null: none. The empty name is that of DUMP
+
+struct DumpForm {
+  const Dialect& dialect;
+  size_t bytes_max = 0;  // of the output; it stops at the first item behind them
+  bool record = false;   // as in a file: with expiry and name
+};
+
+struct DumpPlace {
+  enum class Stage : uint8_t { kStart, kItems, kCounting, kGroup, kPending, kConsumer, kHeld };
+  Stage stage = Stage::kStart;
+  uint64_t number = 0;            // of a stream's nodes, then of its group; the earliest expiry in a hash
+  uint64_t ms = 0, sequence = 0;  // the next id
+  std::string name = {};          // of the next item or consumer
+};
+
+// Appends more of the key. True: that was all, or the call has failed. It writes no rows, and leaves out what is due.
+bool dump_value(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out);
+
+}  // namespace cairn::server::rdb
