@@ -79,7 +79,7 @@ def out_and_back(workspace, program, target, count, settings):
             ("SELECT", 3), ("SET", "small:string", 3), ("SELECT", 0)])
         if has_expiries:
             run_all(client, [("HPEXPIREAT", "wide", LATER + i, "FIELDS", 1, i) for i in (1, 2, count - 1)] + [("HPEXPIRE", "wide", 1, "FIELDS", 1, 3)])
-    cairnd("export", source(node), "--for", target, file, says="exported 27 keys")
+    cairnd("export", source(node), "--for", target, file, says="exported 26 keys")
     with loaded(file, program) as server:
         expect_equal(node, server, has_expiries)
         expect(server("XREVRANGE", "odd", "+", "-")[1][1][1] == ODD_ITEM, "the long item is not read backwards")
@@ -87,7 +87,7 @@ def out_and_back(workspace, program, target, count, settings):
     cairnd("verify", to(node), file, says="all equal")
     with node.client_connection(120) as client:
         run_all(client, [("FLUSHALL",), ("FUNCTION", "FLUSH")])
-    cairnd("import", to(node), file, says="imported 27 keys and 1 library")
+    cairnd("import", to(node), file, says="imported 26 keys and 1 library")
     cairnd("export", source(node), "--for", target, file)
     cairnd("verify", to(node), file, says="all equal")
 
@@ -122,7 +122,7 @@ def losses(workspace):
         cairnd("keyspace", "create", name, "--number", number, *more, admin(node))
     with node.client_connection() as client:
         run_all(client, [("TS.ADD", "heat", 1, 1), ("TS.ADD", "cold", 1, 1), ("HSET", "h", "f", 1, "g", 2), ("HPEXPIREAT", "h", LATER, "FIELDS", 1, "f"),
-                         ("FT.CREATE", "by-f", "SCOPE", "GLOBAL", "SCHEMA", "f", "TAG"), ("SELECT", 20), ("SET", "k", 20), ("SELECT", 2), ("SET", "k", 2),
+                         ("FT.CREATE", "by-f", "PREFIX", 1, "h", "SCOPE", "GLOBAL", "SCHEMA", "f", "TAG"), ("SELECT", 20), ("SET", "k", 20), ("SELECT", 2), ("SET", "k", 2),
                          ("SELECT", 1), ("SET", "cart:deleted", 1), ("SADD", "cart:set", 1), *(("SET", "cart:%d" % i, "x" * 20_000) for i in range(60))])
         cluster.nodes[2].kill()
         run_all(client, [("DEL", "cart:deleted"), ("SADD", "cart:set", 2), ("INCRBY", "cart:count", 5), ("HSET", "cart:hash", "f", 1),

@@ -11,7 +11,6 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/field_expiries.h"
-#include "server/resp/number.h"
 
 namespace cairn::server {
 namespace {
@@ -188,10 +187,9 @@ std::optional<std::string> versioned_record(std::string_view key, std::string ro
   if (dumped.starts_with('-')) return std::nullopt;
   std::string_view payload = dumped, number = expiry;
   payload = take_head(payload).text;
-  int64_t expire_ms = 0;
-  if (payload.size() <= rdb::kFooterBytes || !parse_integer(take_head(number).text, expire_ms)) return record;
-  rdb::put_record_head(record, static_cast<rdb::Type>(payload[0]), key,
-                       static_cast<uint64_t>(std::max<int64_t>(expire_ms, 0)));
+  if (payload.size() <= rdb::kFooterBytes) return record;
+  const auto expire_ms = static_cast<uint64_t>(std::max<int64_t>(take_head(number).number, 0));
+  rdb::put_record_head(record, static_cast<rdb::Type>(payload[0]), key, expire_ms);
   return record += payload.substr(1, payload.size() - 1 - rdb::kFooterBytes);
 }
 }  // namespace

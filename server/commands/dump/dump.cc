@@ -21,7 +21,7 @@ constexpr Dialect kDialects[] = {{},
                                  {"redis-7.0", Expiries::kNone},
                                  {"redis-7.4", Expiries::kRedis, true},
                                  {"redis-8", Expiries::kRedis, true, true},
-                                 {"valkey-9", Expiries::kValkey, true}};
+                                 {"valkey-9", Expiries::kValkey, true, true}};
 
 // The nodes of a stream. Each entry names its own fields.
 class StreamNodes {

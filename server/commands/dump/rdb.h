@@ -65,8 +65,8 @@ std::string module_name(uint64_t id);  // Its id has nine letters of six bits, a
 void put_packed(std::string& items, std::string_view bytes, bool shortest = false);
 void put_packed(std::string& items, int64_t number);
 std::string listpack(std::string_view items);
-// Each item ends with its own length, in so many bytes. For 16,383 and 2,097,151 Redis 8.8 needs the `shortest` form,
-// and the other servers one byte more.
+// Each item ends with its own length, in so many bytes. For 16,383 and 2,097,151 Redis 8.8 and Valkey 9.1 need the
+// `shortest` form, and older servers one byte more.
 size_t back_length_bytes(size_t length, bool shortest = false);
 
 }  // namespace cairn::server::rdb
