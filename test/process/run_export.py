@@ -118,11 +118,14 @@ def losses(workspace):
     cluster = Cluster(workspace.path, 3, FEW_RANGES).start()
     node, file = cluster.nodes[0], Path(workspace.sub("files"), "dump.rdb")
     for name, number, *more in (("carts", 1, "--consensus=quorum", "--prefix=cart:", "--ranges=1"), ("sorted", 2, "--sharding=range"),
+                                ("both", 16, "--consensus=quorum", "--siblings", "--ranges=1"),
                                 ("far", 20, "--consensus=zab", "--ranges=1")):
         cairnd("keyspace", "create", name, "--number", number, *more, admin(node))
     with node.client_connection() as client:
         run_all(client, [("TS.ADD", "heat", 1, 1), ("TS.ADD", "cold", 1, 1), ("HSET", "h", "f", 1, "g", 2), ("HPEXPIREAT", "h", LATER, "FIELDS", 1, "f"),
-                         ("FT.CREATE", "by-f", "PREFIX", 1, "h", "SCOPE", "GLOBAL", "SCHEMA", "f", "TAG"), ("SELECT", 20), ("SET", "k", 20), ("SELECT", 2), ("SET", "k", 2),
+                         ("FT.CREATE", "by-f", "PREFIX", 1, "h", "SCOPE", "GLOBAL", "SCHEMA", "f", "TAG"),
+                         ("SELECT", 20), ("SET", "k", 20), ("SELECT", 2), ("SET", "k", 2),
+                         ("SELECT", 16), ("SET", "k", "older"), ("CAIRN.RESOLVE", "k", "", "newer"),
                          ("SELECT", 1), ("SET", "cart:deleted", 1), ("SADD", "cart:set", 1), *(("SET", "cart:%d" % i, "x" * 20_000) for i in range(60))])
         cluster.nodes[2].kill()
         run_all(client, [("DEL", "cart:deleted"), ("SADD", "cart:set", 2), ("INCRBY", "cart:count", 5), ("HSET", "cart:hash", "f", 1),
@@ -134,12 +137,13 @@ def losses(workspace):
     refused = redis_cli(node.client, file.with_name("cli.rdb"))
     expect(not os.listdir(file.parent), "a refused export has left a file")
     expect(refused.returncode != 0 and "2 time series" in refused.stderr and "fields" not in refused.stderr, refused.stderr)
-    warned = cairnd("export", source(node), "--for=redis-7.0", "--lossy", file, says="exported 66 keys")
-    for loss in "2 time series (such as", "expiries of fields in 1 hash", "1 index", "by-f":
+    warned = cairnd("export", source(node), "--for=redis-7.0", "--lossy", file, says="exported 67 keys")
+    for loss in "2 time series (such as", "expiries of fields in 1 hash", "1 index", "by-f", "siblings of 1 string":
         expect(loss in said and loss in warned, "%s is not named: %s%s" % (loss, said, warned))
     expect(all(note in warned for note in ("database 1 is not of one moment", "cart:", "`databases 21`")), warned)
     with loaded(file) as server, node.client_connection() as client:
-        expect(server("SELECT", 20) and server("GET", "k") == b"20" and "2 time series" in Path("%s.log" % file).read_text(), "it lacks something")
+        expect(server.pipeline([("SELECT", 20), ("GET", "k"), ("SELECT", 16), ("GET", "k")])[1::2] == [b"20", b"newer"], "it lacks something")
+        expect("2 time series" in Path("%s.log" % file).read_text(), "the server does not log the loss")
         run_all(client, [("DEL", "heat", "cold")])
         ours, theirs = content(client), content(server)
         expect({key: value for key, value in ours.items() if key[0] != 0 or key[1] == b"h"} == theirs, "the data differ")
