@@ -37,6 +37,7 @@ struct KeyspaceChoices {
   std::vector<Published> published;
   std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;  // by the name of an index
   std::map<uint32_t, KeyspaceId> by_number;                                               // without `default`
+  std::map<KeyspaceId, std::string> imports;                                              // that keyspaces follow
   std::vector<Rule> rules;  // by prefix, so a longer one comes behind the one that it refines
   bool known = true;        // false: the node has started, and has not read them yet
 

@@ -50,7 +50,7 @@ class Peers {
 // Values that clients set for the whole cluster. Thread safety: on the range loop.
 class SharedValues {
  public:
-  enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kUsers = 'u' };
+  enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u' };
   enum class Currency : uint8_t {
     kCurrent,
     kAsking,  // SessionHub::resume_postponed() is called when that is over

@@ -7,16 +7,19 @@
 #include <random>
 #include <ranges>
 
+#include "base/checksum.h"
 #include "config/node_config.h"
 #include "server/cli/client_pipeline.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/parts/terminal_text.h"
+#include "server/cli/source_options.h"
 #include "server/daemon/daemon.h"
 #include "server/resp/number.h"
 #include "server/runtime/event_loop.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/comparison.h"
-#include "server/transfer/source_file.h"
+#include "server/transfer/live/live_comparison.h"
+#include "server/transfer/live/scan_source.h"
 
 namespace cairn::server {
 namespace {
@@ -25,6 +28,9 @@ using transfer::Existing;
 constexpr std::string_view kGoOnBySkipping =
     "The import is incomplete. To finish it, run it again with --existing skip";
 constexpr std::string_view kGoOnAsBefore = "The import is incomplete. To finish it, run the same command again";
+
+constexpr std::string_view kGoOnFollowing =
+    "Keyspaces that follow the import stay read-only. The same command goes on; `cairnd import --abort` gives it up";
 
 Error misuse(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
@@ -89,17 +95,23 @@ Result<transfer::Choices> choices_of(const CliInput& input, const transfer::Targ
   return choices;
 }
 
-// A file and a cluster, from the first pass on.
-class FileTransfer {
+// A source and a cluster.
+class Transfer {
  public:
-  FileTransfer(transfer::SourceFile file, ClientAccess access)
-      : target(std::move(access), clock), file_(std::move(file)) {}
+  explicit Transfer(ClientAccess access) : target(std::move(access), clock) {}
 
-  Result<void> check(const CliInput& input, Existing existing) {
+  Result<void> connect(const CliInput& input) {
     CAIRN_TRY_VOID(target.open());
-    CAIRN_TRY(facts_, transfer::TargetFacts::of(target));
-    CAIRN_TRY(const transfer::Choices choices, choices_of(input, facts_, existing));
-    transfer::Survey survey(target, facts_, choices, clock);
+    CAIRN_TRY(facts, transfer::TargetFacts::of(target));
+    CAIRN_TRY(choices_, choices_of(input, facts, Existing::kReplace));
+    return {};
+  }
+
+  // The first pass over the file.
+  Result<void> check(Existing existing) {
+    transfer::Choices choices = choices_;
+    choices.existing = existing;
+    transfer::Survey survey(target, facts, choices, clock);
     CAIRN_TRY_VOID(pass("checking", survey));
     CAIRN_TRY(plan, survey.finish());
     for (const auto& [text, times] : plan.warnings)
@@ -109,17 +121,27 @@ class FileTransfer {
 
   Result<void> pass(std::string_view work, transfer::Sink& sink) {
     ProgressBar bar(work);
-    CAIRN_TRY_VOID(file_.read(facts_.piece_bytes(), sink, [&](double share) { bar.show(share); }));
+    CAIRN_TRY_VOID(file.read(facts.piece_bytes(), sink, [&](double share) { bar.show(share); }));
     return target.wait();
+  }
+
+  transfer::LiveJob live(const CliInput& input) {
+    const auto tell = [](std::string_view line) {
+      ProgressBar::erase();
+      fmt::print(stderr, "{}\n", terminal_text(line));
+    };
+    return {target, facts, choices_, clock, source, input.text("--spool", "cairn-spool"), tell};
   }
 
   RealClock clock;
   ClientPipeline target;
+  transfer::TargetFacts facts;
+  transfer::SourceFile file;
+  transfer::SourceAccess source;  // with --from
   transfer::Plan plan;
 
  private:
-  transfer::SourceFile file_;
-  transfer::TargetFacts facts_;
+  transfer::Choices choices_;
 };
 
 // What a signal ends says how to go on.
@@ -140,13 +162,94 @@ Error advised(Error error, std::string_view advice) {
   return error;
 }
 
-Result<int> import_file(const CliInput& input, FileTransfer& job) {
+// The same file has the same name, so a second run finds the first.
+Result<transfer::Following> following_of_file(Transfer& job) {
+  std::string facts =
+      fmt::format("{} {} {}", job.plan.keys + job.plan.due, job.plan.left_out.size(), job.facts.piece_bytes());
+  for (const auto& [from, to] : job.plan.databases) facts += fmt::format(" {}={}", from, to);
+  CAIRN_TRY(transfer::Following following,
+            transfer::Following::open(job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
+  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check(to));
+  return following;
+}
+
+Result<void> replay_file(Transfer& job, transfer::Following& following) {
+  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.attach(to));
+  CAIRN_TRY_VOID(transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_code());
+  transfer::Replay replay(job.target, following, job.plan);
+  CAIRN_TRY_VOID(job.pass("importing", replay));
+  return following.end();
+}
+
+Result<int> import_commands(const CliInput& input, Transfer& job) {
+  auto following = following_of_file(job);
+  if (!following) return advised(following.error(), "Nothing was written");
+  if (!input.has("--dry-run")) {
+    advise_at_signals(kGoOnFollowing);
+    if (const Result<void> done = replay_file(job, *following); !done) return advised(done.error(), kGoOnFollowing);
+  }
+  const uint64_t keys = job.plan.keys + job.plan.due;
+  fmt::print("{} {}{}\n", input.has("--dry-run") ? "dry run: would import" : "imported",
+             keys == 0 ? "" : count_text(keys, "key") + " and ", count_text(job.plan.commands, "command"));
+  return kExitClean;
+}
+
+Result<int> follow_source(const CliInput& input, Transfer& job) {
+  const auto pause_s = count_of(input.text("--pause", "300"));
+  if (!pause_s || *pause_s > 86'400) return misuse("--pause takes 0 to 86400 seconds");
+  const bool terminal = ::isatty(STDERR_FILENO) != 0;
+  const auto show = [&job, terminal, next = Instant{0}](transfer::Lag lag) mutable {
+    if (job.clock.now() < next) return;
+    next = job.clock.now() + (terminal ? kSecond / 4 : 10 * kSecond);
+    ProgressBar::erase();
+    fmt::print(stderr, "following: {} bytes and {:.1f} s behind{}{}", lag.bytes,
+               static_cast<double>(lag.time) / kSecond, lag.connected ? "" : "; the source is not connected",
+               terminal ? "" : "\n");
+  };
+  advise_at_signals(kGoOnFollowing);
+  const Result<void> done =
+      transfer::import_live(job.live(input), input.has("--switch") ? pause_s : std::nullopt, show);
+  ProgressBar::erase();
+  if (!done) return advised(done.error(), kGoOnFollowing);
+  fmt::print("switched: the cluster has all writes of the source, and takes those of your applications\n");
+  return kExitClean;
+}
+
+Result<int> abort_imports(Transfer& job) {
+  CAIRN_TRY(const size_t count, transfer::Following::abort_all(job.target));
+  fmt::print("{}\n", count == 0 ? "no keyspace follows an import"
+                                : "ended " + count_text(count, "import") + "; the keys that have come so far stay");
+  return kExitClean;
+}
+
+// The keys of an interrupted import of commands exist. Whether this file has commands is known only at its end.
+Result<void> check_file(Transfer& job, Existing existing) {
+  const auto all = transfer::Following::databases_of(job.target);
+  const auto follows = [](const auto& one) { return !one.second.import.empty(); };
+  if (!all || std::ranges::none_of(*all, follows)) return job.check(existing);
+  CAIRN_TRY_VOID(job.check(Existing::kReplace));
+  if (job.plan.commands != 0) return {};
+  for (const auto& [from, to] : job.plan.databases) {
+    if (all->contains(to) && !all->at(to).import.empty())
+      return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster follows another import", to)};
+  }
+  return job.check(existing);
+}
+
+Result<int> import_source(const CliInput& input, Transfer& job) {
+  if (input.has("--abort")) return abort_imports(job);
+  if (input.has("--from") && !input.has("--scan")) return follow_source(input, job);
+  if (input.has("--scan")) {
+    CAIRN_TRY(transfer::Scanned scanned, transfer::scan_source(job.source, job.live(input).spool, job.clock));
+    job.file = std::move(scanned.file);
+  }
   const std::string choice = input.text("--existing", "fail");
   const Existing existing = choice == "fail"   ? Existing::kFail
                             : choice == "skip" ? Existing::kSkip
                                                : Existing::kReplace;
-  if (const Result<void> checked = job.check(input, existing); !checked)
+  if (const Result<void> checked = check_file(job, existing); !checked)
     return advised(checked.error(), "Nothing was written");
+  if (job.plan.commands != 0) return import_commands(input, job);
   const auto tell = [&](std::string_view verb, uint64_t keys, uint64_t due, uint64_t kept) {
     const size_t libraries = job.plan.libraries.size();
     fmt::print("{} {}{}{}{}\n", verb, count_text(keys, "key"),
@@ -167,8 +270,26 @@ Result<int> import_file(const CliInput& input, FileTransfer& job) {
   return tell("imported", sink.counts().written, sink.counts().due, sink.counts().kept);
 }
 
-Result<int> verify_file(const CliInput& input, FileTransfer& job) {
-  CAIRN_TRY_VOID(job.check(input, Existing::kReplace));
+int conclude_verify(uint64_t keys, uint64_t differences, uint64_t restless = 0) {
+  fmt::print("compared {}: {}{}\n", count_text(keys, "key"),
+             differences != 0 ? count_text(differences, "difference")
+             : restless != 0  ? "no difference"
+                              : "all equal",
+             restless == 0 ? "" : fmt::format("; {} changed too often to be compared", restless));
+  return differences == 0 ? kExitClean : kExitRunTime;
+}
+
+Result<int> verify_source(const CliInput& input, Transfer& job) {
+  if (input.has("--from")) {
+    CAIRN_TRY(const transfer::LiveVerdict verdict, transfer::compare_live(job.live(input)));
+    for (const std::string& line : verdict.differences) fmt::print("{}\n", terminal_text(line));
+    return conclude_verify(verdict.keys, verdict.differences.size(), verdict.restless);
+  }
+  CAIRN_TRY_VOID(job.check(Existing::kReplace));
+  if (job.plan.commands != 0)
+    return misuse(
+        "an append-only file has commands, and only a server knows what they leave. Start Redis on a copy "
+        "of it, and compare with --from");
   if (job.plan.databases.empty()) job.plan.databases[0] = 0;
   uint64_t differences = 0;
   transfer::Comparison comparison(job.target, job.plan, job.clock, [&](const std::string& line) {
@@ -178,16 +299,30 @@ Result<int> verify_file(const CliInput& input, FileTransfer& job) {
   });
   CAIRN_TRY_VOID(job.pass("comparing", comparison));
   CAIRN_TRY_VOID(comparison.finish());
-  fmt::print("compared {}: {}\n", count_text(job.plan.keys, "key"),
-             differences == 0 ? "all equal" : count_text(differences, "difference"));
-  return differences == 0 ? kExitClean : kExitRunTime;
+  return conclude_verify(job.plan.keys, differences);
+}
+
+Result<void> check_options(const CliInput& input) {
+  if (int{input.has("file")} + int{input.has("--from")} + int{input.has("--abort")} != 1)
+    return misuse("name one source: a file, or --from");
+  const auto needs = [&](std::string_view option, bool good, std::string_view what) -> Result<void> {
+    return good || !input.has(option) ? Result<void>() : misuse(fmt::format("{} goes with {}", option, what));
+  };
+  const bool follows = input.has("--from") && !input.has("--scan");
+  for (const CliArgument& option : source_options()) CAIRN_TRY_VOID(needs(option.name, input.has("--from"), "--from"));
+  for (const char* option : {"--existing", "--dry-run"})
+    CAIRN_TRY_VOID(needs(option, input.has("file") || input.has("--scan"), "a file or --scan"));
+  CAIRN_TRY_VOID(needs("--scan", input.has("--from"), "--from"));
+  CAIRN_TRY_VOID(needs("--switch", follows, "--from, and not with --scan"));
+  return needs("--pause", input.has("--switch"), "--switch");
 }
 
 CliCommand transfer_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
-                            Result<int> (*work)(const CliInput&, FileTransfer&)) {
+                            Result<int> (*work)(const CliInput&, Transfer&)) {
   arguments.insert(arguments.begin(),
-                   {{"file", "FILE", "RDB file of Redis or Valkey, also gzipped", true},
+                   {{"file", "FILE", "RDB file, append-only file or appendonlydir of Redis or Valkey, also gzipped"},
                     {"--to", "HOST:PORT,...", "client port of any node; further ones take over if it fails", true}});
+  std::ranges::copy(source_options(), std::back_inserter(arguments));
   arguments.insert(
       arguments.end(),
       {{"--db", "NUMBER=KEYSPACE", "that database belongs in the keyspace of this name or number", false, true},
@@ -200,9 +335,15 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
        {"--cert", "FILE", "show this certificate to the node"},
        {"--key", "FILE", "the private key of --cert (that file, with the ending .key)"}});
   const auto attempt = [work](const CliInput& input) -> Result<int> {
-    CAIRN_TRY(ClientAccess access, access_of(input));
-    CAIRN_TRY(transfer::SourceFile file, transfer::SourceFile::open(input.text("file")));
-    FileTransfer job(std::move(file), std::move(access));
+    CAIRN_TRY_VOID(check_options(input));
+    CAIRN_TRY(const ClientAccess access, access_of(input));
+    Transfer job(access);
+    if (input.has("file")) {
+      CAIRN_TRY(job.file, transfer::SourceFile::open(input.text("file")));
+    } else if (input.has("--from")) {
+      CAIRN_TRY(job.source, source_of_options(input, access.patience_s));
+    }
+    CAIRN_TRY_VOID(job.connect(input));
     return work(input, job);
   };
   return {name, summary, std::move(arguments), false, [attempt](const CliInput& input) {
@@ -214,18 +355,23 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
 }  // namespace
 
 void add_transfer_commands(CliTable& table) {
-  table.push_back(transfer_command("import",
-                                   "check an RDB file, and write its keys and functions into a running cluster",
-                                   {{"--existing",
-                                     "CHOICE",
-                                     "for keys that the cluster has; default: fail",
-                                     false,
-                                     false,
-                                     {"fail", "skip", "replace"}},
-                                    kDryRunOption},
-                                   import_file));
   table.push_back(
-      transfer_command("verify", "compare an RDB file with a cluster; exit code 1 if they differ", {}, verify_file));
+      transfer_command("import", "write the keys and functions of a file or a running Redis into a cluster",
+                       {{"--existing",
+                         "CHOICE",
+                         "for keys that the cluster has; default: fail",
+                         false,
+                         false,
+                         {"fail", "skip", "replace"}},
+                        kDryRunOption,
+                        {"--switch", "", "catch up with --from, pause its writes, and end the import"},
+                        {"--pause", "SECONDS", "of --switch; 0: you have stopped the writes; default: 300"},
+                        {"--scan", "", "copy --from once, by SCAN and DUMP; nothing may write to it"},
+                        {"--abort", "", "end all unfinished imports of commands, so that their keyspaces take writes"}},
+                       import_source));
+  table.push_back(transfer_command("verify",
+                                   "compare an RDB file or a running Redis with a cluster; exit code 1 if they differ",
+                                   {}, verify_source));
 }
 
 }  // namespace cairn::server

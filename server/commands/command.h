@@ -158,6 +158,7 @@ enum class SessionCommand : uint8_t {
   kClient,
   kConfig,
   kHello,
+  kImport,
   kPing,
   kQuit,
   kReset,

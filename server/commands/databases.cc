@@ -6,7 +6,8 @@
 
 #include "base/codec.h"
 #include "server/commands/arguments.h"
-#include "server/commands/expire_due.h"
+#include "server/commands/import.h"
+#include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
@@ -21,13 +22,31 @@ uint32_t number_of(const EvalContext& ctx) {
   return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
 }
 
+namespace {
+// In a keyspace that follows an import. A read may delete what is due, to find it absent; that is taken back.
+EvalStatus evaluate_following(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+  const bool carries = is_exec(spec) || (spec.flags & kRunsScripts) != 0;  // each of its commands is judged
+  if ((spec.flags & kWrite) != 0 && !carries) {
+    const bool of_client = is_internal(spec.name) ? is_attempt(spec) || &spec == &kSwapDatabasesCommand
+                                                  : spec.place != CommandPlace::kEverywhere;  // sessions judge those
+    if (of_client) return fail(ctx, kFollowsImport);
+    ctx.rows.importing = true;
+  }
+  const size_t before = ctx.rows.written().count;
+  const EvalStatus status = spec.evaluate(ctx, argv);
+  const bool undone = status == EvalStatus::kDone && !ctx.rows.importing && ctx.rows.written().count != before;
+  return undone ? EvalStatus::kRefused : status;
+}
+}  // namespace
+
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
                        KeyLookups& lookups) {
   EvalContext ctx{rows, reply, place.keyspace, place.slot, &lookups, asks_for_keys(spec)};
+  rows.importing = false;
   if (rows.range->whole || !rows.range->fenced.empty()) {
     if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
   }
-  return spec.evaluate(ctx, argv);
+  return rows.import == 0 ? spec.evaluate(ctx, argv) : evaluate_following(ctx, spec, argv);
 }
 
 namespace {

@@ -75,7 +75,7 @@ bool FieldExpiries::delete_due(size_t most) {
   const auto look = [&](std::string_view row, std::string_view) {
     Decoder in(row.substr(page.prefix.size()));
     const FieldDue at{std::byteswap(in.u64()), std::byteswap(in.u32())};
-    const bool goes = at.ms <= ctx_.rows.now_ms() && due.size() < most;
+    const bool goes = at.ms <= ctx_.rows.expired_by_ms() && due.size() < most;
     goes ? void(due.emplace_back(at, in.rest())) : void(hash.first_due = at);
     return goes;
   };

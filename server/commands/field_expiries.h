@@ -11,7 +11,7 @@ namespace cairn::server {
 inline constexpr size_t kFieldsExpiredAtOnce = 500;
 
 inline bool has_due_fields(const EvalContext& ctx, const MetaRow& hash) {
-  return hash.first_due.ms != 0 && hash.first_due.ms <= ctx.rows.now_ms();
+  return hash.first_due.ms != 0 && hash.first_due.ms <= ctx.rows.expired_by_ms();
 }
 
 // Deletes the chunk rows of a value that is replaced or deleted.

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "server/commands/field_expiries.h"
 #include "server/commands/key_access.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
@@ -111,8 +112,19 @@ EvalStatus evaluate_slot_keys(EvalContext& ctx, Argv argv) {
   return EvalStatus::kDone;
 }
 
+EvalStatus expire_due(EvalContext& ctx, Argv argv) {
+  bool needs_rows = false;
+  const size_t fields_each = 1 + kFieldsExpiredAtOnce / (argv.size() - 1);  // a hash with more stays due
+  for (const std::string_view user_key : argv.subspan(1)) {
+    needs_rows = KeyAccess(ctx, user_key).load_expiring(fields_each) == KeyState::kNeedsRows || needs_rows;
+  }
+  if (needs_rows) return EvalStatus::kNeedsRows;
+  return answer_ok(ctx);
+}
+
 }  // namespace
 
+const CommandSpec kExpireDueCommand = internal_command("\001EXPIREDUE", -2, kWrite, &expire_due, true);
 const CommandSpec kMemoryUsageCommand = internal_command("\x01MEMORY", 2, kReadOnly, &evaluate_memory_usage, true);
 const CommandSpec kSlotKeysCommand =
     internal_command("\x01SLOTKEYS", 2, kReadOnly | kForOneReplica, &evaluate_slot_keys);

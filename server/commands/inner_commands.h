@@ -1,4 +1,4 @@
-// What nodes ask each other on behalf of subcommands of their clients.
+// What nodes ask each other on behalf of subcommands of their clients, and what a leader asks itself.
 #pragma once
 
 #include <span>
@@ -7,6 +7,8 @@
 
 namespace cairn::server {
 
+// Arguments: keys. Those that are due go, the others stay. Never sent to another node.
+extern const CommandSpec kExpireDueCommand;
 // argv: name, key. Replies bytes of all rows of the key, or null.
 extern const CommandSpec kMemoryUsageCommand;
 // argv: name, most keys to answer. Replies keys of the call's slot; with an empty second argument their number.

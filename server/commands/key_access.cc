@@ -82,7 +82,8 @@ KeyAccess::KeyAccess(EvalContext& ctx, std::string_view user_key)
 KeyState KeyAccess::load() {
   KeyState state = load_expiring(kFieldsExpiredAtOnce);
   while (state == KeyState::kFound && has_due_fields(ctx_, meta_)) {
-    state = ctx_.rows.defer_expiry(meta_key_) ? KeyState::kNeedsRows : load_expiring(kFieldsExpiredAtOnce);
+    const bool deferred = ctx_.rows.import == 0 && ctx_.rows.defer_expiry(meta_key_);
+    state = deferred ? KeyState::kNeedsRows : load_expiring(kFieldsExpiredAtOnce);
   }
   return state;
 }
@@ -91,7 +92,7 @@ KeyState KeyAccess::peek() {
   const RowResult row = ctx_.rows.get(meta_key_);
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
   if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
-  found_ = !meta_.is_due(ctx_.rows.now_ms());
+  found_ = !meta_.is_due(ctx_.rows.expired_by_ms());
   return found_ ? KeyState::kFound : KeyState::kAbsent;
 }
 
@@ -106,7 +107,7 @@ KeyState KeyAccess::load_expiring(size_t fields_max) {
   if (!decode_meta_row(row.value, meta_)) return KeyState::kCorrupt;
   found_ = true;
   new_ = false;
-  if (meta_.is_due(ctx_.rows.now_ms())) {
+  if (meta_.is_due(ctx_.rows.expired_by_ms())) {
     ++lookups.expired;
     if (ctx_.asking) {
       --lookups.hits;

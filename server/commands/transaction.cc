@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/commands/databases.h"
+#include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/once.h"
@@ -66,6 +67,7 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
   std::vector<std::string_view> words;
   const CommandSpec* spec = read_words(bytes, words) && !words.empty() ? find_queued_command(words[0]) : nullptr;
   if (spec == nullptr) return fail(ctx, kMalformed);
+  if (bars_writes(ctx.rows) && (spec->flags & (kWrite | kRunsScripts)) == kWrite) return fail(ctx, kFollowsImport);
   if (spec->evaluate == nullptr || spec->place == CommandPlace::kEverywhere) {
     const EvaluateFn evaluate = arity_matches(spec->arity, words.size()) ? database_command(*spec) : nullptr;
     return evaluate != nullptr ? evaluate(ctx, words) : fail(ctx, kMalformed);
@@ -119,8 +121,19 @@ EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands
   return needs_rows ? EvalStatus::kNeedsRows : EvalStatus::kDone;
 }
 
+// A command that fails leaves the offset of its slot as it was.
+EvalStatus run_imported(EvalContext& ctx, const ImportStep& step, Argv command) {
+  if (const Answered answered = take_step(ctx, step)) return *answered;
+  const size_t start = ctx.reply.size();
+  const EvalStatus status = run_commands(ctx, {}, command, true);
+  const bool failed = std::string_view(ctx.reply.buffer()).substr(start).starts_with('-');
+  return status == EvalStatus::kDone && failed ? EvalStatus::kRefused : status;
+}
+
 EvalStatus exec(EvalContext& ctx, Argv argv) {
   if (argv.size() < 2) return fail(ctx, kMalformed);
+  if (const auto step = argv.size() == 4 ? ImportStep::decode(argv[2]) : std::nullopt)
+    return run_imported(ctx, *step, argv.subspan(3));
   const std::optional<Token> token = argv.size() > 3 ? Token::decode(argv[2]) : std::nullopt;
   if (!token) return run_commands(ctx, argv[1], argv.subspan(2), false);
   if (const Answered answered = recall(ctx, *token)) return *answered;

@@ -6,7 +6,7 @@
 #include "server/call/row_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
-#include "server/commands/expire_due.h"
+#include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
@@ -22,7 +22,7 @@ constexpr size_t kExpiredBeforeCount = 1000;  // keys that are due and shall not
 
 void CommandRunner::begin_turn() {
   batches_.begin_turn();
-  if (replica_.retention.ms != 0) evaluator_.set_retention(replica_.retention);
+  evaluator_.set_retention(replica_.retention);
   if (replica_.shape.whole || !begun_ || evaluator_.is_below_build_level()) evaluator_.set_level(replica_.host.level());
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
@@ -307,6 +307,7 @@ bool CommandRunner::expire_due(size_t keys_max) {
   if (!leads()) return false;
   begin_turn();
   staged_rows_.sweep();
+  if (replica_.retention.import != 0) return false;
   std::vector<std::string>& due = replica_.due_keys;
   const bool more = due.empty() && replica_.tablet.take_due(batches_.turn_ms(), keys_max, due);
   if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))

@@ -58,6 +58,7 @@ std::span<const OwnCommand> script_answers();        // script_commands.cc
 std::span<const OwnCommand> user_answers();          // user_commands.cc
 
 // The node's table has these from the files *_reply.cc.
+void answer_import(const OwnCall& call);
 void answer_latency(const OwnCall& call);
 void answer_lolwut(const OwnCall& call);
 void answer_memory(const OwnCall& call);

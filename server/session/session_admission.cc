@@ -3,6 +3,7 @@
 
 #include "server/call/tokens.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/import.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/info/refusals.h"
 #include "server/session/parts/wording.h"
@@ -38,6 +39,12 @@ bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& com
   };
   return pause_holds(hub, *command.spec, command.argv) ||
          (command.spec->session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), holds));
+}
+
+// The command on all keys would write to a keyspace that follows an import.
+bool disturbs_import(const CommandSpec& spec, const Selection& selected, const KeyspaceChoices& choices) {
+  return (spec.flags & kWrite) != 0 && !choices.imports.empty() &&
+         (spec.form == CommandForm::kAllKeyspaces || choices.imports.contains(selected.keyspace));
 }
 
 // A subscriber of RESP2 could not tell other replies from messages.
@@ -306,6 +313,7 @@ void Session::take_way(const Invocation& command) {
   const Argv argv = command.argv;
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
   if (const std::optional<Invocation> once = behind_token(command)) return transactions_.run_once(command, *once);
+  if (spec.session == SessionCommand::kImport) return transactions_.run_import(command);
   if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
   if (command.subcommand != nullptr && runs_in_range(command, sink_))
     return send_subcommand(command, sender_, replies_);
@@ -318,6 +326,8 @@ void Session::take_way(const Invocation& command) {
     case CommandPlace::kRange: return sender_.send_to_range(command);
     case CommandPlace::kScatter: return scatter_.begin(spec, argv, input_.view());
     case CommandPlace::kEverywhere:
+      if (disturbs_import(spec, client_.selected, hub_.keyspaces)) return sender_.answer_error(kFollowsImport);
+      [[fallthrough]];
     case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);
     case CommandPlace::kScript: return sender_.send_script(spec, argv);
     case CommandPlace::kHome: return sender_.send_message(spec, argv);

@@ -7,14 +7,17 @@
 #include "consensus/protocol.h"
 #include "server/call/tokens.h"
 #include "server/commands/databases.h"
+#include "server/commands/import.h"
 #include "server/commands/keys.h"
 #include "server/commands/scripting/script_call.h"
+#include "server/resp/number.h"
 #include "server/resp/reply_parser.h"
 
 namespace cairn::server {
 namespace {
 constexpr std::string_view kBadReply = "ERR internal error: the reply of a transaction could not be read";
 constexpr std::string_view kTokenWithoutLeader = "ERR CAIRN.ONCE needs a keyspace with one leader";
+constexpr size_t kAppliedAt = 6;  // CAIRN.IMPORT APPLY id database previous offset
 
 void answer_queued(CommandSender& sender, const QueuedCommand& command, std::string& target) {
   std::vector<std::string_view> words;
@@ -267,6 +270,55 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   const std::string token_command = token.encode();
   const std::array<std::string_view, 4> argv{carrier.name, {}, token_command, script ? resolved : queued.words};
   sender_.send(carrier, argv, *place, {command});
+}
+
+// ---- CAIRN.IMPORT ----
+
+void TransactionCommands::run_import(const Invocation& command) {
+  const Argv argv = command.argv;
+  if (argv.size() > kAppliedAt && equals_ignoring_case(argv[1], "APPLY")) return apply_imported(command);
+  if (argv.size() != 3 || !equals_ignoring_case(argv[1], "FLUSH")) return sender_.answer_own(command);
+  if (!sender_.run_alone(*command.spec, argv)) return;
+  const auto& imports = sink_.hub().keyspaces.imports;
+  const auto followed = imports.find(sender_.places().selection().keyspace);
+  if (followed == imports.end() || followed->second != argv[2]) return sender_.answer_error(kOtherImport);
+  constexpr std::array<std::string_view, 1> kFlush{"FLUSHDB"};
+  sender_.send_everywhere(*find_command(kFlush[0]), kFlush);
+}
+
+void TransactionCommands::apply_imported(const Invocation& sent) {
+  const Invocation command = look_up(sent.argv.subspan(kAppliedAt));
+  int64_t previous = -1, offset = -1;
+  if (!parse_integer(sent.argv[4], previous) || !parse_integer(sent.argv[5], offset) || previous < 0 || offset < 0)
+    return sender_.answer_error("ERR an offset is no integer, or negative");
+  if (!command.known() || !command.has_arity()) return sender_.answer_error("ERR unknown command, or wrong arguments");
+  const CommandSpec& spec = *command.spec;
+  const bool script = spec.place == CommandPlace::kScript;
+  if (!script && spec.place != CommandPlace::kRange && spec.place != CommandPlace::kScatter)
+    return sender_.answer_error("ERR an import applies only commands that name their keys");
+  if (offset == 0 && (spec.flags & kReadOnly) == 0) return sender_.answer_error("ERR a write needs an offset");
+  const std::optional<Selection> selected = find_selection(sink_, sent.argv[3]);
+  if (!selected || !sink_.hub().keyspaces.imports.contains(selected->keyspace))
+    return sender_.answer_error(kOtherImport);
+
+  const uint16_t slot = sharding::key_slot(first_key(spec, command.argv));
+  bool apart = script || reads_by_pattern(spec);
+  for_each_key(spec, command.argv, [&](std::string_view key) { apart = apart || sharding::key_slot(key) != slot; });
+  const bool across = apart && sender_.places().joins_ranges(selected->keyspace);
+  if (apart && !across && !sender_.places().is_whole(selected->keyspace))
+    return sender_.answer_error("CROSSSLOT Keys in request don't hash to the same slot");
+  if (apart && !sender_.run_alone(*sent.spec, sent.argv)) return;
+
+  const KeyPlace place{selected->keyspace, across ? kAcrossRanges : slot, selected->database};
+  QueuedCommand queued{&spec, nullptr, {}, false, *selected};
+  append_words(queued.words, command.argv);
+  if (script) queued.words = sender_.queued_script(queued, place);
+  const std::string step = ImportStep{ImportStep::key_of_slot(slot), import_number(sent.argv[2]),
+                                      static_cast<uint64_t>(previous), static_cast<uint64_t>(offset)}
+                               .encode();
+  const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
+  const std::array<std::string_view, 4> argv{carrier.name, {}, step, queued.words};
+  sender_.send(carrier, argv, place, {sent});
 }
 
 // The bug of the zoo: each half is atomic.

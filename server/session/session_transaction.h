@@ -15,10 +15,12 @@ class TransactionCommands {
   void execute(const CommandSpec& spec, Argv argv);
   void queue(const Invocation& command);
   void run_once(const Invocation& sent, const Invocation& command);  // CAIRN.ONCE, and what follows its token
+  void run_import(const Invocation& command);  // The connection answers all forms but APPLY and FLUSH itself.
 
  private:
   void watch(const CommandSpec& spec, Argv argv);
   void exec(const CommandSpec& spec, const Invocation* once = nullptr);
+  void apply_imported(const Invocation& sent);
   bool too_much(Argv argv);
   bool concerns_databases(const CommandSpec& spec, Argv argv);
   std::optional<KeyPlace> join(const CommandSpec& spec, Argv argv);

@@ -19,6 +19,8 @@ void add_entries(Request& out, const Piece& piece) {
            value.highest_deleted.text()});
 }
 
+}  // namespace
+
 Request commands_for(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const std::string& key = piece.key.name;
@@ -45,8 +47,6 @@ Request commands_for(const Piece& piece) {
   }
   return out;
 }
-
-}  // namespace
 
 Result<void> ClusterSink::load_code() {
   const auto load = [&](std::initializer_list<std::string_view> words, const std::string& what) -> Result<void> {

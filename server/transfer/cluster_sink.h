@@ -5,6 +5,8 @@
 
 namespace cairn::server::transfer {
 
+Request commands_for(const Piece& piece);  // of a large key: without its expiry, and the groups of a stream
+
 // Small keys go as pipelined RESTORE. Each piece of a large one is a transaction with a token, and waits for the last.
 class ClusterSink final : public Sink {
  public:

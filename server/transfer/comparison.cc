@@ -55,11 +55,23 @@ class Comparison::Reply {
 namespace {
 constexpr uint64_t kNoExpiry = UINT64_MAX;  // -1
 constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
-
-std::string difference(uint64_t database, std::string_view key, std::string_view what) {
-  return fmt::format("db {} key {}: {}", database, shown(key), what);
-}
+constexpr std::string_view kStranger = "only in the cluster";
 }  // namespace
+
+void Comparison::differs(uint64_t database, const std::string& key, std::string_view what) {
+  std::string line = fmt::format("db {} key {}: {}", database, shown(key), what);
+  differing_ != nullptr ? void((*differing_)[{database, key}] = std::move(line)) : report_(line);
+}
+
+Result<void> Comparison::expect_absent(const KeyName& key) {
+  Request request;
+  request.add({"EXISTS", key.second}).done = [this, key](std::string_view reply, bool) -> Result<void> {
+    CAIRN_TRY_VOID(leaves_of(reply));
+    if (reply != ":0\r\n") differs(key.first, key.second, kStranger);
+    return {};
+  };
+  return target_.send(key.first, std::move(request));
+}
 
 // `what` is a literal.
 void Comparison::expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
@@ -76,10 +88,7 @@ void Comparison::expect(const Reply& wanted, std::string_view what, std::initial
     if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
     subject->reported = true;
     const bool unfinished = reply.substr(1).starts_with(kUnfinished);
-    report_(difference(key.database, key.name,
-                       reply == "+none\r\n" ? "missing"
-                       : unfinished         ? "its import is unfinished"
-                                            : what));
+    differs(key.database, key.name, reply == "+none\r\n" ? "missing" : unfinished ? "its import is unfinished" : what);
     return {};
   };
   outcome_ = target_.send(subject_->key.database, std::move(request));
@@ -107,7 +116,9 @@ Result<void> Comparison::take(const Piece& piece) {
   if (first_to_count) {
     seen_.push_back(hash64(key.name, subject_->key.database));
     expect(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
-    expect(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry", {"PEXPIRETIME", key.name});
+    if (plan_.exact_expiries)
+      expect(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry",
+             {"PEXPIRETIME", key.name});
   }
   compare_elements(piece);
   return outcome_;
@@ -193,7 +204,10 @@ void Comparison::compare_groups(const Piece& piece) {
   for (const auto& [name, group] : piece.value.groups) {
     groups.array(12).text("name").text(name).any(2).text("pending").number(group.deliveries.size());
     groups.text("last-delivered-id").text(group.last_id.text()).text("entries-read");
-    (group.entries_read ? groups.number(*group.entries_read) : groups.null()).any(2);
+    (!plan_.exact_reads   ? groups.any()
+     : group.entries_read ? groups.number(*group.entries_read)
+                          : groups.null())
+        .any(2);
   }
   expect(groups, "other groups", {"XINFO", "GROUPS", key});
   for (const auto& [name, group] : piece.value.groups) {
@@ -222,8 +236,7 @@ Result<void> Comparison::find_strangers(uint64_t database) {
     if (page.empty()) return Error{ErrorCode::kUnsupported, "the cluster's answer to SCAN is malformed"};
     cursor = page[0];
     for (const std::string& key : std::span(page).subspan(1)) {
-      if (!std::ranges::binary_search(seen_, hash64(key, database)))
-        report_(difference(database, key, "only in the cluster"));
+      if (!std::ranges::binary_search(seen_, hash64(key, database))) differs(database, key, kStranger);
     }
   } while (cursor != "0");
   return {};

@@ -7,6 +7,8 @@
 
 namespace cairn::server::transfer {
 
+using KeyName = std::pair<uint64_t, std::string>;  // with its database
+
 class Comparison final : public Sink {
  public:
   using Report = std::function<void(const std::string& line)>;  // once for each key or library that differs
@@ -17,10 +19,16 @@ class Comparison final : public Sink {
   // Looks at the libraries, and for keys that only the cluster has, in the databases of the plan.
   Result<void> finish();
 
+  // The lines about keys go there, in place of the report.
+  using Differing = std::map<KeyName, std::string>;
+  void collect_in(Differing& differing) { differing_ = &differing; }
+  Result<void> expect_absent(const KeyName& key);
+
  private:
   class Reply;
   void expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
               std::span<const std::string> more = {});
+  void differs(uint64_t database, const std::string& key, std::string_view what);
   void compare_elements(const Piece& piece);
   void compare_fields(const Piece& piece);
   void compare_entries(const Piece& piece);
@@ -38,6 +46,7 @@ class Comparison final : public Sink {
   const Plan& plan_;
   const Clock& clock_;
   const Report report_;
+  Differing* differing_ = nullptr;
   std::shared_ptr<Subject> subject_;  // null: the present key is not compared
   Result<void> outcome_;              // of expect()
   std::vector<uint64_t> seen_;        // hashes of database and key

@@ -13,6 +13,8 @@ std::string shown(std::string_view name) {
 
 std::string Key::text() const { return fmt::format("key {} of database {} at byte {}", shown(name), database, offset); }
 
+std::string Command::text() const { return fmt::format("the command {} at byte {}", shown(words[0]), offset); }
+
 uint64_t Piece::through() const {
   if (value.type == ValueType::kStream) return before + value.entries.size();
   return before + value.items.size() / (value.type == ValueType::kHash ? 2 : 1);

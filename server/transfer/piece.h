@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -39,6 +40,15 @@ struct Piece {
   uint64_t through() const;  // `before`, and those of this piece
 };
 
+// Of an append-only file or a running source. Commands come behind all keys.
+struct Command {
+  uint64_t database = 0;
+  std::vector<std::string> words = {};  // at least one
+  uint64_t offset = 0;                  // in its file
+
+  std::string text() const;  // for messages
+};
+
 enum class Code : uint8_t { kLibrary, kScript };
 
 // An error ends the reading.
@@ -46,6 +56,8 @@ class Sink {
  public:
   virtual ~Sink() = default;
   virtual Result<void> take(const Piece& piece) = 0;
+  virtual Result<void> take_command(const Command& /*command*/) { return {}; }
+  virtual void take_selected(uint64_t /*database*/) {}  // A replica's commands begin there.
   virtual Result<void> take_code(Code /*kind*/, std::string_view /*text*/) { return {}; }
   // The source has passed over something that Cairn cannot hold. Pieces of `key` may have come; null: it is no key.
   virtual Result<void> unsupported(const Key* /*key*/, const std::string& /*what*/) { return {}; }

@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "server/commands/dump/rdb_value.h"
+#include "server/transfer/aof_source.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -14,7 +15,6 @@ enum Opcode : uint8_t {
   kEnterpriseIdle = 107,
   kKeyNotes = 243,  // of modules; in Valkey: slots that are arriving
   kSlotSizes = 244,
-  kEarlyLibrary = 246,
   kModuleNotes = 247,
   kIdle = 248,
   kFrequency = 249,
@@ -26,27 +26,25 @@ enum Opcode : uint8_t {
   kEnd = 255,
 };
 
-bool begins_aof(std::string_view bytes) { return bytes.starts_with('*') || bytes.starts_with("#TS:"); }
-
 std::string not_rdb(std::string_view start) {
   if (start.empty()) return "it is empty";
-  if (begins_aof(start)) return fmt::format("it is an append-only file. {}", kAofAdvice);
-  if (start.starts_with("file ")) return fmt::format("it is the manifest of append-only files. {}", kAofAdvice);
   constexpr std::pair<std::string_view, std::string_view> kPackers[] = {
       {"\x28\xb5\x2f\xfd", "zstd"}, {"\xfd\x37zXZ", "xz"}, {"BZh", "bzip2"}, {"PK\3\4", "zip"}, {"\4\x22M\x18", "lz4"}};
   for (const auto& [magic, packer] : kPackers) {
     if (start.starts_with(magic))
       return fmt::format("it is packed with {}. Unpack it first; only gzip is read", packer);
   }
-  return "it is no RDB file, which begins with REDIS or VALKEY and a version. `redis-cli --rdb dump.rdb` makes one";
+  return "it is no RDB file, which begins with REDIS or VALKEY and a version, and no append-only file. "
+         "`redis-cli --rdb dump.rdb` makes one";
 }
 
 class RdbReader {
  public:
-  RdbReader(rdb::Input::More bytes, size_t piece_bytes, Sink& sink)
-      : in_(std::move(bytes)), piece_bytes_(piece_bytes), sink_(sink) {}
+  RdbReader(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place)
+      : in_(std::move(bytes)), piece_bytes_(piece_bytes), sink_(sink), place_(place) {}
 
   Result<void> read() {
+    if (commands_follow() || (place_ != FilePlace::kAlone && in_.at_end())) return read_appended();
     read_head();
     while (in_.ok()) {
       key_.offset = in_.offset();
@@ -54,6 +52,8 @@ class RdbReader {
       if (first == kEnd) break;
       if (in_.ok()) read_record(first);
     }
+    if (in_.ok()) read_checksum();
+    if (commands_follow()) return read_appended();
     if (in_.ok()) read_end();
     if (in_.ok() || !outcome_) return outcome_;
     const std::string why =
@@ -83,14 +83,29 @@ class RdbReader {
     in_.need(good, not_rdb(head));
   }
 
-  void read_end() {
+  bool commands_follow() { return in_.peek() == '*' || in_.peek() == '#'; }
+
+  Result<void> read_appended() {
+    CommandsRead at{in_.offset()};
+    CAIRN_TRY_VOID(read_commands(in_, at, UINT64_MAX, sink_));
+    if (at.offset == in_.offset()) return {};
+    const std::string what = fmt::format("the command or transaction at byte {} is cut off", at.offset);
+    if (place_ == FilePlace::kInner) return Error{ErrorCode::kCorruption, what + ", and further files follow"};
+    sink_.warn(what + "; like Redis, Cairn drops it");
+    return {};
+  }
+
+  void read_checksum() {
     constexpr uint16_t kFirstWithChecksum = 5;
     const uint64_t computed = in_.checksum(), stated = version_ >= kFirstWithChecksum ? in_.u64() : 0;
     in_.need(stated == 0 || stated == computed,
              fmt::format("the file is damaged: its checksum at byte {} does not fit", key_.offset + 1));
-    const std::string rest = start_of_rest(4);
-    if (begins_aof(rest)) in_.need(false, not_rdb(rest));
-    if (in_.ok() && !rest.empty()) sink_.warn("bytes follow the end of the file; like Redis, Cairn ignores them");
+  }
+
+  void read_end() {
+    if (is_base_ && place_ == FilePlace::kAlone)
+      sink_.warn("this is the base of an append-only file; name its directory to get the increments too");
+    if (!in_.at_end()) sink_.warn("bytes follow the end of the file; like Redis, Cairn ignores them");
     while (!in_.at_end()) in_.skip(1);  // gzip has its own checksum there
   }
 
@@ -106,7 +121,7 @@ class RdbReader {
       case kSlotSizes: return skip_lengths(3);
       case kNote: return read_note();
       case rdb::kLibrary: return pass_code(Code::kLibrary, in_.text());
-      case kEarlyLibrary: return read_early_library();
+      case rdb::kEarlyLibrary: return pass_code(Code::kLibrary, rdb::read_early_library(in_));
       case kModuleNotes: return pass_over(nullptr, skip_module());
       case kKeyNotes: return skip_key_notes();
       default: return read_key(static_cast<rdb::Type>(first));
@@ -124,15 +139,9 @@ class RdbReader {
   void read_note() {
     const std::string name = in_.text(), text = in_.text();
     if (name == "lua") pass_code(Code::kScript, text);
-    if (name == "aof-base" && text == "1")
-      sink_.warn("this is the base of an append-only file; the writes in its increments are not part of it");
-  }
-
-  // Of Redis 7.0 before its release.
-  void read_early_library() {
-    const std::string name = in_.text(), engine = in_.text();
-    if (in_.length() != 0) in_.text();  // a description
-    pass_code(Code::kLibrary, fmt::format("#!{} name={}\n{}", engine, name, in_.text()));
+    is_base_ = is_base_ || (name == "aof-base" && text == "1");
+    if (name == "repl-stream-db" && !text.starts_with('-'))
+      sink_.take_selected(std::strtoull(text.c_str(), nullptr, 10));
   }
 
   void read_key(rdb::Type type) {
@@ -210,16 +219,17 @@ class RdbReader {
   rdb::Input in_;
   const size_t piece_bytes_;
   Sink& sink_;
+  const FilePlace place_;
   uint16_t version_ = 0;
   Key key_;
-  bool in_key_ = false;
+  bool in_key_ = false, is_base_ = false;
   Result<void> outcome_;  // of the sink
 };
 
 }  // namespace
 
-Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink) {
-  return RdbReader(std::move(bytes), piece_bytes, sink).read();
+Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place) {
+  return RdbReader(std::move(bytes), piece_bytes, sink, place).read();
 }
 
 }  // namespace cairn::server::transfer

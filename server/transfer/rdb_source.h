@@ -1,4 +1,5 @@
-// An RDB file as a source of keys: versions 1 to 14 of Redis, and 80 of Valkey.
+// An RDB file as a source of keys: versions 1 to 14 of Redis, and 80 of Valkey. An append-only file has commands
+// behind it, or nothing else.
 #pragma once
 
 #include "server/commands/dump/rdb_input.h"
@@ -6,10 +7,9 @@
 
 namespace cairn::server::transfer {
 
-inline constexpr std::string_view kAofAdvice =
-    "Only RDB files are read: start Redis on a copy of its files, and take one from it with `redis-cli --rdb dump.rdb`";
+enum class FilePlace : uint8_t { kAlone, kInner, kLast };  // among the files of a manifest
 
 // Foreign bytes are fine. A fault names its key and offset; the checksum is known only after the last key.
-Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink);
+Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place = FilePlace::kAlone);
 
 }  // namespace cairn::server::transfer

@@ -4,6 +4,9 @@
 #include <zlib.h>
 
 #include <filesystem>
+#include <iomanip>
+#include <map>
+#include <sstream>
 
 #include "server/transfer/rdb_source.h"
 
@@ -11,45 +14,98 @@ namespace cairn::server::transfer {
 namespace {
 constexpr unsigned kReadBytes = 256U << 10;
 
-std::string about_directory(const std::string& path) {
+Error wrong_file(const std::string& path, const std::string& why) {
+  return {ErrorCode::kInvalidArgument, path + ": " + why};
+}
+
+Result<std::string> manifest_in(const std::string& path) {
+  std::vector<std::string> found;
   std::error_code failed;
   for (std::filesystem::directory_iterator at(path, failed), end; !failed && at != end; at.increment(failed)) {
-    if (at->path().extension() == ".manifest")
-      return fmt::format("it is a directory of append-only files. {}", kAofAdvice);
+    const std::string name = at->path().filename();
+    if ((name.ends_with(".manifest") || name.ends_with(".manifest.gz")) && !name.starts_with("temp-"))
+      found.push_back(at->path());
   }
-  return "it is a directory. Name an RDB file, such as the dump.rdb of Redis";
+  if (found.size() == 1) return found[0];
+  return wrong_file(path, found.empty() ? "it is a directory without a manifest. Name the dump.rdb or the appendonlydir"
+                                        : "it has several manifests. Name one of them");
+}
+
+std::string start_of(gzFile file) {
+  std::string text(kReadBytes, '\0');
+  gzrewind(file);
+  text.resize(static_cast<size_t>(std::max(gzread(file, text.data(), kReadBytes), 0)));
+  return text;
 }
 }  // namespace
 
-Result<SourceFile> SourceFile::open(const std::string& path) {
-  const auto wrong = [&](const std::string& why) { return Error{ErrorCode::kInvalidArgument, path + ": " + why}; };
+Result<SourceFile::Part> SourceFile::open_part(const std::string& path) {
   std::error_code failed;
   const auto status = std::filesystem::status(path, failed);
-  if (failed) return wrong(failed.message());
-  if (is_directory(status)) return wrong(about_directory(path));
-  if (!is_regular_file(status)) return wrong("it is read twice, so it must be a regular file");
+  if (failed) return wrong_file(path, failed.message());
+  if (!is_regular_file(status)) return wrong_file(path, "it is read twice, so it must be a regular file");
+  Part part{path, std::filesystem::file_size(path, failed), {gzopen(path.c_str(), "rbe"), gzclose}};
+  if (!part.file) return wrong_file(path, std::generic_category().message(errno));
+  gzbuffer(part.file.get(), kReadBytes / 2);
+  return part;
+}
+
+Result<SourceFile> SourceFile::open(const std::string& path) {
+  std::error_code failed;
   SourceFile source;
-  source.path_ = path;
-  source.size_ = std::filesystem::file_size(path, failed);
-  source.file_.reset(gzopen(path.c_str(), "rbe"), gzclose);
-  if (!source.file_) return wrong(std::generic_category().message(errno));
-  gzbuffer(source.file_.get(), kReadBytes / 2);
+  source.listed_ = std::filesystem::is_directory(path, failed);
+  CAIRN_TRY(const std::string file, source.listed_ ? manifest_in(path) : Result<std::string>(path));
+  CAIRN_TRY(const Part part, open_part(file));
+  source.listed_ = source.listed_ || start_of(part.file.get()).starts_with("file ");
+  source.listed_ ? void() : source.parts_.push_back(part);
+  if (source.listed_) CAIRN_TRY_VOID(source.open_listed(part));
   return source;
 }
 
+// A line is "file NAME seq 1 type b". The base comes first, then the increments; history is left out.
+Result<void> SourceFile::open_listed(const Part& manifest) {
+  std::istringstream lines(start_of(manifest.file.get()));
+  for (std::string line; std::getline(lines, line);) {
+    if (line.empty() || line.starts_with('#')) continue;
+    std::map<std::string, std::string> fields;
+    std::istringstream words(line);
+    for (std::string name, value; words >> name >> std::quoted(value);) fields[name] = value;
+    const std::string &name = fields["file"], &type = fields["type"];
+    if (name.empty() || name.contains('/') || (type != "b" && type != "i" && type != "h"))
+      return wrong_file(manifest.path, "this line of the manifest is malformed: " + shown(line));
+    if (type == "h") continue;
+    const std::string path = std::filesystem::path(manifest.path).replace_filename(name);
+    std::error_code failed;
+    const bool packed = !std::filesystem::exists(path, failed) && std::filesystem::exists(path + ".gz", failed);
+    CAIRN_TRY(Part part, open_part(packed ? path + ".gz" : path));
+    parts_.insert(type == "b" ? parts_.begin() : parts_.end(), std::move(part));
+  }
+  return parts_.empty() ? wrong_file(manifest.path, "the manifest names no file") : Result<void>();
+}
+
 Result<void> SourceFile::read(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress) {
-  gzrewind(file_.get());
+  double all = 1, before = 0;
+  for (const Part& part : parts_) all += static_cast<double>(part.size);
   std::string space(kReadBytes, '\0');
-  const auto more = [&] {
-    const int got = gzread(file_.get(), space.data(), kReadBytes);
-    progress(static_cast<double>(gzoffset(file_.get())) / static_cast<double>(std::max<uint64_t>(size_, 1)));
-    return std::string_view(space).substr(0, static_cast<size_t>(std::max(got, 0)));
-  };
-  const Result<void> done = read_rdb(more, piece_bytes, sink);
-  int failure = Z_OK;
-  const std::string why = gzerror(file_.get(), &failure);  // begins with the path
-  if (failure != Z_OK) return Error{ErrorCode::kIoError, failure == Z_ERRNO ? why : why + ", says gzip"};
-  return done || done.error().code != ErrorCode::kCorruption ? done : with_context(done.error(), path_);
+  for (const Part& part : parts_) {
+    gzrewind(part.file.get());
+    const auto more = [&] {
+      const int got = gzread(part.file.get(), space.data(), kReadBytes);
+      progress((before + 1 + static_cast<double>(gzoffset(part.file.get()))) / all);
+      return std::string_view(space).substr(0, static_cast<size_t>(std::max(got, 0)));
+    };
+    const FilePlace place = !listed_                  ? FilePlace::kAlone
+                            : &part == &parts_.back() ? FilePlace::kLast
+                                                      : FilePlace::kInner;
+    const Result<void> done = read_rdb(more, piece_bytes, sink, place);
+    int failure = Z_OK;
+    const std::string why = gzerror(part.file.get(), &failure);  // begins with the path
+    if (failure != Z_OK) return Error{ErrorCode::kIoError, failure == Z_ERRNO ? why : why + ", says gzip"};
+    if (!done)
+      return listed_ || done.error().code == ErrorCode::kCorruption ? with_context(done.error(), part.path) : done;
+    before += static_cast<double>(part.size);
+  }
+  return {};
 }
 
 }  // namespace cairn::server::transfer

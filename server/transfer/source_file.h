@@ -1,9 +1,11 @@
-// A file that is read several times, gzipped or not. It stays open, so a newer dump may take its name meanwhile.
+// A file that is read several times, gzipped or not, or the append-only files of a manifest. They stay open, so a newer
+// dump may take their names meanwhile.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "server/transfer/piece.h"
 
@@ -13,15 +15,22 @@ namespace cairn::server::transfer {
 
 class SourceFile {
  public:
-  static Result<SourceFile> open(const std::string& path);
+  static Result<SourceFile> open(const std::string& path);  // also a manifest, or its directory
 
-  // From its start. `progress` gets the share of the file that has been read.
+  // From its start. `progress` gets the share that has been read.
   Result<void> read(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress);
 
  private:
-  std::string path_;
-  uint64_t size_ = 0;
-  std::shared_ptr<gzFile_s> file_;
+  struct Part {
+    std::string path;
+    uint64_t size = 0;
+    std::shared_ptr<gzFile_s> file;
+  };
+  static Result<Part> open_part(const std::string& path);
+  Result<void> open_listed(const Part& manifest);
+
+  std::vector<Part> parts_;
+  bool listed_ = false;  // by a manifest
 };
 
 }  // namespace cairn::server::transfer

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/checksum.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/lua/vm/engine.h"
 
@@ -65,6 +66,38 @@ Result<void> Survey::take(const Piece& piece) {
                                                                                       : check_absent(key);
 }
 
+Result<void> Survey::check(const Command& command, const Deed& deed) {
+  if (deed.kind == Deed::Kind::kUnknown) {
+    if (!choices_.skip_unsupported)
+      return refusal(command.text() + " is one that Cairn cannot take. --skip-unsupported leaves it out");
+    warn("left out: the command " + shown(command.words[0]));
+    return {};
+  }
+  size_t longest = 0, all = 4 * kItemBytes;
+  for (const std::string& word : command.words) {
+    longest = std::max(longest, word.size());
+    all += word.size() + kItemBytes / 4;
+  }
+  if (longest > facts_.argument_bytes || all > facts_.command_bytes)
+    return refusal(command.text() + " is above limits.value_max or limits.command_bytes");
+  if (deed.kind < Deed::Kind::kFlush) return {};
+  for (const uint64_t database : {deed.database, deed.other.value_or(deed.database)}) {
+    if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(check_database(database));
+  }
+  return {};
+}
+
+Result<void> Survey::take_command(const Command& command) {
+  const Deed deed = deed_of(command);
+  ++plan_.commands;
+  for (const std::string& word : command.words) plan_.digest = hash64(word, plan_.digest + command.database);
+  const auto first_number = [&](uint64_t database) -> uint64_t& {
+    return swapped_.try_emplace(database, database).first->second;
+  };
+  if (deed.kind == Deed::Kind::kSwap) std::swap(first_number(deed.database), first_number(deed.other.value_or(0)));
+  return check(command, deed);
+}
+
 Result<void> Survey::check_database(uint64_t database) {
   const auto chosen = choices_.databases.find(database);
   const uint64_t number = chosen == choices_.databases.end() ? database : chosen->second;
@@ -118,6 +151,9 @@ Result<void> Survey::unsupported(const Key* key, const std::string& what) {
 
 Result<Plan> Survey::finish() {
   CAIRN_TRY_VOID(target_.wait());
+  // Keys go at once to where the last SWAPDB leaves them.
+  for (const auto at_end = plan_.databases; const auto& [last, first] : swapped_)
+    plan_.databases[first] = at_end.at(last);
   if (plan_.libraries.empty() || choices_.existing == Existing::kReplace) return std::move(plan_);
   CAIRN_TRY(const auto present, libraries_of(target_));
   for (const auto& [name, text] : present) {

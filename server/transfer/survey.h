@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "server/transfer/piece.h"
+#include "server/transfer/deed.h"
 #include "server/transfer/target.h"
 
 namespace cairn::server::transfer {
@@ -22,12 +22,16 @@ struct Choices {
 
 // What the second pass must know beforehand.
 struct Plan {
-  std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices
+  std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices; before the first SWAPDB
   std::set<uint64_t> left_out;             // offsets of keys
   std::map<uint64_t, std::string> groups;  // of large streams, by their offsets: rdb::groups_payload()
   std::map<std::string, std::string> libraries;
   std::vector<std::string> scripts;
   uint64_t keys = 0, due = 0;
+  uint64_t commands = 0, digest = 0;  // a hash of them
+  uint64_t selected = 0;              // see Sink::take_selected()
+  bool exact_expiries = true,
+       exact_reads = true;                   // false: expiries, or the entries that groups have read, are not compared
   std::map<std::string, uint64_t> warnings;  // and how often each applies
 
   // Null: the key is left out.
@@ -48,10 +52,16 @@ class Survey final : public Sink {
       : target_(target), facts_(facts), choices_(choices), clock_(clock) {}
 
   Result<void> take(const Piece& piece) override;
+  Result<void> take_command(const Command& command) override;
+  void take_selected(uint64_t database) override { plan_.selected = database; }
   Result<void> take_code(Code kind, std::string_view text) override;
   Result<void> unsupported(const Key* key, const std::string& what) override;
   void warn(std::string_view text) override { ++plan_.warnings[std::string(text)]; }
   Result<Plan> finish();
+
+  // A running source has no end: its plan grows with each command.
+  Result<void> check(const Command& command, const Deed& deed);
+  const Plan& plan() const { return plan_; }
 
  private:
   Result<void> check_database(uint64_t database);
@@ -62,7 +72,8 @@ class Survey final : public Sink {
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
-  std::set<uint64_t> empty_;  // databases of the source that go to an empty one
+  std::map<uint64_t, uint64_t> swapped_;  // the number that each database had before the first SWAPDB
+  std::set<uint64_t> empty_;              // databases of the source that go to an empty one
 };
 
 }  // namespace cairn::server::transfer

@@ -242,6 +242,7 @@ void TabletImpl::count(std::move_only_function<void(Result<RowSum>)> done) {
 }
 
 uint64_t TabletImpl::dead_before_ms() const {
+  if (keeps_expired_.value_or(store_.options().keeps_expired)) return 0;
   const uint64_t grace_ms = store_.options().expired_grace_ms;
   const uint64_t ms =
       census_ ? std::min(applied_.time_ms, census_->awaited_from_ms(grace_ms * kMillisecond)) : applied_.time_ms;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -123,6 +124,11 @@ class Tablet {
   virtual void set_compression(Compression compression) = 0;
   // What strategies see: the runs of block rows, then the plain ones, each newest first. For the admin API and tests.
   virtual std::vector<SstableInfo> tables() const = 0;
+  // While this holds, compactions drop no plain row because it has expired.
+  void keep_expired(bool keeps) { keeps_expired_ = keeps; }
+
+ protected:
+  std::optional<bool> keeps_expired_;  // none: as the options of the store say
 };
 
 }  // namespace cairn::storage

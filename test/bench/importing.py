@@ -2,12 +2,15 @@
 """Measures `cairnd import` into three nodes, with files that redis-server writes.
 
   strings  keys a second beside `redis-cli --pipe` of the same SETs, through the same node; the median of runs that take turns
-  list     the importer's peak of memory beside the size of one list"""
+  list     the importer's peak of memory beside the size of one list
+  follow   SETs a second that a following import applies from its spool, beside `redis-cli --pipe` of the same"""
 import argparse
 import contextlib
 import os
 import random
+import signal
 import subprocess
+import tempfile
 import time
 from pathlib import Path
 from statistics import median
@@ -15,7 +18,7 @@ from typing import Iterator
 
 from data_types import MILLION, ask, cairn, status_mib  # It finds the modules below.
 from beside_redis import redis_port
-from cluster import BINARY, expect
+from cluster import BINARY, expect, wait_for
 from resp import encode
 
 
@@ -75,17 +78,52 @@ def long_list(mib: int) -> None:
               % (mib, peak * 2 ** 20 / os.path.getsize(dump), peak, time.monotonic() - began))
 
 
+def follow(keys: int, rounds: int) -> None:
+    """The importer stands still while the source takes the SETs. Below its rate of catching up, the lag does not grow."""
+    rng = random.Random(1)
+    ratios = []
+    with files_of(encode("SET", "key:%d" % i, rng.randbytes(50).hex()) for i in range(keys)) as (commands, _):
+        for _round in range(rounds):
+            with cairn(3) as cluster:
+                began = time.monotonic()
+                send(cluster.nodes[0].client, commands)
+                piped = keys / (time.monotonic() - began)
+            with cairn(3) as cluster, redis_port() as source, tempfile.TemporaryDirectory() as spool:
+                port = cluster.nodes[0].client
+                ask(source, "CONFIG", "SET", "repl-diskless-sync-delay", 0, "client-output-buffer-limit", "replica 0 0 0")
+                words = [BINARY, "import", "--to", "127.0.0.1:%d" % port, "--from", "redis://127.0.0.1:%d" % source, "--spool", spool]
+                with subprocess.Popen(words, stderr=subprocess.DEVNULL) as importer:
+                    try:
+                        for key in "copied", "followed":
+                            ask(source, "SET", key, 1)
+                            wait_for(lambda: ask(port, "EXISTS", key), "the importer", 60)
+                        importer.send_signal(signal.SIGSTOP)
+                        send(source, commands)
+                        ask(source, "SET", "last", 1)
+                        began = time.monotonic()
+                        importer.send_signal(signal.SIGCONT)
+                        wait_for(lambda: ask(port, "EXISTS", "last") and ask(port, "DBSIZE") == keys + 3, "the last key", 3600, 0.05)
+                        followed = keys / (time.monotonic() - began)
+                    finally:
+                        importer.kill()
+            print("  --pipe %.0f, followed %.0f SETs a second" % (piped, followed), flush=True)
+            ratios.append(followed / piped)
+    print("following %d SETs of 100 bytes / --pipe: %.2f (bar 0.25)" % (keys, median(ratios)))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("section", nargs="?", choices=("strings", "list"), help="default: both")
+    parser.add_argument("section", nargs="?", choices=("strings", "list", "follow"), help="default: all")
     parser.add_argument("--keys", type=int, default=2 * MILLION)
     parser.add_argument("--mib", type=int, default=500)
     parser.add_argument("--rounds", type=int, default=3)
     arguments = parser.parse_args()
-    if arguments.section != "list":
+    if arguments.section in (None, "strings"):
         strings(arguments.keys, arguments.rounds)
-    if arguments.section != "strings":
+    if arguments.section in (None, "list"):
         long_list(arguments.mib)
+    if arguments.section in (None, "follow"):
+        follow(arguments.keys, arguments.rounds)
 
 
 if __name__ == "__main__":

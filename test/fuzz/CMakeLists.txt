@@ -18,7 +18,8 @@ if(CAIRN_FUZZ)
   cairn_fuzz(search_fuzz cairn_server_core)
   cairn_fuzz(acl_fuzz cairn_server_core)
   cairn_fuzz(rdb_fuzz cairn_server_core)
-  target_sources(rdb_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/transfer/rdb_source.cc ${CMAKE_SOURCE_DIR}/server/transfer/piece.cc)
+  target_sources(rdb_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/transfer/rdb_source.cc ${CMAKE_SOURCE_DIR}/server/transfer/piece.cc
+    ${CMAKE_SOURCE_DIR}/server/transfer/aof_source.cc)
   # The framing of the peer protocol stands beside the sockets, but needs none.
   cairn_fuzz(peer_fuzz cairn_server_core OpenSSL::Crypto)
   target_sources(peer_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)

@@ -1,5 +1,5 @@
-// Any bytes as an RDB file. The size of the reads and of the pieces changes nothing, and RESTORE's reader takes every
-// payload that an import would send.
+// Any bytes as an RDB file or an append-only file. The size of the reads and of the pieces changes nothing, and
+// RESTORE's reader takes every payload that an import would send.
 #include <fmt/format.h>
 
 #include <cstdint>
@@ -24,6 +24,11 @@ struct Collector final : transfer::Sink {
     check(restores(rdb::check_footer(groups)->body, 11), "RESTORE refuses the groups of a stream");
     for (const std::string& item : piece.value.items) seen += fmt::format("{}:{}", item.size(), item);
     if (piece.last) seen += fmt::format("{} has {}\n", piece.key.text(), piece.through());
+    return {};
+  }
+  Result<void> take_command(const transfer::Command& command) override {
+    for (const std::string& word : command.words) seen += fmt::format("{}:{}", word.size(), word);
+    seen += command.text();
     return {};
   }
   std::string seen;

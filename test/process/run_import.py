@@ -71,7 +71,7 @@ def pairs(reply):
     return dict(zip(reply[::2], reply[1::2]))
 
 
-def value_of(client, key, field_expiries):
+def value_of(client, key, field_expiries, replayed):
     match client("TYPE", key):
         case b"string": return client("GET", key)
         case b"list": return client("LRANGE", key, 0, -1)
@@ -81,22 +81,24 @@ def value_of(client, key, field_expiries):
             fields = pairs(client("HGETALL", key))
             return fields, field_expiries and client("HPEXPIRETIME", key, "FIELDS", len(fields), *sorted(fields))
     stream = pairs(client("XINFO", "STREAM", key, "FULL", "COUNT", 0))
-    groups = [[*(group[name] for name in (b"name", b"last-delivered-id", b"entries-read", b"pending")),
-               [consumer[:4] for consumer in group[b"consumers"]]] for group in map(pairs, stream[b"groups"])]
+    groups = [[*(group[name] for name in (b"name", b"last-delivered-id", b"pending")), "reads" in replayed or group[b"entries-read"],
+               [consumer[:2 if "times" in replayed else 4] for consumer in group[b"consumers"]]] for group in map(pairs, stream[b"groups"])]
     return groups, [stream[name] for name in (b"entries", b"last-generated-id", b"max-deleted-entry-id", b"entries-added")]
 
 
-def content(client, field_expiries=False):
+def content(client, field_expiries=False, replayed=()):
+    """`replayed`: what commands do not bring along: the "times" of consumers, the "reads" of groups."""
     found = {"libraries": sorted(pairs(one)[b"library_code"] for one in client("FUNCTION", "LIST", "WITHCODE"))}
     for database in range(15, -1, -1):
         client("SELECT", database)
-        found.update(((database, key), (value_of(client, key, field_expiries), client("PEXPIRETIME", key))) for key in client("KEYS", "*"))
+        found.update(((database, key), (value_of(client, key, field_expiries, replayed), client("PEXPIRETIME", key)))
+                     for key in client("KEYS", "*"))
     return found
 
 
-def expect_equal(node, old, field_expiries=False):
+def expect_equal(node, old, field_expiries=False, replayed=()):
     with node.client_connection(120) as new:
-        ours, theirs = content(new, field_expiries), content(old, field_expiries)
+        ours, theirs = content(new, field_expiries, replayed), content(old, field_expiries, replayed)
     different = [key for key in ours.keys() | theirs.keys() if ours.get(key) != theirs.get(key)]
     expect(not different, "they differ in %s" % different[:5])
 
@@ -109,7 +111,7 @@ def recipe(workspace):
         cairnd("import", to(cluster.nodes[0]), file, code=2, says="CAIRN_PASSWORD")
         cairnd("import", to(cluster.nodes[0]), file, code=2, says="WRONGPASS", env={"CAIRN_PASSWORD": "another"})
         old("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-        section = Path(ROOT, "docs/operating/backups.md").read_text().split("\n## Moving in from Redis\n")[1]
+        section = Path(ROOT, "docs/operating/moving-in.md").read_text().split("\n## From an RDB file\n")[1]
         script = re.search(r"^```\n(.*?)^```$", section, re.M | re.S).group(1).replace("cairnd ", BINARY + " ")
         script = script.replace("OLD", "127.0.0.1 -p %d" % old.port).replace("CAIRN:6379", "127.0.0.1:%d" % cluster.nodes[0].client)
         done = subprocess.run(["bash", "-ec", script], capture_output=True, text=True, timeout=60, cwd=workspace.path,
@@ -173,12 +175,10 @@ def bad_input(workspace, step):
             refused(good[:at], "Nothing was written")
             if 9 <= at:
                 refused(good[:at] + bytes([good[at] ^ 4]) + good[at + 1:], "Nothing was written")
-        command = b"*1\r\n$4\r\nPING\r\n"
-        for data, says in ((command, "append-only file"), (good + command, "append-only file"), (b"hello", "no RDB file"), (b"BZh9", "bzip2"),
+        for data, says in ((b"hello", "no RDB file"), (b"BZh9", "bzip2"),
                            (gzip.compress(good)[:-3], "gzip"), (good[:good.index(b"\4zset") + 9], "key 'zset' of database 0 at byte ")):
             refused(data, says)
-        Path(workspace.sub("aof"), "appendonly.aof.manifest").touch()
-        for path, says in ((workspace.sub("aof"), "append-only files"), (workspace.path, "a directory"), ("/dev/null", "regular"), ("none", "No such")):
+        for path, says in ((workspace.path, "a directory"), ("/dev/null", "regular"), ("none", "No such")):
             cairnd("import", to(node), path, code=2, says=says)
         for option in "--db=3", "--db=3=nothing", "--timeout=0", "--user=ada":
             refused(good, option.split("=")[0], option, code=2)
@@ -317,8 +317,6 @@ def given_files(workspace, folder, settings):
             if old:
                 cairnd("verify", to(node), path)
                 expect_equal(node, old, not isinstance(old("HPEXPIRETIME", "none", "FIELDS", 1, "f"), Error))
-    for path in sorted(Path(folder).glob("*.aof*")):
-        cairnd("import", to(node), path, "--existing=replace", code=2 if path.is_dir() else 1, says="append-only")
 
 
 def main():

@@ -16,7 +16,8 @@ from cluster import BINARY, ROOT, Node, Runner, expect, free_base, wait_for
 
 # Recipes that need a service manager or containers, or that other tests are about.
 ELSEWHERE = {"installing: As a service: systemd": "run_package.py", "installing: Containers": "run_containers.py",
-             "configuration: Configuration": "run_configuration.py", "backups: Moving in from Redis": "run_import.py",
+             "configuration: Configuration": "run_configuration.py", "moving-in: From an RDB file": "run_import.py",
+             **{"moving-in: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
              **{"access: " + name: "run_roles.py" for name in ("Give roles", "Import users from Redis")},
              **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}
 PAGES_WITHOUT_RECIPES = ("admin-api", "console", "performance")

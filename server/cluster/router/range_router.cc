@@ -10,7 +10,7 @@
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
-#include "server/commands/expire_due.h"
+#include "server/commands/inner_commands.h"
 #include "server/commands/leaving.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"

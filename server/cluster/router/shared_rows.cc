@@ -9,6 +9,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/events.h"
+#include "server/commands/import.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
 
@@ -34,6 +35,8 @@ const Libraries& SharedRows::libraries() {
 void SharedRows::follow_directory() {
   messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
   KeyspaceChoices choices;
+  choices.imports = decode_imports(value(Name::kImports));
+  std::erase_if(choices.imports, [this](const auto& one) { return node_.directory.deleted(one.first); });
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (record.number != 0) choices.by_number[record.number] = id;
     for (const PrefixRule& rule : record.rules) {

@@ -77,6 +77,7 @@ Result<void> Shard::open() {
   options.expired_grace_ms = kExpiredGraceMs;
   options.classify = &classify_row;
   options.families = row_families();
+  options.keeps_expired = true;  // until follow_times()
   CAIRN_TRY(auto opened,
             storage::TabletStore::open(store_env, paths.manifest, paths.sstables, paths.snapshots, options));
   storage_.adopt(std::move(opened));
@@ -94,6 +95,7 @@ void Shard::directory_changed() {
   follow_slot_map();
   ranges_.stir();
   range_router_.outdate_logs();
+  const auto imports = hub_.keyspaces.imports;
   shared_rows_.follow_directory();
   follow_keyspaces();
   if (node_.directory_loaded) {
@@ -104,6 +106,9 @@ void Shard::directory_changed() {
     // A node that starts again has only the flushed rows until it hears a leader, and its site may be cut off.
     if (Replica* system = ranges_.find(kSystemRange); system != nullptr && !first) system->tablet().flush();
   }
+  // After a start it must know at once that compactions keep what has expired.
+  if (Replica* system = ranges_.find(kSystemRange); system != nullptr && imports != hub_.keyspaces.imports)
+    system->tablet().flush();
   ranges_.reconcile();
   driver_.touch_those_with_orders();
 }
@@ -143,9 +148,11 @@ void Shard::follow_durability(Replica& replica) {
 }
 
 void Shard::follow_times(Replica& replica) {
-  if (replica.range() == kSystemRange) return;
+  if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
+  const uint64_t import = node_.directory.import_of(replica.keyspace());
+  replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
-  replica.set_retention({record.retention_ms});
+  replica.set_retention({record.retention_ms, import});
   replica.tablet().set_windows(windows_of(replica.keyspace(), record));
 }
 

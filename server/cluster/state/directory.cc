@@ -6,6 +6,7 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "server/cluster/wire/address.h"
+#include "server/commands/import.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -17,7 +18,7 @@ constexpr char kRangeRow = 'r';
 constexpr char kSlotMapRow = 's';
 constexpr char kKeyspaceRow = 'k';
 constexpr char kIndexesRow = 'x';
-constexpr char kLibrariesRow = 'f';
+constexpr char kLibrariesRow = 'f', kImportsRow = 'i';
 constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u';
 constexpr size_t kDecisionsKept = 200;
@@ -177,6 +178,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
     case kIndexesRow: return apply_indexes({static_cast<uint32_t>(id)}, value);
     case kLibrariesRow:
+    case kImportsRow:
     case kUsersRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
@@ -295,6 +297,12 @@ void Directory::rebuild_nodes() {
 const sharding::RangeMap& Directory::range_map() const {
   if (!range_map_) range_map_.emplace(ranges_);
   return *range_map_;
+}
+
+uint64_t Directory::import_of(KeyspaceId keyspace) const {
+  const Imports imports = decode_imports(shared(kImportsRow).bytes);
+  const auto found = imports.find(keyspace);
+  return found != imports.end() ? import_number(found->second) : 0;
 }
 
 const Directory::Shared& Directory::shared(char key) const {

@@ -122,6 +122,7 @@ class Directory {
     uint64_t hash = 0;
   };
   const Shared& shared(char key) const;
+  uint64_t import_of(KeyspaceId keyspace) const;  // as in RowView
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;

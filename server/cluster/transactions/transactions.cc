@@ -264,8 +264,12 @@ TransactionAttempt::Plan Transactions::plan_for(const Group& group) {
 
 GroupEvaluation::Facts Transactions::facts_of(KeyspaceId keyspace) const {
   const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
-  GroupEvaluation::Facts facts{
-      {}, audience_, node_.level(), {record.retention_ms}, node_.options.replica, loop_.random() | 1};
+  GroupEvaluation::Facts facts{{},
+                               audience_,
+                               node_.level(),
+                               {record.retention_ms, node_.directory.import_of(keyspace)},
+                               node_.options.replica,
+                               loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;
   facts.keyspace.number = record.number;
   facts.indexes = node_.directory.indexes(keyspace).catalog;

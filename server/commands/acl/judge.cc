@@ -98,7 +98,7 @@ class Hearing {
     switch (needs_.unnamed) {
       case Needs::Unnamed::kNone: return true;
       case Needs::Unnamed::kAllKeys:
-        return prefix({}, kReads) &&
+        return prefix({}, command_.spec->session == SessionCommand::kImport ? kReadsAndWrites : kReads) &&
                (!selector_.databases() ||
                 std::ranges::all_of(scene_.databases_of_rules(), [&](uint32_t one) { return database(one); }));
       case Needs::Unnamed::kInterval:

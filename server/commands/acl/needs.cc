@@ -23,6 +23,7 @@ Needs::Channels channels_of(const CommandSpec& spec) {
 Needs::Unnamed unnamed_of(const CommandSpec& spec) {
   using enum Needs::Unnamed;
   if (reads_by_pattern(spec)) return kSortPatterns;
+  if (spec.session == SessionCommand::kImport) return kAllKeys;
   if (spec.form == CommandForm::kKeyInterval) return kInterval;
   if ((spec.flags & kOfIndexes) != 0) return spec.arity == 1 ? kNone : kIndex;
   return spec.place == CommandPlace::kEverywhere && (spec.categories & kAclTimeSeries) != 0 ? kAllKeys : kNone;
@@ -31,7 +32,7 @@ Needs::Unnamed unnamed_of(const CommandSpec& spec) {
 Needs::Databases databases_of(const Invocation& command) {
   using enum Needs::Databases;
   const CommandSpec& spec = *command.spec;
-  if (spec.form == CommandForm::kAllKeyspaces) return kAll;
+  if (spec.form == CommandForm::kAllKeyspaces || spec.session == SessionCommand::kImport) return kAll;
   if (spec.session == SessionCommand::kSelect) return kFirst;
   if (spec.session == SessionCommand::kSwapdb) return kFirstTwo;
   if (spec.name == "MOVE") return kSecond;

@@ -23,6 +23,7 @@ class Input {
   uint64_t offset() const { return received_ - rest_.size(); }
   bool at_end() { return rest_.empty() && !refill(); }
 
+  char peek() { return at_end() ? '\0' : rest_[0]; }
   std::string_view raw(size_t bytes);  // valid until the next read
   void skip(uint64_t bytes);
   uint8_t u8() { return fixed<uint8_t>(); }

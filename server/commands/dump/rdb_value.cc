@@ -361,11 +361,20 @@ std::string groups_payload(const std::map<std::string, StreamGroup>& groups) {
   return out;
 }
 
+std::string read_early_library(Input& in) {
+  const std::string name = in.text(), engine = in.text();
+  if (in.length() != 0) in.text();  // a description
+  return "#!" + engine + " name=" + name + "\n" + in.text();
+}
+
 std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max) {
   Input in(bytes);
   std::vector<std::string> texts;
-  for (size_t taken = 0; !in.at_end() && in.need(in.u8() == kLibrary);) {
-    taken += texts.emplace_back(in.text([&](size_t more) { return taken + more <= bytes_max; })).size();
+  for (size_t taken = 0; !in.at_end();) {
+    const uint8_t kind = in.u8();
+    in.need(kind == kLibrary || kind == kEarlyLibrary);
+    const auto admit = [&](size_t more) { return taken + more <= bytes_max; };
+    taken += texts.emplace_back(kind == kLibrary ? in.text(admit) : read_early_library(in)).size();
     in.need(taken <= bytes_max && in.long_texts() == 0);
   }
   return in.ok() ? std::optional(std::move(texts)) : std::nullopt;

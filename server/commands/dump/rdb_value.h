@@ -54,6 +54,9 @@ Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting
 // The payload of a stream with these groups, and without entries. XADD can then fill it from the lowest id on.
 std::string groups_payload(const std::map<std::string, StreamGroup>& groups);
 
+// Redis 7.0 wrote libraries so before its release. Returns the text in today's form.
+inline constexpr uint8_t kEarlyLibrary = 246;
+std::string read_early_library(Input& in);
 // The texts of the libraries in a payload of FUNCTION DUMP, without its footer. Without a value it is malformed.
 std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max);
 

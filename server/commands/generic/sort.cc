@@ -145,7 +145,7 @@ class Sort {
     if (field.empty() || key.meta().type() != ValueType::kHash) return text;
     const auto expiry = FieldExpiries(call_.ctx, key).find(field);
     if (!expiry) call_.rows_missing();
-    if (expiry == 0u || expiry > call_.ctx.rows.now_ms()) call_.take(find_text(call_.ctx, key, field, text));
+    if (expiry == 0u || expiry > call_.ctx.rows.expired_by_ms()) call_.take(find_text(call_.ctx, key, field, text));
     return text;
   }
 

@@ -53,7 +53,7 @@ class HashView {
   }
   // Of a field that exists. False: the time has passed, and the field is deleted.
   bool expire(std::string_view name, uint64_t ms) {
-    const bool lives = ms > call_.ctx.rows.now_ms();
+    const bool lives = ms > call_.ctx.rows.expired_by_ms();
     if (lives && !key_.exploded()) set({}, {.explode = true});
     lives ? set_expiry(name, ms) : erase(name);
     expiring_ = expiring_ || lives;

@@ -49,7 +49,7 @@ void StoredDocument::read_meta() {
 }
 
 void StoredDocument::delete_what_is_due() {
-  if (!found_ || !(meta_.is_due(ctx_.rows.now_ms()) || has_due_fields(ctx_, meta_))) return;
+  if (!found_ || !(meta_.is_due(ctx_.rows.expired_by_ms()) || has_due_fields(ctx_, meta_))) return;
   KeyAccess key(ctx_, key_);
   take(load_key(ctx_, key));
   if (state_ == State::kRead) read_meta();

@@ -26,7 +26,7 @@ class StoredDocument final : public search::Document {
   const std::string& key_prefix() const { return key_prefix_; }
   bool is(ValueType type) const { return found_ && meta_.type() == type; }
   bool is_one_live_row() const {
-    return state_ == State::kRead && !(found_ && (meta_.is_exploded() || meta_.is_due(ctx_.rows.now_ms())));
+    return state_ == State::kRead && !(found_ && (meta_.is_exploded() || meta_.is_due(ctx_.rows.expired_by_ms())));
   }
   bool belongs_to(const search::Definition& index) const;
   // With kTakenTerm or kLeftOutTerm, or both if an expiry may make it sound. It has none if it does not belong to the

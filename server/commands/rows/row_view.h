@@ -162,6 +162,7 @@ class RowView {
   // Milliseconds since 1970 by the leader, never before the newest applied entry. Expiry is judged and
   // stamped by it.
   virtual uint64_t now_ms() const = 0;
+  uint64_t expired_by_ms() const { return importing ? 0 : now_ms(); }  // The source of an import says what expires.
   // A number drawn evenly from all. The same ones when the evaluation is run again; only effects are replicated.
   virtual uint64_t random() = 0;
 
@@ -182,6 +183,9 @@ class RowView {
   uint32_t level = kBuildLevel;                      // of the cluster
   const indexing::Catalog* catalog = nullptr;        // null: the keyspace has never had an index
   RowSteps* steps = nullptr;                         // in a convergent range
+
+  uint64_t import = 0;     // import_number() of the one that the keyspace follows; 0: none
+  bool importing = false;  // It follows one, and this evaluation may write.
 
   // The keyspace says how time series are kept.
   uint64_t retention_ms = 0;                      // by the range's clock; 0: for ever

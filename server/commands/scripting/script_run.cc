@@ -4,6 +4,7 @@
 
 #include "server/commands/acl/judge.h"
 #include "server/commands/databases.h"
+#include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
@@ -138,6 +139,7 @@ class ScriptRun final : private lua::Host {
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
+    if (bars_writes(ctx_.rows) && (flags & kWrite) != 0) return std::string(kFollowsImport);
     return {};
   }
 

@@ -11,6 +11,7 @@
 #include "server/commands/hash/hash_commands.h"
 #include "server/commands/hash/hash_expiry_commands.h"
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
+#include "server/commands/import.h"
 #include "server/commands/index/index_commands.h"
 #include "server/commands/list/list_commands.h"
 #include "server/commands/messages/message_commands.h"
@@ -52,6 +53,7 @@ constexpr auto kFamilies = std::to_array<Family>({
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},
     {"connection", kOnceCommands, kTogetherLevel},
+    {"server", kImportCommands, kTransferLevel},
     {"string", kSiblingCommands, kProtocolsLevel},
     {"timeseries", kSeriesCommands, kSeriesLevel},
     {"timeseries", kSearchCommands, kSeriesLevel},
@@ -147,7 +149,8 @@ const CommandSpec* find_command(std::string_view name) {
 
 const CommandSpec* find_queued_command(std::string_view name) {
   if (!is_internal(name)) return find_command(name);
-  for (const CommandSpec* spec : {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand, &kTokenCommand}) {
+  for (const CommandSpec* spec :
+       {&kScriptCommand, &kScriptDeletingCommand, &kScriptReadingCommand, &kTokenCommand, &kImportStepCommand}) {
     if (spec->name == name) return spec;
   }
   return nullptr;

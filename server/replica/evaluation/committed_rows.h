@@ -101,6 +101,7 @@ class ReplicaView : public RowView {
   }
   void set_retention(Retention retention) {
     retention_ms = retention.ms;
+    import = retention.import;
     block_period_ms = retention.block_period_ms();
   }
 };

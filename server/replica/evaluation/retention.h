@@ -10,7 +10,8 @@ struct Retention {
   static constexpr uint64_t kShares = 16;  // A window, and at most a block, spans one of so many.
   static constexpr uint64_t kBlockPeriodMsMax = uint64_t{2} * 60 * 60 * 1000;
 
-  uint64_t ms = 0;  // 0: for ever
+  uint64_t ms = 0;      // 0: for ever
+  uint64_t import = 0;  // as in RowView. While it follows one, it keeps what has expired.
 
   uint64_t block_period_ms() const { return ms == 0 ? kBlockPeriodMsMax : std::min(kBlockPeriodMsMax, ms / kShares); }
   uint64_t usual_window_ms() const { return ms / kShares; }

@@ -32,6 +32,7 @@ void copies_now(const OwnCall& call) {
 }
 
 constexpr OwnCommand kNodeAnswers[] = {
+    {"CAIRN.IMPORT", answer_import},
     {"COMMAND", [](const OwnCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
     {"INFO", info},
     {"LATENCY", answer_latency},

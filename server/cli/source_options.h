@@ -1,0 +1,12 @@
+// The way to a running Redis or Valkey, as the options of `import` and `verify` name it.
+#pragma once
+
+#include "server/cli/parts/command.h"
+#include "server/transfer/live/source_client.h"
+
+namespace cairn::server {
+
+std::vector<CliArgument> source_options();  // --from, and those of its login and TLS
+Result<transfer::SourceAccess> source_of_options(const CliInput& input, uint64_t patience_s);
+
+}  // namespace cairn::server

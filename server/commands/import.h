@@ -1,0 +1,52 @@
+// CAIRN.IMPORT, and a keyspace that follows an import (docs/internals/decisions/imports.md).
+#pragma once
+
+#include <array>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+inline constexpr std::string_view kFollowsImport =
+    "READONLY the keyspace follows an import. It takes writes after `cairnd import --switch` or `--abort`";
+inline constexpr std::string_view kOtherImport =
+    "TRYAGAIN the keyspace does not follow this import; the command was not applied";
+
+// clang-format off
+inline constexpr auto kImportCommands = std::to_array<CommandSpec>({
+    {.name = "CAIRN.IMPORT", .arity = -2, .flags = kAdmin | kNoScript | kNeedsRules, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kImport,
+     .arguments = "action [arg]...", .summary = "Takes the writes of `cairnd import`, each of them once", .since = "7.0.0",
+     .differs = "Not in Redis. [Imports](../internals/decisions/imports.md)"},
+});
+// clang-format on
+
+// A row of the system range: the id of the import that each keyspace follows.
+using Imports = std::map<KeyspaceId, std::string>;
+std::string encode_imports(const Imports& imports);
+Imports decode_imports(std::string_view row);
+uint64_t import_number(std::string_view id);  // stands for it in steps and rows; never 0
+
+// It is never run: EXEC takes it for its ImportStep.
+extern const CommandSpec kImportStepCommand;
+
+// It stands before the one command of an EXEC.
+struct ImportStep {
+  std::string_view key;  // key_of_slot(): the row with the slot's offset lies among its rows
+  uint64_t import = 0;
+  uint64_t previous = 0, offset = 0;  // offset 0: the command only reads, and always runs
+
+  static std::string_view key_of_slot(uint16_t slot);
+  std::string encode() const;
+  static std::optional<ImportStep> decode(std::string_view command);
+};
+
+// Before the command runs. It answers if that has run already, or must not run yet. Else it notes the offset.
+std::optional<EvalStatus> take_step(EvalContext& ctx, const ImportStep& step);
+
+inline bool bars_writes(const RowView& rows) { return rows.import != 0 && !rows.importing; }
+
+}  // namespace cairn::server

@@ -1,0 +1,96 @@
+// The forms of CAIRN.IMPORT that say which keyspace follows which import.
+#include <algorithm>
+
+#include "consensus/protocol.h"
+#include "server/commands/databases.h"
+#include "server/commands/import.h"
+#include "server/session/own_commands.h"
+
+namespace cairn::server {
+namespace {
+constexpr size_t kImportIdBytesMax = 128;
+
+// `edit` returns an error, or nothing.
+void change_imports(SessionHub& hub, std::function<std::string(Imports&)> edit, ReplyDone done) {
+  const auto change = [edit = std::move(edit)](std::string_view row) -> Result<std::string> {
+    Imports imports = decode_imports(row);
+    if (std::string error = edit(imports); !error.empty()) return Error{ErrorCode::kInvalidArgument, std::move(error)};
+    return encode_imports(imports);
+  };
+  hub.shared->change(SharedValues::Name::kImports, change, std::move(done));
+}
+
+// For each database: its number, the number of its keyspace, and the id of its import or an empty text.
+std::string list_imports(CommandSink& sink) {
+  const KeyspaceChoices& choices = sink.hub().keyspaces;
+  std::map<uint32_t, KeyspaceId> all = choices.by_number;
+  for (uint32_t number = 0; number < (has_databases(sink) ? kDatabases : 1U); ++number) all[number] = {};
+  std::string text;
+  RespWriter reply(text, 2);
+  reply.array(all.size());
+  for (const auto& [number, keyspace] : all) {
+    const auto followed = choices.imports.find(keyspace);
+    reply.array(3);
+    reply.integer(number);
+    reply.integer(is_default(keyspace) ? 0 : number);
+    reply.bulk(followed != choices.imports.end() ? followed->second : "");
+  }
+  return text;
+}
+
+void follow_import(CommandSink& sink, const std::string& id, const std::string& database, const ReplyDone& done) {
+  const std::optional<Selection> selected = find_selection(sink, database);
+  if (!selected) return done("-" + std::string(kNoSuchDatabase) + "\r\n");
+  const KeyspaceId keyspace = selected->keyspace;
+  SessionHub& hub = sink.hub();
+  if (is_vacant(keyspace)) {
+    return hub.shared->fill_vacancy(selected->number, [&sink, id, database, done](std::string_view reply) {
+      reply.starts_with('-') ? done(reply) : follow_import(sink, id, database, done);
+    });
+  }
+  if (is_ordered(keyspace) || consensus::is_convergent(keyspace))
+    return done("-ERR an ordered or convergent keyspace cannot follow an import\r\n");
+  if (std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
+    return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
+  const auto edit = [=](Imports& imports) {
+    return imports.emplace(keyspace, id).first->second == id ? "" : "ERR the keyspace follows another import";
+  };
+  change_imports(hub, edit, done);
+}
+
+// With an empty `next` the import ends.
+void rename_import(SessionHub& hub, const std::string& id, const std::string& next, ReplyDone done) {
+  const auto edit = [=](Imports& imports) {
+    for (auto& [keyspace, followed] : imports) followed = followed == id ? next : followed;
+    std::erase_if(imports, [](const auto& one) { return one.second.empty(); });
+    return "";
+  };
+  change_imports(hub, edit, std::move(done));
+}
+}  // namespace
+
+void answer_import(const OwnCall& call) {
+  const Argv argv = call.argv;
+  const auto is = [&](std::string_view action, size_t words) {
+    return argv.size() == words && equals_ignoring_case(argv[1], action);
+  };
+  if (call.late == nullptr || call.hub.shared == nullptr)
+    return call.reply.error("ERR CAIRN.IMPORT cannot be part of a transaction");
+  if (is("LIST", 2)) {
+    return call.answer_later([&sink = call.sink](ReplyDone done) {
+      sink.hub().shared->learn_keyspaces([&sink, done = std::move(done)](std::string_view reply) {
+        reply.starts_with('-') ? done(reply) : done(list_imports(sink));
+      });
+    });
+  }
+  const bool follows = is("FOLLOW", 4);
+  if (!follows && !is("RENAME", 4) && !is("END", 3)) return call.reply.error(kSyntaxError);
+  const auto is_odd = [](std::string_view word) { return word.empty() || word.size() > kImportIdBytesMax; };
+  if (std::ranges::any_of(argv.subspan(2), is_odd)) return call.reply.error("ERR an import's id has 1 to 128 bytes");
+  call.answer_later([&sink = call.sink, follows, id = std::string(argv[2]),
+                     more = std::string(argv.size() > 3 ? argv[3] : "")](ReplyDone done) {
+    follows ? follow_import(sink, id, more, done) : rename_import(sink.hub(), id, more, std::move(done));
+  });
+}
+
+}  // namespace cairn::server

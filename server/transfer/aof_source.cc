@@ -1,0 +1,65 @@
+#include "server/transfer/aof_source.h"
+
+#include <fmt/format.h>
+
+#include "server/commands/command.h"
+#include "server/resp/number.h"
+
+namespace cairn::server::transfer {
+namespace {
+constexpr int64_t kBulkBytesMax = int64_t{512} << 20;  // as in Redis
+
+// "*3\r\n" or "$5\r\n". What has ended too early leaves no fault.
+int64_t read_count(rdb::Input& in, char kind, int64_t least) {
+  std::string line;
+  while (in.ok() && !line.ends_with("\r\n") && in.need(line.size() < 24 && (line.empty() || line[0] == kind)))
+    line += in.raw(1);
+  int64_t count = 0;
+  const bool good = line.size() > 3 && parse_integer(std::string_view(line).substr(1, line.size() - 3), count);
+  return in.need(good && count >= least && count <= kBulkBytesMax) ? count : 0;
+}
+
+std::vector<std::string> read_command_words(rdb::Input& in) {
+  std::vector<std::string> words;
+  for (int64_t left = read_count(in, '*', 1); left > 0 && in.ok(); --left) {
+    const auto bytes = static_cast<size_t>(read_count(in, '$', 0));
+    if (in.ok()) words.emplace_back(in.raw(bytes));
+    if (in.ok()) in.need(in.raw(2) == "\r\n");
+  }
+  return words;
+}
+}  // namespace
+
+Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink) {
+  const uint64_t shift = at.offset - in.offset();
+  uint64_t database = at.database;
+  std::vector<Command> held;
+  bool in_transaction = false;
+  while (at.offset <= until && !in.at_end()) {
+    Command command{database, {}, shift + in.offset()};
+    const bool remark = in.peek() == '#';
+    while (remark && in.ok() && in.u8() != '\n') continue;
+    if (!remark) command.words = read_command_words(in);
+    const auto is = [&](std::string_view name) { return !remark && equals_ignoring_case(command.words[0], name); };
+    int64_t number = 0;
+    if (in.ok() && is("SELECT"))
+      in.need(command.words.size() == 2 && parse_integer(command.words[1], number) && number >= 0);
+    if (!in.fault().empty())
+      return Error{ErrorCode::kCorruption, fmt::format("the command at byte {} is malformed", command.offset)};
+    if (!in.ok()) break;
+    if (is("SELECT")) {
+      database = static_cast<uint64_t>(number);
+    } else if (is("MULTI") || is("EXEC")) {
+      in_transaction = is("MULTI");
+    } else if (!remark) {
+      held.push_back(std::move(command));
+    }
+    if (in_transaction) continue;
+    for (const Command& whole : held) CAIRN_TRY_VOID(sink.take_command(whole));
+    held.clear();
+    at = {shift + in.offset(), database};
+  }
+  return {};
+}
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,101 @@
+#include "server/transfer/live/live_comparison.h"
+
+#include <unistd.h>
+
+#include <ranges>
+
+#include "server/transfer/live/scan_source.h"
+
+namespace cairn::server::transfer {
+namespace {
+// A key differs if it did so at each of these looks, and the source has not changed it around the last few.
+constexpr int kFurtherLooks = 5, kQuietLooks = 3;
+
+// An import is a replica without a port, and acknowledges what the cluster has.
+Result<void> await_imports(const LiveJob& job) {
+  CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(job.source, job.source.address));
+  const Instant deadline = job.clock.now() + job.source.patience_s * kSecond;
+  for (const SourceShard& shard : shards) {
+    CAIRN_TRY(SourceClient client, SourceClient::open(job.source, shard.addresses[0]));
+    CAIRN_TRY(std::string info, client.info("replication"));
+    const auto is_behind = [wanted = info_number(info, "master_repl_offset:")](const auto& part) {
+      const std::string_view line(part);
+      return line.contains(",port=0,state=online") && info_number(line, "offset=") < wanted;
+    };
+    while (std::ranges::any_of(std::views::split(info, '\n'), is_behind)) {
+      if (job.clock.now() >= deadline) return Error{ErrorCode::kUnavailable, "the import is too far behind to compare"};
+      ::usleep(10'000);
+      CAIRN_TRY(info, client.info("replication"));
+    }
+  }
+  return {};
+}
+
+class LiveComparison {
+ public:
+  explicit LiveComparison(const LiveJob& job) : job_(job) {}
+
+  Result<LiveVerdict> run() {
+    CAIRN_TRY(Scanned scanned, scan_source(job_.source, job_.spool, job_.clock));
+    if (!scanned.exact_expiries)
+      job_.tell("warning: expiries are not compared, for the source is older than Redis 7.0");
+    CAIRN_TRY_VOID(compare(scanned, nullptr));
+    std::map<KeyName, int> quiet;
+    for (int look = 0; !differing_.empty(); ++look) {
+      std::vector<KeyName> names;
+      for (const auto& [key, line] : differing_) names.emplace_back(of_source_.at(key.first), key.second);
+      std::map<KeyName, uint64_t> before = std::move(scanned.prints);
+      CAIRN_TRY(scanned, scan_source(job_.source, job_.spool, job_.clock, &names));
+      for (const KeyName& name : names) {
+        const auto now = scanned.prints.find(name);
+        const bool same = look > 0 && before[name] == (now != scanned.prints.end() ? now->second : 0);
+        quiet[name] = same ? quiet[name] + 1 : 0;
+      }
+      if (look == kFurtherLooks) break;
+      CAIRN_TRY_VOID(compare(scanned, &names));
+    }
+    for (const auto& [key, line] : differing_) {
+      const bool certain = quiet[{of_source_.at(key.first), key.second}] >= kQuietLooks;
+      certain ? verdict_.differences.push_back(line) : void(++verdict_.restless);
+    }
+    return verdict_;
+  }
+
+ private:
+  Result<void> compare(Scanned& scanned, const std::vector<KeyName>* only) {
+    const auto pass = [&](Sink& sink) { return scanned.file.read(job_.facts.piece_bytes(), sink, [](double) {}); };
+    CAIRN_TRY_VOID(await_imports(job_));
+    Survey survey(job_.target, job_.facts, job_.choices, job_.clock);
+    CAIRN_TRY_VOID(pass(survey));
+    CAIRN_TRY(Plan plan, survey.finish());
+    plan.exact_expiries = scanned.exact_expiries;
+    plan.exact_reads = false;  // Redis 7.0 does not tell its replicas.
+    const Comparison::Differing before = std::exchange(differing_, {});
+    Comparison comparison(job_.target, plan, job_.clock,
+                          [&](const std::string& line) { verdict_.differences.push_back(line); });
+    comparison.collect_in(differing_);
+    CAIRN_TRY_VOID(pass(comparison));
+    if (only == nullptr) {
+      if (plan.databases.empty()) plan.databases[0] = 0;
+      for (const auto& [own, database] : plan.databases) of_source_[database] = own;
+      for (const auto& [text, times] : plan.warnings) job_.tell("warning: " + text);
+      verdict_.keys = plan.keys;
+      return comparison.finish();
+    }
+    for (const auto& [key, line] : before) {
+      if (!scanned.prints.contains({of_source_.at(key.first), key.second}))
+        CAIRN_TRY_VOID(comparison.expect_absent(key));
+    }
+    return job_.target.wait();
+  }
+
+  const LiveJob& job_;
+  LiveVerdict verdict_;
+  Comparison::Differing differing_;
+  std::map<uint64_t, uint64_t> of_source_;  // the source's database for each of the cluster
+};
+}  // namespace
+
+Result<LiveVerdict> compare_live(const LiveJob& job) { return LiveComparison(job).run(); }
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,272 @@
+#include "server/transfer/live/live_import.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <deque>
+#include <random>
+
+#include "base/checksum.h"
+#include "server/transfer/cluster_sink.h"
+#include "server/transfer/live/source_link.h"
+#include "server/transfer/rdb_source.h"
+
+namespace cairn::server::transfer {
+namespace {
+constexpr uint64_t kRoundBytes = 4U << 20;
+constexpr uint64_t kCommandPositions = uint64_t{1} << 48;  // those of the full copy lie below
+constexpr useconds_t kIdleUs = 2000;
+
+// Errors with kNotFound ask for a new full copy. Other parts have that code for other reasons.
+Result<void> without_new_copy(Result<void> done) {
+  if (!done && done.error().code == ErrorCode::kNotFound) done.error().code = ErrorCode::kUnsupported;
+  return done;
+}
+
+// One master's way from its spool into the cluster.
+class ShardFeed final : private Sink {
+ public:
+  ShardFeed(const LiveJob& job, Following& following, const SourceShard& shard, Spool& spool)
+      : job_(job),
+        following_(following),
+        whole_source_(shard.slots.all()),
+        spool_(spool),
+        survey_(job.target, job.facts, job.choices, job.clock),
+        replay_(job.target, following, survey_.plan(), shard.slots),
+        link_(job.source, shard.addresses, spool, job.clock) {}
+
+  Result<void> check_copy() {
+    for (; spool_.state().history.empty(); ::usleep(kIdleUs)) CAIRN_TRY_VOID(link_.outcome());
+    if (spool_.state().applied.offset != 0) return {};
+    job_.tell(fmt::format("checking a full copy of {} bytes", spool_.state().copy_bytes));
+    CAIRN_TRY_VOID(read_copy(survey_));
+    for (const auto& [own, database] : survey_.plan().databases) CAIRN_TRY_VOID(following_.check(database));
+    return {};
+  }
+
+  Result<void> apply_copy() {
+    const Plan& plan = survey_.plan();
+    if (spool_.state().applied.offset != 0) return {};
+    CAIRN_TRY_VOID(ClusterSink(job_.target, plan, Existing::kReplace, job_.clock, "").load_code());
+    CAIRN_TRY_VOID(read_copy(replay_));
+    CAIRN_TRY_VOID(job_.target.wait());
+    spool_.set_applied({spool_.state().copy_bytes, plan.selected});
+    job_.tell(fmt::format("imported {} keys", plan.keys + plan.due));
+    return spool_.save();
+  }
+
+  // True: it has sent something. When the cluster has answered, call settle().
+  Result<bool> send_some() {
+    for (const auto& [text, times] : survey_.plan().warnings) {
+      if (warned_.insert(text).second) job_.tell("warning: " + text);
+    }
+    sent_ = spool_.state().applied;
+    const uint64_t from = sent_.offset, size = spool_.size();
+    if (size > (arrivals_.empty() ? from : arrivals_.back().first)) arrivals_.emplace_back(size, job_.clock.now());
+    Result<void> read;
+    rdb::Input in(spool_.reader(from, size, read));
+    const Result<void> done = read_commands(in, sent_, from + kRoundBytes, *this);
+    CAIRN_TRY_VOID(read ? done : read);
+    if (sent_.offset == from) CAIRN_TRY_VOID(link_.outcome());
+    return sent_.offset != from;
+  }
+
+  void settle(Lag& lag) {
+    spool_.set_applied(sent_);
+    while (!arrivals_.empty() && arrivals_.front().first <= sent_.offset) arrivals_.pop_front();
+    lag.bytes += spool_.size() - sent_.offset;
+    if (!arrivals_.empty()) lag.time = std::max(lag.time, job_.clock.now() - arrivals_.front().second);
+    lag.connected = lag.connected && link_.connected();
+  }
+
+ private:
+  Result<void> read_copy(Sink& sink) {
+    Result<void> read;
+    const Result<void> done =
+        read_rdb(spool_.reader(0, spool_.state().copy_bytes, read), job_.facts.piece_bytes(), sink);
+    return without_new_copy(read ? done : read);
+  }
+
+  Result<void> take(const Piece& /*piece*/) override { return {}; }  // only commands come here
+  Result<void> take_command(const Command& command) override {
+    using enum Deed::Kind;
+    const Deed deed = deed_of(command);
+    if (deed.kind == kSwap || (!whole_source_ && (deed.kind == kFlush || deed.kind == kFlushAll)))
+      return Error{ErrorCode::kNotFound, "the source has run " + shown(command.words[0])};
+    CAIRN_TRY_VOID(without_new_copy(survey_.check(command, deed)));
+    return without_new_copy(replay_.apply(command, deed, kCommandPositions + command.offset));
+  }
+
+  const LiveJob& job_;
+  Following& following_;
+  const bool whole_source_;
+  Spool& spool_;
+  Survey survey_;
+  Replay replay_;
+  CommandsRead sent_;
+  std::deque<std::pair<uint64_t, Instant>> arrivals_;  // when the spool was first seen with each size
+  std::set<std::string> warned_;
+  SourceLink link_;
+};
+
+class LiveImport {
+ public:
+  LiveImport(const LiveJob& job, std::optional<uint64_t> pause_s, const std::function<void(Lag)>& show)
+      : job_(job), pause_s_(pause_s), show_(show) {}
+
+  Result<void> run() {
+    CAIRN_TRY(shards_, shards_of(job_.source, job_.source.address));
+    CAIRN_TRY_VOID(make_spool_directory(job_.spool));
+    for (size_t i = 0; i < shards_.size(); ++i) {
+      CAIRN_TRY(spools_.emplace_back(), Spool::open(fmt::format("{}/shard-{}", job_.spool, i)));
+    }
+    CAIRN_TRY(Following following, Following::open(job_.target, name()));
+    CAIRN_TRY_VOID(following.flush({}, 1));  // if it was interrupted while it began again
+    CAIRN_TRY_VOID(check_databases(following));
+    bool fits = true;
+    for (size_t i = 0; i < shards_.size(); ++i) fits = fits && spools_[i]->state().run == run_of(following, i);
+    std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
+    for (;; fits = false) {
+      if (!why.empty()) {
+        job_.tell(why + ". The import empties its keyspaces, and begins again with a full copy");
+        CAIRN_TRY_VOID(following.begin_again());
+      }
+      for (size_t i = 0; !fits && i < shards_.size(); ++i) CAIRN_TRY_VOID(spools_[i]->reset(run_of(following, i)));
+      const Result<void> done = follow(following);
+      if (done) break;
+      if (done.error().code != ErrorCode::kNotFound) return done;
+      why = done.error().message;
+    }
+    CAIRN_TRY_VOID(following.end());
+    for (const auto& spool : spools_) spool->remove();
+    ::rmdir(job_.spool.c_str());
+    return {};
+  }
+
+ private:
+  // Only who has the spool can go on with an import.
+  std::string name() const {
+    const std::string run = spools_[0]->state().run;
+    std::random_device chance;
+    return run.starts_with("live") ? run.substr(0, run.find('-')) : fmt::format("live{:08x}{:08x}", chance(), chance());
+  }
+
+  // Before the source has the work of a full copy.
+  Result<void> check_databases(Following& following) const {
+    CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
+    CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
+    const auto& chosen = job_.choices.databases;
+    for (const uint64_t own : databases) CAIRN_TRY_VOID(following.check(chosen.contains(own) ? chosen.at(own) : own));
+    return {};
+  }
+
+  // With all that the positions depend on.
+  std::string run_of(const Following& following, size_t shard) const {
+    std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.piece_bytes());
+    for (const auto& [from, to] : job_.choices.databases) facts += fmt::format(" {}={}", from, to);
+    return fmt::format("{}-{:x}", following.run(), hash64(facts));
+  }
+
+  Result<void> follow(Following& following) {
+    std::deque<ShardFeed> feeds;
+    for (size_t i = 0; i < shards_.size(); ++i) feeds.emplace_back(job_, following, shards_[i], *spools_[i]);
+    for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());
+    for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.apply_copy());
+    last_offsets_.clear();
+    for (Instant next_look = 0;;) {
+      bool busy = false;
+      for (ShardFeed& feed : feeds) {
+        CAIRN_TRY(const bool sent, feed.send_some());
+        busy = busy || sent;
+      }
+      CAIRN_TRY_VOID(job_.target.wait());
+      Lag lag;
+      for (ShardFeed& feed : feeds) feed.settle(lag);
+      show_(lag);
+      if (pause_s_ && last_offsets_.empty() && lag.connected && lag.bytes < kRoundBytes / 4) CAIRN_TRY_VOID(pause());
+      if (has_all()) return check_switch();
+      if (job_.clock.now() >= next_look) {
+        for (const auto& spool : spools_) CAIRN_TRY_VOID(spool->save());
+        if (const Result<void> looked = look_at_slots(); !looked && looked.error().code == ErrorCode::kInUse)
+          return looked;
+        next_look = job_.clock.now() + kSecond;
+      }
+      if (!busy) ::usleep(kIdleUs);
+    }
+  }
+
+  // Learns who the masters are now. kInUse: a slot has another shard.
+  Result<void> look_at_slots() {
+    Result<std::vector<SourceShard>> present = Error{};
+    for (const SourceShard& shard : shards_) {
+      for (size_t i = 0; i < shard.addresses.size() && !present; ++i)
+        present = shards_of(job_.source, shard.addresses[i]);
+    }
+    CAIRN_TRY_VOID(present);
+    if (!std::ranges::equal(*present, shards_, {}, &SourceShard::slots, &SourceShard::slots))
+      return Error{ErrorCode::kInUse, std::string(kSlotHasMoved)};
+    shards_ = std::move(*present);
+    return {};
+  }
+
+  Result<std::string> replication_of(const SourceShard& shard, bool pauses) {
+    CAIRN_TRY(SourceClient master, SourceClient::open(job_.source, shard.addresses[0]));
+    CAIRN_TRY(std::string info, master.info("replication"));
+    if (!info.contains("role:master"))
+      return Error{ErrorCode::kInvalidArgument, shard.addresses[0] + " is a replica. --switch needs its master"};
+    if (!pauses) return info;
+    auto paused = master.call({"CLIENT", "PAUSE", std::to_string(pause_s_.value_or(0) * 1000), "WRITE"});
+    if (!paused) paused.error().message += ". Stop its writes yourself, and add --pause 0";
+    CAIRN_TRY_VOID(paused);
+    return master.info("replication");
+  }
+
+  Result<void> pause() {
+    CAIRN_TRY_VOID(look_at_slots());
+    const uint64_t seconds = pause_s_.value_or(0);
+    const auto until = static_cast<std::time_t>(job_.clock.wall_ms() / 1000 + seconds);
+    pause_ends_ = seconds == 0 ? kNever : job_.clock.now() + seconds * kSecond;
+    for (const SourceShard& shard : shards_) {
+      CAIRN_TRY(const std::string info, replication_of(shard, seconds != 0));
+      last_offsets_.push_back(info_number(info, "master_repl_offset:"));
+    }
+    if (seconds != 0) job_.tell(fmt::format("the source takes no writes until {:%F %T} UTC", fmt::gmtime(until)));
+    return {};
+  }
+
+  bool has_all() const {
+    for (size_t i = 0; i < last_offsets_.size(); ++i) {
+      const Spool::State state = spools_[i]->state();
+      if (state.at_source(state.applied.offset) < last_offsets_[i]) return false;
+    }
+    return !last_offsets_.empty();
+  }
+
+  // The offsets must be those of the history that was followed, and the pause must have lasted.
+  Result<void> check_switch() {
+    CAIRN_TRY_VOID(look_at_slots());
+    for (size_t i = 0; i < shards_.size(); ++i) {
+      CAIRN_TRY(const std::string info, replication_of(shards_[i], false));
+      if (info.contains("master_replid:") && !info.contains("master_replid:" + spools_[i]->state().history))
+        return Error{ErrorCode::kUnavailable, "the source has got another master during the switch"};
+    }
+    if (job_.clock.now() < pause_ends_) return {};
+    return Error{ErrorCode::kUnavailable, "the pause has ended before the cluster had all. Choose a longer --pause"};
+  }
+
+  const LiveJob& job_;
+  const std::optional<uint64_t> pause_s_;
+  const std::function<void(Lag)>& show_;
+  std::vector<SourceShard> shards_;
+  std::vector<std::unique_ptr<Spool>> spools_;  // by shard
+  std::vector<uint64_t> last_offsets_;          // the same, once the writes are paused
+  Instant pause_ends_ = kNever;
+};
+}  // namespace
+
+Result<void> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, const std::function<void(Lag)>& show) {
+  return LiveImport(job, pause_s, show).run();
+}
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,156 @@
+#include "server/transfer/live/scan_source.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <fstream>
+#include <unordered_set>
+
+#include "base/checksum.h"
+#include "base/codec.h"
+#include "server/commands/dump/rdb.h"
+#include "server/resp/reply_parser.h"
+#include "server/transfer/live/spool.h"
+
+namespace cairn::server::transfer {
+namespace {
+constexpr size_t kKeysAtOnce = 500;
+
+// A payload of DUMP is what an RDB file has for that key, but for the name.
+class SourceScan {
+ public:
+  SourceScan(const std::string& path, const Clock& clock, const std::vector<KeyName>* only)
+      : out_(path, std::ios::binary), clock_(clock), only_(only) {
+    out_ << "REDIS0000";
+  }
+
+  Result<void> take_shard(SourceClient& client, const Slots& slots, bool first) {
+    CAIRN_TRY(const std::string probe, client.try_call({"PEXPIRETIME"}));
+    exact_ = !probe.starts_with("-ERR unknown command");
+    scanned.exact_expiries = scanned.exact_expiries && exact_;
+    if (only_ != nullptr) return take_named(client, slots);
+    if (first && exact_) {
+      CAIRN_TRY(const std::vector<std::string> dump, client.call({"FUNCTION", "DUMP"}));
+      CAIRN_TRY(const std::string_view libraries, body_of(dump[0]));
+      out_ << libraries;
+    }
+    CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
+    for (const uint64_t database : databases) CAIRN_TRY_VOID(take_database(client, database));
+    return {};
+  }
+
+  bool finish() {
+    out_ << '\xff' << std::string(8, '\0');
+    out_.seekp(0);
+    out_ << (version_ < rdb::kValkeyVersions ? fmt::format("REDIS{:04}", version_)
+                                             : fmt::format("VALKEY{:03}", version_));
+    out_.close();
+    return !out_.fail();
+  }
+
+  Scanned scanned;
+
+ private:
+  Result<std::string_view> body_of(std::string_view dump) {
+    const auto payload = rdb::check_footer(dump);
+    if (!payload) return Error{ErrorCode::kCorruption, "a payload of the source has a wrong checksum"};
+    version_ = std::max(version_, payload->version);
+    return payload->body;
+  }
+
+  Result<void> select(SourceClient& client, uint64_t database) {
+    if (database != selected_) CAIRN_TRY_VOID(client.call({"SELECT", std::to_string(selected_ = database)}));
+    std::string record = "\xfe";
+    rdb::put_length(record, database);
+    out_ << record;
+    return {};
+  }
+
+  Result<void> take_named(SourceClient& client, const Slots& slots) {
+    std::map<uint64_t, std::vector<std::string>> names;
+    for (const auto& [database, name] : *only_) {
+      if (slots[sharding::key_slot(name)]) names[database].push_back(name);
+    }
+    for (const auto& [database, keys] : names) {
+      CAIRN_TRY_VOID(select(client, database));
+      for (size_t at = 0; at < keys.size(); at += kKeysAtOnce)
+        CAIRN_TRY_VOID(take_keys(client, std::span(keys).subspan(at, std::min(kKeysAtOnce, keys.size() - at))));
+    }
+    return select(client, 0);
+  }
+
+  Result<void> take_database(SourceClient& client, uint64_t database) {
+    CAIRN_TRY_VOID(select(client, database));
+    std::unordered_set<std::string> seen;  // SCAN may name a key twice
+    std::string cursor = "0";
+    do {
+      CAIRN_TRY(std::vector<std::string> page, client.call({"SCAN", cursor, "COUNT", std::to_string(kKeysAtOnce)}));
+      cursor = page[0];
+      page.erase(page.begin());
+      std::erase_if(page, [&](const std::string& key) { return !seen.insert(key).second; });
+      CAIRN_TRY_VOID(take_keys(client, page));
+    } while (cursor != "0");
+    return select(client, 0);
+  }
+
+  Result<void> take_keys(SourceClient& client, std::span<const std::string> keys) {
+    Request request;
+    for (const std::string& key : keys) request.add({"DUMP", key}).add({exact_ ? "PEXPIRETIME" : "PTTL", key});
+    CAIRN_TRY_VOID(client.send(request));
+    for (const std::string& key : keys) {
+      CAIRN_TRY(const std::string dump, client.reply());
+      CAIRN_TRY(const std::string time, client.reply());
+      if (dump.starts_with('-') || time.starts_with('-'))
+        return client.refusal("DUMP or the expiry of " + shown(key), dump.starts_with('-') ? dump : time);
+      ReplyHead value, expiry;
+      (void)read_reply_head(dump, value);
+      (void)read_reply_head(time, expiry);
+      if (value.text.empty() || expiry.number == -2) continue;  // It has gone.
+      CAIRN_TRY(const std::string_view body, body_of(value.text));
+      const uint64_t ms =
+          expiry.number < 0 ? 0 : static_cast<uint64_t>(expiry.number) + (exact_ ? 0 : clock_.wall_ms());
+      std::string record = ms != 0 ? "\xfc" : "";
+      if (ms != 0) put_u64(record, ms);
+      rdb::put_string(record += body.substr(0, 1), key);
+      out_ << record << body.substr(std::min<size_t>(body.size(), 1));
+      if (only_ != nullptr) scanned.prints[{selected_, key}] = hash64(body, exact_ ? ms : 0);
+    }
+    return {};
+  }
+
+  std::ofstream out_;
+  const Clock& clock_;
+  const std::vector<KeyName>* only_;
+  uint16_t version_ = 9;
+  uint64_t selected_ = 0;
+  bool exact_ = true;
+};
+
+Result<Scanned> scan_into(const std::string& path, const SourceAccess& access, const Clock& clock,
+                          const std::vector<KeyName>* only) {
+  CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(access, access.address));
+  SourceScan scan(path, clock, only);
+  for (const SourceShard& shard : shards) {
+    CAIRN_TRY(SourceClient client, SourceClient::open(access, shard.addresses[0]));
+    CAIRN_TRY_VOID(scan.take_shard(client, shard.slots, &shard == shards.data()));
+  }
+  if (!scan.finish()) return file_error(path);
+  CAIRN_TRY(scan.scanned.file, SourceFile::open(path));
+  return std::move(scan.scanned);
+}
+}  // namespace
+
+Result<Scanned> scan_source(const SourceAccess& access, const std::string& directory, const Clock& clock,
+                            const std::vector<KeyName>* only) {
+  CAIRN_TRY_VOID(make_spool_directory(directory));
+  std::string name = directory + "/scan-XXXXXX";
+  const int fd = ::mkstemp(name.data());
+  if (fd < 0) return file_error(name);
+  ::unlink(name.c_str());  // so that nothing stays, however the process ends
+  ::rmdir(directory.c_str());
+  Result<Scanned> scanned = scan_into(fmt::format("/proc/self/fd/{}", fd), access, clock, only);
+  ::close(fd);
+  return scanned;
+}
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,153 @@
+#include "server/transfer/live/source_client.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <ranges>
+
+#include "server/resp/reply_parser.h"
+
+namespace cairn::server::transfer {
+
+Result<SourceClient> SourceClient::open(const SourceAccess& access, const std::string& address, std::stop_token stop) {
+  SourceClient client;
+  client.address_ = address;
+  client.patience_ms_ = access.patience_s * 1000;
+  client.stop_ = std::move(stop);
+  auto wire = access.dial(address);
+  if (!wire) return client.failure(wire.error().code, wire.error().message);
+  client.wire_ = std::move(*wire);
+  if (!access.password.empty()) {
+    CAIRN_TRY_VOID(access.user.empty() ? client.call({"AUTH", access.password})
+                                       : client.call({"AUTH", access.user, access.password}));
+  }
+  return client;
+}
+
+Error SourceClient::failure(ErrorCode code, std::string_view why) const {
+  return {code, fmt::format("the source {}: {}", address_, why)};
+}
+
+Error SourceClient::refusal(std::string_view command, std::string_view reply) const {
+  if (reply.starts_with("-NOAUTH"))
+    return failure(ErrorCode::kInvalidArgument,
+                   "it wants a password. Give it in CAIRN_SOURCE_PASSWORD or with --from-password-file");
+  constexpr std::array kPassing{"-LOADING", "-NOMASTERLINK", "-BUSY ", "-ERR max number of clients"};
+  const bool passing = std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
+  return failure(passing             ? ErrorCode::kUnavailable
+                 : command == "AUTH" ? ErrorCode::kInvalidArgument
+                                     : ErrorCode::kUnsupported,
+                 fmt::format("it answers {} with {}", command, shown(reply.substr(1, reply.find('\r') - 1))));
+}
+
+Result<void> SourceClient::send(const Request& request) {
+  return wire_->send(request.bytes) ? Result<void>() : failure(ErrorCode::kUnavailable, "it takes no more");
+}
+
+Result<void> SourceClient::fill() {
+  std::array<char, size_t{64} << 10> space;
+  const Result<size_t> got = wire_->receive(space);
+  if (!got) return failure(got.error().code, got.error().message);
+  received_.erase(0, std::exchange(used_, 0)).append(space.data(), *got);
+  silent_ms_ = *got == 0 ? silent_ms_ + Wire::kWaitMs : 0;
+  if (silent_ms_ >= patience_ms_ || stop_.stop_requested())
+    return failure(ErrorCode::kUnavailable, "no answer in time");
+  return {};
+}
+
+Result<std::string> SourceClient::reply() {
+  for (;;) {
+    size_t length = 0;
+    const ReplyState state = reply_length(std::string_view(received_).substr(used_), length);
+    if (state == ReplyState::kMalformed) return failure(ErrorCode::kInvalidArgument, "it does not speak as Redis does");
+    if (state == ReplyState::kComplete) return received_.substr(std::exchange(used_, used_ + length), length);
+    CAIRN_TRY_VOID(fill());
+  }
+}
+
+Result<std::string> SourceClient::line() {
+  received_.erase(0, std::exchange(used_, 0));
+  for (;;) {
+    received_.erase(0, received_.find_first_not_of('\n'));
+    if (const size_t end = received_.find("\r\n"); end != std::string::npos) {
+      std::string text = received_.substr(0, end);
+      received_.erase(0, end + 2);
+      return text;
+    }
+    CAIRN_TRY_VOID(fill());
+  }
+}
+
+Result<std::string> SourceClient::try_call(std::initializer_list<std::string_view> words) {
+  CAIRN_TRY_VOID(send(Request().add(words)));
+  return reply();
+}
+
+Result<std::vector<std::string>> SourceClient::call(std::initializer_list<std::string_view> words) {
+  CAIRN_TRY(const std::string answer, try_call(words));
+  if (answer.starts_with('-')) return refusal(*words.begin(), answer);
+  CAIRN_TRY(std::vector<std::string> leaves, leaves_of(answer));
+  if (leaves.empty()) return refusal(*words.begin(), answer);
+  return leaves;
+}
+
+Result<std::string> SourceClient::info(std::string_view section) {
+  CAIRN_TRY(std::vector<std::string> text, call({"INFO", section}));
+  return std::move(text[0]);
+}
+
+Result<std::vector<uint64_t>> SourceClient::databases() {
+  CAIRN_TRY(const std::string text, info("keyspace"));
+  std::vector<uint64_t> numbers;
+  for (const auto line : std::views::split(text, '\n')) {
+    if (std::string_view(line).starts_with("db")) numbers.push_back(info_number(std::string_view(line), "db"));
+  }
+  return numbers;
+}
+
+uint64_t info_number(std::string_view info, std::string_view name) {
+  uint64_t number = 0;
+  if (const size_t at = info.find(name); at != std::string_view::npos)
+    std::from_chars(info.data() + at + name.size(), info.data() + info.size(), number);
+  return number;
+}
+
+Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std::string& address) {
+  CAIRN_TRY(SourceClient client, SourceClient::open(access, address));
+  CAIRN_TRY(const std::string info, client.info("cluster"));
+  if (!info.contains("cluster_enabled:1")) return std::vector<SourceShard>{{Slots().set(), {address}}};
+  CAIRN_TRY(const std::string reply, client.try_call({"CLUSTER", "SLOTS"}));
+  std::string_view rest = reply;
+  const auto next = [&] {
+    ReplyHead head;
+    if (read_reply_head(rest, head) == ReplyState::kComplete) rest.remove_prefix(head.bytes);
+    return head;
+  };
+  std::map<int64_t, SourceShard> runs;
+  for (uint64_t left = next().children; left > 0; --left) {
+    const uint64_t parts = next().children;
+    const int64_t first = next().number, last = next().number;
+    SourceShard& run = runs[first];
+    for (int64_t slot = std::max<int64_t>(first, 0); slot <= last && slot < sharding::kSlots; ++slot)
+      run.slots.set(static_cast<size_t>(slot));
+    for (size_t length = 0, i = 2; i < parts && reply_length(rest, length) == ReplyState::kComplete; ++i) {
+      const auto node = leaves_of(std::exchange(rest, rest.substr(length)).substr(0, length));
+      if (!node || node->size() < 2) continue;
+      const std::string& host = node->front();  // empty: that of the asked node
+      run.addresses.push_back(fmt::format(fmt::runtime(host.contains(':') ? "[{}]:{}" : "{}:{}"),
+                                          host.empty() ? address.substr(0, address.rfind(':')) : host, (*node)[1]));
+    }
+  }
+  std::vector<SourceShard> shards;
+  for (const auto& [first, run] : runs) {
+    if (run.addresses.empty()) return client.refusal("CLUSTER SLOTS", reply);
+    const auto known = std::ranges::find(shards, run.addresses[0], [](const auto& one) { return one.addresses[0]; });
+    known == shards.end() ? shards.push_back(run) : void(known->slots |= run.slots);
+  }
+  if (shards.empty()) return client.refusal("CLUSTER SLOTS", reply);
+  return shards;
+}
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,35 @@
+// A thread that is a replica of one master. It only fills the spool, so a slow cluster never holds up the source.
+#pragma once
+
+#include <thread>
+
+#include "server/transfer/live/source_client.h"
+#include "server/transfer/live/spool.h"
+
+namespace cairn::server::transfer {
+
+class SourceLink {
+ public:
+  // It tries the next of `addresses` when one does not answer.
+  SourceLink(const SourceAccess& access, std::vector<std::string> addresses, Spool& spool, const Clock& clock);
+
+  bool connected() const { return connected_; }
+  // An error once it has ended. kNotFound: the source no longer has the commands that follow those of the spool.
+  Result<void> outcome() const { return ended_ ? outcome_ : Result<void>(); }
+
+ private:
+  void run(const std::stop_token& stop);
+  Result<void> greet(SourceClient& client);
+  Result<void> receive_copy(SourceClient& client);
+  Result<void> receive_commands(SourceClient& client);
+
+  const SourceAccess& access_;
+  const std::vector<std::string> addresses_;
+  Spool& spool_;
+  const Clock& clock_;
+  Result<void> outcome_;
+  std::atomic<bool> connected_ = false, ended_ = false;
+  std::jthread thread_;
+};
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,116 @@
+#include "server/transfer/replay.h"
+
+#include <fmt/format.h>
+
+#include "server/commands/dump/rdb.h"
+#include "server/commands/keys.h"
+#include "server/resp/reply_parser.h"
+#include "server/transfer/cluster_sink.h"
+
+namespace cairn::server::transfer {
+
+uint64_t& Replay::place_of(uint64_t database) {
+  return places_.try_emplace(database, plan_.databases.at(database)).first->second;
+}
+
+Result<void> Replay::send(uint64_t database, std::string_view key, uint64_t position,
+                          std::span<const std::string> words, What what) {
+  const uint16_t slot = sharding::key_slot(key);
+  if (!slots_[slot]) return Error{ErrorCode::kInUse, std::string(kSlotHasMoved)};
+  return following_.apply(place_of(database), slot, position, words, std::move(what));
+}
+
+// A key that is due is written too: a later command may change its expiry.
+Result<void> Replay::take(const Piece& piece) {
+  const Key& key = piece.key;
+  if (plan_.database_of(key) == nullptr) return {};
+  const auto write = [&](const std::vector<std::string>& words) {
+    return send(key.database, key.name, position_++, words, [key] { return key.text(); });
+  };
+  if (!piece.whole.empty()) {
+    std::string payload(piece.whole);
+    rdb::put_footer(payload, piece.version);
+    return write({"RESTORE", key.name, std::to_string(key.expire_ms), std::move(payload), "ABSTTL"});
+  }
+  if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && piece.first())
+    CAIRN_TRY_VOID(write({"RESTORE", key.name, "0", groups->second}));
+  const Request commands = commands_for(piece);
+  size_t length = 0;
+  for (std::string_view rest = commands.bytes; reply_length(rest, length) == ReplyState::kComplete;
+       rest.remove_prefix(length))
+    CAIRN_TRY_VOID(write(*leaves_of(rest.substr(0, length))));
+  if (!piece.last || key.expire_ms == 0) return {};
+  return write({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
+}
+
+Result<void> Replay::take_command(const Command& command) {
+  return ++commands_ > plan_.commands ? Result<void>() : apply(command, deed_of(command), position_++);
+}
+
+Result<void> Replay::apply(const Command& command, const Deed& deed, uint64_t position) {
+  const What what = [head = Command{command.database, {command.words[0]}, command.offset}] { return head.text(); };
+  switch (deed.kind) {
+    case Deed::Kind::kUnknown:  // The survey has let it pass.
+    case Deed::Kind::kNothing: return {};
+    case Deed::Kind::kCode: return load_code(command);
+    case Deed::Kind::kFlushAll: return following_.flush({}, position);
+    case Deed::Kind::kFlush: return following_.flush(place_of(deed.database), position);
+    case Deed::Kind::kSwap: std::swap(place_of(deed.database), place_of(deed.other.value_or(0))); return {};
+    case Deed::Kind::kMove:
+    case Deed::Kind::kCopy: return carry(command, deed, position, what);
+    case Deed::Kind::kSplit: return split(command, deed, position, what);
+    case Deed::Kind::kApply: break;
+  }
+  const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
+  const std::string_view first = first_key(*deed.spec, argv);
+  // Only the slot of its first key notes the position. So nothing else is under way while it uses other slots.
+  bool alone = deed.spec->place == CommandPlace::kScript || reads_by_pattern(*deed.spec);
+  for_each_key(*deed.spec, argv,
+               [&](std::string_view key) { alone = alone || sharding::key_slot(key) != sharding::key_slot(first); });
+  if (alone) CAIRN_TRY_VOID(target_.wait());
+  CAIRN_TRY_VOID(send(deed.database, first, position, command.words, what));
+  return alone ? target_.wait() : Result<void>();
+}
+
+Result<void> Replay::split(const Command& command, const Deed& deed, uint64_t position, const What& what) {
+  const std::span<const std::string> words = command.words;
+  const auto step = static_cast<size_t>(deed.spec->step);
+  std::map<uint16_t, std::vector<std::string>> parts;
+  for (size_t at = 1; at < words.size(); at += step) {
+    std::vector<std::string>& part = parts.try_emplace(sharding::key_slot(words[at]), 1, words[0]).first->second;
+    std::ranges::copy(words.subspan(at, step), std::back_inserter(part));
+  }
+  for (const auto& [slot, part] : parts) CAIRN_TRY_VOID(send(deed.database, part[1], position, part, what));
+  return {};
+}
+
+// No command reaches two keyspaces. If the key is no longer as it was, its copy has been written, and is skipped.
+Result<void> Replay::carry(const Command& command, const Deed& deed, uint64_t position, const What& what) {
+  const bool moves = deed.kind == Deed::Kind::kMove;
+  const std::string &key = command.words[1], &copy = command.words[moves ? 1 : 2];
+  if (following_.has_passed(position)) return {};
+  auto payload = following_.look(place_of(deed.database), "DUMP", key);
+  if (!payload) return with_context(payload.error(), what());
+  if (payload->empty()) return {};
+  CAIRN_TRY(const std::string expiry, following_.look(place_of(deed.database), "PEXPIRETIME", key));
+  const std::vector<std::string> restore{"RESTORE",           copy,     expiry.starts_with('-') ? "0" : expiry,
+                                         std::move(*payload), "ABSTTL", "REPLACE"};
+  CAIRN_TRY_VOID(send(deed.other.value_or(0), copy, position, restore, what));
+  CAIRN_TRY_VOID(target_.wait());
+  return moves ? send(deed.database, key, position, std::vector<std::string>{"DEL", key}, what) : Result<void>();
+}
+
+// These have no slot. They are written so that a repetition of their sequence ends where the first run did.
+Result<void> Replay::load_code(const Command& command) {
+  std::vector<std::string> words = command.words;
+  const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
+  if (is(1, "LOAD") && words.size() > 4)  // Before its release, Redis 7.0 named the engine and the library here.
+    words.back().insert(0, fmt::format("#!{} name={}\n", words[2], words[3]));
+  if (is(0, "FUNCTION") && is(1, "LOAD")) words = {"FUNCTION", "LOAD", "REPLACE", words.back()};
+  if (is(1, "RESTORE") && !is(words.size() - 1, "FLUSH")) words = {"FUNCTION", "RESTORE", words[2], "REPLACE"};
+  CAIRN_TRY(const std::string reply, target_.call(0, std::move(Request().add({}, words))));
+  if (!reply.starts_with('-') || reply.starts_with("-ERR Library not found")) return {};
+  return with_context(leaves_of(reply).error(), command.text());
+}
+
+}  // namespace cairn::server::transfer
