@@ -160,6 +160,7 @@ enum class SessionCommand : uint8_t {
   kClient,
   kConfig,
   kHello,
+  kImport,
   kPing,
   kQuit,
   kReset,
