@@ -198,6 +198,8 @@ Result<void> validate(const NodeConfig& config) {
     const char* key = by_max ? "storage.io_bytes_per_second_max" : "storage.io_bytes_per_second_min";
     return invalid(origin(key), "`storage.io_bytes_per_second_min` is above `storage.io_bytes_per_second_max`");
   }
+  if (const auto stores = parse_stores(config.backup.stores); !stores)
+    return invalid(origin("backup.stores"), "`backup.stores`: " + stores.error().message);
   CAIRN_TRY_VOID(check_tls_port(config, origin));
   CAIRN_TRY_VOID(check_cluster_port(config, origin));
   return check_bindings(config, origin);
@@ -223,6 +225,8 @@ Result<NodeConfig> load(const LoadRequest& request) {
   absolute(config.log_file);
   absolute(config.audit_file);
   absolute(config.tls.dir);
+  for (std::string* path : {&config.backup.credentials_file, &config.backup.ca_file, &config.backup.key_file})
+    absolute(*path);
   for (TlsFiles* files : {&config.tls.all, &config.tls.client, &config.tls.peer, &config.tls.admin}) {
     for (std::string* path : {&files->cert, &files->key, &files->ca}) absolute(*path);
   }

@@ -10,6 +10,7 @@
 
 #include "base/result.h"
 #include "base/types.h"
+#include "config/backup_stores.h"
 #include "config/settings/clients.h"
 #include "config/settings/node.h"
 #include "config/settings/tls.h"
@@ -24,6 +25,7 @@ struct NodeConfig {
   ConnectionSettings connections;
   SharedSettings sessions;
   TlsSettings tls;
+  BackupSettings backup;
 
   std::string data_dir;
   std::string client_listen = "127.0.0.1:6379";  // or "off"

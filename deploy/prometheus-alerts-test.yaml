@@ -83,6 +83,7 @@ tests:
       - {series: 'cairn_jobs{instance="c",state="running"}', values: '1x50'}
       - {series: 'cairn_consensus_snapshot_bytes_total{instance="c",direction="out"}', values: '5x50'}
       - {series: 'cairn_transaction_oldest_intent_seconds{instance="c"}', values: '0+60x50'}
+      - {series: 'cairn_backup_stores_overdue{instance="c"}', values: '1x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1210000-60x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="client",certificate="node"}', values: '1210000-60x50'}
     promql_expr_test:
@@ -96,4 +97,5 @@ tests:
           - {labels: '{alertname="CairnJobBlocked"}', value: 1}
           - {labels: '{alertname="CairnJobStuck"}', value: 1}
           - {labels: '{alertname="CairnIntentsStay"}', value: 1}
+          - {labels: '{alertname="CairnBackupTooOld"}', value: 1}
           - {labels: '{alertname="CairnCertificateExpires"}', value: 1}

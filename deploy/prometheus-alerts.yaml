@@ -163,6 +163,13 @@ groups:
         annotations:
           summary: "A transaction has locked keys on {{ $labels.instance }} for {{ $value | humanizeDuration }}"
           action: "The range that decides it does not answer: `cairnd status` names the nodes to start. `cairnd transactions` shows the keys that commands wait for."
+      - alert: CairnBackupTooOld
+        expr: max by (job) (cairn_backup_stores_overdue) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good backup is older than twice the period of its schedule"
+          action: "`cairnd backup status` says why the last jobs have failed, and `cairnd backup create` tries now."
       - alert: CairnLoopBusy
         expr: 1 - rate(cairn_loop_seconds_total{loop="range",phase="idle"}[5m]) > 0.95
         for: 15m

@@ -14,6 +14,7 @@ if(NOT CAIRN_FUZZ)
   cairn_unity(cairn_server_shell)
 
   cairn_library(cairn_server_transfer DIRS transfer DEPS cairn_server_core cairn_config LIBS PkgConfig::ZLIB)
+  cairn_library(cairn_server_backup DIRS backup DEPS cairn_server_transfer cairn_server_shell LIBS PkgConfig::CURL)
 
   file(GLOB embedded RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS admin/schemas/*.json admin/console/*.* cli/lab/page/*.*)
   file(GLOB pages RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS cli/pages/*.*)
@@ -26,7 +27,7 @@ if(NOT CAIRN_FUZZ)
     DEPENDS ${embedded_files} ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake VERBATIM)
   file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
   add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
-  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell cairn_server_transfer nlohmann_json::nlohmann_json
+  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell cairn_server_backup nlohmann_json::nlohmann_json
     CLI11::CLI11 yaml-cpp)
   cairn_unity(cairn_server_admin <boost/asio/io_context.hpp> <boost/asio/ip/tcp.hpp> <nlohmann/json.hpp>)
   cairn_cold(cairn_server_admin)

@@ -72,6 +72,7 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_placement_routes(table, sources_);
   add_recovery_routes(table, sources_);
   add_job_routes(table, sources_);
+  add_backup_routes(table, sources_);
   add_storage_routes(table, sources_);
   add_scrub_routes(table, sources_);
   add_node_routes(table, sources_);

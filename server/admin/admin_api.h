@@ -23,6 +23,9 @@ struct NodeConfig;
 
 namespace cairn::server {
 
+namespace backup {
+class Backups;
+}
 class ClientServer;
 class EventLoop;
 class NodeAdmin;
@@ -60,6 +63,7 @@ struct AdminSources {
   // On any thread. `often`: equal events are counted together, as failures are.
   std::function<void(const AuditEvent&, bool often)> audit = {};
   const Counter* audit_lines_lost = nullptr;
+  backup::Backups* backups = nullptr;  // on the range loop
 };
 
 // Thread safety: handle() on `admin_executor`; its `done` is called once, on any thread.
@@ -94,6 +98,7 @@ void add_ring_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
 void add_recovery_routes(RouteTable& table, const AdminSources& sources);
 void add_job_routes(RouteTable& table, const AdminSources& sources);
+void add_backup_routes(RouteTable& table, const AdminSources& sources);
 void add_storage_routes(RouteTable& table, const AdminSources& sources);
 void add_scrub_routes(RouteTable& table, const AdminSources& sources);
 void add_node_routes(RouteTable& table, const AdminSources& sources);

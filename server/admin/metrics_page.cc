@@ -11,6 +11,7 @@
 #include "server/admin/keyspace_figures.h"
 #include "server/admin/metrics_storage.h"
 #include "server/call/internal_commands.h"
+#include "server/cluster/backups/backup_book.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
@@ -67,6 +68,20 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
     page.gauge("cairn_clock_ahead_seconds", "How far the clock of another node is ahead of the one here.",
                static_cast<double>(*ahead) / 1000, fmt::format("node=\"{}\"", peer.record.id.value));
   }
+}
+
+void add_backups(MetricsText& page, const NodeAdmin& node) {
+  uint64_t overdue = 0, failing = 0;
+  const BackupBook book = BackupBook::of(node.directory());
+  for (const auto& [name, store] : book.stores) {
+    overdue += store.overdue(node.wall_ms()) ? 1 : 0;
+    failing += store.failure.empty() ? 0 : 1;
+  }
+  page.gauge("cairn_backup_last_good_timestamp_seconds",
+             "The moment of the newest backup in any store; 0: there is none.", number(book.good_ms() / 1000));
+  page.gauge("cairn_backup_stores_overdue",
+             "Stores whose last good backup is older than twice the period of their schedule.", number(overdue));
+  page.gauge("cairn_backup_stores_failing", "Stores whose last backup has failed or was cancelled.", number(failing));
 }
 
 void add_jobs(MetricsText& page, const NodeAdmin& node) {
@@ -489,6 +504,7 @@ std::string metrics_page(const AdminSources& s, const HostFacts& host, MetricsFo
   add_zones(page, *s.node);
   add_cluster(page, *s.node);
   add_jobs(page, *s.node);
+  add_backups(page, *s.node);
   add_clients(page, s);
   add_commands(page, *s.stats);
   add_shards(page, *s.node);

@@ -47,10 +47,19 @@ class Peers {
   virtual void kill_scripts(ReplyDone done) = 0;
 };
 
+// Backups, as SAVE and its like see them. Thread safety: on the range loop.
+class Saves {
+ public:
+  virtual ~Saves() = default;
+  virtual bool has_store() const = 0;
+  virtual void save(bool waits, ReplyDone done) = 0;  // `done` gets the reply of SAVE, or else of BGSAVE
+  virtual uint64_t last_save_ms() const = 0;
+};
+
 // Values that clients set for the whole cluster. Thread safety: on the range loop.
 class SharedValues {
  public:
-  enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u' };
+  enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u', kBackups = 'b' };
   enum class Currency : uint8_t {
     kCurrent,
     kAsking,  // SessionHub::resume_postponed() is called when that is over

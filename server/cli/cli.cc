@@ -14,6 +14,8 @@
 
 #include "base/version.h"
 #include "config/node_config.h"
+#include "server/cli/backup/backup_commands.h"
+#include "server/cli/backup/restore.h"
 #include "server/cli/cert_commands.h"
 #include "server/cli/command_pages.h"
 #include "server/cli/export_command.h"
@@ -23,7 +25,6 @@
 #include "server/cli/parts/service_environment.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/reference_tables.h"
-#include "server/cli/restore.h"
 #include "server/cli/status.h"
 #include "server/cli/table_parser.h"
 #include "server/cli/transfer_commands.h"
@@ -221,6 +222,7 @@ CliTable all_commands() {
   add_config_commands(table);
   add_user_commands(table);
   add_cert_commands(table);
+  add_backup_commands(table);
   add_recover_command(table);
   table.push_back(
       {.name = "restore",

@@ -19,11 +19,7 @@ constexpr uint64_t kSilenceMaxS = 20;
 
 size_t weight_of(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
 
-bool is_passing(std::string_view reply) {
-  constexpr std::array kPassing{"-BUSY ", "-TRYAGAIN", "-CLUSTERDOWN", "-INDETERMINATE", "-LOADING"};
-  return reply.starts_with('-') &&
-         std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
-}
+using transfer::is_passing;
 
 std::string why_ended(const BlockingStream& stream, bool at_plain_greeting) {
   if (!stream.failure().empty()) return stream.failure();

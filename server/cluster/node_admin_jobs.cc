@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/version.h"
+#include "server/cluster/backups/backup_book.h"
 #include "server/cluster/node.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/advice.h"
@@ -39,16 +40,47 @@ std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Director
                      moves ? fmt::format("; the job range-{}-{} is its move", row->id.value, row->serial) : "");
 }
 
+void cancel_backup(SharedValues& shared, const Job& job, bool dry_run, uint64_t now_ms,
+                   std::function<void(std::string)> done) {
+  const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
+    BackupBook book = BackupBook::decode(present);
+    if (!book.job || book.job->serial != serial || !book.job->can_be_cancelled())
+      return Error{ErrorCode::kInvalidArgument,
+                   std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
+    book.end(Error{ErrorCode::kInUse, "it was cancelled"}, now_ms);
+    return book.encode();
+  };
+  const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
+  if (dry_run) {
+    const Result<std::string> next = change(shared.value(SharedValues::Name::kBackups));
+    return done(next ? granted : fmt::format("-{}\r\n", next.error().message));
+  }
+  shared.change(SharedValues::Name::kBackups, change, [granted, done = std::move(done)](std::string_view reply) {
+    done(reply.starts_with('+') ? granted : std::string(reply));
+  });
+}
+
 }  // namespace
 
 std::vector<Job> NodeAdmin::jobs() const {
   std::vector<Job> all = cluster_jobs(planner_.facts(), survival_.recovers());
   for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
+  if (const std::optional<BackupJob> job = BackupBook::of(directory()).job) {
+    const auto [moved, bytes] = job->progress();
+    all.push_back({.id = job->id(),
+                   .kind = Job::Kind::kBackup,
+                   .text = job->text(),
+                   .serial = job->serial,
+                   .done = moved,
+                   .total = bytes});
+  }
   return all;
 }
 
 void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
   if (job.is_snapshot()) return done(cancel_snapshot(shards_.of(job.range).snapshots(), job, directory(), dry_run));
+  if (job.kind == Job::Kind::kBackup)
+    return cancel_backup(shards_.system().shared_rows(), job, dry_run, wall_ms(), std::move(done));
   const Result<Request> asked = cancellation(job);
   if (!asked) return done(reply_of(asked.error()));
   // A leader of an older build takes the request for a move of a busy range.
@@ -84,7 +116,17 @@ Advice NodeAdmin::advice() const {
   facts.jobs = cluster_jobs(planner_.facts(), survival_.recovers());
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
-  return advise(facts);
+  Advice advice = advise(facts);
+  for (const auto& [name, store] : BackupBook::of(directory()).stores) {
+    if (!store.overdue(wall_ms())) continue;
+    const uint64_t age_s = (wall_ms() - std::max(store.good_ms, store.scheduled_ms)) / 1000;
+    advice.warnings.push_back(
+        {"backup_overdue", false,
+         fmt::format("the store {} has had no good backup for {} s{}{}", name, age_s, store.failure.empty() ? "" : ": ",
+                     store.failure),
+         "`cairnd backup status` shows the schedule and the last jobs, and `cairnd backup create` tries now."});
+  }
+  return advice;
 }
 
 }  // namespace cairn::server

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/version.h"
+#include "server/cluster/backups/backup_book.h"
 #include "server/cluster/footprint.h"
 #include "server/cluster/node.h"
 #include "server/cluster/wire/address.h"
@@ -213,12 +214,16 @@ InfoSections Node::info_sections() const {
   memory.emplace_back("mem_memtables", std::to_string(used.memtables));
   memory.emplace_back("mem_block_cache", std::to_string(used.block_cache));
   memory.emplace_back("mem_log_entries", std::to_string(used.log_entries));
+  const BackupBook backups = BackupBook::of(state_.directory);
+  const bool saves = backups.job && backups.job->order.kind == BackupOrder::Kind::kCreate;
+  const bool saved =
+      std::ranges::all_of(backups.stores, [](const auto& store) { return store.second.failure.empty(); });
   sections.push_back(fields("persistence", {{"loading", "0"},
                                             {"async_loading", "0"},
                                             {"rdb_changes_since_last_save", "0"},
-                                            {"rdb_bgsave_in_progress", "0"},
-                                            {"rdb_last_save_time", "0"},
-                                            {"rdb_last_bgsave_status", "ok"},
+                                            {"rdb_bgsave_in_progress", saves ? "1" : "0"},
+                                            {"rdb_last_save_time", std::to_string(backups.good_ms() / 1000)},
+                                            {"rdb_last_bgsave_status", saved ? "ok" : "err"},
                                             {"aof_enabled", "1"},
                                             {"aof_rewrite_in_progress", "0"},
                                             {"aof_rewrite_scheduled", "0"},

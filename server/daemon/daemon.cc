@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "server/admin/admin_api.h"
+#include "server/backup/job/backups.h"
 #include "server/cluster/membership/early_calls.h"
 #include "server/cluster/node.h"
 #include "server/daemon/audit_log.h"
@@ -172,6 +173,10 @@ struct UserRecords {
   std::function<void(const AuditEvent&)> audit;  // null: there is no audit.file
 };
 
+struct Signals {
+  boost::asio::signal_set stop, early_stop, hang_up;
+};
+
 // Everything of the process, in the order in which it has to go away again.
 class Daemon {
  public:
@@ -205,11 +210,12 @@ class Daemon {
             &credentials_.tls(), [](const std::string& line) { log_line(LogLevel::kWarn, line); }),
         api_(sources(), guard_options(config)),
         facts_({&shard_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
-        signals_(loop_.context(), SIGTERM, SIGINT),
-        early_signals_(admin_loop_.context(), SIGTERM, SIGINT),
-        hang_up_(loop_.context(), SIGHUP) {
+        signals_{.stop{loop_.context(), SIGTERM, SIGINT},
+                 .early_stop{admin_loop_.context(), SIGTERM, SIGINT},
+                 .hang_up{loop_.context(), SIGHUP}} {
     shard_.router().hub().set_parameters(live_);
     shard_.router().hub().stats = &stats_;
+    shard_.router().hub().saves = &backups_;
     apply(config_);
     live_.admit = [this](const config::NodeConfig& next) {
       const uint64_t plain = data_net_.metrics().plain_accepted.get() + link_net_.metrics().plain_accepted.get();
@@ -261,7 +267,7 @@ class Daemon {
       return give_up(loaded.error());
     }
     clients_.serve(std::move(clients));
-    signals_.async_wait([this](const boost::system::error_code& error, int) {
+    signals_.stop.async_wait([this](const boost::system::error_code& error, int) {
       if (!error) shut_down();
     });
     wait_hang_up();
@@ -291,6 +297,7 @@ class Daemon {
     admin_thread.join();
     http_.close();
     data_net_.close_all();
+    backups_.stop();
     long_scripts_.stop();
     long_commands_.stop();
     pool_.stop();
@@ -328,8 +335,8 @@ class Daemon {
 
   // Opens log and tables, which can take minutes. Meanwhile clients and the admin API are told so.
   Result<void> load(std::vector<LoadedClient>& clients) {
-    early_signals_.async_wait([this](const boost::system::error_code& error, int) {
-      if (error || !loading_) return;  // signals_ gets it too
+    signals_.early_stop.async_wait([this](const boost::system::error_code& error, int) {
+      if (error || !loading_) return;  // signals_.stop gets it too
       log_line(LogLevel::kInfo, "stopped while the data were loaded");
       flush_log();
       ::_exit(kExitClean);  // as after a crash: nothing that was acknowledged is lost
@@ -410,6 +417,7 @@ class Daemon {
   AdminSources sources() {
     AdminSources s;
     s.node = &node_.admin();
+    s.backups = &backups_;
     s.clients = &clients_;
     s.data_net = &data_net_;
     s.link_net = &link_net_;
@@ -501,7 +509,7 @@ class Daemon {
         });
       });
     });
-    signals_.async_wait([](const boost::system::error_code& error, int) {
+    signals_.stop.async_wait([](const boost::system::error_code& error, int) {
       if (!error) ::_exit(kExitRunTime);  // asked twice: at once
     });
   }
@@ -520,7 +528,7 @@ class Daemon {
   }
 
   void wait_hang_up() {
-    hang_up_.async_wait([this](const boost::system::error_code& error, int) {
+    signals_.hang_up.async_wait([this](const boost::system::error_code& error, int) {
       if (error) return;
       records_.audit_log.reopen();
       reload();
@@ -576,12 +584,14 @@ class Daemon {
   bool stopping_ = false;
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_
+  backup::Backups backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,
+                            config_.backup, [this] { return node_.shards().leads_system(); }}};
   ClientServer clients_;
   PeerListener listener_;
   HttpServer http_;
   AdminApi api_;
   ProcessFields facts_;
-  boost::asio::signal_set signals_, early_signals_, hang_up_;
+  Signals signals_;
 };
 
 }  // namespace

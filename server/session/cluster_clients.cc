@@ -48,12 +48,13 @@ void note_map_asked(ClientState& client, CommandSink& sink) {
 }
 
 bool is_cluster_client(const ClientState& client, CommandSink& sink) {
-  if (sink.whole()) return false;
+  if (sink.whole() || client.of_node) return false;
   if (client.cluster_port || client.asked_for_map || sink.redirect_mode() == RedirectMode::kAlways) return true;
   return !client.plain_client && sink.hub().cluster_clients.knows(client.host(), client.library_name, sink.now());
 }
 
 bool takes_moved(ClientState& client, CommandSink& sink) {
+  if (client.of_node) return false;
   if (client.cluster_port || client.cluster_client || sink.redirect_mode() == RedirectMode::kAlways) return true;
   if (!is_cluster_client(client, sink)) return false;
   // Whoever has the map of this node sends nothing to the wrong node: such a connection does not go by the map.

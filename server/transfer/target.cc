@@ -37,6 +37,12 @@ Result<std::string> Target::call(uint64_t database, std::initializer_list<std::s
   return call(database, std::move(Request().add(words)));
 }
 
+bool is_passing(std::string_view reply) {
+  constexpr std::array kPassing{"-BUSY ", "-TRYAGAIN", "-CLUSTERDOWN", "-INDETERMINATE", "-LOADING"};
+  return reply.starts_with('-') &&
+         std::ranges::any_of(kPassing, [&](const char* one) { return reply.starts_with(one); });
+}
+
 Result<std::vector<std::string>> leaves_of(std::string_view reply) {
   std::vector<std::string> leaves;
   for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {

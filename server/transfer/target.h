@@ -36,6 +36,8 @@ class Target {
   Result<std::string> call(uint64_t database, std::initializer_list<std::string_view> words);
 };
 
+bool is_passing(std::string_view reply);  // an error after which a request is sent again
+
 // The strings and numbers of a reply in their order, without the arrays around them. An error in it is returned.
 Result<std::vector<std::string>> leaves_of(std::string_view reply);
 

@@ -99,9 +99,10 @@ def request_body(document, operation):
     return {name: schema["properties"][name]["example"] for name in names}
 
 
-# What an example may answer that names a job which is not there, a scrub where one runs already or none, or a
-# keyspace that is not ordered.
-OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409}
+# What an example may answer that names a job which is not there, a scrub where one runs already or none, a
+# keyspace that is not ordered, or a store of backups (run_backups.py has one).
+OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409,
+             **{"/v1/backup" + rest: 404 for rest in ("s", "s/{id}", "s/{id}/verify", "s/{id}/restore", "-schedules/{store}")}}
 ONCE = ("createKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
 PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them
 OF_USERS = ("putUser", "deleteUser", "createToken", "revokeToken", "importUsers")  # run_roles.py does
@@ -163,7 +164,7 @@ def every_operation(workspace):
             check_against(document, operation, answer, what)
             called += 1
             for parameter in operation["parameters"]:
-                if parameter["in"] != "query":
+                if parameter["in"] != "query" or parameter["name"] == "as":  # that needs another one
                     continue
                 named = "%s?%s=%s" % (target, parameter["name"], parameter["example"])
                 answer = ask(port, method.upper(), named, text, headers)

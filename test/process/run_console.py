@@ -263,9 +263,34 @@ def draws_series(workspace):
         browser.close()
 
 
+def keeps_backups(workspace):
+    node = single(workspace, {"backup.stores": "main=" + workspace.sub("store")})
+    with node.client_connection() as client:
+        client("SET", "a", 1)
+    browser = Browser(workspace.path)
+
+    def click(selector, shows):
+        browser.until("!!document.querySelector(%s)?.offsetParent" % json.dumps(selector), selector)
+        browser.value("document.querySelector(%s).click()" % json.dumps(selector))
+        browser.until("document.querySelector('#backups-card').innerText.includes(%s)" % json.dumps(shows), shows)
+
+    try:
+        browser.size(390, 800, mobile=True)
+        browser.open("http://127.0.0.1:%d/" % node.admin)
+        click("#new-backup", "is complete")
+        click("#backups [aria-label^=Restore]", "From 2")
+        browser.value("document.querySelector('#restore-keyspace').value = 'default', document.querySelector('#restore-as').value = 'copy'")
+        fits(browser, 390)
+        shoot(browser, workspace, "backups-phone")
+        click("#restore-form button", "is restored: copy")
+        clean(browser, node.admin)
+    finally:
+        browser.close()
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (shows_the_cluster, asks_for_the_token, follows_the_role, draws_series):
+    for check in (shows_the_cluster, asks_for_the_token, follows_the_role, draws_series, keeps_backups):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

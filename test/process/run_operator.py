@@ -20,6 +20,7 @@ ELSEWHERE = {"installing: As a service: systemd": "run_package.py", "installing:
              **{"moving-in: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
              **{"moving-out: " + name: "run_export.py" for name in ("Export", "What a server cannot hold")},
              **{"access: " + name: "run_roles.py" for name in ("Give roles", "Import users from Redis")},
+             **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
              **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}
 PAGES_WITHOUT_RECIPES = ("admin-api", "console", "performance")
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
@@ -234,7 +235,7 @@ def addresses_and_copies(workspace):
     moved.recipe("running: Change all addresses at once")
     moved.expect_keys(50)
     copy.must("restore --data-dir %s/data --name dirll" % copy.nodes[2].directory)
-    expect("corrected" in copy.recipe("backups: Back up and restore"), "the mistyped name")
+    expect("corrected" in copy.recipe("backups: Copy a stopped cluster"), "the mistyped name")
     copy.expect_keys(50)
 
 

@@ -30,7 +30,7 @@ def commands(node, theirs):
             expect(repr(a) == repr(b), "%r: %r, redis %r" % (argv, a, b))
     role = ours("ROLE")
     expect(role[::2] == [b"master", []] and isinstance(role[1], int), "ROLE: %r" % role)
-    expect("SIGTERM" in ours("shutdown", "nosave") and "data directories" in ours("BGSAVE"), "refusals give advice")
+    expect("SIGTERM" in ours("shutdown", "nosave") and "cairnd backup create" in ours("BGSAVE"), "refusals give advice")
     print("  %d commands and subcommands are known" % len(names), flush=True)
 
 

@@ -23,7 +23,7 @@ ROLES = ("open", "viewer", "operator", "admin")
 QUIET = {"cluster.ranges": 2, "cluster.balance": False}
 # Any other GET is a viewer's, and any other method an admin's.
 STATED = {"viewer": "runCommands writePrometheus readPrometheus createToken revokeToken",
-          "operator": "postProbe splitRange mergeRange moveRange transferRange drainNode resumeNode cancelJob listSlowCommands",
+          "operator": "postProbe splitRange mergeRange moveRange transferRange drainNode resumeNode cancelJob createBackup verifyBackup listSlowCommands",
           "admin": "listUsers getUser getAclLog"}
 OF_DATA = ("listKeys", "findSeries", "plotSeries", "writePrometheus", "readPrometheus")
 

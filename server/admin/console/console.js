@@ -13,6 +13,7 @@ import { showMaps } from "/console/slots.js";
 import { age, boundsText, sentence } from "/console/text.js";
 import { forgetFigures, showFigures } from "/console/tiles.js";
 import { forgetTimeline, showTimeline } from "/console/timeline.js";
+import { backupsFailed, showBackups } from "/console/backups.js";
 import { indexesFailed, showIndexes } from "/console/indexes.js";
 import { showTransactions, transactionsFailed } from "/console/transactions.js";
 import { forgetTree, showTree } from "/console/tree.js";
@@ -138,6 +139,7 @@ const tasks = [
   { run: askCluster, period: () => 2000, failed: clusterFailed },
   { view: "cluster", run: askFigures, period: () => 2000, failed: forgetFigures },
   { view: "cluster", run: showTransactions, period: () => 2000, failed: transactionsFailed },
+  { view: "cluster", run: showBackups, period: () => 2000, failed: backupsFailed },
   { view: "cluster", run: showIndexes, period: () => 2000, failed: indexesFailed },
   {
     view: "cluster",

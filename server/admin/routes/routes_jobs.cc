@@ -16,7 +16,7 @@ json job_json(const Job& job) {
           {"state", to_string(job.state)},
           {"range", job.range.value},
           {"node", job.node.value},
-          {"progress", {{"done", job.done}, {"total", job.total}, {"unit", job.is_snapshot() ? "bytes" : "ranges"}}},
+          {"progress", {{"done", job.done}, {"total", job.total}, {"unit", job.counts_bytes() ? "bytes" : "ranges"}}},
           {"text", job.text},
           {"blocked_by", job.blocked_by}};
 }

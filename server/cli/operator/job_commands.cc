@@ -50,6 +50,7 @@ Result<void> await_job(const OperatorCall& call) {
   uint64_t leaving = 0;
   if (id.starts_with(kLeaving)) std::from_chars(id.data() + kLeaving.size(), id.data() + id.size(), leaving);
   CAIRN_TRY(const AdminClient node, node_of_job(call));
+  if (id.starts_with("backup-")) return wait_for_backup_job(call, node, id);
   if (id == fmt::format("{}{}", kLeaving, leaving)) {
     CAIRN_TRY(const AdminClient watcher, other_than(node, leaving));
     CAIRN_TRY_VOID(wait_for_decommission(call, watcher, leaving));

@@ -24,7 +24,7 @@ bool draws_bar() { return ::isatty(STDERR_FILENO) != 0; }
 
 WorkLeft work_of(const json& job) {
   const json& progress = job.at("progress");
-  const json& blocked_by = job.at("blocked_by");
+  const json blocked_by = job.value("blocked_by", json::array());
   return {progress.at("done").get<uint64_t>(), progress.at("total").get<uint64_t>(),
           progress.at("unit").get<std::string>(), blocked_by.empty() ? "" : blocked_by.front().get<std::string>()};
 }
@@ -134,6 +134,22 @@ Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::s
     if (std::ranges::any_of(jobs, [&](const std::string& job) { return text.ends_with(taken_back_mark(job)); }))
       return Error{ErrorCode::kUnavailable, "it was not carried out: " + text};
   }
+  return {};
+}
+
+Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& node, const std::string& id) {
+  json job;
+  CAIRN_TRY_VOID(wait_for_work(call, id, [&]() -> Result<std::optional<WorkLeft>> {
+    CAIRN_TRY(const json jobs, node.get("/v1/backup-jobs"));
+    const auto found = std::ranges::find_if(jobs, [&](const json& one) { return one.at("id") == id; });
+    if (found == jobs.end())
+      return Error{ErrorCode::kNotFound, fmt::format("`cairnd backup status` shows no job '{}'", id)};
+    job = *found;
+    return job.at("state") == "running" ? std::optional(work_of(job)) : std::nullopt;
+  }));
+  const auto text = job.at("text").get<std::string>();
+  if (job.at("state") != "done") return Error{ErrorCode::kUnavailable, text};
+  call.show(job, [&](const json&) { return terminal_text(text) + "\n"; });
   return {};
 }
 

@@ -46,6 +46,8 @@ Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, c
                             const std::function<bool(const nlohmann::json&)>& wanted);
 // An error if a decision that `node` still lists has taken one of these jobs back.
 Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs);
+// Shows how it has ended; an error if it has failed.
+Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& node, const std::string& id);
 // Until the node has left. It watches from a node that stays.
 Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& watcher, uint64_t node);
 Result<AdminClient> other_than(const AdminClient& asked, uint64_t node);  // `asked`, unless it is that node

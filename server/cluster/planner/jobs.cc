@@ -75,8 +75,8 @@ Job job_of_recovery(const PlannerFacts& facts) {
 }  // namespace
 
 std::string_view to_string(Job::Kind kind) {
-  constexpr std::array kNames{"recovery",      "decommission",     "move", "split", "merge",
-                              "snapshot_send", "snapshot_receive", "index"};
+  constexpr std::array kNames{"recovery",      "decommission",     "move",  "split", "merge",
+                              "snapshot_send", "snapshot_receive", "index", "backup"};
   return kNames.at(static_cast<size_t>(kind));
 }
 

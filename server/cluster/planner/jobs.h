@@ -22,7 +22,8 @@ struct Job {
     kMerge,
     kSnapshotSend,
     kSnapshotReceive,
-    kIndex
+    kIndex,
+    kBackup
   };
   enum class State : uint8_t { kRunning, kQueued, kBlocked, kDone };
   std::string id;
@@ -31,11 +32,12 @@ struct Job {
   std::string text = {};
   RangeId range = {};
   NodeId node = {};
-  uint64_t serial = 0;           // of the order, or the id of the snapshot or index
-  uint64_t done = 0, total = 1;  // bytes of a snapshot, percent of an index, else ranges
+  uint64_t serial = 0;           // of the order, or the id of the snapshot, index or backup job
+  uint64_t done = 0, total = 1;  // bytes of a snapshot or backup, percent of an index, else ranges
   std::vector<std::string> blocked_by = {};
   KeyspaceId keyspace = {};  // of an index
 
+  bool counts_bytes() const { return is_snapshot() || kind == Kind::kBackup; }
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
 std::string_view to_string(Job::Kind kind);

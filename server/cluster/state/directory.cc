@@ -21,6 +21,7 @@ constexpr char kIndexesRow = 'x';
 constexpr char kLibrariesRow = 'f', kImportsRow = 'i';
 constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u';
+constexpr char kBackupsRow = 'b';
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -180,6 +181,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kLibrariesRow:
     case kImportsRow:
     case kUsersRow:
+    case kBackupsRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;

@@ -16,8 +16,8 @@ constexpr std::string_view kFeedsNobody =
     "ERR Cairn sends no replication stream; to copy data out, run `cairnd export` or `redis-cli --rdb`";
 // An OK would make a backup tool copy a file that does not exist.
 constexpr std::string_view kNoDumpFile =
-    "ERR Cairn writes no RDB or append-only file, and every acknowledged write is on disk already; to back up, stop "
-    "all nodes and copy their data directories";
+    "ERR Cairn writes no append-only file, and every acknowledged write is on disk already; to back up, run `cairnd "
+    "backup create`";
 constexpr std::string_view kNoModules = "ERR Cairn loads no modules; use EVAL or FUNCTION LOAD for logic in the server";
 constexpr std::string_view kNoSketchTools =
     "ERR Cairn has no debugging commands for HyperLogLog; GET returns a sketch in the format of Redis";
@@ -31,7 +31,6 @@ struct Refusal {
 constexpr Refusal kRefusals[] = {
     {"ACL", "LOAD", "ERR the cluster stores its users itself; to read an ACL file, run `cairnd acl import FILE`"},
     {"BGREWRITEAOF", "", kNoDumpFile},
-    {"BGSAVE", "", kNoDumpFile},
     {"CLUSTER", "ADDSLOTS", kSlotsAreAssigned},
     {"CLUSTER", "ADDSLOTSRANGE", kSlotsAreAssigned},
     {"CLUSTER", "BUMPEPOCH", kSlotsAreAssigned},
@@ -62,7 +61,6 @@ constexpr Refusal kRefusals[] = {
     {"FT.SUGLEN", "", kNoDictionaries},
     {"FT.SYNDUMP", "", kNoDictionaries},
     {"FT.SYNUPDATE", "", kNoDictionaries},
-    {"LASTSAVE", "", kNoDumpFile},
     {"MEMORY", "MALLOC-STATS", "ERR Cairn has no report of its allocator; INFO memory has the allocator's numbers"},
     {"MEMORY", "PURGE", "ERR a node gives memory back by itself after 10 s without use; INFO memory shows it"},
     {"MIGRATE", "", "ERR Cairn connects to no other server; use DUMP here, RESTORE there, and then DEL"},
@@ -73,7 +71,6 @@ constexpr Refusal kRefusals[] = {
     {"PFSELFTEST", "", kNoSketchTools},
     {"PSYNC", "", kFeedsNobody},
     {"REPLICAOF", "", kFollowsNobody},
-    {"SAVE", "", kNoDumpFile},
     {"SHUTDOWN", "", "ERR a client cannot stop a node; send it SIGTERM, as `systemctl stop cairn` does"},
     {"SLAVEOF", "", kFollowsNobody},
 };

@@ -32,14 +32,13 @@ std::string_view check_headers(Call& call, std::string_view blocks) {
 void dump_series(Call& call, std::string_view key, std::string& out) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return;
-  dump_head(series, out);
+  dump_head(series.head().options, series.settings(), out);
   if (dump_blocks(series, 0, kReplyBytesMax, out)) call.refuse(kReplyTooLong);
 }
 
-void dump_head(Series& series, std::string& out) {
+void dump_head(const Options& options, Settings settings, std::string& out) {
   put_u8(out, kPayloadFormat);
-  series.head().options.encode(out);
-  Settings settings = series.settings();
+  options.encode(out);
   settings.source.reset();
   settings.rules.clear();
   std::string bytes;

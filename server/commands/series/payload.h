@@ -9,7 +9,7 @@ namespace cairn::server::series {
 void dump_series(Call& call, std::string_view key, std::string& out);
 // Its two halves. The second stops behind `bytes_max` of the output, and then returns the time at which to go on.
 class Series;
-void dump_head(Series& series, std::string& out);
+void dump_head(const Options& options, Settings settings, std::string& out);
 std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out);
 
 struct Dumped {

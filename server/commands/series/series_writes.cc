@@ -187,10 +187,12 @@ void add_triples(Series& series, Argv triples) {
 
 // Returns the error; empty: none.
 std::string_view parse_rule(const Call& call, Rule& rule) {
-  if (!call.is(3, "AGGREGATION") || call.argv.size() > 7) return "ERR TSDB: Couldn't parse AGGREGATION";
+  const bool has_since = call.argv.size() == 9 && call.is(7, "SINCE");
+  if (!call.is(3, "AGGREGATION") || (call.argv.size() > 7 && !has_since)) return "ERR TSDB: Couldn't parse AGGREGATION";
   const std::string_view error = parse_aggregation(call.argv.subspan(4), rule.aggregator, rule.bucket_ms);
   if (!error.empty()) return error;
-  if (call.argv.size() == 7 && !parse_time(call.argv[6], rule.align_ms))
+  if (has_since && !parse_time(call.argv[8], rule.since_ms)) return "ERR TSDB: Couldn't parse SINCE";
+  if (call.argv.size() >= 7 && !parse_time(call.argv[6], rule.align_ms))
     return "ERR TSDB: Couldn't parse alignTimestamp";
   if (call.argv[1] == call.argv[2]) return "ERR TSDB: the source key and destination key should be different";
   // A range of such a keyspace may be split between any two keys.
@@ -278,7 +280,9 @@ void run_createrule(Call& call) {
   if (living_source(destination)) return call.reply.error("ERR TSDB: the destination key already has a src rule");
   std::vector<Rule> rules = living_rules(source);
   if (rules.size() == kRulesMax) return call.reply.error("ERR TSDB: a series has at most 64 rules");
-  if (const std::optional<Sample>& newest = source.head().newest) rule.since_ms = newest->ms + 1;
+  const std::optional<Sample>& newest = source.head().newest;
+  const uint64_t next_ms = newest ? newest->ms + 1 : 0;
+  rule.since_ms = call.argv.size() > 7 ? std::min(rule.since_ms, next_ms) : next_ms;
   rules.push_back(std::move(rule));
   source.change_settings().rules = std::move(rules);
   source.change_settings().source.reset();

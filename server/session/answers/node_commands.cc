@@ -1,7 +1,9 @@
 // INFO and the other commands about the node as a whole.
+#include "base/ascii.h"
 #include "server/commands/info/command_info.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/own_commands.h"
+#include "server/session/parts/wording.h"
 
 namespace cairn::server {
 namespace {
@@ -31,15 +33,40 @@ void copies_now(const OwnCall& call) {
   error.empty() ? request.answer(call.sink.certain_followers(call.written), call.reply) : call.reply.error(error);
 }
 
+// An OK without a store would make a tool copy a file that does not exist.
+bool refuses_saves(const OwnCall& call) {
+  if (call.hub.saves != nullptr && call.hub.saves->has_store()) return false;
+  call.reply.error(
+      "ERR Cairn writes no RDB file, and every acknowledged write is on disk already; to back up, set backup.stores "
+      "and run `cairnd backup create`");
+  return true;
+}
+
+void save(const OwnCall& call) {
+  if (call.argv.size() > 2 || (call.argv.size() == 2 && !equals_ignoring_case(call.argv[1], "SCHEDULE")))
+    return call.reply.error(kSyntaxError);
+  if (refuses_saves(call)) return;
+  call.answer_later([&saves = *call.hub.saves, waits = call.spec.name == "SAVE"](ReplyDone done) {
+    saves.save(waits, std::move(done));
+  });
+}
+
+void last_save(const OwnCall& call) {
+  if (!refuses_saves(call)) call.reply.integer(static_cast<int64_t>(call.hub.saves->last_save_ms() / 1000));
+}
+
 constexpr OwnCommand kNodeAnswers[] = {
+    {"BGSAVE", save},
     {"CAIRN.IMPORT", answer_import},
     {"COMMAND", [](const OwnCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
     {"INFO", info},
+    {"LASTSAVE", last_save},
     {"LATENCY", answer_latency},
     {"LOLWUT", answer_lolwut},
     {"MEMORY", answer_memory},
     {"MODULE", [](const OwnCall& c) { write_modules(c.reply); }},
     {"ROLE", role},
+    {"SAVE", save},
     {"SLOWLOG", answer_slowlog},
     {"TIME", time},
     {"WAIT", copies_now},

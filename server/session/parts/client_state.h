@@ -46,6 +46,7 @@ struct ClientState {
   Selection selected;
   Login login;
   bool authenticated = false;
+  bool of_node = false;  // the node's own work: its user is in no table, and it is never redirected
   bool closing = false;  // the connection ends behind the replies so far; nothing more is read
   bool killed = false;   // it ends now
   std::string name;

@@ -92,7 +92,7 @@ bool Guard::enter(std::string_view name, const std::string& password_hash) {
 
 bool Guard::follow_table() {
   const Login& login = client_.login;
-  auto user = users_.table()->find(login.user->name);
+  auto user = client_.of_node ? login.user : users_.table()->find(login.user->name);
   if (user == nullptr || user->born != login.user->born) return false;
   become(std::move(user), client_.authenticated);
   return true;

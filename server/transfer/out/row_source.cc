@@ -87,7 +87,7 @@ class RowReader final : Sink {
     for (std::optional<uint64_t> from_ms = 0; from_ms; view.drop_kept()) {
       series::Series series(call, found.name, series::Series::Reach::kOther);
       std::string bytes(1, static_cast<char>(rdb::Type::kSeries));
-      if (series.found()) series::dump_head(series, bytes);
+      if (series.found()) series::dump_head(series.head().options, series.settings(), bytes);
       const size_t blocks_at = bytes.size();
       if (series.found()) from_ms = series::dump_blocks(series, *from_ms, reading_.piece_bytes, bytes);
       if (rows.error()) return *rows.error();

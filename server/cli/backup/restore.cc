@@ -1,4 +1,4 @@
-#include "server/cli/restore.h"
+#include "server/cli/backup/restore.h"
 
 #include <cstdio>
 

@@ -1,0 +1,26 @@
+// Where backups are kept (docs/operating/backups.md).
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::config {
+
+struct BackupSettings {
+  std::string stores;  // see parse_stores()
+  std::string credentials_file, ca_file, key_file;
+  uint64_t bytes_per_second = 64U << 20;  // that this node uploads; 0: no limit
+};
+
+struct NamedStore {
+  std::string name;
+  std::string place;  // an absolute path, or http[s]://HOST[:PORT]/BUCKET[/PREFIX]; no slash at its end
+  bool is_directory() const { return place.starts_with('/'); }
+};
+Result<std::vector<NamedStore>> parse_stores(std::string_view text);  // of NAME=PLACE items
+
+}  // namespace cairn::config

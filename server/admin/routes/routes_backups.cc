@@ -1,0 +1,259 @@
+// Backups: their stores and schedules, and the jobs that make, verify, delete and restore them.
+#include <fmt/format.h>
+
+#include <ranges>
+
+#include "config/node_config.h"
+#include "server/admin/data_routes.h"
+#include "server/admin/long_durations.h"
+#include "server/admin/routes/backups_json.h"
+#include "server/backup/job/backups.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/keyspace_grants.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+std::string text_or_none(const RouteCall& call, std::string_view name) {
+  return call.text(name) != nullptr ? *call.text(name) : "";
+}
+
+AdminReply backup_problem(const Error& error) {
+  const bool conflicts = error.code == ErrorCode::kInUse || error.code == ErrorCode::kUnsupported ||
+                         error.code == ErrorCode::kInvalidArgument;
+  return Problem{.status = conflicts ? 409U : 503U, .detail = error.message}.reply();
+}
+
+std::optional<AdminReply> unknown_store(const AdminSources& s, const std::string& name) {
+  const auto store = backup::find_store(s.config->backup, name);
+  if (store) return std::nullopt;
+  return Problem{.status = 404,
+                 .detail = store.error().message,
+                 .hint = "Name it in the configuration of every node, and send them SIGHUP.",
+                 .field = "store"}
+      .reply();
+}
+
+json backup_job_json(uint64_t serial, const BackupOrder& order, std::string_view state, const std::string& text,
+                     std::pair<uint64_t, uint64_t> progress, uint64_t at_ms) {
+  return {{"id", fmt::format("backup-{}", serial)},
+          {"kind", to_string(order.kind)},
+          {"store", order.store},
+          {"backup", order.backup},
+          {"state", state},
+          {"text", text},
+          {"at_ms", at_ms},
+          {"progress", {{"done", progress.first}, {"total", progress.second}, {"unit", "bytes"}}}};
+}
+
+json backup_jobs_json(const BackupBook& book) {
+  json list = json::array();
+  if (const auto& job = book.job) {
+    const std::string text = job->text() + (job->trouble.empty() ? "" : "; it goes on after this: " + job->trouble);
+    list.push_back(backup_job_json(job->serial, job->order, "running", text, job->progress(), job->began_ms));
+  }
+  for (const BackupBook::Ended& one : std::views::reverse(book.ended))
+    list.push_back(backup_job_json(one.serial, one.order, one.good ? "done" : "failed", one.text,
+                                   {one.bytes, one.bytes}, one.ended_ms));
+  return list;
+}
+
+json schedule_json(const std::string& name, const BackupBook::Store& store, uint64_t now_ms) {
+  const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
+  const auto time = [](uint64_t ms) { return ms != 0 ? json(long_duration_text(ms)) : json(nullptr); };
+  return {{"store", name},
+          {"every", time(store.schedule.every_ms)},
+          {"keep_last", chosen(store.schedule.keep_last)},
+          {"keep_for", time(store.schedule.keep_for_ms)},
+          {"last_good_ms", chosen(store.good_ms)},
+          {"next_ms", chosen(store.next_ms())},
+          {"overdue", store.overdue(now_ms)},
+          {"failure", store.failure}};
+}
+
+void list_schedules(const AdminSources& s, const CallPointer&, const AdminDone& done) {
+  BackupBook book = BackupBook::of(s.node->directory());
+  json list = json::array();
+  for (const config::NamedStore& named :
+       config::parse_stores(s.config->backup.stores).value_or(std::vector<config::NamedStore>())) {
+    list.push_back(schedule_json(named.name, book.stores[named.name], s.node->wall_ms()));
+    book.stores.erase(named.name);
+  }
+  for (const auto& [name, store] : book.stores) {
+    if (store.next_ms() != 0) list.push_back(schedule_json(name, store, s.node->wall_ms()));
+  }
+  done(json_reply(list));
+}
+
+void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  constexpr uint64_t kMsMin = 1000, kMsMax = uint64_t{100} * 365 * 86'400'000;
+  BackupSchedule schedule{.keep_last = call->body.value("keep_last", uint64_t{0})};
+  for (const auto& [field, ms] :
+       {std::pair("every", &schedule.every_ms), std::pair("keep_for", &schedule.keep_for_ms)}) {
+    if (!call->body.contains(field)) continue;
+    *ms = parse_long_duration(call->body.at(field).get<std::string>()).value_or(0);
+    if (*ms >= kMsMin && *ms <= kMsMax) continue;
+    return done(Problem{.status = 400,
+                        .detail = fmt::format("{} is no length of time from 1s to 100y", field),
+                        .hint = "Write a whole number and one of the units s, m, h, d, w and y, such as 6h.",
+                        .field = field}
+                    .reply());
+  }
+  // That of a store which the configuration has lost can still be ended.
+  const std::string& store = *call->text("store");
+  const bool ends = schedule.every_ms == 0 && BackupBook::of(s.node->directory()).stores.contains(store);
+  if (auto unknown = unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
+  s.backups->set_schedule(store, schedule, [&s, store, done](const Result<void>& set) {
+    if (!set) return done(backup_problem(set.error()));
+    done(json_reply(schedule_json(store, BackupBook::of(s.node->directory()).stores[store], s.node->wall_ms())));
+  });
+}
+
+void list_stored(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+  const std::string store = text_or_none(*call, "store");
+  if (auto unknown = unknown_store(s, store)) return done(std::move(*unknown));
+  s.backups->list(store, [done](const Result<std::vector<backup::Summary>>& all) {
+    done(all ? json_reply(backups_json(*all)) : backup_problem(all.error()));
+  });
+}
+
+std::optional<Problem> mistake_in(const BackupOrder& order) {
+  const bool needs_id = order.kind == BackupOrder::Kind::kDelete || !order.backup.empty();
+  if (needs_id && !backup::is_backup_id(order.backup))
+    return Problem{.status = 400, .detail = "that is no id of a backup", .hint = "See /v1/backups.", .field = "id"};
+  for (const auto& [field, name] : {std::pair("keyspace", order.keyspace), std::pair("as", order.as)}) {
+    if (const Result<void> good = check_keyspace_name(name); !name.empty() && !good)
+      return Problem{.status = 400, .detail = good.error().message, .field = field};
+  }
+  if (order.as.empty() || !order.keyspace.empty()) return std::nullopt;
+  return Problem{.status = 400, .detail = "a new name needs the keyspace that gets it", .field = "keyspace"};
+}
+
+void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const RouteCall& call, const AdminDone& done) {
+  const std::string id = text_or_none(call, "id");
+  const BackupOrder order{kind,
+                          text_or_none(call, "store"),
+                          id == "latest" ? "" : id,
+                          text_or_none(call, "keyspace"),
+                          text_or_none(call, "as"),
+                          text_or_none(call, "deep") == "true",
+                          text_or_none(call, "users") == "true"};
+  if (const auto mistake = mistake_in(order)) return done(mistake->reply());
+  if (auto unknown = unknown_store(s, order.store)) return done(std::move(*unknown));
+  if (kind == BackupOrder::Kind::kRestore) {
+    if (const auto refused = refuse_without_token(s, call)) return done(refused->reply());
+    if (!may_read_all_keys(s, call))
+      return done(
+          Problem{.status = 403, .detail = "a restore needs admin.token, or an admin with the right to all keys"}
+              .reply());
+  }
+  s.backups->begin(order, [done](const Result<uint64_t>& serial) {
+    done(serial ? json_reply({{"job", fmt::format("backup-{}", *serial)}}, 202) : backup_problem(serial.error()));
+  });
+}
+
+}  // namespace
+
+json backups_json(std::span<const backup::Summary> backups) {
+  json list = json::array();
+  for (const backup::Summary& one : backups) {
+    list.push_back({{"id", one.id},
+                    {"at_ms", one.wall_ms},
+                    {"bytes", one.bytes},
+                    {"ranges", one.ranges},
+                    {"keyspaces", one.keyspaces},
+                    {"convergent", one.convergent},
+                    {"damage", one.damage}});
+  }
+  return list;
+}
+
+void add_backup_routes(RouteTable& table, const AdminSources& sources) {
+  const AdminSources& s = sources;
+  const Parameter store{.name = "store", .help = "of backup.stores; without it: the first", .example = "main"};
+  const Parameter id{.name = "id", .help = "of the backup, or latest", .example = "20260131-020000-1"};
+  const auto flag = [](std::string_view name, std::string_view help) {
+    return Parameter{
+        .name = name, .kind = ParameterKind::kChoice, .help = help, .example = "true", .choices = "true|false"};
+  };
+  const Answer unknown{404, kProblemJson, "Problem", "No such store"};
+  const Answer refused{409, kProblemJson, "Problem", "It cannot be, and why"};
+  const auto add_job = [&](std::string_view method, std::string_view path, std::string_view name,
+                           std::string_view summary, Access access, BackupOrder::Kind kind,
+                           std::vector<Parameter> parameters) {
+    table.push_back(
+        {.method = method,
+         .path = path,
+         .id = name,
+         .summary = summary,
+         .access = access,
+         .parameters = std::move(parameters),
+         .body = {},
+         .answers = {{202, kJson, "BegunBackupJob", "The job; /v1/backup-jobs tells how it ends"}, unknown, refused},
+         .run = [&s, kind](const CallPointer& call, const AdminDone& done) {
+           order_backup_job(s, kind, *call, done);
+         }});
+  };
+  using Kind = BackupOrder::Kind;
+  table.push_back({.method = "GET",
+                   .path = "/v1/backups",
+                   .id = "listBackups",
+                   .summary = "The backups in a store",
+                   .access = Access::kViewer,
+                   .parameters = {store},
+                   .body = {},
+                   .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Backup"}})",
+                                "The newest first"},
+                               unknown,
+                               refused},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) { list_stored(s, call, done); }});
+  add_job("POST", "/v1/backups", "createBackup", "Backs one moment of the cluster up", Access::kOperator, Kind::kCreate,
+          {store});
+  add_job("DELETE", "/v1/backups/{id}", "deleteBackup", "Deletes a backup, and the chunks that no other one has",
+          Access::kAdmin, Kind::kDelete, {{.name = "id", .help = "of the backup", .example = id.example}, store});
+  add_job("POST", "/v1/backups/{id}/verify", "verifyBackup", "Reads and checks all chunks of a backup",
+          Access::kOperator, Kind::kVerify, {id, store, flag("deep", "true: it reads every key too")});
+  add_job("POST", "/v1/backups/{id}/restore", "restoreBackup",
+          "Writes a backup, or one of its keyspaces, into this cluster", Access::kAdmin, Kind::kRestore,
+          {id,
+           store,
+           {.name = "keyspace", .help = "only this one", .example = "default"},
+           {.name = "as", .help = "the name that it gets", .example = "yesterday"},
+           flag("users", "true: the users too")});
+  table.push_back({.method = "GET",
+                   .path = "/v1/backup-jobs",
+                   .id = "listBackupJobs",
+                   .summary = "The job on backups that runs, and how the last ones have ended",
+                   .access = Access::kViewer,
+                   .parameters = {},
+                   .body = {},
+                   .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/BackupJob"}})",
+                                "The newest first"}},
+                   .run = [&s](const CallPointer&, const AdminDone& done) {
+                     done(json_reply(backup_jobs_json(BackupBook::of(s.node->directory()))));
+                   }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/backup-schedules",
+       .id = "listBackupSchedules",
+       .summary = "The stores, with their schedules and last good backups",
+       .access = Access::kViewer,
+       .parameters = {},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/BackupStore"}})",
+                    "As backup.stores has them"}},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { list_schedules(s, call, done); }});
+  table.push_back({.method = "PUT",
+                   .path = "/v1/backup-schedules/{store}",
+                   .id = "putBackupSchedule",
+                   .summary = "Says how often a store gets a backup, and which ones it keeps",
+                   .access = Access::kAdmin,
+                   .parameters = {{.name = "store", .help = "of backup.stores", .example = "main"}},
+                   .body = "BackupSchedule",
+                   .answers = {{200, kJson, "BackupStore", "The store"}, unknown, refused},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) { put_schedule(s, call, done); }});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,264 @@
+// Objects in S3: four kinds of requests, signed by Signature Version 4.
+#include <curl/curl.h>
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <charconv>
+#include <ranges>
+
+#include "base/clock.h"
+#include "config/backup_stores.h"
+#include "server/backup/cipher.h"
+#include "server/backup/objects.h"
+
+namespace cairn::server::backup {
+namespace {
+
+constexpr int kBucketTries = 8;  // with 13 s of pauses
+constexpr uint64_t kFirstPauseMs = 100;
+constexpr long kConnectSeconds = 10, kStallSeconds = 20;
+
+struct BucketLogin {
+  std::string key_id, secret, token, region = "us-east-1";
+};
+
+std::string_view without_blanks(std::string_view text) {
+  text.remove_prefix(std::min(text.size(), text.find_first_not_of(" \t\r")));
+  return text.substr(0, text.find_last_not_of(" \t\r") + 1);
+}
+
+// The section of the store's name, or else [default].
+Result<BucketLogin> read_login(const std::string& path, const std::string& store) {
+  if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
+  CAIRN_TRY(const std::string text, read_small_file(path));
+  std::map<std::string, BucketLogin> sections;
+  std::string section = "default";
+  for (const auto part : std::views::split(text, '\n')) {
+    const std::string_view line = without_blanks(std::string_view(part));
+    if (line.starts_with('[') && line.ends_with(']')) section = line.substr(1, line.size() - 2);
+    const size_t equals = line.find('=');
+    if (equals == std::string_view::npos) continue;
+    const std::string_view name = without_blanks(line.substr(0, equals)),
+                           value = without_blanks(line.substr(equals + 1));
+    if (name == "aws_access_key_id") sections[section].key_id = value;
+    if (name == "aws_secret_access_key") sections[section].secret = value;
+    if (name == "aws_session_token") sections[section].token = value;
+    if (name == "region") sections[section].region = value;
+  }
+  const BucketLogin& login = sections[sections.contains(store) ? store : "default"];
+  if (!login.key_id.empty() && !login.secret.empty()) return login;
+  return Error{
+      ErrorCode::kInvalidArgument,
+      fmt::format("{} has no aws_access_key_id and aws_secret_access_key under [{}] or [default]", path, store)};
+}
+
+std::string query_value(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const bool plain = std::isalnum(static_cast<uint8_t>(c)) != 0 || std::string_view("-._~").contains(c);
+    out += plain ? std::string(1, c) : fmt::format("%{:02X}", static_cast<uint8_t>(c));
+  }
+  return out;
+}
+
+// What the next such element holds; `xml` goes on behind it.
+std::optional<std::string_view> take_element(std::string_view& xml, std::string_view name) {
+  const size_t open = xml.find(fmt::format("<{}>", name)), close = xml.find(fmt::format("</{}>", name), open);
+  if (close == std::string_view::npos) return std::nullopt;
+  const size_t begin = open + name.size() + 2;
+  return std::exchange(xml, xml.substr(close)).substr(begin, close - begin);
+}
+
+std::string element(std::string_view xml, std::string_view name) {
+  std::string text(take_element(xml, name).value_or(""));
+  for (const auto& [entity, mark] :
+       {std::pair("&lt;", "<"), {"&gt;", ">"}, {"&quot;", "\""}, {"&apos;", "'"}, {"&amp;", "&"}}) {
+    for (size_t at = 0; (at = text.find(entity, at)) != std::string::npos; ++at)
+      text.replace(at, std::string_view(entity).size(), mark);
+  }
+  return text;
+}
+
+class BucketObjects final : public Objects {
+ public:
+  BucketObjects(const config::NamedStore& store, config::BackupSettings settings, const Clock& clock, GoOn go_on)
+      : name_(store.name), settings_(std::move(settings)), clock_(clock), go_on_(std::move(go_on)) {
+    const std::string& url = store.place;
+    const size_t host = url.find("//") + 2, bucket = url.find('/', host), prefix = url.find('/', bucket + 1);
+    origin_ = url.substr(0, bucket);
+    host_ = origin_.substr(host);
+    bucket_ = url.substr(bucket, prefix - bucket);
+    if (prefix != std::string::npos) prefix_ = url.substr(prefix + 1) + "/";
+  }
+
+  Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
+    CAIRN_TRY(const Reply reply, ask({"PUT", path_of(name), "", bytes, !replace}));
+    return reply.status == 200 || (reply.status == 412 && !replace) ? Result<void>() : refusal(reply, "PUT " + name);
+  }
+
+  Result<std::string> get(const std::string& name) override {
+    CAIRN_TRY(Reply reply, ask({"GET", path_of(name)}));
+    if (reply.status == 200) return std::move(reply.body);
+    if (element(reply.body, "Code") == "NoSuchKey") return Error{ErrorCode::kNotFound, name + " is missing"};
+    return refusal(reply, "GET " + name);
+  }
+
+  Result<Listing> list(const std::string& folder) override {
+    const std::string prefix = prefix_ + folder + "/";
+    Listing found;
+    for (std::string token;;) {
+      const std::string query = (token.empty() ? "" : "continuation-token=" + query_value(token) + "&") +
+                                "list-type=2&prefix=" + query_value(prefix);
+      CAIRN_TRY(const Reply reply, ask({"GET", bucket_, query}));
+      if (reply.status != 200) return refusal(reply, "the listing of " + folder);
+      std::string_view xml = reply.body;
+      while (const auto item = take_element(xml, "Contents")) {
+        const std::string key = element(*item, "Key"), size = element(*item, "Size");
+        // What is called otherwise is somebody else's.
+        const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
+        if (!name.empty() && query_value(name) == name)
+          std::from_chars(size.data(), size.data() + size.size(), found[name]);
+      }
+      const std::string more = element(reply.body, "IsTruncated"), next = element(reply.body, "NextContinuationToken");
+      if (more == "false" && xml.contains("</ListBucketResult>")) return found;
+      // A part of a listing would let the sweep take chunks that are needed.
+      if (more != "true" || next.empty() || std::exchange(token, next) == next)
+        return Error{ErrorCode::kIoError, "S3 gives a malformed listing of " + folder};
+    }
+  }
+
+  Result<void> remove(const std::string& name) override {
+    CAIRN_TRY(const Reply reply, ask({"DELETE", path_of(name)}));
+    return reply.status / 100 == 2 || reply.status == 404 ? Result<void>() : refusal(reply, "DELETE " + name);
+  }
+
+  std::optional<uint64_t> free_bytes() override { return std::nullopt; }
+
+ private:
+  struct Question {
+    std::string method, path, query = {};  // the query is sorted and escaped
+    std::string_view body = {};
+    bool only_new = false;
+  };
+  struct Reply {
+    long status = 0;
+    std::string body;
+  };
+
+  std::string path_of(const std::string& name) const { return bucket_ + "/" + prefix_ + name; }
+
+  static Error refusal(const Reply& reply, const std::string& what) {
+    constexpr size_t kShownBytes = 200;
+    const std::string why = reply.status / 100 == 3
+                                ? "redirects are not followed; name the endpoint of the bucket's region"
+                                : element(reply.body, "Code") + " " + element(reply.body, "Message");
+    return {ErrorCode::kIoError,
+            fmt::format("S3 answers {} to {}: {}", reply.status, what, why.substr(0, kShownBytes))};
+  }
+
+  // Every request may be repeated. The credentials may change at any time.
+  Result<Reply> ask(const Question& question) {
+    const std::string body_hash = hex_of(sha256(question.body));
+    for (int tries = 1;; ++tries) {
+      CAIRN_TRY(const BucketLogin login, read_login(settings_.credentials_file, name_));
+      Result<Reply> reply = send(question, headers_of(question, body_hash, login));
+      const bool passes = reply ? reply->status >= 500 || reply->status == 429 || reply->status == 409 ||
+                                      (reply->status == 400 && element(reply->body, "Code") == "RequestTimeout")
+                                : reply.error().code == ErrorCode::kUnavailable;
+      if (!passes || tries == kBucketTries) return reply;
+      CAIRN_TRY_VOID(rest(kFirstPauseMs << (tries - 1U), go_on_));
+    }
+  }
+
+  std::vector<std::string> headers_of(const Question& question, const std::string& body_hash,
+                                      const BucketLogin& login) const {
+    const std::string time =
+        fmt::format("{:%Y%m%dT%H%M%SZ}", fmt::gmtime(static_cast<time_t>(clock_.wall_ms() / 1000)));
+    std::map<std::string, std::string> named{
+        {"host", host_}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
+    if (!login.token.empty()) named["x-amz-security-token"] = login.token;
+    if (question.only_new) named["if-none-match"] = "*";
+    std::vector<std::string> lines;
+    std::string names;
+    for (const auto& [name, value] : named) {
+      lines.push_back(fmt::format("{}:{}", name, value));
+      names += (names.empty() ? "" : ";") + name;
+    }
+    const std::string canonical = fmt::format("{}\n{}\n{}\n{}\n\n{}\n{}", question.method, question.path,
+                                              question.query, fmt::join(lines, "\n"), names, body_hash);
+    const std::vector<std::string> scope{time.substr(0, 8), login.region, "s3", "aws4_request"};
+    std::string key = "AWS4" + login.secret;
+    for (const std::string& word : scope) key = hmac_sha256(key, word);
+    const std::string signature = hmac_sha256(
+        key, fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, fmt::join(scope, "/"), hex_of(sha256(canonical))));
+    lines.push_back(fmt::format("authorization: AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, Signature={}",
+                                login.key_id, fmt::join(scope, "/"), names, hex_of(signature)));
+    lines.insert(lines.end(), {"Expect:", "Content-Type: application/octet-stream"});
+    return lines;
+  }
+
+  static size_t take_bytes(char* bytes, size_t /*one*/, size_t count, void* reply) {
+    std::string& body = static_cast<Reply*>(reply)->body;
+    return body.append(bytes, count).size() <= kObjectBytesMax ? count : 0;
+  }
+  static int ask_go_on(void* self, curl_off_t /*all*/, curl_off_t /*got*/, curl_off_t /*own*/, curl_off_t /*sent*/) {
+    return static_cast<BucketObjects*>(self)->go_on_() ? 0 : 1;
+  }
+
+  Result<Reply> send(const Question& question, const std::vector<std::string>& lines) {
+    CURL* const curl = curl_.get();
+    if (curl == nullptr) return Error{ErrorCode::kIoError, "libcurl does not start"};
+    std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers(nullptr, curl_slist_free_all);
+    for (const std::string& line : lines) headers.reset(curl_slist_append(headers.release(), line.c_str()));
+    const std::string url = origin_ + question.path + (question.query.empty() ? "" : "?") + question.query;
+    Reply reply;
+    curl_easy_reset(curl);  // The connection stays.
+    curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");  // whatever the environment says
+    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, question.method.c_str());
+    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kStallSeconds);
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_bytes);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &reply);
+    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, ask_go_on);
+    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, this);
+    if (!settings_.ca_file.empty()) {
+      curl_easy_setopt(curl, CURLOPT_CAINFO, settings_.ca_file.c_str());
+      curl_easy_setopt(curl, CURLOPT_CAPATH, nullptr);
+    }
+    if (question.method == "PUT") {
+      curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(question.body.size()));
+      curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
+                       question.body.data());  // NOLINT(bugprone-suspicious-stringview-data-usage)
+    }
+    if (const CURLcode code = curl_easy_perform(curl); code != CURLE_OK) {
+      CAIRN_TRY_VOID(go_on_());
+      const bool lasts = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+      return Error{lasts ? ErrorCode::kIoError : ErrorCode::kUnavailable, origin_ + ": " + curl_easy_strerror(code)};
+    }
+    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &reply.status);
+    return reply;
+  }
+
+  const std::string name_;
+  const config::BackupSettings settings_;
+  const Clock& clock_;
+  const GoOn go_on_;
+  std::string origin_, host_, bucket_, prefix_;  // "https://h:1", "h:1", "/bucket", "" or "prefix/"
+  const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{curl_easy_init(), curl_easy_cleanup};
+};
+
+}  // namespace
+
+Result<std::unique_ptr<Objects>> open_bucket(const config::NamedStore& store, const config::BackupSettings& settings,
+                                             const Clock& clock, GoOn go_on) {
+  static const CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
+  if (started != CURLE_OK) return Error{ErrorCode::kIoError, curl_easy_strerror(started)};
+  return std::unique_ptr<Objects>(std::make_unique<BucketObjects>(store, settings, clock, std::move(go_on)));
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,83 @@
+#include "server/backup/cipher.h"
+
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
+
+#include "base/assert.h"
+#include "base/bytes.h"
+
+namespace cairn::server::backup {
+namespace {
+constexpr size_t kNonceBytes = 12, kTagBytes = kCipherExtraBytes - kNonceBytes;
+
+const unsigned char* input_of(std::string_view bytes) { return reinterpret_cast<const unsigned char*>(bytes.data()); }
+unsigned char* output_of(char* bytes) { return reinterpret_cast<unsigned char*>(bytes); }
+
+// `tag` is written when it encrypts, and else compared.
+bool run_gcm(bool encrypts, std::string_view key, std::string_view nonce, std::string_view context, std::string_view in,
+             char* out, char* tag) {
+  CAIRN_ASSERT(key.size() == kKeyBytes);
+  const std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> owner(EVP_CIPHER_CTX_new(),
+                                                                              EVP_CIPHER_CTX_free);
+  EVP_CIPHER_CTX* const gcm = owner.get();
+  int length = 0;
+  return gcm != nullptr &&
+         EVP_CipherInit_ex(gcm, EVP_aes_256_gcm(), nullptr, input_of(key), input_of(nonce), encrypts ? 1 : 0) == 1 &&
+         EVP_CipherUpdate(gcm, nullptr, &length, input_of(context), static_cast<int>(context.size())) == 1 &&
+         EVP_CipherUpdate(gcm, output_of(out), &length, input_of(in), static_cast<int>(in.size())) == 1 &&
+         (encrypts || EVP_CIPHER_CTX_ctrl(gcm, EVP_CTRL_GCM_SET_TAG, kTagBytes, tag) == 1) &&
+         EVP_CipherFinal_ex(gcm, output_of(out) + length, &length) == 1 &&
+         (!encrypts || EVP_CIPHER_CTX_ctrl(gcm, EVP_CTRL_GCM_GET_TAG, kTagBytes, tag) == 1);
+}
+
+}  // namespace
+
+std::string sha256(std::string_view bytes) {
+  std::string out(kDigestBytes, '\0');
+  const int done = EVP_Digest(bytes.data(), bytes.size(), output_of(out.data()), nullptr, EVP_sha256(), nullptr);
+  CAIRN_ASSERT(done == 1);
+  return out;
+}
+
+std::string hmac_sha256(std::string_view key, std::string_view bytes) {
+  std::string out(kDigestBytes, '\0');
+  const unsigned char* done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), input_of(bytes),
+                                   bytes.size(), output_of(out.data()), nullptr);
+  CAIRN_ASSERT(done != nullptr);
+  return out;
+}
+
+std::string hex_of(std::string_view bytes) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string out;
+  for (const char c : bytes) out.append({kDigits[static_cast<uint8_t>(c) / 16], kDigits[static_cast<uint8_t>(c) % 16]});
+  return out;
+}
+
+Result<std::string> random_bytes(size_t count) {
+  std::string out(count, '\0');
+  if (RAND_bytes(output_of(out.data()), static_cast<int>(count)) != 1)
+    return Error{ErrorCode::kIoError, "OpenSSL gives no random bytes"};
+  return out;
+}
+
+Result<std::string> encrypt(std::string_view key, std::string_view context, std::string_view plain) {
+  CAIRN_TRY(const std::string nonce, random_bytes(kNonceBytes));
+  std::string out = unfilled_string(plain.size() + kCipherExtraBytes);
+  nonce.copy(out.data(), kNonceBytes);
+  if (!run_gcm(true, key, nonce, context, plain, &out[kNonceBytes], &out[kNonceBytes + plain.size()]))
+    return Error{ErrorCode::kIoError, "OpenSSL does not encrypt"};
+  return out;
+}
+
+Result<std::string> decrypt(std::string_view key, std::string_view context, std::string_view sealed) {
+  const Error damaged{ErrorCode::kCorruption, std::string(context) + " is damaged"};
+  if (sealed.size() < kCipherExtraBytes) return damaged;
+  std::string out = unfilled_string(sealed.size() - kCipherExtraBytes), tag(sealed.substr(sealed.size() - kTagBytes));
+  if (!run_gcm(false, key, sealed, context, sealed.substr(kNonceBytes, out.size()), out.data(), tag.data()))
+    return damaged;
+  return out;
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,103 @@
+// One step of a job, as the thread that does it sees its node.
+#pragma once
+
+#include <atomic>
+#include <future>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "server/backup/store.h"
+#include "server/cluster/backups/backup_book.h"
+
+namespace cairn::server {
+class CommandRouter;
+class Cuts;
+class NodeAdmin;
+class SharedRows;
+}  // namespace cairn::server
+
+namespace cairn::server::backup {
+
+// All of them are used on `loop` only, but for the clock.
+struct NodeParts {
+  NodeAdmin& admin;
+  Cuts& cuts;
+  SharedRows& shared;
+  CommandRouter& router;
+  Executor& loop;
+  const Clock& clock;
+  const config::BackupSettings& settings;
+  std::function<bool()> leads;  // group 0
+};
+
+using BookEdit = std::function<void(BackupBook&)>;  // The job is still at the step.
+
+struct Errand {
+  const NodeParts& node;
+  const BackupJob job;
+  const size_t share;  // in a stage that has shares
+  const config::BackupSettings settings;
+  const std::string cluster, data_dir;
+
+  std::atomic<bool> called_off = false;
+  std::atomic<Instant> lease_end = 0;  // Until then no other node has taken its place.
+  std::atomic<uint64_t> moved = 0, bytes = 0;
+  std::shared_ptr<void> session = {};  // of OwnClient: it must end on the loop, as the errand does
+
+  // It waits while there is no lease.
+  Result<void> go_on() const {
+    constexpr uint64_t kLookMs = 5;
+    while (!called_off && node.clock.now() >= lease_end) (void)rest(kLookMs, [] { return Result<void>(); });
+    return called_off ? Error{ErrorCode::kInUse, "it was called off"} : Result<void>();
+  }
+
+  Result<Store> open_store(bool writes) const {
+    CAIRN_TRY(const config::NamedStore named, find_store(settings, job.order.store));
+    return Store::open(named, settings, writes ? cluster : "", node.clock, [this] { return go_on(); });
+  }
+
+  // Runs `ask` on the loop, and waits until that has answered. The wait may end earlier, so `ask` owns what it uses.
+  template <class T>
+  Result<T> on_loop(std::function<void(const NodeParts&, std::function<void(Result<T>)>)> ask) const {
+    const auto promise = std::make_shared<std::promise<Result<T>>>();
+    auto answer = promise->get_future();
+    node.loop.post([&node = node, promise, ask = std::move(ask)] {
+      ask(node, [promise](Result<T> result) { promise->set_value(std::move(result)); });
+    });
+    CAIRN_TRY_VOID(await(answer));
+    return answer.get();
+  }
+  Result<void> await(const auto& future) const {
+    constexpr std::chrono::milliseconds kLook(50);
+    while (future.wait_for(kLook) != std::future_status::ready) CAIRN_TRY_VOID(go_on());
+    return {};
+  }
+};
+
+// What ends a step.
+inline BookEdit next_stage(BackupJob::Stage stage) {
+  return [stage](BackupBook& book) {
+    if (book.job) book.job->stage = stage;
+  };
+}
+inline BookEdit end_of_job(const Errand& errand, Result<std::string> outcome) {
+  return [outcome = std::move(outcome), now_ms = errand.node.clock.wall_ms()](BackupBook& book) {
+    book.end(outcome, now_ms);
+  };
+}
+inline BookEdit end_of_share(const Errand& errand) {
+  return [share = errand.share, moved = errand.moved.load(), bytes = errand.bytes.load()](BackupBook& book) {
+    if (book.job) book.job->finish_share(share, moved, bytes);
+  };
+}
+
+// They block. After kUnavailable in a share, other nodes take over; any other error ends the job.
+class Uploader;
+Result<BookEdit> create_step(Errand& errand, Uploader& uploader);  // store_steps.cc
+Result<BookEdit> delete_step(Errand& errand);
+Result<BookEdit> verify_step(Errand& errand);
+Result<BookEdit> restore_step(Errand& errand);  // restore_steps.cc
+
+inline std::string scratch_dir(const std::string& data_dir) { return data_dir + "/backup-scratch"; }
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,336 @@
+// The steps of a restore: check, make keyspaces, write keys, and then indexes, libraries and users.
+#include <fmt/format.h>
+
+#include "server/backup/cipher.h"
+#include "server/backup/job/own_client.h"
+#include "server/backup/reading.h"
+#include "server/backup/restore_sink.h"
+#include "server/cluster/node_admin.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/wire/requests.h"
+#include "server/commands/acl/user_table.h"
+#include "server/commands/databases.h"
+#include "server/commands/dump/rdb_value.h"
+#include "server/commands/scripting/libraries.h"
+#include "server/session/users/users.h"
+#include "storage/io/real_file_system.h"
+
+namespace cairn::server::backup {
+namespace {
+
+constexpr uint64_t kGrantLookMs = 100, kGrantTries = 300;
+
+template <class... Args>
+Error objection(fmt::format_string<Args...> format, Args&&... args) {
+  return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
+}
+
+std::string_view line_in(std::string_view reply) { return reply.substr(1, reply.find('\r') - 1); }
+
+class Restoration {
+ public:
+  Restoration(Errand& errand, const Store& store, const Manifest& manifest)
+      : errand_(errand), store_(store), manifest_(manifest), reader_(store, manifest, scratch_dir(errand.data_dir)) {}
+
+  Result<BookEdit> step() {
+    CAIRN_TRY(saved_, reader_.directory());
+    CAIRN_TRY_VOID(choose());
+    CAIRN_TRY_VOID(look());
+    switch (errand_.job.stage) {
+      case BackupJob::Stage::kOpen: return check();
+      case BackupJob::Stage::kMeasure: return check_room();
+      case BackupJob::Stage::kAdmit: return make_keyspaces();
+      case BackupJob::Stage::kCopy: return write_keys();
+      case BackupJob::Stage::kFinish: break;
+    }
+    return finish();
+  }
+
+ private:
+  bool is_whole_backup() const { return order_.keyspace.empty(); }
+  const std::string& name_of(KeyspaceId saved) const { return names_.at(saved); }
+
+  Result<void> choose() {
+    for (const auto& [id, record] : saved_.keyspaces()) {
+      const std::string name = is_default(id) ? "default" : record.name;
+      if (id != kCursorKeyspace && (is_whole_backup() || name == order_.keyspace))
+        names_[id] = order_.as.empty() ? name : order_.as;
+    }
+    if (names_.empty()) return objection("backup {} has no keyspace {}", manifest_.id, order_.keyspace);
+    return {};
+  }
+
+  Result<void> look() {
+    CAIRN_TRY(live_,
+              errand_.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
+    return {};
+  }
+
+  // Without rules, which come one by one.
+  KeyspaceRecord record_for(KeyspaceId id) const {
+    KeyspaceRecord record = saved_.keyspace(id);
+    record.rules.clear();
+    record.name = name_of(id);
+    const auto number = [](const auto& keyspace) { return keyspace.second.number; };
+    if (!order_.as.empty() || (!is_whole_backup() && std::ranges::count(live_.keyspaces(), record.number, number) != 0))
+      record.number = 0;
+    if (is_default(id) && saved_.whole()) record.sharding = Sharding::kWhole;
+    return record;
+  }
+
+  // Of the backup -> of the cluster. The keyspace exists.
+  Result<std::map<uint64_t, uint64_t>> databases_of(KeyspaceId saved) const {
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    std::map<uint64_t, uint64_t> databases{{saved_.keyspace(saved).number, live_.keyspace(id).number}};
+    if (is_default(saved) && is_default(id) && saved_.whole()) {
+      for (uint64_t database = 1; database < kDatabases; ++database) databases[database] = database;
+    }
+    return databases;
+  }
+
+  Result<KeyspaceId> live_id(KeyspaceId saved) const {
+    const auto id = live_.keyspace_named(name_of(saved));
+    if (!id) return objection("the keyspace {} was deleted meanwhile", name_of(saved));
+    return *id;
+  }
+
+  Result<void> check_empty(KeyspaceId saved, KeyspaceId live) {
+    if (consensus::is_convergent(live) && !consensus::is_convergent(saved))
+      return objection("the keyspace {} of the cluster is convergent, and that of the backup is not", name_of(saved));
+    CAIRN_TRY(const auto databases, databases_of(saved));
+    for (const auto& [from, database] : databases) {
+      CAIRN_TRY(const std::string size, client_.call(database, {"DBSIZE"}));
+      CAIRN_TRY_VOID(transfer::leaves_of(size));
+      if (size == ":0\r\n") continue;
+      return objection("the keyspace {} (database {}) has keys. Empty it, or restore with --keyspace and --as",
+                       name_of(saved), database);
+    }
+    return {};
+  }
+
+  Result<void> check_all() {
+    CAIRN_TRY_VOID(manifest_.check_present(store_));
+    for (const auto& [id, name] : names_) {
+      if (const auto live = live_.keyspace_named(name)) {
+        CAIRN_TRY_VOID(check_empty(id, *live));
+        continue;
+      }
+      const Request request{.kind = Request::Kind::kCreateKeyspace, .text = record_for(id).encode()};
+      const auto change = errand_.on_loop<DirectoryChange>(
+          [request](const NodeParts& node, auto done) { done(node.admin.preview(request)); });
+      if (!change)
+        return objection("the keyspace {} cannot be made as it was: {}. Create it yourself first", name,
+                         change.error().message);
+    }
+    return {};
+  }
+
+  Result<BookEdit> check() {
+    if (errand_.job.attempt > 1) return Error{ErrorCode::kUnavailable, errand_.job.trouble};
+    CAIRN_TRY_VOID(check_all());
+    CAIRN_TRY(const auto peers, errand_.on_loop<std::vector<PeerView>>(
+                                    [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
+    std::vector<NodeId> nodes;
+    for (const PeerView& peer : peers) {
+      if (peer.reachable) nodes.push_back(peer.record.id);
+    }
+    std::vector<BackupJob::Part> parts{{kSystemRange, nodes, 0}};  // so every node looks at its disk
+    for (const CutPart& part : chosen_parts()) parts.push_back({part.range.id, nodes});
+    return BookEdit([parts, id = manifest_.id](BackupBook& book) {
+      if (!book.job) return;
+      book.job->order.backup = id;
+      book.job->open(0, parts);
+    });
+  }
+
+  std::vector<CutPart> chosen_parts() const {
+    std::vector<CutPart> parts;
+    std::ranges::copy_if(manifest_.cut.parts, std::back_inserter(parts), [&](const CutPart& part) {
+      return part.range.id != kSystemRange && names_.contains(part.range.keyspace_id);
+    });
+    return parts;
+  }
+
+  bool is_mine(const CutPart& part) const {
+    return std::ranges::count(errand_.job.shares.at(errand_.share).ranges, part.range.id) != 0;
+  }
+
+  // Its share of all copies, and the files of one range.
+  Result<BookEdit> check_room() {
+    const uint64_t nodes = live_.nodes().size();
+    uint64_t needed = 0, largest = 0;
+    for (const CutPart& part : chosen_parts()) {
+      const KeyspaceId id = part.range.keyspace_id;
+      const auto live = live_.keyspace_named(name_of(id));
+      const uint64_t own = live ? live_.replication_factor(*live) : saved_.keyspace(id).replication_factor;
+      const uint64_t copies = std::min<uint64_t>(nodes, own != 0 ? own : live_.replication_factor());
+      const uint64_t bytes = manifest_.bytes_of(part.range.id);
+      needed += bytes / (part.convergent() ? part.holders.size() : 1) * copies / nodes;
+      largest = std::max(largest, bytes);
+      if (is_mine(part)) errand_.bytes += bytes;
+    }
+    CAIRN_TRY(const uint64_t room, storage::make_real_file_system()->free_bytes(errand_.data_dir));
+    if (needed + largest <= room) return end_of_share(errand_);
+    return Error{ErrorCode::kNoSpace,
+                 fmt::format("too little room: it needs {} bytes, and has {}", needed + largest, room)};
+  }
+
+  // Asks until the directory shows it, for an answer may get lost.
+  using Ask = std::function<void(const NodeParts&, std::function<void(std::string)>)>;
+  Result<void> bring_about(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
+    for (uint64_t tries = 0; !shows(); ++tries) {
+      CAIRN_TRY(const std::string reply,
+                errand_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
+      CAIRN_TRY_VOID(look());
+      if (shows()) break;
+      if ((reply.starts_with('-') && !transfer::is_passing(reply)) || tries == kGrantTries)
+        return objection("{}: {}", what, reply.empty() ? "it does not come about" : line_in(reply));
+      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+    }
+    return {};
+  }
+  static Ask asking(const Request& request) {
+    return [request](const NodeParts& node, auto done) { node.admin.request(request, false, std::move(done)); };
+  }
+
+  Result<void> choose_for_default() {
+    KeyspaceRecord record = saved_.keyspace();
+    if (live_.whole()) record.rebalancing.reset();
+    if (live_.keyspace() != KeyspaceRecord()) return {};  // Its owner has chosen.
+    return bring_about(
+        "the keyspace default", [&] { return live_.keyspace() == record; },
+        [record](const NodeParts& node, auto done) { node.admin.change_keyspace(record, std::move(done)); });
+  }
+
+  // A rule may refine a shorter one, which must be active by then.
+  Result<void> make_rules() {
+    std::map<std::string, KeyspaceId> rules;
+    for (const auto& [id, name] : names_) {
+      for (const PrefixRule& rule : saved_.keyspace(id).rules) {
+        if (rule.active()) rules[rule.prefix] = id;
+      }
+    }
+    for (const auto& [prefix, saved] : rules) {
+      CAIRN_TRY(const KeyspaceId id, live_id(saved));
+      KeyspaceRecord record = live_.keyspace(id);
+      record.rules = {{prefix}};
+      const auto is_it = [&](const PrefixRule& rule) { return rule.prefix == record.rules[0].prefix && rule.active(); };
+      CAIRN_TRY_VOID(bring_about(
+          "the prefix " + sharding::quoted(prefix),
+          [&] { return std::ranges::any_of(live_.keyspace(id).rules, is_it); },
+          asking({.kind = Request::Kind::kChangeKeyspace, .text = record.encode()})));
+    }
+    return {};
+  }
+
+  Result<BookEdit> make_keyspaces() {
+    for (const auto& [id, name] : names_) {
+      const KeyspaceRecord record = record_for(id);
+      CAIRN_TRY_VOID(bring_about(
+          "the keyspace " + name, [&] { return live_.keyspace_named(record.name).has_value(); },
+          asking({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()})));
+    }
+    if (is_whole_backup()) CAIRN_TRY_VOID(choose_for_default());
+    if (order_.as.empty()) CAIRN_TRY_VOID(make_rules());
+    return next_stage(BackupJob::Stage::kCopy);
+  }
+
+  Result<BookEdit> write_keys() {
+    std::vector<CutPart> parts = chosen_parts();
+    std::erase_if(parts, [&](const CutPart& part) { return !is_mine(part); });
+    errand_.bytes = 0;
+    for (const CutPart& part : parts) errand_.bytes += manifest_.bytes_of(part.range.id);
+    for (const CutPart& part : parts) {
+      CAIRN_TRY(const KeyspaceId id, live_id(part.range.keyspace_id));
+      CAIRN_TRY(const auto databases, databases_of(part.range.keyspace_id));
+      CAIRN_TRY(const std::string run, random_bytes(12));
+      RestoreSink sink(client_, databases, consensus::is_convergent(id), errand_.node.clock, "restore-" + hex_of(run));
+      const uint64_t now_ms = std::max(errand_.node.clock.wall_ms(), manifest_.cut.wall_ms);
+      CAIRN_TRY_VOID(sink.write([&] { return reader_.read(part, now_ms, saved_, sink); }));
+      errand_.moved += manifest_.bytes_of(part.range.id);
+    }
+    return end_of_share(errand_);
+  }
+
+  Result<void> make_indexes(KeyspaceId saved) {
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    for (const IndexRecord::Index& index : saved_.indexes(saved).record.indexes) {
+      const std::string& name = index.definition.name;
+      if (!index.failure.empty()) continue;
+      const auto found = [&] { return live_.indexes(id).record.find(name); };
+      CAIRN_TRY_VOID(bring_about(
+          "the index " + sharding::quoted(name), [&] { return found() != nullptr; },
+          asking({.kind = Request::Kind::kCreateIndex, .slot = id.value, .text = index.definition.encode()})));
+      while (found() != nullptr && found()->percent < IndexRecord::kBuilt && found()->failure.empty()) {
+        CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+        CAIRN_TRY_VOID(look());
+      }
+    }
+    return {};
+  }
+
+  const std::string& saved_row(SharedValues::Name name) const { return saved_.shared(static_cast<char>(name)).bytes; }
+
+  Result<void> load_code() {
+    const auto run = [&](std::initializer_list<std::string_view> words) -> Result<void> {
+      CAIRN_TRY(const std::string reply, client_.call(0, words));
+      CAIRN_TRY_VOID(transfer::leaves_of(reply));
+      return {};
+    };
+    const Libraries libraries = Libraries::decode(saved_row(SharedValues::Name::kLibraries));
+    for (const auto& [name, library] : libraries.all())
+      CAIRN_TRY_VOID(run({"FUNCTION", "LOAD", "REPLACE", library.text}));
+    const std::string& events = saved_row(SharedValues::Name::kEventClasses);
+    return events.empty() ? Result<void>() : run({"CONFIG", "SET", "notify-keyspace-events", events});
+  }
+
+  Result<void> make_users() {
+    const auto edit = [users = acl::UserTable::decode(saved_row(SharedValues::Name::kUsers))](acl::UserTable& table) {
+      for (const auto& [name, saved] : users.users()) {
+        acl::User user = *saved;
+        user.born = table.find(name) != nullptr ? table.find(name)->born : table.version();
+        table.put(std::move(user));
+      }
+      return Result<void>();
+    };
+    for (uint64_t tries = 0;; ++tries) {
+      CAIRN_TRY(const std::string reply, errand_.on_loop<std::string>([edit](const NodeParts& node, auto done) {
+        node.admin.users().store->edit(edit, [done](std::string_view answer) { done(std::string(answer)); });
+      }));
+      if (reply.starts_with('+')) return {};
+      if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("the users: {}", line_in(reply));
+      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+    }
+  }
+
+  Result<BookEdit> finish() {
+    std::vector<std::string> names;
+    for (const auto& [id, name] : names_) {
+      CAIRN_TRY_VOID(make_indexes(id));
+      names.push_back(name);
+    }
+    if (is_whole_backup()) CAIRN_TRY_VOID(load_code());
+    if (order_.users && !saved_row(SharedValues::Name::kUsers).empty()) CAIRN_TRY_VOID(make_users());
+    return end_of_job(errand_, fmt::format("backup {} is restored: {}{}", manifest_.id, fmt::join(names, ", "),
+                                           order_.users ? "; and the users" : ""));
+  }
+
+  Errand& errand_;
+  const BackupOrder& order_ = errand_.job.order;
+  const Store& store_;
+  const Manifest& manifest_;
+  BackupReader reader_;
+  OwnClient client_{errand_};
+  Directory saved_, live_;
+  std::map<KeyspaceId, std::string> names_;  // of the chosen keyspaces of the backup: their names in the cluster
+};
+
+}  // namespace
+
+Result<BookEdit> restore_step(Errand& errand) {
+  CAIRN_TRY(const Store store, errand.open_store(false));
+  CAIRN_TRY(const Manifest manifest, Manifest::find(store, errand.job.order.backup));
+  return Restoration(errand, store, manifest).step();
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,194 @@
+// The steps that make, verify and delete backups.
+#include <fmt/format.h>
+
+#include "server/backup/job/errand.h"
+#include "server/backup/reading.h"
+#include "server/backup/uploader.h"
+#include "server/cluster/cut/cuts.h"
+#include "server/cluster/node_admin.h"
+
+namespace cairn::server::backup {
+namespace {
+using Stage = BackupJob::Stage;
+
+// The nodes tell each other through the store: first the cut, and then what each has sent.
+std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", job.order.backup, job.attempt); }
+std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
+
+BookEdit with_newest(BookEdit edit, const Store& store, uint64_t good_ms) {
+  return [edit = std::move(edit), name = store.name(), good_ms](BackupBook& book) {
+    book.stores[name].good_ms = good_ms;
+    edit(book);
+  };
+}
+
+Result<BookEdit> take_cut(const Errand& errand, const Store& store) {
+  Result<Cut> cut = errand.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); });
+  if (!cut) {
+    return BookEdit([why = cut.error().message](BackupBook& book) {
+      if (book.job) book.job->begin_again(why);
+    });
+  }
+  std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
+  CAIRN_TRY_VOID((Manifest{errand.job.order.backup, *cut, {}}.write(store, cut_name(errand.job))));
+  std::vector<BackupJob::Part> parts;
+  for (const CutPart& part : cut->parts)
+    parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
+  return BookEdit([id = cut->id, parts](BackupBook& book) {
+    if (book.job) book.job->open(id, parts);
+  });
+}
+
+// The flush of the mark may wait behind others.
+Result<Cuts::Image> open_image(const Errand& errand, uint64_t cut, const CutPart& part) {
+  constexpr int kTries = 12;
+  for (int tries = 1;; ++tries) {
+    Result<Cuts::Image> image = errand.on_loop<Cuts::Image>(
+        [cut, part](const NodeParts& node, auto done) { node.cuts.open(cut, part, std::move(done)); });
+    if (image) return image;
+    if (image.error().code != ErrorCode::kUnavailable || tries == kTries)
+      return Error{ErrorCode::kUnavailable, image.error().message};
+  }
+}
+
+// Without `sends` it only counts the bytes that the store lacks.
+Result<std::vector<SavedRange>> go_through_share(Errand& errand, const Store& store, const Cut& cut, Uploader& uploader,
+                                                 bool sends) {
+  const Instant began = errand.node.clock.now();
+  uint64_t lacking_bytes = 0;
+  const auto lacking = [&](const std::string& name, uint64_t bytes, const auto& read) -> Result<void> {
+    errand.bytes = std::max(errand.bytes.load(), lacking_bytes += bytes);
+    if (!sends) return {};
+    const uint64_t rate = errand.settings.bytes_per_second, past_ms = (errand.node.clock.now() - began) / kMillisecond;
+    const uint64_t due_ms = rate == 0 ? 0 : lacking_bytes * 1000 / rate;
+    CAIRN_TRY_VOID(rest(due_ms - std::min(due_ms, past_ms), store.go_on()));
+    CAIRN_TRY(const std::string chunk, read());
+    CAIRN_TRY_VOID(store.put_chunk(name, chunk));
+    errand.moved = lacking_bytes;
+    return {};
+  };
+  CAIRN_TRY(Listing present, store.sound_chunks());
+  std::vector<SavedRange> saved;
+  for (const CutPart& part : cut.parts) {
+    if (std::ranges::count(errand.job.shares.at(errand.share).ranges, part.range.id) == 0) continue;
+    CAIRN_TRY(const Cuts::Image image, open_image(errand, cut.id, part));
+    CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, lacking));
+  }
+  errand.bytes = lacking_bytes;
+  return saved;
+}
+
+Result<BookEdit> do_share(Errand& errand, Uploader& uploader) {
+  const auto unshared = [&](const Error& error) {
+    if (error.code != ErrorCode::kNotFound) return error;
+    return Error{ErrorCode::kIoError, fmt::format("it does not find what another node has written to the store {}. All "
+                                                  "nodes must name the same place",
+                                                  errand.job.order.store)};
+  };
+  const Result<Store> store = errand.open_store(false);
+  if (!store) return unshared(store.error());
+  Result<Manifest> own = Manifest::read(*store, cut_name(errand.job));
+  if (!own) return unshared(own.error());
+  const bool sends = errand.job.stage == Stage::kCopy;
+  uploader.forget_deleted_files();
+  CAIRN_TRY(own->ranges, go_through_share(errand, *store, own->cut, uploader, sends));
+  if (sends) CAIRN_TRY_VOID(own->write(*store, share_name(errand.job, errand.share)));
+  return end_of_share(errand);
+}
+
+Result<BookEdit> check_room(const Errand& errand, const Store& store) {
+  const uint64_t needed = errand.job.progress().second, room = store.objects().free_bytes().value_or(UINT64_MAX);
+  if (needed <= room) return next_stage(Stage::kCopy);
+  return Error{ErrorCode::kNoSpace, fmt::format("too little room: the backup needs {} bytes, and the store {} has {}. "
+                                                "Nothing was copied",
+                                                needed, store.name(), room)};
+}
+
+Result<Manifest> write_manifest(const BackupJob& job, const Store& store) {
+  Result<Manifest> written = Manifest::find(store, job.order.backup);  // by an earlier leader
+  if (written || written.error().code != ErrorCode::kNotFound) return written;
+  CAIRN_TRY(Manifest manifest, Manifest::read(store, cut_name(job)));
+  for (size_t share = 0; share < job.shares.size(); ++share) {
+    if (job.shares[share].ranges.empty()) continue;
+    CAIRN_TRY(Manifest sent, Manifest::read(store, share_name(job, share)));
+    std::ranges::move(sent.ranges, std::back_inserter(manifest.ranges));
+  }
+  CAIRN_TRY_VOID(manifest.check_present(store));
+  CAIRN_TRY_VOID(manifest.write(store, "backups/" + manifest.id));
+  return manifest;
+}
+
+Result<void> remove_backup(const Store& store, const std::string& id) {
+  CAIRN_TRY_VOID(store.go_on()());
+  return store.objects().remove("backups/" + id);
+}
+
+// Returns how many have gone.
+Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const Manifest& newest) {
+  CAIRN_TRY(const BackupSchedule schedule,
+            errand.on_loop<BackupSchedule>([name = store.name()](const NodeParts& node, auto done) {
+              done(BackupBook::of(node.admin.directory()).stores[name].schedule);
+            }));
+  CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
+  uint64_t kept = 1, gone = 0;
+  for (const Summary& one : all) {
+    if (one.id == newest.id || !one.damage.empty()) continue;
+    const bool stays = schedule.keeps(kept, newest.cut.wall_ms - std::min(newest.cut.wall_ms, one.wall_ms));
+    if (!stays) CAIRN_TRY_VOID(remove_backup(store, one.id));
+    ++(stays ? kept : gone);
+  }
+  CAIRN_TRY_VOID(sweep(store));
+  return gone;
+}
+
+Result<BookEdit> finish_backup(const Errand& errand, const Store& store) {
+  CAIRN_TRY(const Manifest manifest, write_manifest(errand.job, store));
+  const Result<uint64_t> gone = apply_retention(errand, store, manifest);
+  const std::string text = fmt::format("backup {} is complete: {} bytes, of which {} were sent{}", manifest.id,
+                                       manifest.bytes(), errand.job.progress().first,
+                                       !gone        ? "; but old ones were not cleared: " + gone.error().message
+                                       : *gone != 0 ? fmt::format("; {} older ones are deleted", *gone)
+                                                    : "");
+  return with_newest(end_of_job(errand, text), store, manifest.cut.wall_ms);
+}
+
+}  // namespace
+
+Result<BookEdit> create_step(Errand& errand, Uploader& uploader) {
+  if (errand.job.is_shared()) return do_share(errand, uploader);
+  if (errand.job.attempt > BackupJob::kAttemptsMax) return Error{ErrorCode::kUnavailable, errand.job.trouble};
+  CAIRN_TRY(const Store store, errand.open_store(true));
+  if (errand.job.stage == Stage::kOpen) return take_cut(errand, store);
+  return errand.job.stage == Stage::kAdmit ? check_room(errand, store) : finish_backup(errand, store);
+}
+
+Result<BookEdit> delete_step(Errand& errand) {
+  const std::string& id = errand.job.order.backup;
+  if (errand.job.stage == Stage::kOpen) {
+    CAIRN_TRY(const Store store, errand.open_store(false));
+    CAIRN_TRY(const Listing all, store.objects().list("backups"));
+    if (all.contains(id)) return next_stage(Stage::kFinish);
+    return Error{ErrorCode::kNotFound, fmt::format("the store {} has no backup {}", store.name(), id)};
+  }
+  CAIRN_TRY(const Store store, errand.open_store(true));
+  CAIRN_TRY_VOID(remove_backup(store, id));
+  CAIRN_TRY(const std::vector<Summary> left, list_backups(store));
+  const Result<uint64_t> freed = sweep(store);
+  const std::string text = fmt::format(
+      "backup {} is deleted{}", id,
+      freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
+  return with_newest(end_of_job(errand, text), store,
+                     left.empty() ? 0 : std::ranges::max(left, {}, &Summary::wall_ms).wall_ms);
+}
+
+Result<BookEdit> verify_step(Errand& errand) {
+  CAIRN_TRY(const Store store, errand.open_store(false));
+  CAIRN_TRY(const Manifest manifest, Manifest::find(store, errand.job.order.backup));
+  const auto scratch = errand.job.order.deep ? std::optional(scratch_dir(errand.data_dir)) : std::nullopt;
+  return end_of_job(errand, verify(store, manifest, scratch, [&](uint64_t done, uint64_t total) {
+                      errand.moved = done;
+                      errand.bytes = total;
+                    }));
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,37 @@
+// Reads the ranges of a backup, and verifies it.
+#pragma once
+
+#include "server/backup/manifest.h"
+#include "server/cluster/state/directory.h"
+#include "server/transfer/out/row_source.h"
+
+namespace cairn::server::backup {
+
+using Progress = std::function<void(uint64_t done, uint64_t total)>;  // bytes
+
+// It keeps the files of one range at a time in `scratch`, a directory that is its own and goes with it.
+class BackupReader {
+ public:
+  BackupReader(const Store& store, const Manifest& manifest, std::string scratch);
+  ~BackupReader();
+  BackupReader(const BackupReader&) = delete;
+  BackupReader& operator=(const BackupReader&) = delete;
+
+  Result<Directory> directory();  // group 0
+  Result<void> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink,
+                    size_t piece_bytes = transfer::kPieceBytesMax);
+
+ private:
+  struct Files;
+  Result<void> fetch(RangeId range);
+
+  const Store& store_;
+  const Manifest& manifest_;
+  const std::unique_ptr<Files> files_;
+};
+
+// Reads every chunk. With `scratch` it also reads every key. Returns a sentence.
+Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
+                           const Progress& progress);
+
+}  // namespace cairn::server::backup

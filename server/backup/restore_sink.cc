@@ -1,0 +1,124 @@
+#include "server/backup/restore_sink.h"
+
+#include <fmt/format.h>
+
+#include "server/commands/dump/rdb_value.h"
+#include "server/commands/series/codec/block.h"
+#include "server/commands/series/series_commands.h"
+#include "server/resp/reply_parser.h"
+
+namespace cairn::server::backup {
+using transfer::Piece;
+
+RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent,
+                         const Clock& clock, std::string run)
+    : target_(target),
+      convergent_(convergent),
+      keys_(target, plan_, transfer::Existing::kReplace, clock, std::move(run)) {
+  plan_.databases = std::move(databases);
+}
+
+Result<void> RestoreSink::write(const std::function<Result<void>()>& read) {
+  CAIRN_TRY_VOID(read());
+  second_pass_ = !plan_.groups.empty();
+  if (second_pass_) CAIRN_TRY_VOID(read());
+  CAIRN_TRY_VOID(target_.wait());
+  return make_rules();
+}
+
+Result<void> RestoreSink::take(const Piece& piece) {
+  const uint64_t* database = plan_.database_of(piece.key);
+  if (database == nullptr) return {};
+  const rdb::Value& value = piece.value;
+  const bool large = piece.whole.empty();
+  if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take(piece) : Result<void>();
+  if (convergent_) return merge(*database, piece);
+  if (value.type == ValueType::kStream && large) {
+    if (piece.last) plan_.groups[piece.key.offset] = rdb::groups_payload(value.groups);
+    return {};
+  }
+  if (value.type != ValueType::kSeries) return keys_.take(piece);
+  const series::Settings& settings = value.series.settings;
+  if (!settings.rules.empty()) rules_[{*database, piece.key.name}] = settings.rules;
+  if (settings.source) sources_[{*database, piece.key.name}] = *settings.source;
+  if (!large) return keys_.take(piece);
+  return piece.first() ? begin_series(*database, piece) : extend_series(*database, piece);
+}
+
+// A sample may pass the keyspace's retention on its way.
+Result<void> RestoreSink::send(uint64_t database, const transfer::Key& key, transfer::Request request) {
+  request.done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
+    for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
+      if (head.type == '-' && !head.text.ends_with("older than retention"))
+        return Error{ErrorCode::kUnsupported, fmt::format("{}: the cluster answers: {}", key.text(), head.text)};
+    }
+    return {};
+  };
+  return target_.send(database, std::move(request));
+}
+
+Result<void> RestoreSink::merge(uint64_t database, const Piece& piece) {
+  const ValueType type = piece.value.type;
+  const std::string& key = piece.key.name;
+  transfer::Request request;
+  request.add({type == ValueType::kHash ? "HSET" : type == ValueType::kSet ? "SADD" : "SET", key}, piece.value.items);
+  if (piece.key.expire_ms != 0) request.add({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
+  return send(database, piece.key, std::move(request));
+}
+
+// Until its last piece the series takes every sample, also twice.
+Result<void> RestoreSink::begin_series(uint64_t database, const Piece& piece) {
+  constexpr uint16_t kRdbVersion = 9;
+  series::Dumped begun = piece.value.series;
+  if (!piece.last) begun.options = {begun.options.retention_ms, series::Policy::kLast, begun.options.packing};
+  std::string payload(1, static_cast<char>(rdb::Type::kSeries));
+  series::dump_head(begun.options, begun.settings, payload);
+  rdb::put_footer(payload += begun.blocks, kRdbVersion);
+  transfer::Request request;
+  request.add({"RESTORE", piece.key.name, piece.last ? std::to_string(piece.key.expire_ms) : "0", payload, "ABSTTL",
+               "REPLACE"});
+  CAIRN_TRY_VOID(send(database, piece.key, std::move(request)));
+  return target_.wait();
+}
+
+Result<void> RestoreSink::extend_series(uint64_t database, const Piece& piece) {
+  const std::string& key = piece.key.name;
+  for (Decoder in(piece.value.series.blocks); !in.at_end();) {
+    series::Samples samples;
+    if (!series::decode_block(in.bytes(), samples))
+      return Error{ErrorCode::kCorruption, piece.key.text() + " is damaged"};
+    std::vector<std::string> words;
+    for (const series::Sample& sample : samples)
+      words.insert(words.end(), {key, std::to_string(sample.ms), fmt::format("{}", sample.value)});
+    CAIRN_TRY_VOID(send(database, piece.key, std::move(transfer::Request().add({"TS.MADD"}, words))));
+  }
+  if (!piece.last) return {};
+  CAIRN_TRY_VOID(target_.wait());
+  const series::Options& options = piece.value.series.options;
+  transfer::Request end;
+  end.add({"TS.ALTER", key, "DUPLICATE_POLICY", series::kPolicyNames.at(static_cast<size_t>(options.policy)), "IGNORE",
+           std::to_string(options.ignore_ms), fmt::format("{}", options.ignore_value)});
+  if (piece.key.expire_ms != 0) end.add({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
+  return send(database, piece.key, std::move(end));
+}
+
+// Both keys of a rule share a slot, so this range has had them.
+Result<void> RestoreSink::make_rules() {
+  for (const auto& [name, rules] : rules_) {
+    const auto& [database, source] = name;
+    for (const series::Rule& rule : rules) {
+      const auto named = sources_.find({database, rule.destination});
+      if (named == sources_.end() || named->second != source) continue;
+      CAIRN_TRY(const std::string reply,
+                target_.call(database, {"TS.CREATERULE", source, rule.destination, "AGGREGATION",
+                                        to_string(rule.aggregator), std::to_string(rule.bucket_ms),
+                                        std::to_string(rule.align_ms), "SINCE", std::to_string(rule.since_ms)}));
+      // An earlier try has made it, or a key has expired.
+      if (reply.starts_with('-') && !reply.contains("already has a src rule") && !reply.contains("does not exist"))
+        return with_context(transfer::leaves_of(reply).error(), "the rule of " + transfer::shown(source));
+    }
+  }
+  return {};
+}
+
+}  // namespace cairn::server::backup

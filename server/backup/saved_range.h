@@ -1,0 +1,29 @@
+// What one replica had at a cut, as chunks in a store.
+#pragma once
+
+#include "base/types.h"
+#include "server/backup/store.h"
+
+namespace cairn::server::backup {
+
+struct SavedFile {
+  std::string name;
+  uint64_t bytes = 0;
+  std::vector<std::string> chunks = {};  // all but the last have kChunkBytes
+
+  uint64_t chunk_bytes(size_t chunk) const { return std::min<uint64_t>(kChunkBytes, bytes - chunk * kChunkBytes); }
+};
+
+struct SavedRange {
+  RangeId range;
+  std::string tablet;  // TabletImage::manifest()
+  std::vector<SavedFile> files;
+
+  uint64_t bytes() const {
+    uint64_t sum = 0;
+    for (const SavedFile& file : files) sum += file.bytes;
+    return sum;
+  }
+};
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,206 @@
+#include "server/cli/backup/backup_commands.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "server/admin/routes/backups_json.h"
+#include "server/backup/reading.h"
+#include "server/cli/operator/waiting.h"
+#include "server/cli/parts/terminal_text.h"
+#include "server/runtime/event_loop.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+std::string moment_cell(const json& ms) {
+  return ms.is_null() || ms == 0 ? "-" : seconds_cell(ms.get<uint64_t>() / 1000);
+}
+
+JsonView backups_view() {
+  return table_view({{"BACKUP", "/id"},
+                     {"MOMENT", "/at_ms", moment_cell},
+                     {"SIZE", "/bytes", size_cell},
+                     {"RANGES", "/ranges"},
+                     {"KEYSPACES", "/keyspaces"},
+                     {"NOT OF ONE MOMENT", "/convergent"},
+                     {"DAMAGE", "/damage"}},
+                    "no backups");
+}
+
+JsonView stores_view() {
+  return table_view({{"STORE", "/store"},
+                     {"EVERY", "/every"},
+                     {"KEEP LAST", "/keep_last"},
+                     {"KEEP FOR", "/keep_for"},
+                     {"LAST GOOD", "/last_good_ms", moment_cell},
+                     {"NEXT", "/next_ms", moment_cell},
+                     {"OVERDUE", "/overdue"}},
+                    "backup.stores names no store");
+}
+
+// A store that the command line names, without any cluster.
+Result<backup::Store> store_of_options(const CliInput& input, const Clock& clock) {
+  const std::string place = input.text("--from");
+  config::NamedStore named{input.text("--store", "default"), place};
+  if (place.contains("://")) {
+    const auto parsed = config::parse_stores(named.name + "=" + place);
+    if (!parsed || parsed->size() != 1)
+      return Error{ErrorCode::kInvalidArgument, "--from takes a directory, or https://HOST/BUCKET[/PREFIX]"};
+    named = parsed->front();
+  } else {
+    std::error_code unknown;
+    named.place = std::filesystem::absolute(place, unknown);
+    if (unknown) return Error{ErrorCode::kInvalidArgument, "--from names no directory"};
+  }
+  const config::BackupSettings settings{
+      {}, input.text("--credentials-file"), input.text("--store-cacert"), input.text("--key-file")};
+  return backup::Store::open(named, settings, "", clock, [] { return Result<void>(); });
+}
+
+Result<void> check_without_from(const CliInput& input) {
+  for (const char* option : {"--key-file", "--credentials-file", "--store-cacert"}) {
+    if (input.has(option)) return Error{ErrorCode::kInvalidArgument, fmt::format("{} goes with --from", option)};
+  }
+  return {};
+}
+
+Result<void> run_backup_job(const OperatorCall& call, const std::string& method, const std::string& path) {
+  const std::string target = call.with_query(path, {"--store", "--keyspace", "--as", "--deep", "--users"});
+  CAIRN_TRY(const json begun, call.client.call(method, target));
+  const auto id = begun.at("job").get<std::string>();
+  if (!call.input.has("--no-wait")) return wait_for_backup_job(call, call.client, id);
+  call.show(begun, [&](const json&) { return terminal_text("the job " + id + " has begun") + "\n"; });
+  return {};
+}
+
+std::string backup_path(const OperatorCall& call) {
+  return "/v1/backups/" + url_text(call.input.text("backup", "latest"));
+}
+
+Result<void> list_saved(const OperatorCall& call) {
+  if (!call.input.has("--from")) {
+    CAIRN_TRY_VOID(check_without_from(call.input));
+    return call.list(call.with_query("/v1/backups", {"--store"}), backups_view());
+  }
+  const RealClock clock;
+  CAIRN_TRY(const backup::Store store, store_of_options(call.input, clock));
+  CAIRN_TRY(const std::vector<backup::Summary> all, backup::list_backups(store));
+  call.show(backups_json(all), backups_view());
+  return {};
+}
+
+Result<std::string> verify_without_cluster(const CliInput& input) {
+  const RealClock clock;
+  CAIRN_TRY(const backup::Store store, store_of_options(input, clock));
+  const std::string id = input.text("backup", "latest");
+  CAIRN_TRY(const backup::Manifest manifest, backup::Manifest::find(store, id == "latest" ? "" : id));
+  std::error_code error;
+  std::string own = std::filesystem::temp_directory_path(error) / "cairn-verify-XXXXXX";
+  if (input.has("--deep") && (error || ::mkdtemp(own.data()) == nullptr))
+    return Error{ErrorCode::kIoError, "--deep needs a directory for temporary files; set TMPDIR"};
+  ProgressLine line("verifying");
+  Result<std::string> verdict =
+      backup::verify(store, manifest, input.has("--deep") ? std::optional(own + "/range") : std::nullopt,
+                     [&](uint64_t done, uint64_t total) {
+                       line.show({done, total, "bytes"});
+                     });
+  if (input.has("--deep")) std::filesystem::remove_all(own, error);
+  return verdict;
+}
+
+Result<void> verify_saved(const OperatorCall& call) {
+  if (!call.input.has("--from")) {
+    CAIRN_TRY_VOID(check_without_from(call.input));
+    return run_backup_job(call, "POST", backup_path(call) + "/verify");
+  }
+  CAIRN_TRY(const std::string verdict, verify_without_cluster(call.input));
+  call.show({{"state", "done"}, {"text", verdict}}, [&](const json&) { return terminal_text(verdict) + "\n"; });
+  return {};
+}
+
+Result<void> delete_saved(const OperatorCall& call) {
+  CAIRN_TRY_VOID(call.confirm(fmt::format("backup {} is deleted for good", call.input.text("backup"))));
+  return run_backup_job(call, "DELETE", backup_path(call));
+}
+
+Result<void> schedule_backups(const OperatorCall& call) {
+  json body = json::object();
+  if (call.input.has("--every")) body["every"] = call.input.text("--every");
+  if (call.input.has("--keep-for")) body["keep_for"] = call.input.text("--keep-for");
+  if (call.input.has("--keep-last")) body["keep_last"] = call.number("--keep-last");
+  if (body.empty() != call.input.has("--off"))
+    return Error{ErrorCode::kInvalidArgument, "give --every, --keep-last or --keep-for; or else --off"};
+  CAIRN_TRY(const json stores, call.client.get("/v1/backup-schedules"));
+  if (stores.empty()) return Error{ErrorCode::kNotFound, "backup.stores names no store"};
+  const std::string store = call.input.text("--store", stores.front().at("store").get<std::string>());
+  CAIRN_TRY(const json set, call.client.call("PUT", "/v1/backup-schedules/" + url_text(store), body));
+  call.show(set, [](const json& one) { return stores_view()(json::array({one})); });
+  return {};
+}
+
+Result<void> show_backup_status(const OperatorCall& call) {
+  CAIRN_TRY(const json stores, call.client.get("/v1/backup-schedules"));
+  CAIRN_TRY(const json jobs, call.client.get("/v1/backup-jobs"));
+  const JsonView jobs_table = table_view({{"JOB", "/id"},
+                                          {"STATE", "/state"},
+                                          {"AT", "/at_ms", moment_cell},
+                                          {"MOVED", "/progress/done", size_cell},
+                                          {"TEXT", "/text"}},
+                                         "no jobs so far");
+  call.show({{"stores", stores}, {"jobs", jobs}},
+            [&](const json&) { return stores_view()(stores) + "\n" + jobs_table(jobs); });
+  return {};
+}
+
+}  // namespace
+
+void add_backup_commands(CliTable& table) {
+  const CliArgument store{"--store", "STORE", "of backup.stores; default: the first"};
+  const CliArgument any{"backup", "BACKUP", "its id; default: latest"};
+  const auto or_alone = [](std::vector<CliArgument> arguments) {
+    arguments.insert(arguments.end(),
+                     {{"--from", "PLACE", "ask no cluster, and read this directory or URL of a bucket"},
+                      {"--key-file", "FILE", "with --from: as backup.key_file"},
+                      {"--credentials-file", "FILE", "with --from: as backup.credentials_file"},
+                      {"--store-cacert", "FILE", "with --from: as backup.ca_file"}});
+    return arguments;
+  };
+  table.insert(
+      table.end(),
+      {{.name = "backup", .summary = "back a running cluster up, and restore into one"},
+       operator_command("backup create", "write one moment of the whole cluster to a store",
+                        {store, kNoWaitOption, kTimeoutOption},
+                        [](const OperatorCall& call) { return run_backup_job(call, "POST", "/v1/backups"); }),
+       operator_command("backup list", "list the backups in a store", or_alone({store}), list_saved),
+       operator_command("backup verify", "read and check all chunks of a backup; exit code 1 if one is bad",
+                        or_alone({any, store, {"--deep", "", "read every key too"}, kNoWaitOption, kTimeoutOption}),
+                        verify_saved),
+       operator_command("backup delete", "delete a backup, and the chunks that no other one has",
+                        {{"backup", "BACKUP", "its id", true}, store, kYesOption, kNoWaitOption, kTimeoutOption},
+                        delete_saved),
+       operator_command(
+           "backup restore", "write a backup into an empty cluster, or one keyspace of it into any",
+           {any,
+            store,
+            {"--keyspace", "NAME", "only this keyspace"},
+            {"--as", "NAME", "with --keyspace: the name that it gets"},
+            {"--users", "", "the users too, in place of those with the same names"},
+            kNoWaitOption,
+            kTimeoutOption},
+           [](const OperatorCall& call) { return run_backup_job(call, "POST", backup_path(call) + "/restore"); }),
+       operator_command("backup schedule", "say how often a store gets a backup, and which ones it keeps",
+                        {store,
+                         {"--every", "TIME", "from one backup to the next, such as 6h"},
+                         {"--keep-last", "N", "so many of the newest stay"},
+                         {"--keep-for", "TIME", "younger ones stay, such as 30d"},
+                         {"--off", "", "only on request, and all stay"}},
+                        schedule_backups),
+       operator_command("backup status", "show the stores with their schedules, and the last jobs", {},
+                        show_backup_status)});
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,98 @@
+#include "server/cluster/backups/backup_job.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <set>
+
+#include "base/checksum.h"
+
+namespace cairn::server {
+
+std::string_view to_string(BackupOrder::Kind kind) {
+  constexpr std::array kNames{"create", "verify", "delete", "restore"};
+  return kNames.at(static_cast<size_t>(kind));
+}
+
+std::string BackupJob::text() const {
+  constexpr std::array kVerbs{"is written to", "is verified in", "is deleted from", "is restored from"};
+  return fmt::format("{} {} the store {}", order.backup.empty() ? "the newest backup" : "backup " + order.backup,
+                     kVerbs.at(static_cast<size_t>(order.kind)), order.store);
+}
+
+std::pair<uint64_t, uint64_t> BackupJob::progress() const {
+  std::pair sum(moved, bytes);
+  for (const Share& share : shares) {
+    if (share.ranges.empty()) continue;
+    sum.first += share.moved;
+    sum.second += share.bytes;
+  }
+  return sum;
+}
+
+void BackupJob::open(uint64_t of_cut, std::vector<Part> all) {
+  cut = of_cut;
+  parts = std::move(all);
+  stage = Stage::kMeasure;
+  share_out();
+}
+
+void BackupJob::begin_again(std::string why) {
+  *this = {.serial = serial, .order = order, .began_ms = began_ms, .attempt = attempt + 1, .trouble = std::move(why)};
+}
+
+void BackupJob::tell(size_t share, uint64_t has_moved, uint64_t of_bytes) {
+  (is_shared() ? shares.at(share).moved : moved) = has_moved;
+  (is_shared() ? shares.at(share).bytes : bytes) = of_bytes;
+}
+
+void BackupJob::finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes) {
+  shares.at(share).done = true;
+  tell(share, has_moved, of_bytes);
+  advance();
+}
+
+void BackupJob::advance() {
+  if (!is_shared() || !std::ranges::all_of(shares, [](const Share& one) { return one.done || one.ranges.empty(); }))
+    return;
+  if (stage == Stage::kMeasure) {
+    for (Share& one : shares) one.done = false;
+  }
+  stage = stage == Stage::kMeasure ? Stage::kAdmit : Stage::kFinish;
+}
+
+void BackupJob::drop(NodeId node, std::string why) {
+  trouble = std::move(why);
+  for (Part& part : parts) std::erase(part.able, node);
+  for (Share& share : shares) {
+    if (share.node == node && !(share.done && stage == Stage::kCopy)) share.ranges.clear();
+  }
+  share_out();
+  advance();
+}
+
+// Replicas compact apart, so only the one of last time has files that the store has too. The hash finds it again.
+void BackupJob::share_out() {
+  std::map<RangeId, std::set<NodeId>> taken;
+  for (const Share& share : shares) {
+    for (const RangeId range : share.ranges) taken[range].insert(share.node);
+  }
+  std::map<NodeId, std::vector<RangeId>> added;
+  for (const Part& part : parts) {
+    std::vector<NodeId> ranked = part.able;
+    std::ranges::sort(ranked, {},
+                      [&](NodeId node) { return hash64(fmt::format("{} {}", part.range.value, node.value)); });
+    std::set<NodeId>& nodes = taken[part.range];
+    for (const NodeId node : ranked) {
+      if ((nodes.size() < part.copies || part.copies == 0) && nodes.insert(node).second)
+        added[node].push_back(part.range);
+    }
+    if (nodes.size() < part.copies)
+      return begin_again(trouble.empty() ? fmt::format("too few nodes have range {}", part.range.value) : trouble);
+  }
+  for (auto& [node, ranges] : added) shares.push_back({node, std::move(ranges)});
+}
+
+}  // namespace cairn::server

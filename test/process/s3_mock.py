@@ -1,0 +1,86 @@
+"""A bucket of S3 on loopback that checks signatures, lists in small pages, and has faults on request."""
+import hashlib
+import hmac
+import http.server
+import re
+import ssl
+import threading
+import urllib.parse
+
+KEY_ID, REGION, BUCKET = "tester", "test-1", "bucket"
+
+
+def signature(secret, method, target, headers, names):
+    path, _, query = target.partition("?")
+    pairs = sorted((name, urllib.parse.quote(value, safe="")) for name, value in urllib.parse.parse_qsl(query))
+    canonical = [method, path, "&".join("%s=%s" % pair for pair in pairs), "".join("%s:%s\n" % (name, headers[name]) for name in names),
+                 ";".join(names), headers["x-amz-content-sha256"]]
+    key, scope = ("AWS4" + secret).encode(), (headers["x-amz-date"][:8], REGION, "s3", "aws4_request")
+    for word in scope:
+        key = hmac.digest(key, word.encode(), "sha256")
+    text = ["AWS4-HMAC-SHA256", headers["x-amz-date"], "/".join(scope), hashlib.sha256("\n".join(canonical).encode()).hexdigest()]
+    return "AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s" % (
+        KEY_ID, "/".join(scope), ";".join(names), hmac.digest(key, "\n".join(text).encode(), "sha256").hex())
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
+
+    def log_message(self, *_):
+        pass
+
+    def serve(self, body):
+        objects, url = self.server.objects, urllib.parse.urlsplit(self.path)
+        signed = re.search("SignedHeaders=([^,]+)", self.headers["authorization"])[1].split(";")
+        if (self.headers["authorization"] != signature(self.server.secret, self.command, self.path, self.headers, signed)
+                or self.headers["x-amz-content-sha256"] != hashlib.sha256(body).hexdigest()):
+            return 403, b"<Error><Code>SignatureDoesNotMatch</Code></Error>"
+        key, query = url.path.removeprefix("/%s/" % BUCKET), dict(urllib.parse.parse_qsl(url.query))
+        if "list-type" in query:
+            keys = [k for k in sorted(objects) if k.startswith(query["prefix"]) and "+&=" + k > query.get("continuation-token", "")]
+            page = "".join("<Contents><Key>%s</Key><Size>%d</Size></Contents>" % (k, len(objects[k])) for k in keys[:3])
+            more = "true</IsTruncated><NextContinuationToken>+&amp;=%s</NextContinuationToken>" % keys[2] if keys[3:] else "false</IsTruncated>"
+            return 200, ("<ListBucketResult><IsTruncated>%s%s</ListBucketResult>" % (more, page)).encode()
+        if self.command == "GET":
+            return (200, objects[key]) if key in objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")
+        if self.command == "DELETE":
+            objects.pop(key, None)
+            return 204, b""
+        if key in objects and self.headers["if-none-match"] == "*":
+            return 412, b""
+        objects[key] = body
+        return 200, b""
+
+    def do_GET(self):
+        length = int(self.headers["content-length"] or 0)
+        body = self.rfile.read(length)
+        self.server.requests.append((self.command, self.path))
+        fault = self.server.fault(self.command, self.path)
+        with self.server.lock:
+            status, answer = (fault, b"") if isinstance(fault, int) else self.serve(body)
+        self.close_connection = fault in ("lost", "cut")
+        if fault != "lost":
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(answer)))
+            self.send_header("Location", "/elsewhere")
+            self.end_headers()
+            self.wfile.write(answer[:len(answer) // 2] if fault == "cut" else answer)
+
+    do_PUT = do_DELETE = do_GET
+
+
+class Bucket(http.server.ThreadingHTTPServer):
+    """`fault(method, target)` may wait, and gives None, a status, or what becomes of the answer: "lost" or "cut"."""
+
+    def __init__(self, secret, pair=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.secret, self.objects, self.requests, self.lock, self.fault = secret, {}, [], threading.Lock(), lambda *_: None
+        self.url = "%s://127.0.0.1:%d/%s" % ("https" if pair else "http", self.server_port, BUCKET)
+        if pair:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(*pair)
+            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, *_):
+        """Its clients get killed."""
