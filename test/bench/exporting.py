@@ -73,8 +73,9 @@ def waits(rounds: int) -> None:
     with cairn(3) as cluster:
         node = cluster.nodes[0]
         fill(node.client, 1000, 100)
-        for row in cluster.ranges()[:rounds]:
+        for turn in range(rounds):
             cuts.append(longest_wait(node.client, lambda: export(node)))
+            row = cluster.ranges()[-1 - 3 * turn % 12]  # The planner may have merged others.
             splits.append(longest_wait(node.client, lambda: cairnd("range", "split", row["id"], "--address", "127.0.0.1:%d" % node.admin)))
     print("longest wait of a write during a cut / a split: %.2f (bar 2); %.1f and %.1f ms"
           % (median(cuts) / median(splits), median(cuts) * 1000, median(splits) * 1000))

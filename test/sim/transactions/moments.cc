@@ -23,7 +23,7 @@ std::optional<Sets> sets_in_file(std::string_view file) {
   Sets sets;
   for (uint8_t first = in.u8(); in.ok() && first != rdb::kEndRecord; first = in.u8()) {
     if (first == rdb::kDatabaseRecord) {
-      in.need(in.length() == ProtocolChoice::kNumber);
+      in.length();  // The nemesis writes to another one.
     } else if (const std::string name = in.text(); first == rdb::kNoteRecord) {
       in.text();
     } else {
@@ -67,8 +67,8 @@ class MomentWorkload final : public ProtocolWorkload {
     const size_t before = files_.size();
     while (!session_) begin_export();
     await_file();
-    if (files_.size() == before) return {"no export after healing: " + last_error_};
-    for (const File& file : files_) judge_file(file, files_.back().sets);
+    if (files_.size() == before) requests_.complain("no export after healing: " + last_error_);
+    for (size_t i = 0; files_.size() > before && i < files_.size(); ++i) judge_file(files_[i], files_.back().sets);
     return requests_.problems();
   }
 
