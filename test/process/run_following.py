@@ -60,7 +60,8 @@ def said(workspace):
 
 
 def caught_up(workspace, old):
-    """The importer acknowledges what the cluster has."""
+    """The importer acknowledges what the cluster has. A source without replicas counts no offset."""
+    wait_for(lambda: b"state=online" in old("INFO", "replication"), "a replica", 60)
     expect(old.pipeline([("INCR", "{3}marks"), ("WAIT", 1, 90_000)])[1] >= 1, "it has not caught up: " + said(workspace))
 
 
@@ -388,9 +389,9 @@ def main():
         runner.check("following_append_only_whole", lambda workspace: append_only(workspace, {"cluster.sharding": "whole", "cluster.ranges": 1}))
         runner.check("following_tls_and_replica", tls_and_replica)
         runner.check("following_redis_cluster", redis_cluster)
-        for program in "redis-server", *OTHERS:
+        for number, program in enumerate(("redis-server", *OTHERS)):
             victims = ("leader", "importer", "first node", "split", "link") * runner.rounds(0, 2)
-            runner.check("following_more_kills_" + Path(program).name, lambda workspace: live_under_kills(workspace, victims, program))
+            runner.check("following_more_kills_%d" % number, lambda workspace: live_under_kills(workspace, victims, program))
     if folder := os.environ.get("RDB_FILES"):
         runner.check("following_given_files", lambda workspace: given_files(workspace, folder))
     runner.finish()
