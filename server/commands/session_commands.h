@@ -75,8 +75,8 @@ inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
 
 inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "ACL", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
-     .summary = "Commands about users; there is one", .since = "6.0.0",
-     .differs = "Users cannot be made"},
+     .summary = "Commands about users", .since = "6.0.0",
+     .differs = "The cluster stores them. [Users](../operating/users.md)"},
     {.name = "BGSAVE", .arity = -1, .flags = kAdmin | kNoScript | kNoAsyncLoading, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .arguments = "[SCHEDULE@3.2.2]", .summary = "Begins a backup", .since = "1.0.0",
      .differs = "A [backup](../operating/backups.md) of the whole cluster, to its first store"},
