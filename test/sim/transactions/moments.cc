@@ -5,6 +5,8 @@
 
 #include "server/call/outcome.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/replica/participant.h"
+#include "server/replica/replica.h"
 #include "test/sim/protocol_workload.h"
 #include "test/sim/transactions/ambush.h"
 #include "test/sim/transactions/history.h"
@@ -120,8 +122,7 @@ class MomentWorkload final : public ProtocolWorkload {
       if (stopped_) return;
       export_later();
       if (session_) return;
-      rush_until_ = now() + 30 * kMillisecond;
-      for (size_t client = 0; client < clients_.size(); ++client) write(client, std::nullopt);
+      rush();
       if (world.random.chance(0.4)) ambush_.reshape();
       world.after(world.random.below(8 * kMillisecond), [this, &world] {
         if (!stopped_ && !session_) begin_export();
@@ -133,14 +134,29 @@ class MomentWorkload final : public ProtocolWorkload {
 
   // The marks reach one node late, and another one loses its connection to the origin, and with that its locks.
   void spread_marks() {
-    Random& random = stage_.world.random;
-    const auto any_node = [&] { return stage_.machines[random.below(stage_.machines.size())]->address(); };
-    const std::string origin = origin_->address(), late = any_node(), loser = any_node();
-    if (late == origin || loser == origin) return;
-    const Duration start = random.below(3 * kMillisecond);
-    stage_.world.after(start, [=, this] { stage_.network.cut(origin, late); });
-    stage_.world.after(start + random.between(1, 5) * kMillisecond, [=, this] { stage_.network.reset(origin, loser); });
-    stage_.world.after(start + random.between(20, 90) * kMillisecond, [=, this] { stage_.network.heal(origin, late); });
+    SimMachine& late = *stage_.machines[stage_.world.random.below(stage_.machines.size())];
+    stage_.network.slow(origin_->address(), late.address(), stage_.world.random.between(30, 90) * kMillisecond, true);
+    await_mark(origin_->address(), late, now() + 300 * kMillisecond);
+  }
+
+  void await_mark(const std::string& origin, SimMachine& late, Instant until) {
+    const auto is_cut = [](const auto& replica) {
+      return replica.second->participant() != nullptr && replica.second->participant()->is_cut();
+    };
+    for (const auto& machine : stage_.machines) {
+      if (machine.get() == &late || machine->address() == origin || !machine->running() || stopped_) continue;
+      if (std::ranges::none_of(machine->node()->replicas(), is_cut)) continue;
+      stage_.network.reset(origin, machine->address());
+      rush();
+      until = 0;
+    }
+    if (now() >= until) return stage_.network.slow(origin, late.address(), 0, true);
+    stage_.world.after(2 * kMillisecond, [=, this, &late] { await_mark(origin, late, until); });
+  }
+
+  void rush() {
+    rush_until_ = now() + 30 * kMillisecond;
+    for (size_t client = 0; client < clients_.size(); ++client) write(client, std::nullopt);
   }
 
   void begin_export() {
