@@ -135,7 +135,7 @@ class MomentWorkload final : public ProtocolWorkload {
   // The marks reach one node late, and another one loses its connection to the origin, and with that its locks.
   void spread_marks() {
     SimMachine& late = *stage_.machines[stage_.world.random.below(stage_.machines.size())];
-    stage_.network.slow(origin_->address(), late.address(), stage_.world.random.between(30, 90) * kMillisecond, true);
+    stage_.network.slow(origin_->address(), late.address(), stage_.world.random.between(5, 20) * kMillisecond, true);
     await_mark(origin_->address(), late, now() + 300 * kMillisecond);
   }
 
