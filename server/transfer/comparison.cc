@@ -228,7 +228,7 @@ void Comparison::compare_groups(const Piece& piece) {
   }
 }
 
-Result<void> Comparison::find_strangers(uint64_t database) {
+Result<void> Comparison::find_strangers(uint64_t database, uint64_t named_by) {
   std::string cursor = "0";
   do {
     CAIRN_TRY(const std::string reply, target_.call(database, {"SCAN", cursor, "COUNT", "5000"}));
@@ -236,7 +236,7 @@ Result<void> Comparison::find_strangers(uint64_t database) {
     if (page.empty()) return Error{ErrorCode::kUnsupported, "the cluster's answer to SCAN is malformed"};
     cursor = page[0];
     for (const std::string& key : std::span(page).subspan(1)) {
-      if (!std::ranges::binary_search(seen_, hash64(key, database))) differs(database, key, kStranger);
+      if (!std::ranges::binary_search(seen_, hash64(key, named_by))) differs(named_by, key, kStranger);
     }
   } while (cursor != "0");
   return {};
@@ -245,7 +245,8 @@ Result<void> Comparison::find_strangers(uint64_t database) {
 Result<void> Comparison::finish() {
   CAIRN_TRY_VOID(target_.wait());
   std::ranges::sort(seen_);
-  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(find_strangers(database));
+  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(find_strangers(database, database));
+  for (const auto& [holder, database] : plan_.ruled) CAIRN_TRY_VOID(find_strangers(holder, database));
   if (plan_.libraries.empty()) return {};
   CAIRN_TRY(auto present, libraries_of(target_));
   for (const auto& [name, text] : plan_.libraries) {

@@ -33,7 +33,7 @@ class Comparison final : public Sink {
   void compare_fields(const Piece& piece);
   void compare_entries(const Piece& piece);
   void compare_groups(const Piece& piece);
-  Result<void> find_strangers(uint64_t database);
+  Result<void> find_strangers(uint64_t database, uint64_t named_by);  // They differ under a prefix rule.
 
   struct Subject {
     Key key;

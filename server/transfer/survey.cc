@@ -51,6 +51,7 @@ Result<void> Survey::take(const Piece& piece) {
   if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(check_database(key.database));
   if (!fits(piece, facts_)) return unsupported(&key, "an element above limits.value_max or limits.command_bytes");
   if (!piece.last) return {};
+  CAIRN_TRY_VOID(check_rules(key));
   if (piece.value.type == ValueType::kStream && piece.whole.empty()) {
     if (piece.value.added < piece.through() || piece.value.added > INT64_MAX ||
         piece.value.highest_deleted > piece.value.last_id)
@@ -98,7 +99,28 @@ Result<void> Survey::take_command(const Command& command) {
   return check(command, deed);
 }
 
+// A user who may not ask learns of none.
+Result<void> Survey::learn_rules() {
+  CAIRN_TRY(const std::string reply, target_.call(0, {"CAIRN.IMPORT", "RULES"}));
+  const std::vector<std::string> words = leaves_of(reply).value_or(std::vector<std::string>());
+  const auto number = [&](size_t at) { return std::strtoull(words[at].c_str(), nullptr, 10); };
+  for (size_t at = 0; at + 2 < words.size(); at += 3) rules_.push_back({words[at], number(at + 1), number(at + 2)});
+  return {};
+}
+
+Result<void> Survey::check_rules(const Key& key) {
+  const uint64_t named = rules_.empty() ? 0 : plan_.databases.at(key.database);
+  uint64_t holder = named;
+  for (const Rule& rule : rules_) holder = rule.from == holder && key.name.starts_with(rule.prefix) ? rule.to : holder;
+  if (holder == named || diverted_.contains(holder)) return {};
+  diverted_[holder] = key.text();
+  const auto keyspace = facts_.keyspaces.find(holder);
+  if (keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
+  return refusal(fmt::format("a rule gives {} to keyspace {}, which is convergent", key.text(), keyspace->second.name));
+}
+
 Result<void> Survey::check_database(uint64_t database) {
+  if (plan_.databases.empty() && facts_.keyspaces.size() != 1) CAIRN_TRY_VOID(learn_rules());
   const auto chosen = choices_.databases.find(database);
   const uint64_t number = chosen == choices_.databases.end() ? database : chosen->second;
   const auto wrong = [&](std::string_view why) {
@@ -115,6 +137,10 @@ Result<void> Survey::check_database(uint64_t database) {
   const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;  // perhaps; DBSIZE lacks those keys
   if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
   plan_.databases[database] = number;
+  for (const Rule& rule : rules_) {
+    if (rule.from == number || (plan_.ruled.contains(rule.from) && plan_.ruled[rule.from] == number))
+      plan_.ruled[rule.to] = number;
+  }
   return {};
 }
 
@@ -151,6 +177,13 @@ Result<void> Survey::unsupported(const Key* key, const std::string& what) {
 
 Result<Plan> Survey::finish() {
   CAIRN_TRY_VOID(target_.wait());
+  for (const auto& [database, number] : plan_.databases) {
+    plan_.ruled.erase(number);
+    if (!diverted_.contains(number)) continue;
+    return refusal(fmt::format(
+        "a rule gives {} to keyspace {}, where database {} would go too. Name another one with --db {}=NAME",
+        diverted_[number], number, database, database));
+  }
   // Keys go at once to where the last SWAPDB leaves them.
   for (const auto at_end = plan_.databases; const auto& [last, first] : swapped_)
     plan_.databases[first] = at_end.at(last);

@@ -23,6 +23,7 @@ struct Choices {
 // What the second pass must know beforehand.
 struct Plan {
   std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices; before the first SWAPDB
+  std::map<uint64_t, uint64_t> ruled;      // keyspaces that rules give prefixes of those to -> the one that gives
   std::set<uint64_t> left_out;             // offsets of keys
   std::map<uint64_t, std::string> groups;  // of large streams, by their offsets: rdb::groups_payload()
   std::map<std::string, std::string> libraries;
@@ -66,14 +67,22 @@ class Survey final : public Sink {
  private:
   Result<void> check_database(uint64_t database);
   Result<void> check_absent(const Key& key);
+  Result<void> learn_rules();
+  Result<void> check_rules(const Key& key);
 
   Target& target_;
   const TargetFacts& facts_;
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
-  std::map<uint64_t, uint64_t> swapped_;  // the number that each database had before the first SWAPDB
-  std::set<uint64_t> empty_;              // databases of the source that go to an empty one
+  struct Rule {
+    std::string prefix;
+    uint64_t from = 0, to = 0;
+  };
+  std::vector<Rule> rules_;
+  std::map<uint64_t, std::string> diverted_;  // by keyspace: the first key that a rule leads there
+  std::map<uint64_t, uint64_t> swapped_;      // the number that each database had before the first SWAPDB
+  std::set<uint64_t> empty_;                  // databases of the source that go to an empty one
 };
 
 }  // namespace cairn::server::transfer

@@ -153,6 +153,29 @@ def databases_and_logins(workspace):
     expect(sizes == 20, "%d keys" % sizes)
 
 
+def conflicts_with_the_cluster(workspace):
+    store = workspace.sub("store")
+    old, new = (Place(workspace, name, "main=" + store) for name in ("old", "new"))
+    old.run("keyspace create alpha --ranges 1")
+    old.send([("SET", "order:1", "old"), ("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "db=0,1"), ("SELECT", 1),
+              ("FT.CREATE", "people", "SCHEMA", "mail", "TAG"), ("SAVE",)])
+    new.run("keyspace create orders --prefix order: --ranges 1")
+    new.run("keyspace create alpha --sharding range")
+    new.send([("SET", "order:1", "live")])
+    new.run("backup restore --keyspace default", 1, "a rule gives")
+    new.run("backup restore --keyspace alpha --as cursors", 1, "SCAN needs")
+    new.run("keyspace create beta --ranges 1")
+    new.send([("SELECT", new.number("beta")), ("FT.CREATE", "people", "SCHEMA", "name", "TAG")])
+    new.run("backup restore --keyspace alpha --as beta", 1, "another index")
+    new.run("backup restore --keyspace alpha --as gamma --users")
+    with new.asked.client_connection() as client:
+        _, live, selected = client.pipeline([("AUTH", "app", "pw"), ("GET", "order:1"), ("SELECT", 1)])
+    expect(all(str(reply).startswith("NOPERM") for reply in (live, selected)), "a user gets another keyspace: %s %s" % (live, selected))
+    expect(new.call("GET", "order:1") == b"live", "a live key")
+    new.run("keyspace delete orders --yes")
+    new.run("backup restore", 1, "--number")
+
+
 def damage_and_keys(workspace):
     store, key = Path(workspace.sub("store")), Path(workspace.path, "key")
     for encrypted in False, True:
@@ -419,7 +442,8 @@ def an_old_backup(workspace):
 def main():
     global RUNNER
     RUNNER = Runner(__doc__)
-    checks = [everything_comes_back, databases_and_logins, damage_and_keys, schedules_and_routes, s3_with_faults, moments_under_kills, an_old_backup]
+    checks = [everything_comes_back, databases_and_logins, conflicts_with_the_cluster, damage_and_keys, schedules_and_routes, s3_with_faults,
+              moments_under_kills, an_old_backup]
     if RUNNER.arguments.full:
         checks += [too_little_room] + [minio] * ("MINIO" in os.environ)
     for check in checks:

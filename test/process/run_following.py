@@ -161,6 +161,9 @@ def followed_keyspace(workspace):
         reads = [("GET", "k"), ("MGET", "k", "a"), ("HGETALL", "{k}h"), ("EVAL", "return redis.call('exists', 'k')", 1, "k")]
         expect(new.pipeline(reads) == [None, [None, None], [b"g", b"2"], 0], "what is due can be read")
         expect(new.pipeline([("SELECT", 1), ("SET", "k", 1), ("SELECT", 0)]) == [b"OK"] * 3, "another keyspace")
+        cairnd("keyspace", "create", "ruled", "--prefix=r:", "--config", node.file, code=1, says="follows an import")
+        run_all(new, [("CAIRN.IMPORT", "FOLLOW", "id", 2)])
+        cairnd("keyspace", "delete", "db2", "--yes", "--config", node.file, code=1, says="follows an import")
         cairnd("storage", "compact", "--node=all", "--config", node.file)
         leader.kill()
         wait_for(lambda: apply(8, 9, "APPEND", "k", "x") in (2, b"OK"), "the next leader")

@@ -161,6 +161,22 @@ def types_and_differences(workspace):
         cairnd("verify", to(node), file, code=1, says="library lib: another text")
 
 
+def prefix_rules(workspace):
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    for words in "orders --number=5 --prefix=order: --ranges=1", "carts --prefix=cart: --consensus=quorum --ranges=1":
+        cairnd("keyspace", "create", *words.split(), "--config", node.file)
+    with node.client_connection() as new:
+        for more, words in ([("SET", "cart:1", 1)], "convergent"), ([("SELECT", 5), ("SET", "order:1", 2)], "would go too"):
+            with saved(workspace, [("SET", "a", 1), ("SET", "order:1", 1), *more]) as (_, file):
+                cairnd("import", to(node), file, "--existing=replace", code=1, says=words)
+        expect(new.pipeline([("GET", "a"), ("GET", "order:1")]) == [None, None], "a refused import has written")
+        with saved(workspace, [("SET", "order:1", 1)]) as (_, file):
+            cairnd("import", to(node), file)
+            cairnd("verify", to(node), file)
+            new("SET", "order:2", 2)
+            cairnd("verify", to(node), file, code=1, says="'order:2': only in the cluster")
+
+
 def bad_input(workspace, step):
     node = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0]
     bad = Path(workspace.path, "bad")
@@ -323,6 +339,7 @@ def main():
     runner = Runner(__doc__)
     runner.check("import_recipe", recipe)
     runner.check("import_types_and_differences", types_and_differences)
+    runner.check("import_prefix_rules", prefix_rules)
     runner.check("import_bad_input", lambda workspace: bad_input(workspace, runner.rounds(23, 1)))
     runner.check("import_user_and_tls", user_and_tls)
     runner.check("import_lost_replies", lost_replies)

@@ -108,11 +108,55 @@ class Restoration {
     return {};
   }
 
+  // A rule that the backup lacks would lead its keys into a keyspace that may be in use.
+  Result<void> check_rules(KeyspaceId saved, KeyspaceId live) const {
+    for (const auto& [id, record] : live_.keyspaces()) {
+      for (const PrefixRule& rule : record.rules) {
+        const auto is_it = [&](const PrefixRule& old) {
+          return old.prefix == rule.prefix && old.from == saved && old.active();
+        };
+        const auto has_it = [&](const auto& old) { return std::ranges::any_of(old.second.rules, is_it); };
+        if (rule.from != live || std::ranges::any_of(saved_.keyspaces(), has_it)) continue;
+        return objection(
+            "a rule gives the prefix {} of {} to keyspace {}, and the backup has none. Restore with --keyspace and "
+            "--as",
+            sharding::quoted(rule.prefix), name_of(saved), record.name);
+      }
+    }
+    return {};
+  }
+
+  Result<void> check_indexes(KeyspaceId saved, KeyspaceId live) const {
+    for (const IndexRecord::Index& index : saved_.indexes(saved).record.indexes) {
+      const IndexRecord::Index* present = live_.indexes(live).record.find(index.definition.name);
+      if (present == nullptr) continue;
+      search::Definition wanted = index.definition;
+      wanted.id = present->definition.id;
+      if (wanted != present->definition)
+        return objection("the keyspace {} has another index {}. Drop it", name_of(saved),
+                         sharding::quoted(wanted.name));
+    }
+    return {};
+  }
+
+  Result<void> check_existing(KeyspaceId saved, KeyspaceId live) {
+    if (live == kCursorKeyspace) return objection("SCAN needs the keyspace {}", name_of(saved));
+    // Applications select it by its number. A `default` with databases has the low ones.
+    const uint32_t number = saved_.keyspace(saved).number;
+    if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {
+      return objection("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
+                       name_of(saved), live_.keyspace(live).number, number);
+    }
+    CAIRN_TRY_VOID(check_rules(saved, live));
+    CAIRN_TRY_VOID(check_indexes(saved, live));
+    return check_empty(saved, live);
+  }
+
   Result<void> check_all() {
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
       if (const auto live = live_.keyspace_named(name)) {
-        CAIRN_TRY_VOID(check_empty(id, *live));
+        CAIRN_TRY_VOID(check_existing(id, *live));
         continue;
       }
       const Request request{.kind = Request::Kind::kCreateKeyspace, .text = record_for(id).encode()};
@@ -265,6 +309,8 @@ class Restoration {
         CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
         CAIRN_TRY_VOID(look());
       }
+      if (found() != nullptr && !found()->failure.empty())
+        return objection("the index {} has failed, because {}", sharding::quoted(name), found()->failure);
     }
     return {};
   }
@@ -284,10 +330,25 @@ class Restoration {
     return events.empty() ? Result<void>() : run({"CONFIG", "SET", "notify-keyspace-events", events});
   }
 
+  // No `db=` may come to mean another keyspace.
+  std::vector<uint32_t> numbers_of_others() const {
+    std::vector<uint32_t> numbers;
+    for (const auto& [id, record] : saved_.keyspaces()) {
+      if (record.number == 0) continue;
+      const auto live = live_.keyspace_named(record.name);
+      if (!live || live_.keyspace(*live).number != record.number) numbers.push_back(record.number);
+    }
+    return numbers;
+  }
+
   Result<void> make_users() {
-    const auto edit = [users = acl::UserTable::decode(saved_row(SharedValues::Name::kUsers))](acl::UserTable& table) {
+    const auto edit = [users = acl::UserTable::decode(saved_row(SharedValues::Name::kUsers)),
+                       foreign = numbers_of_others()](acl::UserTable& table) {
       for (const auto& [name, saved] : users.users()) {
         acl::User user = *saved;
+        for (acl::Selector& selector : user.selectors) {
+          for (const uint32_t number : foreign) selector.drop_database(number);
+        }
         user.born = table.find(name) != nullptr ? table.find(name)->born : table.version();
         table.put(std::move(user));
       }

@@ -133,6 +133,7 @@ class KeyspaceGrant {
   Result<DirectoryChange> remove() {
     CAIRN_TRY(const KeyspaceId id, existing());
     if (id == kCursorKeyspace) return objection("SCAN needs the keyspace {}", kCursorsName);
+    if (directory_.import_of(id) != 0) return objection("it follows an import; `cairnd import --abort` ends that");
     for (const auto& [other, record] : directory_.keyspaces()) {
       const auto inner = std::ranges::find(record.rules, id, &PrefixRule::from);
       if (inner != record.rules.end()) {
@@ -207,6 +208,8 @@ class KeyspaceGrant {
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
+      if (directory_.import_of(from) != 0)
+        return objection("the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
       record.rules.push_back({rule.prefix, from});
     }
     return {};

@@ -38,6 +38,19 @@ std::string list_imports(CommandSink& sink) {
   return text;
 }
 
+// For each prefix rule, a longer one behind the one that it refines: the prefix, and the numbers of its two keyspaces.
+void write_rules(const KeyspaceChoices& choices, RespWriter& reply) {
+  reply.array(choices.rules.size());
+  for (const KeyspaceChoices::Rule& rule : choices.rules) {
+    reply.array(3);
+    reply.bulk(rule.prefix);
+    for (const KeyspaceId keyspace : {rule.from, rule.to}) {
+      const auto found = std::ranges::find(choices.by_number, keyspace, [](const auto& one) { return one.second; });
+      reply.integer(found != choices.by_number.end() ? found->first : 0);
+    }
+  }
+}
+
 void follow_import(CommandSink& sink, const std::string& id, const std::string& database, const ReplyDone& done) {
   const std::optional<Selection> selected = find_selection(sink, database);
   if (!selected) return done("-" + std::string(kNoSuchDatabase) + "\r\n");
@@ -76,6 +89,7 @@ void answer_import(const OwnCall& call) {
   };
   if (call.late == nullptr || call.hub.shared == nullptr)
     return call.reply.error("ERR CAIRN.IMPORT cannot be part of a transaction");
+  if (is("RULES", 2)) return write_rules(call.hub.keyspaces, call.reply);
   if (is("LIST", 2)) {
     return call.answer_later([&sink = call.sink](ReplyDone done) {
       sink.hub().shared->learn_keyspaces([&sink, done = std::move(done)](std::string_view reply) {
