@@ -1,5 +1,6 @@
 // Objects in S3: four kinds of requests, signed by Signature Version 4.
 #include <curl/curl.h>
+#include <dlfcn.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
@@ -17,6 +18,30 @@ namespace {
 constexpr int kBucketTries = 8;  // with 13 s of pauses
 constexpr uint64_t kFirstPauseMs = 100;
 constexpr long kConnectSeconds = 10, kStallSeconds = 20;
+
+// With what it needs itself it takes 6 MiB of memory, so it is loaded for the first bucket.
+struct Libcurl {
+  void* const file = ::dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+  template <class Function>
+  Function* find(const char* name) const {
+    return file != nullptr ? reinterpret_cast<Function*>(::dlsym(file, name)) : nullptr;
+  }
+  decltype(curl_global_init)* const global_init = find<decltype(curl_global_init)>("curl_global_init");
+  decltype(curl_easy_init)* const easy_init = find<decltype(curl_easy_init)>("curl_easy_init");
+  decltype(curl_easy_cleanup)* const easy_cleanup = find<decltype(curl_easy_cleanup)>("curl_easy_cleanup");
+  decltype(curl_easy_reset)* const easy_reset = find<decltype(curl_easy_reset)>("curl_easy_reset");
+  decltype(curl_easy_setopt)* const easy_setopt = find<decltype(curl_easy_setopt)>("curl_easy_setopt");
+  decltype(curl_easy_perform)* const easy_perform = find<decltype(curl_easy_perform)>("curl_easy_perform");
+  decltype(curl_easy_getinfo)* const easy_getinfo = find<decltype(curl_easy_getinfo)>("curl_easy_getinfo");
+  decltype(curl_easy_strerror)* const easy_strerror = find<decltype(curl_easy_strerror)>("curl_easy_strerror");
+  decltype(curl_slist_append)* const slist_append = find<decltype(curl_slist_append)>("curl_slist_append");
+  decltype(curl_slist_free_all)* const slist_free_all = find<decltype(curl_slist_free_all)>("curl_slist_free_all");
+};
+
+const Libcurl& libcurl() {
+  static const Libcurl loaded;
+  return loaded;
+}
 
 struct BucketLogin {
   std::string key_id, secret, token, region = "us-east-1";
@@ -208,39 +233,40 @@ class BucketObjects final : public Objects {
   Result<Reply> send(const Question& question, const std::vector<std::string>& lines) {
     CURL* const curl = curl_.get();
     if (curl == nullptr) return Error{ErrorCode::kIoError, "libcurl does not start"};
-    std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers(nullptr, curl_slist_free_all);
-    for (const std::string& line : lines) headers.reset(curl_slist_append(headers.release(), line.c_str()));
+    std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers(nullptr, libcurl().slist_free_all);
+    for (const std::string& line : lines) headers.reset(libcurl().slist_append(headers.release(), line.c_str()));
     const std::string url = origin_ + question.path + (question.query.empty() ? "" : "?") + question.query;
     Reply reply;
-    curl_easy_reset(curl);  // The connection stays.
-    curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
-    curl_easy_setopt(curl, CURLOPT_PROXY, "");  // whatever the environment says
-    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, question.method.c_str());
-    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
-    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kStallSeconds);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_bytes);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &reply);
-    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, ask_go_on);
-    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, this);
+    libcurl().easy_reset(curl);  // The connection stays.
+    libcurl().easy_setopt(curl, CURLOPT_URL, url.c_str());
+    libcurl().easy_setopt(curl, CURLOPT_PROXY, "");  // whatever the environment says
+    libcurl().easy_setopt(curl, CURLOPT_CUSTOMREQUEST, question.method.c_str());
+    libcurl().easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
+    libcurl().easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    libcurl().easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
+    libcurl().easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    libcurl().easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kStallSeconds);
+    libcurl().easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_bytes);
+    libcurl().easy_setopt(curl, CURLOPT_WRITEDATA, &reply);
+    libcurl().easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    libcurl().easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, ask_go_on);
+    libcurl().easy_setopt(curl, CURLOPT_XFERINFODATA, this);
     if (!settings_.ca_file.empty()) {
-      curl_easy_setopt(curl, CURLOPT_CAINFO, settings_.ca_file.c_str());
-      curl_easy_setopt(curl, CURLOPT_CAPATH, nullptr);
+      libcurl().easy_setopt(curl, CURLOPT_CAINFO, settings_.ca_file.c_str());
+      libcurl().easy_setopt(curl, CURLOPT_CAPATH, nullptr);
     }
     if (question.method == "PUT") {
-      curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(question.body.size()));
-      curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
-                       question.body.data());  // NOLINT(bugprone-suspicious-stringview-data-usage)
+      libcurl().easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(question.body.size()));
+      libcurl().easy_setopt(curl, CURLOPT_POSTFIELDS,
+                            question.body.data());  // NOLINT(bugprone-suspicious-stringview-data-usage)
     }
-    if (const CURLcode code = curl_easy_perform(curl); code != CURLE_OK) {
+    if (const CURLcode code = libcurl().easy_perform(curl); code != CURLE_OK) {
       CAIRN_TRY_VOID(go_on_());
       const bool lasts = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
-      return Error{lasts ? ErrorCode::kIoError : ErrorCode::kUnavailable, origin_ + ": " + curl_easy_strerror(code)};
+      return Error{lasts ? ErrorCode::kIoError : ErrorCode::kUnavailable,
+                   origin_ + ": " + libcurl().easy_strerror(code)};
     }
-    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &reply.status);
+    libcurl().easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &reply.status);
     return reply;
   }
 
@@ -249,15 +275,16 @@ class BucketObjects final : public Objects {
   const Clock& clock_;
   const GoOn go_on_;
   std::string origin_, host_, bucket_, prefix_;  // "https://h:1", "h:1", "/bucket", "" or "prefix/"
-  const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{curl_easy_init(), curl_easy_cleanup};
+  const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{libcurl().easy_init(), libcurl().easy_cleanup};
 };
 
 }  // namespace
 
 Result<std::unique_ptr<Objects>> open_bucket(const config::NamedStore& store, const config::BackupSettings& settings,
                                              const Clock& clock, GoOn go_on) {
-  static const CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
-  if (started != CURLE_OK) return Error{ErrorCode::kIoError, curl_easy_strerror(started)};
+  if (libcurl().file == nullptr) return Error{ErrorCode::kIoError, "S3 needs libcurl.so.4, of the package libcurl4"};
+  static const CURLcode started = libcurl().global_init(CURL_GLOBAL_DEFAULT);
+  if (started != CURLE_OK) return Error{ErrorCode::kIoError, libcurl().easy_strerror(started)};
   return std::unique_ptr<Objects>(std::make_unique<BucketObjects>(store, settings, clock, std::move(go_on)));
 }
 

@@ -243,8 +243,8 @@ def image(workspace):
             expect(os.path.exists(os.path.join(ROOT, source)), "COPY %s" % source)
         if word == "RUN":
             expect(run(["bash", "-n", "-c", rest]).returncode == 0, "RUN %s" % rest)
-    # The packages that it installs are those that the binary needs itself, and the authorities for S3.
-    wanted, found = {"ca-certificates"}, dict(re.findall(r"(\S+) => (/\S+)", run(["ldd", BINARY]).stdout))
+    # The packages that it installs are those that the binary needs itself, and those for S3.
+    wanted, found = {"ca-certificates", "libcurl4"}, dict(re.findall(r"(\S+) => (/\S+)", run(["ldd", BINARY]).stdout))
     for library in filter(None, map(found.get, re.findall(r"\(NEEDED\).*\[(.*)\]", run(["readelf", "-d", BINARY]).stdout))):
         real = os.path.realpath(library)  # packages name it with or without /usr
         owner = next(filter(None, (run(["dpkg", "-S", p]).stdout for p in (real, real.removeprefix("/usr"), library))), "?")

@@ -1,6 +1,8 @@
 #include "server/commands/scripting/script_run.h"
 
 #include <algorithm>
+#include <map>
+#include <memory>
 
 #include "server/commands/acl/judge.h"
 #include "server/commands/databases.h"
