@@ -35,7 +35,7 @@ def grammars(rng, ours, theirs, databases=False):
             return rng.randrange(4)
         return rng.choice(KEYS) if kind == "key" or "channel" in name else rng.choice(PATTERNS) if kind == "pattern" else None
     known = describe(ours)
-    commands = {name: one for name, one in describe(theirs).items() if name in known}
+    commands = {name: one for name, one in describe(theirs).items() if name in known and name != "sync"}  # Cairn's needs all keys.
     return Calls(rng, commands, word), Rules(rng, commands, [name.decode() for name in theirs("ACL", "CAT") if name in ours("ACL", "CAT")], databases)
 
 
