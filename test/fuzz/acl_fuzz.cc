@@ -18,7 +18,8 @@ std::string verdict(const User& user, Argv command) {
 }
 
 void check_input(std::string_view input) {
-  const UserTable damaged = UserTable::decode(input);
+  UserTable damaged = UserTable::decode(input);
+  if (input.empty()) damaged.next_version();  // The version 0 is never stored.
   check(UserTable::decode(damaged.encode()).encode() == damaged.encode(), "a row changes when it is stored again");
   std::vector<std::string_view> lines;
   for (const auto line : std::views::split(input, '\n')) lines.emplace_back(line.begin(), line.end());
