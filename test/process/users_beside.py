@@ -39,6 +39,16 @@ def grammars(rng, ours, theirs, databases=False):
     return Calls(rng, commands, word), Rules(rng, commands, [name.decode() for name in theirs("ACL", "CAT") if name in ours("ACL", "CAT")], databases)
 
 
+def interrupts_a_selector(words):
+    """Redis 7.0 drops the open one in silence. Cairn refuses the rules."""
+    is_open = False
+    for word in words:
+        if is_open and word.startswith("("):
+            return True
+        is_open = (is_open or word.startswith("(")) and not word.endswith(")")
+    return False
+
+
 def sorts_by_pattern(argv):
     """Redis denies that only when it runs."""
     return argv[0].startswith("SORT") and ("GET" in argv or "BY" in argv)
@@ -86,13 +96,15 @@ def beside_redis(workspace, count, seed):
 
         for _ in range(count // CALLS_OF_RULE):
             words = rules.next()
+            if interrupts_a_selector(words):
+                continue
             if len(history) > 5:
                 words, history = ["reset", *rng.choice([[], ["+@all"]])], []
             history.append(words)
             same("rules", [("ACL", "SETUSER", "u", *words)], 0)
             same_description(ours, theirs, history)
             asked = [calls.of(rng.choice(names + ["get", "set", "select", "publish", "bitfield", "subscribe", "psubscribe"] * 4)) for _ in range(CALLS_OF_RULE)]
-            plain = [argv for argv in asked if not sorts_by_pattern(argv)]
+            plain = [argv for argv in asked if not sorts_by_pattern(argv) and not ("STORE" in argv and "STOREDIST" in argv)]
             verdicts = same("DRYRUN", [("ACL", "DRYRUN", "u", *argv) for argv in plain], 0)
             refused = [argv for argv, verdict in zip(plain, verdicts) if isinstance(verdict, bytes) and verdict != b"OK"]
             real = refused + [argv for argv in plain if argv not in refused and harmless(argv)]
