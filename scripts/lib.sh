@@ -31,6 +31,9 @@ TEST_PACKAGES=(
   php-cli php-redis ruby-redis  # cluster clients that do not name their library
   python3-celery python3-rq  # job queues that run on Cairn
 )
+# shellcheck disable=SC2034
+# What scripts/bench compares with, and counts instructions with.
+BENCH_PACKAGES=(python3 git redis-server redis-tools etcd-server etcd-client librocksdb-dev libleveldb-dev valgrind)
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
@@ -53,7 +56,7 @@ missing_packages() {
 }
 
 # install_packages PACKAGE... : those that are missing, without questions. A package never starts its service here, and
-# a Redis or Prometheus server that was not there before is not left switched on for the next boot either.
+# a Redis, Prometheus or etcd server that was not there before is not left switched on for the next boot either.
 install_packages() {
   command -v dpkg-query >/dev/null || die "this is not Debian; install the counterparts of: $*"
   local missing guard=/usr/sbin/policy-rc.d
@@ -77,10 +80,10 @@ install_packages() {
     die "apt-get failed; its whole output is in $log"
   fi
   rm -f "$log"
-  local service
-  for service in redis-server prometheus; do
-    if [[ " ${missing[*]} " == *" $service "* && -d /run/systemd/system ]]; then
-      as_root systemctl disable --now "$service" >/dev/null 2>&1 || true
+  local service  # PACKAGE, or PACKAGE:UNIT
+  for service in redis-server prometheus etcd-server:etcd; do
+    if [[ " ${missing[*]} " == *" ${service%:*} "* && -d /run/systemd/system ]]; then
+      as_root systemctl disable --now "${service#*:}" >/dev/null 2>&1 || true
     fi
   done
 }

@@ -31,6 +31,15 @@ if(NOT CAIRN_FUZZ)
   set_source_files_properties(engine_cairn.cc engine_leveldb.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # private names collide
   add_executable(cairn-planner-bench planner.cc)
   target_link_libraries(cairn-planner-bench PRIVATE cairn_sharding)
+  if(NOT CAIRN_SANITIZE)  # which has its own operator new
+    add_executable(cairn-counts counts/counted_nodes.cc counts/main.cc counts/meter.cc)
+    target_link_libraries(cairn-counts PRIVATE cairn_server_core)
+    if(JEMALLOC_FOUND)
+      target_link_libraries(cairn-counts PRIVATE PkgConfig::JEMALLOC)
+    endif()
+    cairn_unity(cairn-counts)
+    set_source_files_properties(counts/meter.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # so that none of it is inlined
+  endif()
   add_executable(cairn-client-load client_load.cc)
   target_link_libraries(cairn-client-load PRIVATE cairn_server_core)
 endif()

@@ -1,4 +1,4 @@
-"""Sections of server_bench.py about many connections, slow readers and throughput by command family."""
+"""Sections of server_bench.py about many connections and slow readers."""
 import json
 import os
 import socket
@@ -15,19 +15,6 @@ from resp import Client, encode  # noqa: E402
 LOAD_TOOL = os.environ.get("CAIRN_CLIENT_LOAD", os.path.join(ROOT, "build", "release", "cairn-client-load"))
 KEYS = 100000
 VALUE = "x" * 64
-TRANSACTION = ["MULTI", ";", "SET", "{__same_int__}a", VALUE, ";", "INCR", "{__same_int__}b", ";", "HSET", "{__same_int__}c", "f", VALUE,
-               ";", "SET", "{__same_int__}d", VALUE, ";", "INCR", "{__same_int__}e", ";", "EXEC"]
-# name: (what is sent, whether it writes, whether redis-benchmark can send it)
-FAMILIES = {
-    "INCR": (["INCR", "counter:__rand_int__"], True, True),
-    "HSET": (["HSET", "hash:__rand_int__", "field", VALUE], True, True),
-    "HGET": (["HGET", "hash:__rand_int__", "field"], False, True),
-    "MGET of 10": (["MGET"] + ["key:__rand_int__"] * 10, False, True),
-    "SETEX": (["SETEX", "key:__rand_int__", "3600", VALUE], True, True),
-    "EXPIRE": (["EXPIRE", "key:__rand_int__", "3600"], True, True),
-    "MULTI of 5": (TRANSACTION, True, False),
-    "SCAN": (["SCAN", "__cursor__"], False, False),
-}
 SLOW_VALUE = 1 << 20
 SLOW_REPLIES = 1024
 
@@ -35,17 +22,21 @@ SLOW_REPLIES = 1024
 class LoadTool:
     """One cairn-client-load; connections of it may be idle."""
 
-    def __init__(self, port, command, clients, seconds, pipeline=1, idle=0, rate=0):
+    def __init__(self, port, command, clients, seconds, pipeline=1, idle=0, rate=0, keys=KEYS, requests=0):
         self.idle = idle
         self.process = subprocess.Popen(
             [LOAD_TOOL, "--port=%d" % port, "--clients=%d" % clients, "--idle=%d" % idle, "--pipeline=%d" % pipeline,
-             "--seconds=%g" % seconds, "--rate=%g" % rate, "--keys=%d" % KEYS, *command], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+             "--seconds=%g" % seconds, "--rate=%g" % rate, "--keys=%d" % keys, "--requests=%d" % requests, *command],
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
     def wait_idle(self):
         expect(self.process.stdout.readline() == "idle\n", "idle connections: %s" % self.process.poll())
 
     def result(self, limit):
-        out, err = self.process.communicate(timeout=limit)
+        try:
+            out, err = self.process.communicate(timeout=limit)
+        finally:
+            self.process.kill()
         expect(self.process.returncode == 0, "cairn-client-load: %s" % err.strip()[-300:])
         return json.loads(out.splitlines()[-1])
 
@@ -88,35 +79,13 @@ def rss_bytes(pid):
 
 
 def fill(port):
-    """Every key that the families read."""
+    """Strings and hashes under all numbers below KEYS."""
     with Client(port) as client:
         for begin in range(0, KEYS, 1000):
             commands = []
             for i in range(begin, begin + 1000):
                 commands += [("SET", "key:%012d" % i, VALUE), ("HSET", "hash:%012d" % i, "field", VALUE)]
             client.pipeline(commands)
-
-
-def families(bench):
-    cairn, _ = bench.cairn(1)
-    always = bench.redis_server("redis-always", "--appendonly", "yes", "--appendfsync", "always")
-    plain = bench.redis_server("redis-none", "--appendonly", "no")
-    for server in (cairn, always, plain):
-        fill(server.port)
-    rows = []
-    for name, (command, writes, simple) in FAMILIES.items():
-        if not any(part in name for part in bench.a.family.split(",")):
-            continue
-        pair = [cairn, always if writes else plain]
-        for pipeline in (1, 16):
-            test = bench.custom_test(name, command)
-            m = bench.cell("families", pair if simple else [LoadTarget(s) for s in pair], test, 50, pipeline)
-            ours, theirs = (m[s.name]["rps"] for s in pair)
-            rows.append((name, pipeline, ours, theirs, ours / theirs))
-            bench.at_least("%s pipeline %d / %s" % (name, pipeline, pair[1].name), ours / theirs, 0.8)
-    print("\n| family | pipeline | cairn ops/s | redis ops/s | ratio | bar | |\n|---|---|---|---|---|---|---|")
-    for name, pipeline, ours, theirs, ratio in rows:
-        print("| %s | %d | %.0f | %.0f | %.2f | 0.8 | %s |" % (name, pipeline, ours, theirs, ratio, "met" if ratio >= 0.8 else "MISSED"))
 
 
 LOAD_COMMAND = ["SET", "key:__rand_int__", VALUE]
@@ -217,4 +186,4 @@ def slow_reader_elsewhere(bench):
     return growth
 
 
-SECTIONS = {"load": load, "slow-reader": slow_reader, "families": families}
+SECTIONS = {"load": load, "slow-reader": slow_reader}

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Measures lists, sets, sorted sets, streams and blocked clients. Ratios are medians of runs that take turns.
 
-  throughput  operations a second beside redis-server (writes: appendfsync always), one node, 50 clients
   rank        processor time of ZRANK and ZRANGE in 1 million members, above that of GET
   trim        DEL, LTRIM and XTRIM of 1 million elements, above the time of SET
   long        commands on 1 million members: memory, and the longest wait of another client
@@ -12,7 +11,6 @@ import argparse
 import contextlib
 import os
 import random
-import shutil
 import subprocess
 import sys
 import time
@@ -21,23 +19,10 @@ from typing import Any, Callable, Iterable, Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "process"))
 from cluster import Cluster, Node, Workspace, expect, wait_for  # noqa: E402
-from differential import start_redis  # noqa: E402
 from resp import Client, Error, encode  # noqa: E402
 
 MILLION = 1_000_000
 R = "__rand_int__"  # redis-benchmark puts 12 random digits there
-# Name, command, bound of the random numbers. Each one finds what those before it have left.
-ROWS = [
-    ("SET", f"SET key:{R} xxx", MILLION), ("LPUSH", "LPUSH list xxx", 1), ("RPOP", "RPOP list", 1),
-    ("LINDEX", "LINDEX list 50000", 1), ("SADD", f"SADD set {R}", 1000 * MILLION), ("SPOP", "SPOP set", 1),
-    ("SRANDMEMBER", "SRANDMEMBER set", 1), ("ZRANK", f"ZRANK zset {R}", MILLION),
-    ("ZRANGE", "ZRANGE zset INDEX INDEX", 1), ("ZINCRBY", f"ZINCRBY zset 1000 {R}", MILLION),
-    ("ZADD", f"ZADD zset {R} new{R}", 1000 * MILLION), ("ZPOPMIN", "ZPOPMIN zset", 1),
-    ("XADD", "XADD stream * f xxx", 1), ("XADD MAXLEN", "XADD capped MAXLEN ~ 1000 * f xxx", 1),
-    ("XREADGROUP", "XREADGROUP GROUP g c COUNT 1 STREAMS stream >", 1), ("XACK", f"XACK pending g {R}", MILLION // 2),
-    ("PFADD", f"PFADD sketch {R}", 1000 * MILLION),
-    ("GEOSEARCH", f"GEOSEARCH places FROMMEMBER {R} BYRADIUS 5 km", MILLION // 10),
-]
 
 
 @contextlib.contextmanager
@@ -84,61 +69,23 @@ def processor_seconds(pid: int) -> float:
     return time.clock_gettime((~pid << 3) | 2)  # the clock of that process
 
 
+def wait_quiet(pids: list[int], window: float, share: float, limit: float = 600) -> None:
+    """Until these processes together use less than that share of a processor, for `window` seconds."""
+    def quiet() -> bool:
+        before = sum(map(processor_seconds, pids))
+        time.sleep(window)
+        return sum(map(processor_seconds, pids)) - before < share * window
+    wait_for(quiet, "a quiet node", limit, 0)
+
+
 def settle(node: Node) -> None:
     """Until flushes and compactions are over."""
-    def quiet() -> bool:
-        before = processor_seconds(node.pid)
-        time.sleep(0.3)
-        return processor_seconds(node.pid) - before < 0.015
-    wait_for(quiet, "a quiet node", 600)
+    wait_quiet([node.pid], 0.3, 0.05)
 
 
 def status_mib(pid: int, field: str) -> float:
     with open("/proc/%d/status" % pid) as lines:
         return next(int(line.split()[1]) for line in lines if line.startswith(field)) / 1024
-
-
-def prepare(port: int, keys: set[str]) -> None:
-    for command, key, count in (("RPUSH", "list", MILLION // 10), ("SADD", "set", MILLION // 10), ("ZADD", "zset", MILLION),
-                                ("GEOADD", "places", MILLION // 10)):
-        if key in keys:
-            fill(port, command, key, count)
-    for key in ("stream", "pending"):
-        ask(port, "XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
-    if "pending" in keys:
-        pipe(port, (["XADD", "pending", i + 1, "f", "v"] for i in range(MILLION // 2)))
-        pipe(port, ["XREADGROUP GROUP g c COUNT 500 STREAMS pending >".split()] * 1000)
-
-
-def throughput(options: argparse.Namespace) -> None:
-    rows = [row for row in ROWS if not options.only or row[0] in options.only.split(",")]
-    redis, theirs, directory = start_redis("redis-server")
-    try:
-        with cairn() as cluster:
-            ours = cluster.ports()[0]
-            ask(theirs, "CONFIG", "SET", "appendonly", "yes", "appendfsync", "always", "auto-aof-rewrite-percentage", 0)
-            for port in (ours, theirs):
-                prepare(port, {word for row in rows for word in row[1].split()})
-            print("%-12s" % "pipeline" + "".join("%10d: Cairn    Redis  ratio of SET" % depth for depth in (1, 16)))
-            for row in rows:
-                settle(cluster.nodes[0])
-                print("%-12s" % row[0] + "".join(compare(row, ours, theirs, depth, options.rounds) for depth in (1, 16)), flush=True)
-    finally:
-        redis.kill()
-        redis.wait()
-        shutil.rmtree(directory)
-
-
-def compare(row: tuple[str, str, int], ours: int, theirs: int, pipeline: int, rounds: int) -> str:
-    name, command, bound = row
-    count, runs = 10_000 if pipeline == 1 else 48_000, []
-    for _ in range(rounds):
-        sent = command.replace("INDEX INDEX", "{0} {0}".format(random.randrange(MILLION)))
-        runs.append([rate(port, sent, count, pipeline, bound) for port in (ours, theirs)])
-        if name in ("LPUSH", "RPOP", "SADD", "XADD"):
-            runs[-1].append(rate(ours, ROWS[0][1], count, pipeline, MILLION))
-    ratios = ["%.2f" % median(run[0] / run[i] for run in runs) for i in range(1, len(runs[0]))] + [""]
-    return "%17d %8d %6s %6s" % (median(run[0] for run in runs), median(run[1] for run in runs), ratios[0], ratios[1])
 
 
 def rank(options: argparse.Namespace) -> None:
@@ -262,11 +209,10 @@ def memory(options: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    sections = {section.__name__: section for section in (throughput, rank, trim, long, drain, wake, memory)}
+    sections = {section.__name__: section for section in (rank, trim, long, drain, wake, memory)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sections", nargs="+", choices=sections)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", help="rows of throughput, with commas between them")
     parser.add_argument("--gib", type=int, default=10)
     options = parser.parse_args()
     for name in options.sections:

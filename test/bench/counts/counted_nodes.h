@@ -1,0 +1,37 @@
+// A node that holds all keys, and a client of it or of a second node. The clock moves only if a command waits for
+// a timer, so nothing is counted but the commands' own work.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+
+#include "test/support/node_harness.h"
+
+namespace cairn::bench {
+
+struct Counts {
+  uint64_t allocations = 0;
+  uint64_t log_bytes = 0;  // without the padding of a batch
+};
+
+class CountedNodes final : private storage::DurableWriter {
+ public:
+  explicit CountedNodes(bool forwarded);
+
+  // Sends each pipeline of `depth` commands when the one before is answered. Errors and null replies are thrown.
+  void run(std::span<const std::string> pipelines, size_t depth);
+  Counts count(std::span<const std::string> pipelines, size_t depth);
+
+ private:
+  test::HarnessNode* leader();
+  void answer(const std::string& pipeline, size_t depth);
+  bool turn();
+  void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override;
+
+  test::NodeHarness harness_;
+  test::HarnessNode* door_ = nullptr;  // the client's node
+  uint64_t log_bytes_ = 0;
+};
+
+}  // namespace cairn::bench

@@ -1,0 +1,126 @@
+// cairn-counts: the allocations and log bytes of one command, on the node that leads its key and through another node.
+// Each run prints the same CSV. `scripts/bench counts` adds the instructions, and compares with the table beside this
+// file. It is a program of its own because it replaces operator new.
+#include <fmt/format.h>
+
+#include <functional>
+#include <stdexcept>
+
+#include "base/random.h"
+#include "test/bench/counts/counted_nodes.h"
+
+namespace cairn::bench {
+namespace {
+using Words = std::vector<std::string>;
+
+constexpr size_t kDepth = 16;
+constexpr size_t kWarmPipelines = 16, kCountedPipelines = 64;
+constexpr uint64_t kKeys = 2048, kMembers = 16384, kMembersAtOnce = 128, kScores = 1'000'000'000;
+
+std::string digits(uint64_t number) { return fmt::format("{:012}", number); }
+
+std::vector<std::string> pipelines(size_t count, const std::function<Words()>& draw) {
+  std::vector<std::string> all(count);
+  for (std::string& pipeline : all) {
+    for (size_t i = 0; i < kDepth; ++i) pipeline += test::request(draw());
+  }
+  return all;
+}
+
+// Each finds what those before it have left.
+std::vector<std::function<Words()>> commands(Random& random, const std::string& value) {
+  const auto below = [&random](uint64_t bound) { return digits(random.below(bound)); };
+  return {
+      [=] {
+        return Words{"SET", "key:" + below(kKeys), value};
+      },
+      [=] {
+        return Words{"GET", "key:" + below(kKeys)};
+      },
+      [=] {
+        return Words{"INCR", "counter:" + below(kKeys)};
+      },
+      [=] {
+        return Words{"HSET", "hash:" + below(kKeys), "field", value};
+      },
+      [] {
+        return Words{"LPUSH", "list", "xxx"};
+      },
+      [] {
+        return Words{"RPOP", "list"};
+      },
+      [=] {
+        return Words{"SADD", "set", below(kScores)};
+      },
+      [] {
+        return Words{"XADD", "stream", "*", "f", "xxx"};
+      },
+      [=] {
+        return Words{"PFADD", "sketch", below(kScores)};
+      },
+      [=] {
+        return Words{"ZRANK", "zset", below(kMembers)};
+      },
+      [&random] {
+        const std::string index = std::to_string(random.below(kMembers));
+        return Words{"ZRANGE", "zset", index, index};
+      },
+      [=] {
+        return Words{"ZINCRBY", "zset", "1000", below(kMembers)};
+      },
+      [=] {
+        return Words{"ZADD", "zset", below(kScores), "new" + below(kScores)};
+      },
+      [] {
+        return Words{"ZPOPMIN", "zset"};
+      },
+  };
+}
+
+// Collections are too large for their compact forms, and no read or pop comes back empty.
+void fill(CountedNodes& nodes, Random& random, const std::string& value) {
+  uint64_t next = 0;
+  nodes.run(pipelines(kKeys / kDepth, [&] { return Words{"SET", "key:" + digits(next++), value}; }), kDepth);
+  for (const Words& head : {Words{"RPUSH", "list"}, {"SADD", "set"}, {"PFADD", "sketch"}, {"ZADD", "zset"}}) {
+    const auto some = [&] {
+      Words words = head;
+      for (uint64_t i = 0; i < kMembersAtOnce; ++i) {
+        if (head[0] == "ZADD") words.push_back(digits(random.below(kScores)));
+        words.push_back(digits(next++));
+      }
+      return words;
+    };
+    next = 0;
+    nodes.run(pipelines(kMembers / kMembersAtOnce / kDepth, some), kDepth);
+  }
+}
+
+void print_counts(bool forwarded) {
+  CountedNodes nodes(forwarded);
+  SeededRandom random(1);
+  const std::string value(64, 'x');
+  fill(nodes, random, value);
+  for (const auto& draw : commands(random, value)) {
+    nodes.run(pipelines(kWarmPipelines, draw), kDepth);
+    const Counts counts = nodes.count(pipelines(kCountedPipelines, draw), kDepth);
+    fmt::print("{},{},{},{},{}\n", draw()[0], forwarded ? "forwarded" : "local", kCountedPipelines * kDepth,
+               counts.allocations, counts.log_bytes);
+  }
+}
+}  // namespace
+}  // namespace cairn::bench
+
+int main(int argc, char** /*argv*/) {
+  if (argc > 1) {
+    fmt::print(stderr, "cairn-counts takes no arguments\n");
+    return 2;
+  }
+  try {
+    fmt::print("command,way,commands,allocations,log_bytes\n");
+    for (const bool forwarded : {false, true}) cairn::bench::print_counts(forwarded);
+  } catch (const std::runtime_error& error) {
+    fmt::print(stderr, "cairn-counts: {}\n", error.what());
+    return 1;
+  }
+  return 0;
+}

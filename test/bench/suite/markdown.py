@@ -1,0 +1,24 @@
+"""Tables in Markdown, and the marked places of a page that hold them."""
+import re
+from typing import Sequence
+
+Row = Sequence[str | None]
+
+
+def number(value: float | None, digits: int = 2) -> str | None:
+    return None if value is None else f"{value:,.{digits}f}"
+
+
+def table(head: Sequence[str], rows: Sequence[Row]) -> str:
+    """A column in which all cells are None is left out."""
+    kept = [i for i in range(len(head)) if any(row[i] is not None for row in rows)]
+    lines: list[Row] = [head, ["---"] * len(head), *rows]
+    return "\n".join("| " + " | ".join(line[i] or "" for i in kept) + " |" for line in lines) if rows else ""
+
+
+def with_block(page: str, name: str, text: str) -> str:
+    """The page with `text` between <!-- bench NAME --> and the next <!-- end -->."""
+    found = list(re.finditer(rf"^(<!-- bench {re.escape(name)} -->\n)(?:(?!<!-- bench ).*\n)*?(<!-- end -->)$", page, re.M))
+    if len(found) != 1:
+        raise ValueError(f"the page must have one place from <!-- bench {name} --> to <!-- end -->, and has {len(found)}")
+    return f"{page[:found[0].end(1)]}\n{text}\n\n{page[found[0].start(2):]}"

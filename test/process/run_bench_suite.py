@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+"""scripts/bench: what it makes of given figures, how it judges counts, and how sides take turns. No check depends on speed."""
+import os
+import pathlib
+import shutil
+import sys
+from xml.etree import ElementTree
+
+from cluster import ROOT, Failure, Runner, expect
+
+sys.path.insert(0, os.path.join(ROOT, "test", "bench"))
+from suite import bars, counts, loads, pages, turns  # noqa: E402
+from suite.results import CAIRN, ETCD, GENERATORS, REDIS_7, REDIS_8, VALKEY_9, Result, cell_name, knowing_leaders  # noqa: E402
+from suite.three_nodes import MANY  # noqa: E402
+
+
+def cell(rates):
+    return {side: [{"rps": 1000.0 * rate, "cpu_us": 1000 / rate, "p50_ms": 1} for rate in rounds] for side, rounds in rates.items()}
+
+
+def results():
+    """Valkey is the faster one by its median. Cairn's rounds have 2, 1.25 and 1 times its rate; the medians would give 1.5."""
+    rates = {CAIRN: [400, 250, 300], REDIS_7: [900] * 3, REDIS_8: [100, 100, 800], VALKEY_9: [200, 200, 300]}
+    one_node = Result("one-node", {"machine": "a test"}, {cell_name(command, 16, generator): cell(rates)
+                                                          for command in ("SET", "GET", "INCR") for generator in GENERATORS})
+    return [one_node, Result("etcd", cells={cell_name(MANY, 1): cell({ETCD: [8], CAIRN: [32], knowing_leaders(CAIRN): [56]})})]
+
+
+def copy_of_pages(workspace):
+    workspace.sub("docs/pictures")
+    workspace.sub("docs/operating")
+    for name in (pages.PERFORMANCE, pages.README):
+        shutil.copy(os.path.join(ROOT, name), os.path.join(workspace.path, name))
+    return pathlib.Path(workspace.path)
+
+
+def refusal(action):
+    try:
+        action()
+    except (Failure, ValueError) as error:
+        return str(error)
+    return ""
+
+
+def writing(workspace):
+    tree = copy_of_pages(workspace)
+    old = (tree / pages.PERFORMANCE).read_text()
+    for result in results():
+        result.save(tree / "kept")
+    kept = [Result.load(tree / "kept", name) for name in ("one-node", "etcd", "engine")]
+    pages.write(tree, kept)
+    page, readme = ((tree / name).read_text() for name in (pages.PERFORMANCE, pages.README))
+    expect(page.count("| SET | 16 | 1.25 | 300 | 3.33 | 100 | 10.00 | 200 | 5.00 | 900 | 1.11 |\n") == 2, "the rows of SET")
+    expect("| Cairn, clients that know the leaders | 7.00 | 56.0 | 17.86 |\n" in page, "the row of cluster clients")
+    expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
+    expect("| 1.25 times | the faster of Redis 8 and Valkey 9 |" in readme and "| 4.00 times | etcd |" in readme, "the headline")
+    widths = [int(bar.get("width")) for bar in ElementTree.parse(tree / pages.CHART).findall("{*}rect")[1:]]
+    expect(len(widths) == 5 and abs(widths[4] / widths[3] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
+    pages.write(tree, kept)
+    expect((tree / pages.PERFORMANCE).read_text() == page, "writing twice changes the page")
+    del kept[0].cells[cell_name("GET", 16)]
+    kept[0].missing[cell_name("GET", 16)] = "an error reply"
+    said = pages.write(tree, kept)
+    expect("an error reply" in said[0] and page.count("| GET | 16 | 1.25") == (tree / pages.PERFORMANCE).read_text().count("| GET | 16 | 1.25"),
+           "a section with a failed row was written: %s" % said)
+    (tree / pages.PERFORMANCE).write_text(page.replace("<!-- end -->", "", 1))
+    expect("bench setting" in refusal(lambda: pages.write(tree, results())), "a place without its end")
+
+
+def judging(_):
+    lines = bars.summary(results()).splitlines()
+    for line in ("| SET, pipeline 16 | 1.25 | 1.60 | MISSED | 2.20 | MISSED | 1.25 |", "| GET, pipeline 16 | 1.25 | 1.10 | met | 1.60 | MISSED | 1.25 |",
+                 "| three nodes, 64 cluster clients / etcd | 7.00 |  | not measured | 6.00 | met |  |"):
+        expect(line in lines, "%s is not in %s" % (line, lines))
+    expect(all("not measured" in line for line in lines if line.startswith("| INCR")), "the lowest of commands that are not all there")
+
+
+def comparing(_):
+    kept = counts.parse_table(counts.table_text({("SET", "local"): {"allocations": 2.004, "log_bytes": 100}}))
+    for allocations, log_bytes, wanted in ((2.004, 100, []), (1.85, 91, []), (2.0625, 100, ["allocations have grown"]),
+                                           (2, 101, ["log bytes have grown"]), (1.75, 89, ["allocations have shrunk", "log bytes have shrunk"])):
+        found = list(counts.differences(kept, {("SET", "local"): {"allocations": allocations, "log_bytes": log_bytes}}))
+        expect(len(found) == len(wanted) and all(words in line for words, line in zip(wanted, found)), "%s, not %s" % (found, wanted))
+    expect(len(list(counts.differences(kept, {("GET", "local"): kept["SET", "local"]}))) == 2, "a row that has gone, and a new one")
+    expect("bad line" in refusal(lambda: counts.parse_table("SET local two 100\n")), "a bad table")
+
+
+def taking_turns(_):
+    calls = []
+
+    def side(name, rate):
+        return turns.Side(name, [os.getpid()], lambda requests, number: calls.append((name, requests, number)) or {"rps": rate})
+    turns.Turns(2, 1, lambda: None).take([side("slow", 1000), side("fast", 3000)], 100)
+    expect(calls[-4:] == [("slow", 1500, 0), ("fast", 1500, 0), ("fast", 1500, 1), ("slow", 1500, 1)], "the turns: %s" % calls)
+    dry = loads.Stock(lambda port: 0, "LPUSH list x")
+    expect("run dry" in refusal(lambda: turns.turn(turns.Side("dry", [os.getpid()], lambda *_: {}, check=lambda: dry.check(0)), 1, 0)), "an empty list")
+
+
+def main():
+    runner = Runner(__doc__)
+    for check in (writing, judging, comparing, taking_turns):
+        runner.check("bench_suite_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
