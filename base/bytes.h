@@ -22,6 +22,8 @@ class SharedBytes {
   SharedBytes() = default;
   explicit SharedBytes(std::string bytes)
       : owner_(std::make_shared<const std::string>(std::move(bytes))), view_(*owner_) {}
+  // Whoever else has `owner` leaves it as it is while there are copies of this.
+  explicit SharedBytes(std::shared_ptr<const std::string> owner) : owner_(std::move(owner)), view_(*owner_) {}
 
   // A part of this, sharing ownership. Requires: offset + length <= size().
   SharedBytes slice(size_t offset, size_t length) const {

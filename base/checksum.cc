@@ -41,6 +41,12 @@ __attribute__((target("sse4.2"))) uint32_t crc32c_hardware(const char* p, size_t
     crc = _mm_crc32_u64(crc, word);
   }
   auto narrow = static_cast<uint32_t>(crc);
+  if (n >= 4) {
+    uint32_t word;
+    std::memcpy(&word, p, 4);
+    narrow = _mm_crc32_u32(narrow, word);
+    n -= 4, p += 4;
+  }
   for (; n > 0; --n, ++p) narrow = _mm_crc32_u8(narrow, static_cast<uint8_t>(*p));
   return narrow;
 }

@@ -1,12 +1,14 @@
 // Little-endian and big-endian fixed integers, LEB128 varints, length-prefixed bytes.
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <cstring>
 #include <string>
 #include <string_view>
 
+#include "base/append.h"
 #include "base/types.h"
 
 namespace cairn {
@@ -15,11 +17,9 @@ static_assert(std::endian::native == std::endian::little, "Cairn is built for li
 
 template <class T>
 inline void put_fixed(std::string& out, T value) {  // little endian
-  char raw[sizeof(T)];
-  std::memcpy(raw, &value, sizeof(T));
-  out.append(raw, sizeof(T));
+  write_fixed(extend(out, sizeof(T)), value);
 }
-inline void put_u8(std::string& out, uint8_t value) { out.push_back(static_cast<char>(value)); }
+inline void put_u8(std::string& out, uint8_t value) { put_fixed(out, value); }
 inline void put_u16(std::string& out, uint16_t value) { put_fixed(out, value); }
 inline void put_u32(std::string& out, uint32_t value) { put_fixed(out, value); }
 inline void put_u64(std::string& out, uint64_t value) { put_fixed(out, value); }
@@ -38,19 +38,10 @@ inline uint16_t get_big_u16(const char* in) { return __builtin_bswap16(get_fixed
 inline uint32_t get_big_u32(const char* in) { return __builtin_bswap32(get_fixed<uint32_t>(in)); }
 inline uint64_t get_big_u64(const char* in) { return __builtin_bswap64(get_fixed<uint64_t>(in)); }
 
-inline void put_varint(std::string& out, uint64_t value) {
-  char raw[10];
-  size_t n = 0;
-  while (value >= 0x80) {
-    raw[n++] = static_cast<char>(value | 0x80);
-    value >>= 7;
-  }
-  raw[n++] = static_cast<char>(value);
-  out.append(raw, n);
-}
+inline void put_varint(std::string& out, uint64_t value) { write_varint(extend(out, varint_bytes(value)), value); }
 inline void put_bytes(std::string& out, std::string_view bytes) {
   put_varint(out, bytes.size());
-  out.append(bytes);
+  put_raw(out, bytes);
 }
 
 // Reads foreign bytes. After the first short or malformed read every later one fails too and returns zeroes or empty
@@ -82,19 +73,7 @@ class Decoder {
   uint16_t u16() { return fixed<uint16_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
-  uint64_t varint() {
-    uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-      if (in_.empty()) break;
-      const auto byte = static_cast<uint8_t>(in_.front());
-      in_.remove_prefix(1);
-      if (shift == 63 && byte > 1) break;
-      value |= static_cast<uint64_t>(byte & 0x7F) << shift;
-      if (byte < 0x80) return value;
-    }
-    fail();
-    return 0;
-  }
+  uint64_t varint() { return !in_.empty() && static_cast<uint8_t>(in_.front()) < 0x80 ? u8() : long_varint(); }
   template <class Tag>
   Number<Tag> number() {  // a strong id as varint
     return {varint()};
@@ -104,16 +83,31 @@ class Decoder {
       fail();
       return {};
     }
-    std::string_view bytes = in_.substr(0, length);
+    const std::string_view bytes(in_.data(), length);
     in_.remove_prefix(length);
     return bytes;
   }
-  std::string_view bytes() {
+  [[gnu::flatten]] std::string_view bytes() {
     const uint64_t length = varint();
     return raw(length > in_.size() ? in_.size() + 1 : static_cast<size_t>(length));
   }
 
  private:
+  [[gnu::noinline]] uint64_t long_varint() {
+    uint64_t value = 0;
+    const size_t most = std::min(in_.size(), kVarintBytesMax);
+    for (size_t i = 0; i < most; ++i) {
+      const auto byte = static_cast<uint8_t>(in_.data()[i]);
+      value |= static_cast<uint64_t>(byte & 0x7F) << (7 * i);
+      if (byte >= 0x80) continue;
+      if (i + 1 == kVarintBytesMax && byte > 1) break;
+      in_.remove_prefix(i + 1);
+      return value;
+    }
+    fail();
+    return 0;
+  }
+
   std::string_view in_;
   bool ok_ = true;
 };

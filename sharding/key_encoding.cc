@@ -15,6 +15,8 @@ constexpr char kTokenKind = 'A';  // below every RowKind
 constexpr char kIndexKind = static_cast<char>(RowKind::kIndex);
 constexpr size_t kKeyspaceHeader = 4 + 1, kHeader = kKeyspaceHeader + 2 + 4;
 
+constexpr std::string_view kKeyEnd("\x00\x01", 2);
+
 // Where the user key begins; npos: it is no row of a key.
 size_t header_of(std::string_view row_key) {
   if (row_key.size() <= kKeyspaceHeader) return std::string_view::npos;
@@ -23,7 +25,7 @@ size_t header_of(std::string_view row_key) {
                                                                                  : std::string_view::npos;
 }
 
-void append_escaped(std::string& out, std::string_view user_key) {
+[[gnu::always_inline]] inline void append_escaped(std::string& out, std::string_view user_key) {
   for (;;) {
     const size_t zero = user_key.find('\0');
     if (zero == std::string_view::npos) break;
@@ -31,9 +33,7 @@ void append_escaped(std::string& out, std::string_view user_key) {
     out.push_back('\xFF');
     user_key.remove_prefix(zero + 1);
   }
-  out.append(user_key);
-  out.push_back('\x00');
-  out.push_back('\x01');
+  write_raw(write_raw(extend(out, user_key.size() + kKeyEnd.size()), user_key), kKeyEnd);
 }
 
 // Offset just behind the terminated user key, or npos.
@@ -57,24 +57,26 @@ uint32_t key_hash(KeyspaceId keyspace, std::string_view user_key) {
 }
 
 void append_key_prefix(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key) {
-  out.reserve(out.size() + kHeader + user_key.size() + 3);
-  append_keyspace_prefix(out, keyspace);
-  if (!is_ordered(keyspace)) {
-    put_big_u16(out, slot);
-    put_big_u32(out, key_hash(keyspace, user_key));
+  if (const size_t most = kHeader + user_key.size() + 3; !has_spare(out, most)) make_room(out, most);
+  if (is_ordered(keyspace)) {
+    append_keyspace_prefix(out, keyspace);
+  } else {
+    const uint32_t hash = key_hash(keyspace, user_key);
+    char* const at = write_fixed(write_fixed(extend(out, kHeader), std::byteswap(keyspace.value)), kHashRows);
+    write_fixed(write_fixed(at, std::byteswap(slot)), std::byteswap(hash));
   }
   append_escaped(out, user_key);
 }
 
 void append_meta_key(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key) {
   append_key_prefix(out, keyspace, slot, user_key);
-  out.push_back(static_cast<char>(RowKind::kMeta));
+  put_fixed(out, RowKind::kMeta);
 }
 
 void append_element_prefix(std::string& out, KeyspaceId keyspace, uint16_t slot, std::string_view user_key,
                            uint64_t version) {
   append_key_prefix(out, keyspace, slot, user_key);
-  out.push_back(static_cast<char>(RowKind::kElement));
+  put_fixed(out, RowKind::kElement);
   put_big_u64(out, version);
 }
 
@@ -82,13 +84,13 @@ void append_element_key(std::string& out, KeyspaceId keyspace, uint16_t slot, st
                         uint64_t version, std::string_view element) {
   append_element_prefix(out, keyspace, slot, user_key, version);
   put_big_u32(out, hash32(element));
-  out.append(element);
+  put_raw(out, element);
 }
 
 void append_chunk_prefix(std::string& out, std::string_view key_prefix, uint64_t version) {
-  out.reserve(out.size() + key_prefix.size() + 13);
-  out.append(key_prefix);
-  out.push_back(static_cast<char>(RowKind::kChunk));
+  if (const size_t most = key_prefix.size() + 13; !has_spare(out, most)) make_room(out, most);
+  put_raw(out, key_prefix);
+  put_fixed(out, RowKind::kChunk);
   put_big_u64(out, version);
 }
 
@@ -99,9 +101,9 @@ void append_element_chunk_prefix(std::string& out, std::string_view key_prefix, 
 
 std::string version_prefix(std::string_view key_prefix, RowKind kind, uint64_t version) {
   std::string prefix;
-  prefix.reserve(key_prefix.size() + 32);  // most callers append a short name
-  prefix.append(key_prefix).push_back(static_cast<char>(kind));
-  put_big_u64(prefix, version);
+  make_room(prefix, key_prefix.size() + 32);  // most callers append a short name
+  char* const out = write_raw(extend(prefix, key_prefix.size() + 1 + sizeof version), key_prefix);
+  write_fixed(write_fixed(out, kind), std::byteswap(version));
   return prefix;
 }
 

@@ -47,7 +47,7 @@ std::string_view tag_or_key(std::string_view user_key) {
   return tag.empty() ? user_key : tag;
 }
 
-uint16_t key_slot(std::string_view user_key) {
+[[gnu::flatten]] uint16_t key_slot(std::string_view user_key) {
   return static_cast<uint16_t>(crc16(tag_or_key(user_key)) & (kSlots - 1));
 }
 

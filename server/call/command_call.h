@@ -77,9 +77,10 @@ class OwnedCommand {
       return;
     }
     size_t total = 0;
-    for (std::string_view arg : call.argv) total += arg.size() + 5;
+    for (std::string_view arg : call.argv) total += written_bytes(arg);
     bytes_.reserve(total);
-    for (std::string_view arg : call.argv) put_bytes(bytes_, arg);
+    char* out = extend(bytes_, total);
+    for (std::string_view arg : call.argv) out = write_bytes(out, arg);
   }
   // The bytes are those of a long command.
   static bool shares(const CommandCall& call) {

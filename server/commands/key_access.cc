@@ -23,13 +23,15 @@ Scratch& scratch() {
   static thread_local Scratch memory;
   return memory;
 }
-std::string& cleared(std::string& memory) {
+[[gnu::always_inline]] inline std::string& cleared(std::string& memory) {
   memory.clear();
   if (memory.capacity() > kScratchKept) memory.shrink_to_fit();
   return memory;
 }
 std::string_view mark_row(std::string_view key_prefix) {
-  return scratch().element_key.assign(key_prefix) += static_cast<char>(sharding::RowKind::kMark);
+  std::string& row = cleared(scratch().element_key);
+  write_fixed(write_raw(extend(row, key_prefix.size() + 1), key_prefix), sharding::RowKind::kMark);
+  return row;
 }
 }  // namespace
 
@@ -283,8 +285,8 @@ void KeyAccess::put_string(std::string_view head, std::string_view tail, uint64_
     append_chunked_meta(value, expire_ms, chunks.version, size, chunks.chunk_bytes);
   } else {
     append_meta_header(value, Encoding::kString, expire_ms);
-    value.append(head);
-    value.append(tail);
+    put_raw(value, head);
+    if (!tail.empty()) put_raw(value, tail);
   }
   put_meta(value);
   drop_rows();

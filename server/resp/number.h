@@ -15,6 +15,14 @@ inline bool parse_integer(std::string_view text, int64_t& value) {
   if (first == '0' && text.size() > 1) return false;
   if (first < '0' || first > '9') return false;
   int64_t parsed = 0;
+  if (text.size() <= 18) {  // It cannot overflow.
+    for (const char digit : text.substr(negative ? 1 : 0)) {
+      if (digit < '0' || digit > '9') return false;
+      parsed = parsed * 10 + (digit - '0');
+    }
+    value = negative ? -parsed : parsed;
+    return true;
+  }
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), parsed);
   if (error != std::errc() || end != text.data() + text.size()) return false;
   value = parsed;

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/append.h"
 #include "server/resp/reply_limit.h"
 
 namespace cairn::server {
@@ -18,21 +19,17 @@ class RespWriter {
   int proto() const { return proto_; }
   std::string& buffer() { return *out_; }
   size_t size() const { return out_->size(); }
-  void rollback(size_t size) { out_->resize(size); }
+  void rollback(size_t size) { size <= out_->size() ? set_size(*out_, size) : out_->resize(size); }
   // Whether the reply, which began when this writer was made, may have so many more bytes.
   bool has_room(size_t bytes) const { return out_->size() - start_ + bytes <= kReplyBytesMax; }
-  void raw(std::string_view bytes) { out_->append(bytes); }
+  void raw(std::string_view bytes) { put_raw(*out_, bytes); }
 
-  void ok() { out_->append("+OK\r\n", 5); }
+  void ok() { raw("+OK\r\n"); }
   void status(std::string_view text) { line('+', text); }
   // `text` starts with the error's prefix: "ERR ...". Line breaks in it become spaces.
   void error(std::string_view text);
   void integer(int64_t value) { number(':', value); }
-  void bulk(std::string_view bytes) {
-    begin_bulk(bytes.size());
-    out_->append(bytes);
-    end_bulk();
-  }
+  void bulk(std::string_view bytes);
   // One that is written in pieces, by raw().
   void begin_bulk(size_t bytes) { number('$', static_cast<int64_t>(bytes)); }
   void end_bulk() { out_->append("\r\n", 2); }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/append.h"
+
 namespace cairn::storage {
 namespace {
 
@@ -44,8 +46,7 @@ void HotRows::insert(uint64_t life, std::string_view key, uint64_t hash, std::st
   Set& set = sets_[place_of(hash, sets_.size())];
   const size_t way = place_in(set);
   auto bytes = std::make_shared_for_overwrite<char[]>(key.size() + value.size());
-  std::ranges::copy(key, bytes.get());
-  std::ranges::copy(value, bytes.get() + key.size());
+  write_raw(write_raw(bytes.get(), key), value);
   Row& row = set.rows[way];
   row.life = life;
   row.key_bytes = static_cast<uint32_t>(key.size());

@@ -27,9 +27,8 @@ struct Op {
 class WriteBatch {
  public:
   void put(std::string_view key, std::string_view value) {
-    put_u8(bytes_, static_cast<uint8_t>(OpKind::kPut));
-    put_bytes(bytes_, key);
-    put_bytes(bytes_, value);
+    char* const out = extend(bytes_, 1 + written_bytes(key) + written_bytes(value));
+    write_bytes(write_bytes(write_fixed(out, OpKind::kPut), key), value);
     ++count_;
   }
   void remove(std::string_view key) { add_key(OpKind::kDelete, key); }
@@ -67,8 +66,7 @@ class WriteBatch {
 
  private:
   void add_key(OpKind kind, std::string_view key) {
-    put_u8(bytes_, static_cast<uint8_t>(kind));
-    put_bytes(bytes_, key);
+    write_bytes(write_fixed(extend(bytes_, 1 + written_bytes(key)), kind), key);
     ++count_;
   }
   std::string bytes_;
@@ -80,7 +78,7 @@ class WriteBatch {
 class BatchReader {
  public:
   explicit BatchReader(std::string_view bytes) : in_(bytes) {}
-  bool next(Op& op) {
+  [[gnu::always_inline]] bool next(Op& op) {
     if (in_.at_end() || !in_.ok()) return false;
     const uint8_t kind = in_.u8();
     if (kind < 1 || kind > 4) {

@@ -3,6 +3,7 @@
 #include <array>
 #include <numeric>
 
+#include "base/codec.h"
 #include "server/commands/bitmap/bitmap_commands.h"
 #include "server/commands/command.h"
 #include "server/commands/generic/generic_commands.h"
@@ -86,32 +87,49 @@ constexpr auto kCommands = [] {
 
 constexpr char to_upper(char c) { return c >= 'a' && c <= 'z' ? static_cast<char>(c - 32) : c; }
 
-// Two overlapping halves of the name, with the bit that tells upper from lower case set: equal for names that
-// differ only in case. Distinct names may collide; the table is probed and the name compared.
-constexpr uint64_t load(const char* p, size_t n) {
+template <class Word>
+constexpr uint64_t load(const char* at) {
+  if (!std::is_constant_evaluated()) return get_fixed<Word>(at);
   uint64_t value = 0;
-  for (size_t i = 0; i < n; ++i) value |= static_cast<uint64_t>(static_cast<uint8_t>(p[i]) | 0x20) << (8 * i);
+  for (size_t i = 0; i < sizeof(Word); ++i) value |= uint64_t{static_cast<uint8_t>(at[i])} << (8 * i);
   return value;
 }
-constexpr size_t kNameMax = 20;
-static_assert(std::ranges::all_of(kCommands, [](const CommandSpec& spec) { return spec.name.size() <= kNameMax; }));
-constexpr size_t kBuckets = 1024;
-constexpr size_t bucket_of(std::string_view name) {
-  const char* p = name.data();
-  const size_t n = name.size();
-  uint64_t low = 0, high = 0;
-  if (n >= 8) {
-    low = load(p, 8);
-    high = load(p + n - 8, 8);
-  } else if (n >= 4) {
-    low = load(p, 4);
-    high = load(p + n - 4, 4);
-  } else {
-    low = load(p, n);
-  }
-  const uint64_t mixed = (low ^ (high * 0x9E3779B97F4A7C15ull) ^ n) * 0xD6E8FEB86659FD93ull;
-  return static_cast<size_t>(mixed >> 54);
+
+constexpr uint64_t to_upper_each(uint64_t bytes) {
+  constexpr uint64_t kEach = 0x0101010101010101;
+  const uint64_t low = bytes & 0x7F * kEach;
+  const uint64_t letters = (low + (0x80 - 'a') * kEach) & ~(low + (0x7F - 'z') * kEach) & ~bytes & 0x80 * kEach;
+  return bytes ^ letters >> 2;
 }
+
+// Both ends of a name in upper case. With its size they tell it from all others, unless it is longer than both.
+struct NameEnds {
+  uint64_t front = 0, back = 0;
+  size_t size = 0;
+
+  constexpr NameEnds() = default;
+  constexpr explicit NameEnds(std::string_view name) : size(name.size()) {
+    const char* at = name.data();
+    if (size >= 8) {
+      front = to_upper_each(load<uint64_t>(at));
+      back = to_upper_each(load<uint64_t>(at + size - 8));
+    } else if (size >= 4) {
+      front = to_upper_each(load<uint32_t>(at) | load<uint32_t>(at + size - 4) << 32);
+    } else {
+      front = to_upper_each(load<uint8_t>(at) | load<uint8_t>(at + size / 2) << 8 | load<uint8_t>(at + size - 1) << 16);
+    }
+  }
+  constexpr size_t bucket() const {
+    return (front ^ (back * 0x9E3779B97F4A7C15ull) ^ size) * 0xD6E8FEB86659FD93ull >> 54;
+  }
+  bool operator==(const NameEnds&) const = default;
+};
+constexpr size_t kBuckets = 1024;
+constexpr auto kNameEnds = [] {
+  std::array<NameEnds, kCommands.size()> all;
+  for (size_t i = 0; i < all.size(); ++i) all[i] = NameEnds(kCommands[i].name);
+  return all;
+}();
 
 // Bucket -> position in kCommands. Linear probing.
 constexpr uint16_t kFree = 0xFFFF;
@@ -120,7 +138,7 @@ constexpr auto kIndex = [] {
   std::array<uint16_t, kBuckets> index{};
   index.fill(kFree);
   for (size_t i = 0; i < kCommands.size(); ++i) {
-    size_t bucket = bucket_of(kCommands[i].name);
+    size_t bucket = kNameEnds[i].bucket();
     while (index[bucket] != kFree) bucket = (bucket + 1) % kBuckets;
     index[bucket] = static_cast<uint16_t>(i);
   }
@@ -139,11 +157,12 @@ bool equals_ignoring_case(std::string_view text, std::string_view upper) {
   return true;
 }
 
-const CommandSpec* find_command(std::string_view name) {
-  if (name.empty() || name.size() > kNameMax) return nullptr;
-  for (size_t bucket = bucket_of(name); kIndex[bucket] != kFree; bucket = (bucket + 1) % kBuckets) {
+[[gnu::flatten]] const CommandSpec* find_command(std::string_view name) {
+  if (name.empty()) return nullptr;
+  const NameEnds ends(name);
+  for (size_t bucket = ends.bucket(); kIndex[bucket] != kFree; bucket = (bucket + 1) % kBuckets) {
     const CommandSpec& spec = kCommands[kIndex[bucket]];
-    if (equals_ignoring_case(name, spec.name)) return &spec;
+    if (kNameEnds[kIndex[bucket]] == ends && (name.size() <= 16 || equals_ignoring_case(name, spec.name))) return &spec;
   }
   return nullptr;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/append.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::server {
@@ -56,8 +57,8 @@ OwnRows::Write& OwnRows::write_of(const Overlay::SortedRow& row) {
 
 void OwnRows::fill(Write& write, const storage::Op& op) {
   auto bytes = std::make_unique_for_overwrite<char[]>(op.key.size() + op.value.size());
-  char* const value = std::ranges::copy(op.key, bytes.get()).out;
-  std::ranges::copy(op.value, value);
+  char* const value = write_raw(bytes.get(), op.key);
+  write_raw(value, op.value);
   write.key = {bytes.get(), op.key.size()};
   write.value = {value, op.value.size()};
   write.deleted = op.kind != storage::OpKind::kPut;
