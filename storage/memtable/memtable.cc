@@ -1,16 +1,36 @@
 #include "storage/memtable/memtable.h"
 
 #include <algorithm>
-#include <cstring>
+#include <span>
 #include <utility>
 
+#include "base/append.h"
+
 namespace cairn::storage {
-const MemEntry* Memtable::find(std::string_view key, uint64_t hash) const {
-  if (!slots_.reserved()) return nullptr;
-  const auto same = [&](uint32_t ref) { return entry_at(ref)->key() == key; };
-  const SlotTable::Slot& slot = slots_.find(static_cast<uint32_t>(hash), same);
-  return slot.ref == 0 ? nullptr : entry_at(slot.ref);
+namespace {
+using Headed = std::pair<uint64_t, MemEntry*>;
+constexpr size_t kComparedRowsMax = 8;
+constexpr int kHeadLevels = 4;
+
+// By the first eight bytes in which the keys may differ, and those that are alike there in the same way again: the rows
+// of a collection share far more than all rows do. A comparison of whole keys waits for memory.
+void sort_by_heads(std::span<Headed> rows, int levels) {
+  if (rows.size() <= kComparedRowsMax || levels == 0) {
+    std::ranges::sort(rows, {}, [](const Headed& row) { return row.second->key(); });
+    return;
+  }
+  std::string_view shared = rows.front().second->key();
+  for (const auto& [head, entry] : rows) {
+    if (!entry->key().starts_with(shared)) shared = shared.substr(0, common_prefix(shared, entry->key()));
+  }
+  for (auto& [head, entry] : rows) head = BTree::head_of(entry->key(), shared.size());
+  if (!std::ranges::is_sorted(rows, {}, &Headed::first)) std::ranges::sort(rows, {}, &Headed::first);
+  for (auto first = rows.begin(), end = first; first != rows.end(); first = end) {
+    end = std::find_if(first, rows.end(), [head = first->first](const Headed& row) { return row.first != head; });
+    if (end - first > 1) sort_by_heads({first, end}, levels - 1);
+  }
 }
+}  // namespace
 
 Memtable::Written Memtable::write(std::string_view key, std::string_view value, uint64_t hash, OpKind kind,
                                   uint64_t sequence, uint64_t time_ms, RowTag tag) {
@@ -24,7 +44,7 @@ Memtable::Written Memtable::write(std::string_view key, std::string_view value, 
       entry->value_capacity = static_cast<uint32_t>(value.size() + value.size() / 4);
       entry->value = arena_.allocate(entry->value_capacity);
     }
-    if (!value.empty()) std::memcpy(entry->value, value.data(), value.size());
+    write_raw(entry->value, value);
     entry->value_size = static_cast<uint32_t>(value.size());
     entry->kind = static_cast<uint8_t>(kind);
     entry->sequence = sequence;
@@ -43,8 +63,7 @@ Memtable::Written Memtable::write(std::string_view key, std::string_view value, 
             static_cast<uint32_t>(key.size()),
             static_cast<uint8_t>(kind),
             tag};
-  if (!key.empty()) std::memcpy(bytes, key.data(), key.size());
-  if (!value.empty()) std::memcpy(entry->value, value.data(), value.size());
+  write_raw(write_raw(bytes, key), value);
   slot = {place, ref + 1};
   slots_.added(place);
   ++rows_;
@@ -61,20 +80,12 @@ Memtable::Written Memtable::write(std::string_view key, std::string_view value, 
 void Memtable::make_order() const {
   const std::lock_guard lock(order_mutex_);
   if (ordered_.load(std::memory_order_relaxed)) return;
-  std::string_view shared = unordered_.front().front()->key();
-  for (const auto& piece : unordered_) {
-    for (const MemEntry* entry : piece) {
-      if (!entry->key().starts_with(shared)) shared = shared.substr(0, common_prefix(shared, entry->key()));
-    }
-  }
-  std::vector<std::pair<uint64_t, MemEntry*>> sorted;
+  std::vector<Headed> sorted;
   sorted.reserve(rows_);
   for (const auto& piece : unordered_) {
-    for (MemEntry* entry : piece) sorted.emplace_back(BTree::head_of(entry->key(), shared.size()), entry);
+    for (MemEntry* entry : piece) sorted.emplace_back(0, entry);
   }
-  std::sort(sorted.begin(), sorted.end(), [](const auto& a, const auto& b) {
-    return a.first != b.first ? a.first < b.first : a.second->key() < b.second->key();
-  });
+  sort_by_heads(sorted, kHeadLevels);
   if (sealed_ && tree_.empty()) {
     sorted_.reserve(sorted.size());
     for (const auto& [head, entry] : sorted) sorted_.push_back(entry);

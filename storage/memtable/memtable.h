@@ -54,7 +54,16 @@ class Memtable {
   }
 
   // The row's entry, a tombstone included, whether or not a deleted prefix covers it; null = no entry.
-  const MemEntry* find(std::string_view key, uint64_t hash) const;
+  const MemEntry* find(std::string_view key, uint64_t hash) const {
+    if (!slots_.reserved()) return nullptr;
+    const MemEntry* entry = nullptr;
+    const SlotTable::Slot& slot = slots_.find(static_cast<uint32_t>(hash), [&](uint32_t ref) {
+      entry = entry_at(ref);
+      prefetch_behind_head(entry);
+      return entry->key() == key;
+    });
+    return slot.ref == 0 ? nullptr : entry;
+  }
   const PrefixTombstones& prefixes() const { return prefixes_; }
 
   uint64_t id() const { return id_; }
@@ -78,16 +87,19 @@ class Memtable {
 
   // Hints for find() and write(): first the one, some rows later the other.
   void prefetch_slot(uint64_t hash) const { slots_.prefetch(static_cast<uint32_t>(hash)); }
-  void prefetch_entry(uint64_t hash) const {
+  [[gnu::always_inline]] void prefetch_entry(uint64_t hash) const {
     if (!slots_.reserved()) return;
-    const SlotTable::Slot& slot = slots_.usual_slot(static_cast<uint32_t>(hash));
+    const SlotTable::Slot& slot = slots_.find(static_cast<uint32_t>(hash), [](uint32_t /*ref*/) { return true; });
     if (slot.ref == 0) return;
-    const char* entry = arena_.at(slot.ref - 1);
-    __builtin_prefetch(entry);
-    __builtin_prefetch(entry + 64);  // the end of the key, and a small value
+    __builtin_prefetch(entry_at(slot.ref));
+    prefetch_behind_head(entry_at(slot.ref));
   }
 
  private:
+  [[gnu::always_inline]] static void prefetch_behind_head(const MemEntry* entry) {  // the key, and a small value
+    __builtin_prefetch(reinterpret_cast<const char*>(entry) + 64);
+    __builtin_prefetch(reinterpret_cast<const char*>(entry) + 128);
+  }
   // Both strings first: they travel in registers. Through the stack, a write would wait for what was just decoded.
   Written write(std::string_view key, std::string_view value, uint64_t hash, OpKind kind, uint64_t sequence,
                 uint64_t time_ms, RowTag tag);

@@ -44,13 +44,10 @@ class SlotTable {
     Segment& segment = *segments_[directory_[index(hash)].segment];
     if (++segment.rows * 4 > segment.size() * 3) make_room(hash);
   }
-  void prefetch(uint32_t hash) const {
-    if (!directory_.empty()) __builtin_prefetch(&usual_slot(hash));
-  }
-  // Where the row most likely is.
-  const Slot& usual_slot(uint32_t hash) const {
+  [[gnu::always_inline]] void prefetch(uint32_t hash) const {
+    if (directory_.empty()) return;
     const Entry& entry = directory_[index(hash)];
-    return entry.slots[hash & entry.mask];
+    __builtin_prefetch(&entry.slots[hash & entry.mask]);
   }
   uint64_t bytes() const { return bytes_ + directory_.size() * sizeof(Entry); }
 

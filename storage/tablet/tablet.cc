@@ -12,9 +12,18 @@
 
 namespace cairn::storage {
 namespace {
-constexpr size_t kPrefetchAhead = 6;     // rows
-constexpr size_t kHashesKept = 1 << 16;  // of an unusually large batch the scratch memory is given back
+constexpr ptrdiff_t kPrefetchAhead = 8;  // rows
+constexpr size_t kOpsKept = 1 << 14;     // of an unusually large batch the scratch memory is given back
 
+struct HashedOp {
+  Op op;
+  uint64_t hash;
+};
+// The tablets of a loop share it, so it stays in the processor's cache.
+std::vector<HashedOp>& spare_ops() {
+  static thread_local std::vector<HashedOp> memory;
+  return memory;
+}
 }  // namespace
 
 TabletImpl::TabletImpl(StoreImpl& store, RangeId range, uint64_t life, std::shared_ptr<const Version> version,
@@ -54,32 +63,33 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
                                     bool last) {
   if (position.index <= applied_.index) return {};  // replay
   if (frozen_) return Error{ErrorCode::kUnavailable, "range " + std::to_string(range_.value) + " is being reshaped"};
-  Op op;
-  hashes_.clear();
+  std::vector<HashedOp> ops = std::move(spare_ops());
+  ops.clear();
   uint64_t user_bytes = 0;
-  BatchReader check(operations);
-  while (check.next(op)) {
+  BatchReader reader(operations);
+  for (Op op{}; reader.next(op);) {
     user_bytes += op.key.size() + op.value.size();
-    hashes_.push_back(hash64(op.key));
-    mutable_->prefetch_slot(hashes_.back());
+    const uint64_t hash = hash64(op.key);
+    mutable_->prefetch_slot(hash);
+    ops.push_back({op, hash});
   }
-  if (!check.ok() || first + hashes_.size() >= uint64_t{1} << kOrdinalBits) {
+  if (!reader.ok() || first + ops.size() >= uint64_t{1} << kOrdinalBits) {
     return Error{ErrorCode::kCorruption, "range " + std::to_string(range_.value) + " index " +
                                              std::to_string(position.index.value) + ": malformed operations"};
   }
   amplification_.user_bytes += user_bytes;
-  if (user_bytes > 0) sweeper_.wrote(hashes_.size(), user_bytes);
+  if (user_bytes > 0) sweeper_.wrote(ops.size(), user_bytes);
   store_.mutable_metrics().user_bytes.add_owned(user_bytes);
   // A window's rows never share a memtable with those of the next.
   if (first == 0 && choice_.ends_window(applied_.time_ms, position.time_ms) && !mutable_->empty()) flush();
   const bool looks = choice_.wants_look(applied_.time_ms, position.time_ms);
   uint64_t sequence = (position.index.value << kOrdinalBits) + first;
-  BatchReader reader(operations);
-  for (size_t i = 0; reader.next(op); ++i) {
-    if (i + kPrefetchAhead < hashes_.size()) mutable_->prefetch_entry(hashes_[i + kPrefetchAhead]);
-    apply_op(op, hashes_[i], sequence++, position.time_ms);
+  auto ahead = ops.begin();
+  for (auto at = ops.begin(); at != ops.end(); ++at) {
+    for (; ahead != ops.end() && ahead - at < kPrefetchAhead; ++ahead) mutable_->prefetch_entry(ahead->hash);
+    apply_op(at->op, at->hash, sequence++, position.time_ms);
   }
-  if (hashes_.capacity() > kHashesKept) hashes_ = {};
+  if (ops.capacity() <= kOpsKept) spare_ops() = std::move(ops);
   if (last) applied_ = position;
   account();
   if (!last) return {};
@@ -95,7 +105,7 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
   return {};
 }
 
-void TabletImpl::put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
+[[gnu::always_inline]] inline void TabletImpl::put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
   empty_stretches_.written(op.key);
   if (!census_) {
     mutable_->put(op.key, hash, op.value, sequence, time_ms);
@@ -112,7 +122,8 @@ void TabletImpl::remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t
   if (census_ && store_.options().classify(op.key, {}).counted) census_->removed(written);
 }
 
-void TabletImpl::apply_op(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
+[[gnu::always_inline]] inline void TabletImpl::apply_op(const Op& op, uint64_t hash, uint64_t sequence,
+                                                        uint64_t time_ms) {
   switch (op.kind) {
     case OpKind::kPut: put(op, hash, sequence, time_ms); break;
     case OpKind::kDelete: remove(op, hash, sequence, time_ms); break;
@@ -141,12 +152,22 @@ void TabletImpl::account() {
   if (delta != 0 || sealed_delta != 0) store_.memtable_changed(delta, sealed_delta);
 }
 
-Lookup TabletImpl::get(std::string_view row_key) {
+Lookup TabletImpl::get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
+
+Lookup TabletImpl::get_hashed(std::string_view row_key, uint64_t hash) {
   count_step();
+  store_.hot_rows().prefetch(hash);
+  const MemEntry* entry = mutable_->prefixes().empty() ? mutable_->find(row_key, hash) : nullptr;
+  if (entry == nullptr) return get_anywhere(row_key, hash);
+  if (static_cast<OpKind>(entry->kind) == OpKind::kDelete) return {};
+  return {Lookup::State::kFound, {entry->value, entry->value_size}, nullptr};
+}
+
+[[gnu::noinline]] Lookup TabletImpl::get_anywhere(std::string_view row_key, uint64_t hash) {
   CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
   RunsProbed probed;
   uint64_t reads = 0;
-  Lookup answer = look_up(row_key, hash64(row_key), source, probed, reads);
+  Lookup answer = look_up(row_key, hash, source, probed, reads);
   // What needs the disk is counted when it has been there.
   if (reads != 0 && answer.state != Lookup::State::kNeedsDisk) count_reads(reads, probed);
   return answer;

@@ -48,6 +48,8 @@ class Tablet {
   // Newest committed value of a row, from memory only: memtables, filters, cached blocks, pages the kernel
   // holds.
   virtual Lookup get(std::string_view row_key) = 0;
+  // The same for a caller that has hash64() of the key.
+  virtual Lookup get_hashed(std::string_view row_key, uint64_t /*hash*/) { return get(row_key); }
   // Hints that get() will be called soon for a row with this hash64(): first for the place where it is looked up, some
   // rows later, when that has come, for the row.
   virtual void expect_place(uint64_t hash) const = 0;

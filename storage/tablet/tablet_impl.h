@@ -48,6 +48,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   const AppliedPosition& applied() const override { return applied_; }
   const AppliedPosition& flushed() const override { return flushed_; }
   Lookup get(std::string_view row_key) override;
+  Lookup get_hashed(std::string_view row_key, uint64_t hash) override;
   void expect_place(uint64_t hash) const override { mutable_->prefetch_slot(hash); }
   void expect_row(uint64_t hash) const override { mutable_->prefetch_entry(hash); }
   bool scan(std::string_view prefix, std::string_view start_after,
@@ -138,6 +139,7 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::shared_ptr<Memtable> new_memtable(bool keep_order = false) {
     return std::make_shared<Memtable>(next_memtable_++, keep_order, store_.slabs());
   }
+  Lookup get_anywhere(std::string_view row_key, uint64_t hash);
   void apply_op(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);
   void put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);
   void remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);
@@ -201,7 +203,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::string state_, flushed_state_;
   std::unique_ptr<TabletCensus> census_;                // null: no rows are counted
   uint64_t next_dead_ms_ = ~0ull;                       // then some table may be dropped
-  std::vector<uint64_t> hashes_;                        // of the batch being applied
   int64_t accounted_bytes_ = 0, accounted_sealed_ = 0;  // what the store was told
 
   bool flushing_ = false;

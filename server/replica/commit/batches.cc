@@ -55,10 +55,10 @@ void Batches::end_turn() {
 
 // The reply waits for the commit of the open batch.
 void Batches::park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order) {
-  std::string text = reply.buffer().substr(reply_start);
+  const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
     replica_.write_receipts.add(call.target.node, call.target.id, text);
-  gate_.add_write(call, std::move(text), order);
+  gate_.add_write(call, text, order);
   reply.rollback(reply_start);
   if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
 }
@@ -82,11 +82,12 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
     release_notices();
   }
   // A read that waits may have to run again. Then no later one of its connection must have shown an older state.
-  const std::pair connection{call.target.node, call.target.session()};
-  if (const auto earlier = parked_reads_.find(connection); earlier != parked_reads_.end())
-    seen_batch = std::max(seen_batch, earlier->second);
+  const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
+  const auto earlier = parked_reads_.empty() ? parked_reads_.end() : parked_reads_.find(connection);
+  if (earlier != parked_reads_.end()) seen_batch = std::max(seen_batch, earlier->second);
   const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
-  if (waits && connection.second != 0) parked_reads_[connection] = seen_batch;
+  if (waits && connection.second != 0)
+    (earlier != parked_reads_.end() ? earlier->second : parked_reads_[connection]) = seen_batch;
   if (round == 0 && !waits) {
     replica_.metrics.reads_by_lease.add_owned();
     return true;
@@ -225,7 +226,10 @@ void Batches::commit_oldest() {
   const Proposed batch = pending_.front();
   pending_.pop_front();
   done_ = batch.number;
-  std::erase_if(parked_reads_, [&](const auto& read) { return read.second <= done_; });
+  if (!parked_reads_.empty()) {
+    boost::unordered::erase_if(parked_reads_, [&](const auto& read) { return read.second <= done_; });
+    if (parked_reads_.empty()) parked_reads_.rehash(0);
+  }
   gate_.confirm_round(batch.round);
   release_notices();
   const Instant now = replica_.loop.now();

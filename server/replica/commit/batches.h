@@ -1,6 +1,7 @@
 // The effects of a leader on their way into the log and the tablet, and the replies and notices that wait for them.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <map>
 
 #include "server/replica/commit/replica_state.h"
@@ -97,8 +98,8 @@ class Batches {
   uint64_t round_ = 0;         // the read round to ask for at the end of this turn; 0 = none
   uint64_t closed_round_ = 0;  // a batch was proposed behind it, so later reads need another one
   LazyQueue<Parcel> outbox_;
-  std::map<std::pair<NodeId, uint64_t>, uint64_t>
-      parked_reads_;  // by connection, the batch that its last one waits for
+  // By node and session of a connection, the batch that its last one waits for.
+  boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> parked_reads_;
 };
 
 }  // namespace cairn::server

@@ -38,10 +38,13 @@ void ReplyGate::note_in_memory(NodeId follower, LogIndex index) {
   known = std::max(known, index);
 }
 
-void ReplyGate::add_write(const CommandCall& call, std::string text, uint64_t order) {
+void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64_t order) {
   note_level(call.target);
   if (open_.empty()) open_.reserve(last_replies_);
-  Reply& reply = open_.emplace_back(call.target, std::move(text), order);
+  Reply& reply = open_.emplace_back(call, order);
+  __builtin_prefetch(&reply + 1, 1);  // The next command of this range comes after those of others.
+  __builtin_prefetch(reinterpret_cast<const char*>(&reply + 1) + sizeof(Reply) - 1, 1);
+  put_raw(reply.text, text);
   reply.number = commands_.add(call);
   if ((call.spec->flags & kReadOnly) == 0) return;
   // It has deleted what had expired, and stays a read for its client.
@@ -54,6 +57,7 @@ void ReplyGate::add(Reply reply, uint64_t batch) {
   if (batch == 0) {
     rounds_[reply.round].push_back(std::move(reply));
   } else if (proposed_.empty() || batch > proposed_.back().number) {
+    if (open_.empty()) open_.reserve(last_replies_);
     open_.push_back(std::move(reply));
   } else {
     CAIRN_ASSERT(batch >= proposed_.front().number);

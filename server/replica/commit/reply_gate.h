@@ -30,8 +30,10 @@ class BatchCommands {
     if (shared) {
       long_.emplace_back(call);
     } else {
-      put_varint(bytes_, call.argv.size());
-      for (const std::string_view argument : call.argv) put_bytes(bytes_, argument);
+      size_t bytes = varint_bytes(call.argv.size());
+      for (const std::string_view argument : call.argv) bytes += written_bytes(argument);
+      char* out = write_varint(extend(bytes_, bytes), call.argv.size());
+      for (const std::string_view argument : call.argv) out = write_bytes(out, argument);
     }
     return static_cast<uint32_t>(entries_.size());
   }
@@ -75,6 +77,7 @@ class ReplyGate {
     // Of a command that has written.
     Reply(const ReplyTarget& to, std::string bytes, uint64_t place)
         : target(to), text(std::move(bytes)), order(place), writes(true) {}
+    Reply(const CommandCall& call, uint64_t place) : target(call.target), order(place), writes(true) {}
     // Of one that may run again.
     Reply(const CommandCall& call, std::string_view bytes, uint64_t place, uint64_t read_round)
         : target(call.target),
@@ -117,7 +120,7 @@ class ReplyGate {
   void note_in_memory(NodeId follower, LogIndex index);
 
   // The effects of the command are in the open batch.
-  void add_write(const CommandCall& call, std::string text, uint64_t order);
+  void add_write(const CommandCall& call, std::string_view text, uint64_t order);
   // `batch` is open or proposed; 0: the reply waits only for its round.
   void add(Reply reply, uint64_t batch);
   // The reply tells of a write that is committed at `index` or before. It leaves with open().

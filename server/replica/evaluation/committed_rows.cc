@@ -59,15 +59,7 @@ bool FetchedRows::brought_together(const std::vector<storage::RowPage>& pages) c
   });
 }
 
-RowResult CommittedRows::get(std::string_view row_key) {
-  storage::Lookup found = tablet_.get(row_key);
-  switch (found.state) {
-    case storage::Lookup::State::kFound:
-      if (found.pin) pins_.push_back(std::move(found.pin));
-      return {RowState::kFound, found.value};
-    case storage::Lookup::State::kAbsent: return {RowState::kAbsent, {}};
-    case storage::Lookup::State::kNeedsDisk: break;
-  }
+RowResult CommittedRows::get_fetched(std::string_view row_key) {
   if (const auto* row = fetched_ == nullptr ? nullptr : fetched_->row(row_key)) {
     if (!*row) return {RowState::kAbsent, {}};
     return {RowState::kFound, **row};

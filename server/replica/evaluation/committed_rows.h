@@ -10,13 +10,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/checksum.h"
 #include "server/commands/rows/row_view.h"
 #include "server/replica/evaluation/retention.h"
-#include "storage/tablet/fetch.h"
-
-namespace cairn::storage {
-class Tablet;
-}  // namespace cairn::storage
+#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 
@@ -64,7 +61,13 @@ class CommittedRows {
     fetched_ = nullptr;
     pins_.clear();
   }
-  RowResult get(std::string_view row_key);
+  RowResult get(std::string_view row_key) { return get(row_key, hash64(row_key)); }
+  [[gnu::always_inline]] RowResult get(std::string_view row_key, uint64_t hash) {
+    storage::Lookup found = tablet_.get_hashed(row_key, hash);
+    if (found.state == storage::Lookup::State::kNeedsDisk) return get_fetched(row_key);
+    if (found.pin) pins_.push_back(std::move(found.pin));
+    return found.state == storage::Lookup::State::kFound ? RowResult{RowState::kFound, found.value} : RowResult();
+  }
   // Visits the rows of a page, in memory without copying them. kNeedsRows: to be fetched; what was visited is void
   // then.
   RowState visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
@@ -81,6 +84,7 @@ class CommittedRows {
   }
 
  private:
+  RowResult get_fetched(std::string_view row_key);
   RowState miss(const storage::RowPage& page);
   bool scan_memory(const storage::RowPage& page, const RowVisit& visit);
 

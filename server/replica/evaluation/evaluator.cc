@@ -18,6 +18,8 @@ constexpr Duration kScriptTimeOnLoop = 2 * kMillisecond;
 // What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
 // evaluation gets beyond the one before.
 constexpr uint32_t kRoundsInMovingTime = 3;
+constexpr size_t kExpectedBatchBytesMax = 1U << 20U;
+constexpr size_t kEntryEndBytes = 64;   // what DataEntry::finish() usually appends
 constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself, in the background, if it can
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
@@ -33,11 +35,17 @@ storage::WriteBatch& Evaluator::open_batch() {
 }
 
 std::string Evaluator::take_batch() {
-  overlay_.strike_overwritten(batch_number_, batch_.mutable_bytes());
-  return batch_.take();
+  batch_bytes_expected_ = std::min(batch_.bytes().size() * 3 / 2, kExpectedBatchBytesMax);
+  std::string payload = batch_.take();
+  overlay_.strike_overwritten(batch_number_, payload);
+  if (payload.capacity() <= 2 * payload.size() + kEntryEndBytes) return payload;
+  std::string tight;  // The log keeps it in memory, and counts only its size.
+  tight.reserve(payload.size() + kEntryEndBytes);
+  tight += payload;
+  return tight;
 }
 
-void Evaluator::begin(EvaluationState* state) {
+[[gnu::always_inline]] inline void Evaluator::begin(EvaluationState* state) {
   state_ = state;
   overlay_.begin();
   committed_.begin(state != nullptr ? &state->fetched : nullptr);

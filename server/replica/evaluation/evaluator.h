@@ -181,6 +181,7 @@ class Evaluator final : private ReplicaView {
   std::shared_ptr<const indexing::Catalog> indexes_;
   indexing::Upkeep upkeep_{*this};
   storage::WriteBatch batch_;
+  size_t batch_bytes_expected_ = 0;
   uint64_t batch_number_ = 1;  // of batch_
   uint64_t version_counter_ = 0;
   DataEpochs epochs_;                     // by the numbers of evaluations

@@ -24,7 +24,8 @@ RowResult Evaluator::get(std::string_view row_key) {
       return {RowState::kFound, **row};
     }
   }
-  if (const Overlay::Row* row = overlay_.find(row_key)) {
+  const uint64_t hash = hash64(row_key);
+  if (const Overlay::Row* row = overlay_.find(row_key, hash)) {
     seen_batch_ = std::max(seen_batch_, row->written.batch);
     if (row->deleted) return {RowState::kAbsent, {}};
     return {RowState::kFound, row->value};
@@ -33,7 +34,7 @@ RowResult Evaluator::get(std::string_view row_key) {
     seen_batch_ = std::max(seen_batch_, overlay_.clear_batch());
     return {RowState::kAbsent, {}};
   }
-  return committed_.get(row_key);
+  return committed_.get(row_key, hash);
 }
 
 // The reply depends only on the pending rows that the visit has reached.
@@ -71,6 +72,7 @@ uint64_t Evaluator::random() {
 }
 
 void Evaluator::put(std::string_view row_key, std::string_view value) {
+  if (batch_.empty()) batch_.mutable_bytes().reserve(batch_bytes_expected_);
   batch_.put(row_key, value);
   overlay_.write(batch_end(), row_key, value, false);
 }

@@ -5,23 +5,16 @@
 #include <cstring>
 #include <utility>
 
-#include "base/checksum.h"
+#include "base/append.h"
 
 namespace cairn::server {
 namespace {
 constexpr size_t kFirstBuckets = 16;
-constexpr size_t kIdleBucketsMax = 2048;
+constexpr size_t kIdleBucketsMax = 2048, kExpectedBucketsMax = 16384;
+constexpr size_t kBucketsOfRow = 32;  // are emptied as quickly as the one of a row is found
 // More rows are sorted as they come, so that the first scan does not stop the loop.
 constexpr size_t kUnsortedRowsMax = 8192;
 }  // namespace
-
-Overlay::Write*& Overlay::link_of(std::string_view key, uint32_t hash) {
-  Write** link = &buckets_[hash & (buckets_.size() - 1)];
-  while (*link != nullptr && ((*link)->hash != hash || (*link)->key != key)) link = &(*link)->next_in_bucket;
-  return *link;
-}
-
-const Overlay::Row* Overlay::search(std::string_view key) { return link_of(key, hash32(key)); }
 
 const Overlay::SortedRows& Overlay::sorted() {
   if (sorted_) return *sorted_;
@@ -41,21 +34,17 @@ bool Overlay::has_prefix(std::string_view prefix) {
 
 void Overlay::write(BatchPosition position, std::string_view key, std::string_view value, bool deleted) {
   if (2 * rows_ >= buckets_.size()) grow();
-  Write& write = writes_.emplace_back();
-  write.hash = hash32(key);
-  write.bytes = std::make_unique_for_overwrite<char[]>(key.size() + value.size());
-  char* const value_bytes = std::ranges::copy(key, write.bytes.get()).out;
-  std::ranges::copy(value, value_bytes);
-  write.key = {write.bytes.get(), key.size()};
-  write.value = {value_bytes, value.size()};
-  write.written = position;
-  write.deleted = deleted;
+  const uint32_t hash = hash32(key);
+  char* const bytes = bytes_.push_back(key.size() + value.size() + 1);
+  write_raw(write_raw(bytes, key), value);
+  Write& write =
+      writes_.emplace_back(Row{{bytes, key.size()}, {bytes + key.size(), value.size()}, position, deleted}, hash);
   write.overwritten = make_newest(write);
   ++undoable_;
   if (rows_ > kUnsortedRowsMax) (void)sorted();
 }
 
-Overlay::Write* Overlay::make_newest(Write& write) {
+[[gnu::always_inline]] inline Overlay::Write* Overlay::make_newest(Write& write) {
   Write* const before = std::exchange(link_of(write.key, write.hash), &write);
   write.newest = true;
   if (before != nullptr) {
@@ -80,7 +69,7 @@ void Overlay::remove(const Write& write) {
 }
 
 void Overlay::grow() {
-  buckets_.assign(std::max(kFirstBuckets, 2 * buckets_.size()), nullptr);
+  buckets_.assign(std::max({kFirstBuckets, buckets_expected_, 2 * buckets_.size()}), nullptr);
   for (Write& write : writes_) {
     if (write.newest) write.next_in_bucket = std::exchange(buckets_[write.hash & (buckets_.size() - 1)], &write);
   }
@@ -89,13 +78,13 @@ void Overlay::grow() {
 // The later write stays where it is: a deleted prefix may lie between the two.
 void Overlay::strike_overwritten(uint64_t batch, std::string& payload) const {
   if (writes_.size() == rows_) return;
-  const auto encoded = [](std::string_view bytes) { return (std::bit_width(bytes.size() | 1) + 6) / 7 + bytes.size(); };
   size_t read = 0, kept = 0;
   auto write = std::ranges::partition_point(writes_, [&](const Write& w) { return w.written.batch < batch; });
   for (; write != writes_.end(); ++write) {
     if (write->newest) continue;
-    const size_t start = write->written.end - 1 - encoded(write->key) - (write->deleted ? 0 : encoded(write->value));
-    std::memmove(&payload[kept], &payload[read], start - read);
+    const size_t start =
+        write->written.end - 1 - written_bytes(write->key) - (write->deleted ? 0 : written_bytes(write->value));
+    if (start > read) std::memmove(&payload[kept], &payload[read], start - read);
     kept += start - std::exchange(read, write->written.end);
   }
   payload.erase(kept, read - kept);
@@ -108,17 +97,33 @@ void Overlay::rollback() {
     } else {
       remove(writes_.back());
     }
+    bytes_.pop_back(writes_.back().bytes());
   }
 }
 
 void Overlay::applied(BatchPosition position) {
   begin();
-  if (!writes_.empty() && writes_.back().written <= position) sorted_.reset();
+  if (writes_.empty() || writes_.back().written <= position) forget_writes();
   for (; !writes_.empty() && writes_.front().written <= position; writes_.pop_front()) {
     if (writes_.front().newest) remove(writes_.front());
+    bytes_.pop_front(writes_.front().bytes());
   }
-  if (writes_.empty() && buckets_.size() > kIdleBucketsMax) release_indexes();
   if (cleared_ <= position) cleared_ = {};
+}
+
+void Overlay::forget_writes() {
+  buckets_expected_ = std::min(std::bit_ceil(2 * rows_), kExpectedBucketsMax);
+  if (buckets_.size() > kIdleBucketsMax) {
+    release_indexes();
+  } else if (rows_ * kBucketsOfRow > buckets_.size()) {
+    std::memset(static_cast<void*>(buckets_.data()), 0, buckets_.size() * sizeof(Write*));
+  } else {
+    for (const Write& write : writes_) buckets_[write.hash & (buckets_.size() - 1)] = nullptr;
+  }
+  sorted_.reset();
+  rows_ = 0;
+  writes_.clear();
+  bytes_.clear();
 }
 
 void Overlay::clear_all(BatchPosition position) {
@@ -130,6 +135,7 @@ void Overlay::drop() {
   begin();
   release_indexes();
   writes_.clear();
+  bytes_.clear();
   cleared_ = {};
 }
 

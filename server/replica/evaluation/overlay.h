@@ -10,6 +10,9 @@
 #include <string_view>
 #include <vector>
 
+#include "base/checksum.h"
+#include "server/replica/evaluation/byte_queue.h"
+
 namespace cairn::server {
 
 // Where an operation ends: in which batch, and after how many bytes of its payload.
@@ -41,7 +44,10 @@ class Overlay {
   Overlay(const Overlay&) = delete;
   Overlay& operator=(const Overlay&) = delete;
 
-  const Row* find(std::string_view key) { return writes_.empty() ? nullptr : search(key); }
+  const Row* find(std::string_view key, uint64_t hash) {  // hash64(key)
+    return rows_ == 0 ? nullptr : link_of(key, static_cast<uint32_t>(hash));
+  }
+  const Row* find(std::string_view key) { return find(key, hash64(key)); }
   const SortedRows& sorted();  // write() leaves its iterators valid
   bool has_prefix(std::string_view prefix);
   // The batch of a pending CLEAR: rows that are not in the overlay are absent. 0 = none.
@@ -64,24 +70,31 @@ class Overlay {
 
  private:
   struct Write : Row {
+    Write(const Row& row, uint32_t key_hash) : Row(row), hash(key_hash) {}
     bool newest = true;
     uint32_t hash = 0;
     Write* next_in_bucket = nullptr;
     Write* overwritten = nullptr;  // valid while this write can be rolled back
     SortedRows::iterator sorted;   // of a newest write, while there are sorted rows
-    std::unique_ptr<char[]> bytes;
+    size_t bytes() const { return key.size() + value.size() + 1; }
   };
 
-  const Row* search(std::string_view key);
   // The pointer to the key's newest write, or the null at the end of its bucket.
-  Write*& link_of(std::string_view key, uint32_t hash);
+  Write*& link_of(std::string_view key, uint32_t hash) {
+    Write** link = &buckets_[hash & (buckets_.size() - 1)];
+    while (*link != nullptr && ((*link)->hash != hash || (*link)->key != key)) link = &(*link)->next_in_bucket;
+    return *link;
+  }
   Write* make_newest(Write& write);  // returns the write that was the newest
   void remove(const Write& write);
   void grow();
   void release_indexes();
+  void forget_writes();
 
-  LazyQueue<Write, 16> writes_;  // the oldest first
+  LazyQueue<Write, 32> writes_;  // the oldest first
+  ByteQueue bytes_;              // of their keys and values
   std::vector<Write*> buckets_;  // a power of two, or empty
+  size_t buckets_expected_ = 0;  // when they are needed again
   size_t rows_ = 0;
   std::optional<SortedRows> sorted_;
   size_t undoable_ = 0;  // writes since begin()

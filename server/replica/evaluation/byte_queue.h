@@ -1,0 +1,56 @@
+// Memory for pieces that come at one end and go at either: it is taken from the allocator in chunks.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <memory>
+
+#include "base/lazy_queue.h"
+
+namespace cairn::server {
+
+// A piece never moves, and has at least one byte. An empty queue holds no chunk. Thread safety: none.
+class ByteQueue {
+ public:
+  char* push_back(size_t bytes) {
+    if (last_ == nullptr || bytes > last_->capacity - last_->end) add_chunk(bytes);
+    last_->end += bytes;
+    return last_->bytes.get() + last_->end - bytes;
+  }
+  // `bytes`: as they were asked for.
+  void pop_back(size_t bytes) {
+    last_->end -= bytes;
+    if (last_->end > last_->begin) return;
+    chunks_.pop_back();
+    last_ = chunks_.empty() ? nullptr : &chunks_.back();
+  }
+  void pop_front(size_t bytes) {
+    Chunk& first = chunks_.front();
+    first.begin += bytes;
+    if (first.begin < first.end) return;
+    chunks_.pop_front();
+    if (chunks_.empty()) last_ = nullptr;
+  }
+  void clear() {
+    chunks_.clear();
+    last_ = nullptr;
+  }
+
+ private:
+  static constexpr size_t kFirstChunk = 4U << 10U, kChunkMax = 32U << 10U;
+  struct Chunk {
+    std::unique_ptr<char[]> bytes;  // NOLINT(*-avoid-c-arrays): its size is not known, and it is not initialised
+    size_t capacity = 0;
+    size_t begin = 0, end = 0;
+  };
+
+  [[gnu::noinline]] void add_chunk(size_t bytes) {
+    const size_t capacity = std::max(bytes, last_ == nullptr ? kFirstChunk : std::min(2 * last_->capacity, kChunkMax));
+    last_ = &chunks_.emplace_back(std::make_unique_for_overwrite<char[]>(capacity), capacity);  // NOLINT(*-c-arrays)
+  }
+
+  LazyQueue<Chunk> chunks_;
+  Chunk* last_ = nullptr;
+};
+
+}  // namespace cairn::server
