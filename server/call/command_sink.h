@@ -78,8 +78,9 @@ class CommandSink {
   // of one session for one range are run in call order.
   virtual bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                        RespWriter& reply) = 0;
-  // Hints that commands which are executed next read these keys, of these slots.
-  virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/) {}
+  // Hints that commands which are executed next read these keys, of these slots: on leaders, or on any replica.
+  virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/,
+                      bool /*on_followers*/) {}
   // Runs a command of CommandPlace::kEverywhere on every range of a keyspace (the reply is an integer sum, +OK, or the
   // first error), or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
   virtual void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) = 0;

@@ -100,7 +100,25 @@ RequestParser::Line RequestParser::read_bulk_header(std::string_view in, size_t&
   return Line::kDone;
 }
 
+// No command has begun, and no limit is so low that a usual command could reach it.
+inline bool RequestParser::takes_usual() const {
+  return arguments_left_ < 0 && at_ == 0 && authenticated_ && usual_fits_;
+}
+
+RequestParser::RequestParser(const ParserLimits& limits)
+    : limits_(limits),
+      usual_fits_(std::cmp_greater_equal(limits.arguments_max, kUsualWordsMax) &&
+                  std::cmp_greater_equal(limits.bulk_bytes_max, kUsualBytesMax) &&
+                  limits.value_bytes_max >= kUsualBytesMax) {}
+
 RequestParser::Step RequestParser::next(std::string_view input) {
+  if (!takes_usual() || argv_.capacity() > kArgumentsKept) return read_any(input);
+  argv_.clear();
+  const size_t bytes = read_usual(input, [this](size_t /*index*/, std::string_view word) { argv_.push_back(word); });
+  return bytes != 0 && bytes <= limits_.command_bytes_max ? Step{ParseStatus::kCommand, bytes} : read_any(input);
+}
+
+RequestParser::Step RequestParser::read_any(std::string_view input) {
   if (complete_ > 0) return {ParseStatus::kCommand, complete_};
   size_t base = 0;  // start of the command being read
   for (;;) {

@@ -44,7 +44,7 @@ enum class ParseStatus : uint8_t {
 // commands. The arguments of a long command are taken out of the input while it arrives.
 class RequestParser {
  public:
-  explicit RequestParser(const ParserLimits& limits) : limits_(limits) {}
+  explicit RequestParser(const ParserLimits& limits);
 
   struct Step {
     ParseStatus status;
@@ -53,6 +53,11 @@ class RequestParser {
   };
   // `input`: every byte received and not yet consumed.
   Step next(std::string_view input);
+
+  // Reads a command of the usual kind, which is all there, and keeps no state. `word(index, bytes)` gets its words.
+  // The result is its length, or 0: only next() can tell what the input begins with, whatever words were shown.
+  template <class Word>
+  static size_t read_usual(std::string_view input, Word word);
 
   // Valid after kCommand until the next call, while the input stays where it is.
   std::span<const std::string_view> argv() const { return long_ ? long_->argv() : argv_; }
@@ -83,6 +88,10 @@ class RequestParser {
   };
   enum class Line : uint8_t { kDone, kNeedMore, kTooLong, kInvalid };
 
+  static constexpr size_t kUsualWordsMax = 99, kUsualBytesMax = 9999;  // the latter of one word
+  static const char* read_usual_number(const char* at, const char* end, char type, size_t& number);
+  inline bool takes_usual() const;
+  Step read_any(std::string_view input);
   // Reads the number between `at` and the next line end. On kDone `at` is behind the line end.
   Line read_number(std::string_view in, size_t& at, int64_t& value) const;
   Step parse_inline(std::string_view in, size_t base);
@@ -94,6 +103,7 @@ class RequestParser {
   void reset();
 
   ParserLimits limits_;
+  bool usual_fits_;
   bool authenticated_ = true;
   bool skipping_ = false;        // inside a command that is too large
   size_t skip_bytes_ = 0;        // of the argument being skipped
@@ -108,5 +118,33 @@ class RequestParser {
   std::string inline_bytes_;
   std::string error_;
 };
+
+// The line of a number with up to four digits. Null: there is none.
+inline const char* RequestParser::read_usual_number(const char* at, const char* end, char type, size_t& number) {
+  constexpr std::ptrdiff_t kShortestRest = 7;  // of a command that has a word to come: "$1\r\nx\r\n"
+  if (end - at < kShortestRest || *at != type) return nullptr;
+  const auto digit = [at](size_t i) { return static_cast<size_t>(static_cast<unsigned char>(at[i])) - '0'; };
+  number = digit(1);
+  if (number - 1 > 8) return nullptr;
+  size_t i = 2;
+  for (; i < 5 && digit(i) <= 9; ++i) number = number * 10 + digit(i);
+  return at[i] == '\r' ? at + i + 2 : nullptr;
+}
+
+template <class Word>
+size_t RequestParser::read_usual(std::string_view input, Word word) {
+  const char* const end = input.data() + input.size();
+  size_t words = 0;
+  const char* at = read_usual_number(input.data(), end, '*', words);
+  if (at == nullptr || words > kUsualWordsMax) return 0;
+  for (size_t i = 0; i < words; ++i) {
+    size_t length = 0;
+    at = read_usual_number(at, end, '$', length);
+    if (at == nullptr || static_cast<size_t>(end - at) < length + 2) return 0;
+    word(i, std::string_view(at, length));
+    at += length + 2;
+  }
+  return static_cast<size_t>(at - input.data());
+}
 
 }  // namespace cairn::server

@@ -61,7 +61,7 @@ void Accounts::note_time(Instant served_at) {
   started_ = now;
 }
 
-void Accounts::begin_trace(CommandTrace& trace, const Account& account) const {
+[[gnu::always_inline]] inline void Accounts::begin_trace(CommandTrace& trace, const Account& account) const {
   trace.spec = account.spec;
   trace.subcommand = account.subcommand;
   trace.arrived = last_input_;
@@ -73,7 +73,7 @@ void Accounts::begin_trace(CommandTrace& trace, const Account& account) const {
   for (const QueuedCommand& command : *account.commands) trace.inner.push_back({command.spec, command.subcommand});
 }
 
-void Accounts::account(const CommandTrace& trace, std::string_view reply, Duration took) {
+[[gnu::always_inline]] inline void Accounts::account(const CommandTrace& trace, std::string_view reply, Duration took) {
   const bool failed = is_error(reply);
   const bool timing = hub_.settings.timing();
   if (stats_ != nullptr) {

@@ -34,7 +34,7 @@ bool Scatter::order_by_slot(Argv keys) {
   slots_.clear();
   for (const std::string_view key : keys) slots_.push_back(sharding::key_slot(key));
   if (std::ranges::adjacent_find(slots_, std::not_equal_to()) == slots_.end()) return false;
-  if (keys.size() <= kKeysExpected) sink_.expect(keyspace, keys, slots_);
+  if (keys.size() <= kKeysExpected) sink_.expect(keyspace, keys, slots_, true);
   sort_by_slot(slots_, order_);
   return true;
 }

@@ -18,7 +18,8 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
   return complete;
 }
 
-bool CommandSender::deliver_in_place(uint64_t sequence, std::string_view bytes, Instant at) {
+[[gnu::always_inline]] inline bool CommandSender::deliver_in_place(uint64_t sequence, std::string_view bytes,
+                                                                   Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = client_.killed = true;  // its owner closes it
     if (hub_.output_ready) hub_.output_ready(client_.id);

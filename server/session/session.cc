@@ -72,7 +72,7 @@ void Session::on_client_end() {
 void Session::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   if (!sender_.deliver(sequence, bytes, at)) return;
   if (!processing_) output_.set_aside();
-  process();
+  if (has_work() || upload_.has_begun()) process();
 }
 
 void Session::push(std::string_view bytes, bool behind_replies, const SharedBytes* shared) {
@@ -181,7 +181,7 @@ void Session::process() {
 }
 
 // One command.
-bool Session::step() {
+[[gnu::always_inline]] inline bool Session::step() {
   if (sender_.barrier() != Barrier::Kind::kNone && replies_.empty()) {
     if (sender_.barrier() == Barrier::Kind::kHeld) return run_held();
     sender_.lift_barrier();
@@ -190,6 +190,7 @@ bool Session::step() {
   const RequestParser::Step step = parser_.next(input_.view());
   command_bytes_ = step.consumed;
   if (step.status == ParseStatus::kCommand) {
+    if (client_.authenticated) lookahead_.before_command(step.consumed, client_.read_only);
     if (!admit(parser_.argv())) return false;
     if (scatter_.under_way()) return true;
   } else if (step.status == ParseStatus::kTooLarge) {
@@ -208,7 +209,7 @@ bool Session::step() {
   return true;
 }
 
-void Session::consume_command() {
+[[gnu::always_inline]] inline void Session::consume_command() {
   input_.consume(command_bytes_);
   parser_.done();
   output_.set_aside();

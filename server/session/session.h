@@ -11,6 +11,7 @@
 
 #include "server/session/login_check.h"
 #include "server/session/parts/large_commands.h"
+#include "server/session/parts/lookahead.h"
 #include "server/session/parts/output_buffer.h"
 #include "server/session/scatter.h"
 #include "server/session/session_transaction.h"
@@ -183,6 +184,7 @@ class Session {
   Scatter scatter_;
   TransactionCommands transactions_;
   Upload upload_;
+  Lookahead lookahead_{input_, sender_.places(), sink_};
   LoginCheck login_{*this, client_, sink_};
   Vacancies vacancies_{client_, hub_.keyspaces};
 

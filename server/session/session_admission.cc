@@ -119,7 +119,7 @@ bool needs_shared_values(const ClientState& client, CommandSink& sink, const Inv
 }  // namespace
 
 // This says why the client may not run the command, whatever the state of the node is. Empty: it may.
-std::string Session::objection(const Invocation& command) const {
+[[gnu::always_inline]] inline std::string Session::objection(const Invocation& command) const {
   if (!command.known()) return unknown_subcommand_text(*command.spec, command.argv[1]);
   if (!command.has_arity()) return wrong_arity_text(command);
   if (!authenticated() && (command.spec->flags & kNoAuth) == 0) return "NOAUTH Authentication required.";
@@ -308,7 +308,7 @@ void Session::dispatch(const Invocation& command) {
   accounts_.set_dispatched(nullptr);
 }
 
-void Session::take_way(const Invocation& command) {
+[[gnu::always_inline]] inline void Session::take_way(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);

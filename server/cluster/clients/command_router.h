@@ -41,7 +41,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   SeriesClients& series() { return series_; }
 
   // CommandSink
-  void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots) override;
+  void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;

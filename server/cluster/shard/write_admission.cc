@@ -46,6 +46,7 @@ void WriteAdmission::resume() {
 }
 
 double WriteAdmission::follower_write_delay(const Replica& replica) const {
+  if (!node_.follower_pressure.any_lags()) return 0;
   return node_.follower_pressure.delay(replica.core().configuration().voters, node_.identity.node);
 }
 

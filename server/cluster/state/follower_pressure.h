@@ -20,6 +20,8 @@ class FollowerPressure {
   // voter of three throttles nobody.
   double delay(const std::vector<consensus::Member>& voters, NodeId self) const;
 
+  bool any_lags() const { return lagging_ > 0; }
+
  private:
   std::map<NodeId, double> delays_;  // none: not slow; infinity: not reachable
   size_t lagging_ = 0;               // reachable, and slow

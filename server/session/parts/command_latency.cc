@@ -12,11 +12,13 @@ constexpr size_t kEntriesKept = 1024;
 struct Table {
   std::vector<std::pair<std::string_view, bool>> families;  // group, writes
   std::vector<uint8_t> by_command;
+  const CommandSpec* first = nullptr;
 };
 
 const Table& table() {
-  static const Table made = [] {
+  static const Table made = []() __attribute__((noinline)) {
     Table t;
+    t.first = command_table().data();
     for (const CommandSpec& spec : command_table()) {
       const bool writes = (spec.flags & kWrite) != 0 || spec.session == SessionCommand::kExec;
       const std::pair family(spec.group, writes);
@@ -26,14 +28,16 @@ const Table& table() {
     }
     CAIRN_ASSERT(t.families.size() <= CommandFamilies::kMax);
     return t;
-  }();
+  }
+  ();
   return made;
 }
 
 }  // namespace
 
 size_t CommandFamilies::of(const CommandSpec& spec) {
-  return table().by_command[static_cast<size_t>(&spec - command_table().data())];
+  const Table& all = table();
+  return all.by_command[static_cast<size_t>(&spec - all.first)];
 }
 size_t CommandFamilies::count() { return table().families.size(); }
 std::string_view CommandFamilies::group(size_t family) { return table().families[family].first; }

@@ -14,7 +14,7 @@ constexpr std::string_view kKeysApart =
     "CROSSSLOT the keys are in different keyspaces, or they are several keys of an ordered keyspace";
 }  // namespace
 
-std::optional<KeyPlace> KeyPlaces::of_keys(const CommandSpec& spec, Argv argv) const {
+std::optional<KeyPlace> KeyPlaces::of_any_keys(const CommandSpec& spec, Argv argv) const {
   std::optional<KeyPlace> place;
   std::string_view first;
   bool one = true, one_keyspace = true;

@@ -18,7 +18,11 @@ class KeyPlaces {
     return {choices_.keyspace_of(selection(), key), sharding::key_slot(key), selection().database};
   }
   // None: they cannot be used together. The slot may be kAcrossRanges.
-  std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const;
+  std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
+    const bool one_key =
+        spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
+    return one_key && argv.size() > 1 && choices_.published.empty() ? of(argv[1]) : of_any_keys(spec, argv);
+  }
   KeyspaceId of_bounds(std::string_view start, std::string_view end) const;  // of CAIRN.RANGE
   bool joins_ranges(KeyspaceId keyspace) const;                              // by transactions
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
@@ -31,6 +35,7 @@ class KeyPlaces {
   }
 
  private:
+  std::optional<KeyPlace> of_any_keys(const CommandSpec& spec, Argv argv) const;
   bool sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
   bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
 

@@ -18,9 +18,12 @@ constexpr std::string_view kBadPart = "ERR internal error: a part of the reply c
 }  // namespace
 
 void ReplyQueue::grow() {
-  std::vector<Slot> grown(ring_.empty() ? 16 : 2 * ring_.size());
-  for (size_t i = 0; i < count_; ++i) grown[(head_ + i) & (grown.size() - 1)] = std::move(at(head_ + i));
+  const size_t slots = slots_ == 0 ? 16 : 2 * slots_;
+  auto grown = std::make_unique<Slot[]>(slots);
+  for (size_t i = 0; i < count_; ++i) grown[i] = std::move(at(head_ + i));
   ring_ = std::move(grown);
+  slots_ = slots;
+  first_ = head_;
 }
 
 // With many connections, a slot has left the processor's cache before its next use.
@@ -32,9 +35,10 @@ void ReplyQueue::prefetch(uint64_t sequence) const {
 }
 
 uint64_t ReplyQueue::open(size_t request_bytes) {
-  if (count_ == ring_.size()) grow();
+  if (count_ == slots_) grow();
+  if (count_ == 0) first_ = head_;
   const uint64_t sequence = head_ + count_++;
-  prefetch(sequence + 1);
+  if (count_ > 1) prefetch(sequence + 1);
   Slot& slot = at(sequence);
   slot.done = false;
   slot.muted = muted_;
@@ -78,13 +82,6 @@ void ReplyQueue::settle() {
   slot.counted = slot.bytes.size();
 }
 
-std::string& ReplyQueue::target(uint64_t sequence) {
-  Slot& slot = at(sequence);
-  return sequence == head_ && slot.parent == kNoParent && !slot.muted ? output_ : slot.bytes;
-}
-
-bool ReplyQueue::is_open(uint64_t sequence) const { return contains(sequence) && !at(sequence).done; }
-
 void ReplyQueue::finish(uint64_t sequence) {
   if (is_open(sequence)) complete(sequence, 0);
 }
@@ -92,7 +89,7 @@ void ReplyQueue::finish(uint64_t sequence) {
 bool ReplyQueue::deliver(uint64_t sequence, std::string_view bytes, Instant when) {
   if (!is_open(sequence) || at(sequence).scatter != nullptr) return false;
   if (at(sequence).parent == kNoParent) tell(at(sequence), bytes, when);
-  target(sequence).append(bytes);
+  put_raw(target(sequence), bytes);
   late_bytes_ = std::max(bytes.size(), late_bytes_ - late_bytes_ / 4);
   complete(sequence, when);
   return true;
@@ -103,7 +100,7 @@ void ReplyQueue::tell(Slot& slot, std::string_view reply, Instant when) {
   slot.trace.spec = nullptr;
 }
 
-void ReplyQueue::close(Slot& slot) {
+[[gnu::always_inline]] inline void ReplyQueue::close(Slot& slot) {
   slot.done = true;
   --waiting_;
   if (slot.muted && slot.parent == kNoParent) slot.bytes.clear();
@@ -112,7 +109,7 @@ void ReplyQueue::close(Slot& slot) {
   request_bytes_ -= std::exchange(slot.request_bytes, 0);
 }
 
-void ReplyQueue::complete(uint64_t sequence, Instant when) {
+[[gnu::always_inline]] inline void ReplyQueue::complete(uint64_t sequence, Instant when) {
   Slot& slot = at(sequence);
   if (slot.parent != kNoParent) take_part(*at(slot.parent).scatter, slot.bytes, slot.parent);
   close(slot);
@@ -134,13 +131,13 @@ void ReplyQueue::take_part(Gathering& scatter, std::string& bytes, uint64_t pare
   }
 }
 
-void ReplyQueue::drain() {
+[[gnu::always_inline]] inline void ReplyQueue::drain() {
   while (count_ > 0 && at(head_).done) {
     Slot& slot = at(head_);
     if (output_.empty() && slot.bytes.size() > kSlotBytesKept) {
       output_.swap(slot.bytes);
-    } else {
-      output_.append(slot.bytes);
+    } else if (!slot.bytes.empty()) {
+      put_raw(output_, slot.bytes);
     }
     if (!pushes_.empty() && pushes_.begin()->first == head_) [[unlikely]] {
       output_.append(pushes_.begin()->second);
@@ -156,11 +153,12 @@ void ReplyQueue::drain() {
     ++head_;
     --count_;
   }
-  if (count_ == 0 && ring_.size() > kSlotsKept) trim();
+  if (count_ == 0 && slots_ > kSlotsKept) trim();
 }
 
 void ReplyQueue::trim() {
-  std::vector<Slot>().swap(ring_);
+  ring_.reset();
+  slots_ = 0;
   spare_scatters_.clear();
 }
 

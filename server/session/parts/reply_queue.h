@@ -79,13 +79,16 @@ class ReplyQueue {
   uint64_t open(size_t request_bytes);
   // Where the reply of `sequence` may be written at once: the output if nothing is ahead of it. Requires:
   // just opened.
-  std::string& target(uint64_t sequence);
+  std::string& target(uint64_t sequence) {
+    Slot& slot = at(sequence);
+    return sequence == head_ && slot.parent == kNoParent && !slot.muted ? output_ : slot.bytes;
+  }
   // The reply of `sequence` is complete in its target.
   void finish(uint64_t sequence);
   // The reply of `sequence`, from elsewhere. Unknown or answered before: ignored, false.
   bool deliver(uint64_t sequence, std::string_view bytes, Instant when = 0);
   // True until its reply is complete.
-  bool is_open(uint64_t sequence) const;
+  bool is_open(uint64_t sequence) const { return contains(sequence) && !at(sequence).done; }
 
   // A scattered command: a parent slot followed by `parts` part slots (parent + 1 ...). The parent's reply is
   // merged when the last part has come.
@@ -111,8 +114,8 @@ class ReplyQueue {
   };
   static constexpr uint64_t kNoParent = ~uint64_t{0};
 
-  Slot& at(uint64_t sequence) { return ring_[sequence & (ring_.size() - 1)]; }
-  const Slot& at(uint64_t sequence) const { return ring_[sequence & (ring_.size() - 1)]; }
+  Slot& at(uint64_t sequence) { return ring_[(sequence - first_) & (slots_ - 1)]; }
+  const Slot& at(uint64_t sequence) const { return ring_[(sequence - first_) & (slots_ - 1)]; }
   bool contains(uint64_t sequence) const { return sequence - head_ < count_; }
   void grow();
   [[gnu::always_inline]] inline void prefetch(uint64_t sequence) const;
@@ -127,9 +130,11 @@ class ReplyQueue {
   std::string& output_;
   ReplyObserver& observer_;
   bool muted_ = false;
-  std::string unheard_;     // where a muted reply is written
-  std::vector<Slot> ring_;  // a power of two, or empty
-  uint64_t head_ = 0;       // sequence of the oldest slot
+  std::string unheard_;  // where a muted reply is written
+  std::unique_ptr<Slot[]> ring_;
+  size_t slots_ = 0;    // a power of two, or 0
+  uint64_t first_ = 0;  // the sequence in the first slot. An empty ring begins there again: that one is in the cache.
+  uint64_t head_ = 0;   // sequence of the oldest slot
   size_t count_ = 0;
   size_t reply_bytes_ = 0;
   size_t request_bytes_ = 0;
