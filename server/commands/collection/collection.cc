@@ -10,7 +10,6 @@ namespace cairn::server {
 namespace {
 // Every change of an inline collection replicates all of it.
 constexpr size_t kInlineRowsBytesMax = 1024;
-constexpr size_t kUsualNameBytes = 48;
 constexpr uint64_t kFirstPageBytes = 4u << 20;
 // A command runs again for each page that comes from disk, so pages grow.
 constexpr uint64_t kPageGrowth = 4;
@@ -27,8 +26,9 @@ Collection::Collection(Call& call, std::string_view key, Encoding encoding)
     : call_(call), key_(key), encoding_(encoding) {
   KeyAccess access(call.ctx, key);
   key_prefix_bytes_ = access.key_prefix().size();
-  row_key_.reserve(prefix_bytes() + kUsualNameBytes);
-  row_key_ = access.key_prefix();
+  row_key_.resize(std::max(prefix_bytes(), row_key_.capacity()), boost::container::default_init);
+  write_raw(row_key_.data(), access.key_prefix());
+  set_version(0);
   const KeyState state = access.load();
   call.take(state);
   if (state == KeyState::kFound) meta_ = access.meta();
@@ -52,13 +52,15 @@ void Collection::decode() {
 
 void Collection::set_version(uint64_t version) {
   version_ = version;
-  row_key_.resize(key_prefix_bytes_);
-  put_big_u64(row_key_ += static_cast<char>(sharding::RowKind::kCollection), version);
+  write_fixed(write_fixed(&row_key_[key_prefix_bytes_], sharding::RowKind::kCollection), std::byteswap(version));
 }
 
 bool Collection::usable() { return call_.ok() && (!wrong_type() || call_.reject(kWrongType)); }
 
-std::string_view Collection::row_key(std::string_view name) { return row_key_.erase(prefix_bytes()).append(name); }
+[[gnu::always_inline]] inline std::string_view Collection::row_key(std::string_view name) {
+  if (name.data() != row_key_.data() + prefix_bytes()) write_raw(name_room(name.size()), name);
+  return {row_key_.data(), prefix_bytes() + name.size()};
+}
 
 std::string_view Collection::keep(std::string_view bytes) {
   char* const copy = static_cast<char*>(memory_.allocate(bytes.size(), 1));
@@ -235,7 +237,8 @@ void Collection::save(std::string_view header) {
     put_bytes(row, name);
     put_bytes(row, value);
   }
-  call_.ctx.rows.put(row_key_.erase(key_prefix_bytes_) += static_cast<char>(sharding::RowKind::kMeta), row);
+  write_fixed(&row_key_[key_prefix_bytes_], sharding::RowKind::kMeta);
+  call_.ctx.rows.put({row_key_.data(), key_prefix_bytes_ + 1}, row);
   if (!existed) notify(call_.ctx, kNewKeyEvent, "new", key_);
 }
 

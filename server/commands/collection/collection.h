@@ -1,6 +1,7 @@
 // The rows of one list, set, sorted set or stream during one evaluation (docs/internals/formats/collections.md).
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <functional>
 #include <map>
 #include <memory_resource>
@@ -48,6 +49,12 @@ class Collection {
   // A command that opens many keys counts each as work. False: it has to leave the loop.
   bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size()); }
 
+  // Room for a name that the next call takes without a copy. It lasts until that call, of any function.
+  char* name_room(size_t bytes) {
+    const size_t all = prefix_bytes() + bytes;
+    if (all > row_key_.size()) row_key_.resize(std::max(all, row_key_.capacity()), boost::container::default_init);
+    return row_key_.data() + prefix_bytes();
+  }
   // The view lasts until the row is written.
   std::optional<std::string_view> get(std::string_view name);
   // False: rows are missing.
@@ -102,7 +109,8 @@ class Collection {
   const std::string_view key_;
   const Encoding encoding_;
   std::optional<MetaRow> meta_;
-  std::string row_key_;  // scratch; it begins with the prefix of the key, and with kind and version if exploded
+  boost::container::small_vector<char, 128>
+      row_key_;  // scratch; it begins with the prefix of the key, and with kind and version if exploded
   size_t key_prefix_bytes_ = 0;
   std::string_view header_;
   uint64_t version_ = 0;

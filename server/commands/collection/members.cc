@@ -27,7 +27,12 @@ struct Member {
 };
 }  // namespace
 
-std::string member_row(std::string_view member) { return hash_bound(hash32(member)).append(member); }
+std::string member_row(std::string_view member) {
+  std::string row;
+  char* const out = write_raw(extend(row, kMemberAt + member.size()), kMemberPart);
+  write_raw(write_fixed(out, std::byteswap(hash32(member))), member);
+  return row;
+}
 std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
 Interval member_rows() { return names_under(kMemberPart); }
 

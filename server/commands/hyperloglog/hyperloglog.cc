@@ -1,5 +1,6 @@
 // PFADD, PFCOUNT and PFMERGE. A dense sketch is a string in small chunks, so that a change replicates one of them.
 #include <algorithm>
+#include <boost/container/static_vector.hpp>
 
 #include "base/codec.h"
 #include "server/commands/hyperloglog/hyperloglog_commands.h"
@@ -9,13 +10,38 @@
 namespace cairn::server {
 namespace {
 constexpr uint32_t kSketchChunkBytes = 1024;
+constexpr size_t kSketchChunks = (hll::kDenseBytes + kSketchChunkBytes - 1) / kSketchChunkBytes;
+constexpr size_t kLookedAtMax = 4;  // of more elements one probably is new
 constexpr std::string_view kCorruptSketch = "INVALIDOBJ Corrupted HLL object detected";
 
+std::string& sketch_scratch() {
+  static thread_local std::string memory;
+  if (memory.capacity() > 2 * hll::kDenseBytes) std::string().swap(memory);
+  return memory;
+}
+
+// As of a KeyAccess, one is alive at a time on a thread.
 class StoredSketch {
  public:
   StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) { call.take(key_.load()); }
 
   bool exists() const { return key_.found(); }
+
+  // True: the elements change nothing, as in a large sketch they mostly do. It copies no chunk.
+  bool has_seen(Argv elements) {
+    if (!call_.ok() || !in_chunks() || elements.size() > kLookedAtMax) return false;
+    const auto chunk_at = [&](size_t byte) {
+      return call_.ctx.rows.get(chunk_row(key_.meta().version, byte / kSketchChunkBytes)).value;
+    };
+    const std::string_view first = chunk_at(0);
+    if (first.size() != kSketchChunkBytes || !first.starts_with("HYLL") || !hll::is_dense(first)) return false;
+    return std::ranges::all_of(elements, [&](std::string_view element) {
+      const auto seen = hll::Observation::of(element);
+      const size_t at = seen.dense_byte() % kSketchChunkBytes;
+      const std::string_view chunk = chunk_at(seen.dense_byte());
+      return at + 2 <= chunk.size() && hll::dense_register(chunk.substr(at), seen.index) >= seen.value;
+    });
+  }
 
   // These two return false if the command ends.
   bool open() {
@@ -24,8 +50,9 @@ class StoredSketch {
     if (!exists()) {
       bytes = hll::empty_sketch();
     } else if (in_chunks()) {
-      chunks_.resize((hll::kDenseBytes + kSketchChunkBytes - 1) / kSketchChunkBytes);
-      bytes.resize_and_overwrite(hll::kDenseBytes, [](char*, size_t) { return hll::kDenseBytes; });
+      chunks_.resize(kSketchChunks);
+      bytes.clear();
+      extend(bytes, hll::kDenseBytes);
       if (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes)) read(0, bytes.size());
     } else if (call_.take(key_.load_text())) {
       bytes = key_.meta().payload;
@@ -50,7 +77,7 @@ class StoredSketch {
     notify(call_.ctx, kStringEvent, "pfadd", key_.user_key());
   }
 
-  std::string bytes;  // of a sketch in chunks only what was read
+  std::string& bytes = sketch_scratch();  // of a sketch in chunks only what was read
 
  private:
   void write() {
@@ -67,7 +94,7 @@ class StoredSketch {
       if (fresh || (!chunks_[number].empty() && chunks_[number] != chunk(number)))
         call_.ctx.rows.put(chunk_row(version, number), chunk(number));
     }
-    std::string row;
+    std::string& row = value_scratch();
     append_chunked_meta(row, expire_ms, version, bytes.size(), kSketchChunkBytes);
     key_.put_meta(row);  // behind the chunks: it says that they belong to a string
   }
@@ -77,15 +104,16 @@ class StoredSketch {
   std::string_view chunk(size_t number) const {
     return std::string_view(bytes).substr(number * kSketchChunkBytes, kSketchChunkBytes);
   }
-  std::string chunk_row(uint64_t version, size_t number) const {
-    std::string row = sharding::version_prefix(key_.key_prefix(), sharding::RowKind::kChunk, version);
+  std::string_view chunk_row(uint64_t version, size_t number) const {  // in value_scratch()
+    std::string& row = value_scratch();
+    sharding::append_chunk_prefix(row, key_.key_prefix(), version);
     put_big_u32(row, static_cast<uint32_t>(number));
     return row;
   }
 
   Call& call_;
   KeyAccess key_;
-  std::vector<std::string_view> chunks_;  // as they were read
+  boost::container::static_vector<std::string_view, kSketchChunks> chunks_;  // as they were read
 };
 
 struct SketchUnion {
@@ -111,6 +139,7 @@ bool unite_sketches(Call& call, SketchUnion& united) {
 
 void run_pfadd(Call& call) {
   StoredSketch sketch(call, call.argv[1]);
+  if (sketch.has_seen(call.argv.subspan(2))) return call.count(0);
   if (!sketch.open()) return;
   bool changed = !sketch.exists();
   for (const std::string_view element : call.argv.subspan(2)) {

@@ -61,12 +61,6 @@ void join_runs(std::string& sketch, size_t offset) {
   }
 }
 
-// `bytes` begin at the register's dense_byte().
-uint8_t dense_register(std::string_view bytes, size_t index) {
-  const unsigned both = bytes.size() > 1 ? get_fixed<uint16_t>(bytes.data()) : static_cast<uint8_t>(bytes[0]);
-  return (both >> (index * 6 % 8)) % 64;
-}
-
 bool observe_dense(std::string& sketch, Observation seen) {
   const size_t at = seen.dense_byte();
   const uint8_t before = dense_register(std::string_view(sketch).substr(at), seen.index);
@@ -99,6 +93,11 @@ double tau(double share) {
   return sum / 3;
 }
 }  // namespace
+
+uint8_t dense_register(std::string_view bytes, size_t index) {
+  const unsigned both = bytes.size() > 1 ? get_fixed<uint16_t>(bytes.data()) : static_cast<uint8_t>(bytes[0]);
+  return (both >> (index * 6 % 8)) % 64;
+}
 
 Observation Observation::of(std::string_view element) {
   const uint64_t hash = murmur(element);

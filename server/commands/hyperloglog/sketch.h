@@ -27,6 +27,8 @@ struct Observation {
   size_t dense_byte() const { return kHeaderBytes + index * 6 / 8; }  // the register may go on in the next one
 };
 
+uint8_t dense_register(std::string_view bytes, size_t index);  // `bytes` begin at its dense_byte()
+
 std::string empty_sketch();
 bool is_sketch(std::string_view bytes);
 inline bool is_dense(std::string_view head) { return head[4] == 0; }

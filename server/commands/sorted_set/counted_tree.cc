@@ -23,8 +23,17 @@ std::string_view separator(std::string_view below, std::string_view key) {
   return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, below).in1 - key.begin()) + 1);
 }
 
-std::vector<TreeEntry> toggled(const TreeNode& leaf, std::span<const std::string> keys) {
-  std::vector<TreeEntry> after;
+// The search would wait for one line after another.
+void prefetch_lines(std::string_view row) {
+  constexpr size_t kCacheLine = 64, kBytesMax = 1024;
+  for (size_t at = 0; at < std::min(row.size() + kCacheLine, kBytesMax); at += kCacheLine)
+    __builtin_prefetch(row.data() + std::min(at, row.size()));
+}
+
+std::span<const TreeEntry> span_of(const TreeEntries& entries) { return {entries.data(), entries.size()}; }
+
+TreeEntries toggled(const TreeNode& leaf, std::span<const std::string> keys) {
+  TreeEntries after;
   after.reserve(leaf.size() + keys.size());
   size_t next = 0;
   for (const std::string& key : keys) {
@@ -57,28 +66,36 @@ struct Stretch {
 };
 }  // namespace
 
-std::string CountedTree::node_row(char part, size_t level, std::string_view name) const {
-  std::string row = prefix_;
-  row += part;
-  row += static_cast<char>(level);
-  row += name;
-  return row;
+// For the next call of the collection.
+[[gnu::always_inline]] inline std::string_view CountedTree::node_row(char part, size_t level, std::string_view name) {
+  char* const row = rows_.name_room(prefix_.size() + 2 + name.size());
+  char* const out = prefix_.empty() ? row : write_raw(row, prefix_);
+  char* const end = write_fixed(write_fixed(out, part), static_cast<char>(level));
+  return {row, name.empty() ? end : write_raw(end, name)};
 }
 
 void CountedTree::clear() {
   shape_ = {};
   toggled_.clear();
+  path_.clear();
 }
 
 // Empty if its rows are missing. Each node is checked against the count that its parent has for it.
 TreeNode CountedTree::load(size_t level, Entry node) {
   if (node.count == 0) return {};
+  const size_t depth = shape_.height - level;
+  if (depth < path_.size() && path_[depth].name == node.key) return path_[depth].node;
   const auto keys = rows_.get(node_row(kKeysPart, level, node.key));
+  if (keys && depth > 1) prefetch_lines(*keys);
   const auto counts = level == 0 ? "" : rows_.get(node_row(kCountsPart, level, node.key));
   const TreeNode loaded = keys && counts ? TreeNode(*keys, *counts) : TreeNode();
-  if (loaded.count_before(loaded.size()) == node.count) return loaded;
-  rows_.call().refuse(kCorruptRow);
-  return {};
+  if (loaded.count_before(loaded.size()) != node.count) {
+    rows_.call().refuse(kCorruptRow);
+    return {};
+  }
+  if (depth < path_.size()) path_[depth] = {node.key, loaded};
+  if (depth == path_.size()) path_.push_back({node.key, loaded});
+  return loaded;
 }
 
 uint64_t CountedTree::rank(std::string_view key) {
@@ -129,10 +146,11 @@ bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& v
 
 void CountedTree::write() {
   if (!rows_.call().ok() || toggled_.empty()) return;
-  std::ranges::sort(toggled_);
+  if (toggled_.size() > 1) std::sort(toggled_.begin(), toggled_.end());
   Entries top;
-  change(shape_.height, root(), toggled_, top);
-  while (top.size() > 1) store(++shape_.height, {}, std::exchange(top, {}), {}, top);
+  change(shape_.height, root(), {toggled_.data(), toggled_.size()}, top);
+  path_.clear();
+  while (top.size() > 1) store(++shape_.height, {}, span_of(std::exchange(top, {})), {}, top);
   shape_ = top.empty() ? Shape() : Shape{top[0].count, shape_.height};
   toggled_.clear();
 }
@@ -141,6 +159,7 @@ void CountedTree::write() {
 void CountedTree::change(size_t level, Entry entry, Keys keys, Entries& replacement) {
   const TreeNode node = load(level, entry);
   if (node.size() == 0 && entry.count > 0) return;
+  if (level == 0 && toggle_in_leaf(entry, node, keys)) return replacement.push_back(entry);
   Entries after;
   if (level == 0) {
     after = toggled(node, keys);
@@ -148,7 +167,29 @@ void CountedTree::change(size_t level, Entry entry, Keys keys, Entries& replacem
     return replacement.push_back(entry);
   }
   if (rows_.call().ok())
-    after.empty() ? remove_node(level, entry.key) : store(level, entry.key, after, node, replacement);
+    after.empty() ? remove_node(level, entry.key) : store(level, entry.key, span_of(after), node, replacement);
+}
+
+// True: one key has come or gone, or has taken the place of another one, and the leaf neither splits nor goes. That is
+// written, and `entry` has the count.
+bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) {
+  if (keys.size() > 2 || leaf.size() == 0 || keys.front().empty() || !rows_.call().ok()) return false;
+  const size_t from = leaf.lower_bound(keys.front());
+  const auto is_there = [&](const std::string& key) { return from < leaf.size() && leaf.key(from) == key; };
+  std::string_view added = keys.front();
+  const bool removes = is_there(keys.front()) || is_there(keys.back());
+  if (is_there(keys.front())) added = keys.size() == 2 ? std::string_view(keys.back()) : std::string_view();
+  if (keys.size() == 2) {
+    const bool stays_in_place = from + 1 >= leaf.size() || added < leaf.key(from + 1);
+    if (!removes || keys.front() == keys.back() || !stays_in_place) return false;
+  }
+  const size_t to = from + (removes ? 1 : 0), size = leaf.size() - (to - from) + (added.empty() ? 0 : 1);
+  const size_t bytes = leaf.keys(0, from).size() + added.size() + leaf.keys(to, leaf.size()).size();
+  std::string& row = value_scratch();
+  if (size == 0 || size > kFanOut || bytes > kLeafBytes || !leaf.write_keys_with(from, to, added, row)) return false;
+  rows_.put(node_row(kKeysPart, 0, entry.key), row);
+  entry.count = size;
+  return true;
 }
 
 // True: only the count of one child has changed, as it mostly is. That is written, and `entry` has it.
@@ -162,12 +203,13 @@ bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& no
     const Keys taken(keys.begin(),
                      above == node.size() ? keys.end() : std::lower_bound(keys.begin(), keys.end(), node.key(above)));
     change(level - 1, child, taken, made);
+    path_.resize(std::min<size_t>(path_.size(), shape_.height - level + 1));  // their rows are written
     if (above > 0 && taken.size() == all && made.size() == 1) {
       const uint64_t more = made[0].count - child.count;
       if (more == 0) return true;
       std::string& row = value_scratch();
-      TreeNode::write_counts(node.size(), entry.count += more, row,
-                             [&](size_t i) { return node.count_before(i + 1) + (i + 1 < above ? 0 : more); });
+      node.write_counts_with(above - 1, more, row);
+      entry.count += more;
       rows_.put(node_row(kCountsPart, level, entry.key), row);
       return true;
     }

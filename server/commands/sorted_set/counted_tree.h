@@ -48,12 +48,13 @@ class CountedTree {
 
  private:
   using Entry = TreeEntry;
-  using Entries = std::vector<Entry>;
+  using Entries = TreeEntries;
   using Keys = std::span<const std::string>;
 
   Entry root() const { return {{}, shape_.keys}; }
-  std::string node_row(char part, size_t level, std::string_view name) const;
+  std::string_view node_row(char part, size_t level, std::string_view name);
   TreeNode load(size_t level, Entry node);
+  bool toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys);
   bool walk_node(size_t level, Entry entry, Walk& how, const Visit& visit);
   void change(size_t level, Entry entry, Keys keys, Entries& replacement);
   bool change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after);
@@ -65,7 +66,13 @@ class CountedTree {
   Collection& rows_;
   const std::string prefix_;
   Shape shape_;  // of the rows
-  std::vector<std::string> toggled_;
+  boost::container::small_vector<std::string, 2> toggled_;
+  // The node of each level that was loaded last, until rows are written: a change mostly follows a walk.
+  struct Loaded {
+    std::string_view name;
+    TreeNode node;
+  };
+  boost::container::small_vector<Loaded, 5> path_;
 };
 
 }  // namespace cairn::server

@@ -136,7 +136,7 @@ bool is_stray(std::string_view key, const RangeQuery& query) {
          (precedes(member_of(key), query.min, End::kLow) || !precedes(member_of(key), query.max, End::kHigh));
 }
 
-void visit_range(SortedSet& set, const RangeQuery& query, const std::function<bool(std::string_view)>& visit) {
+void visit_range(SortedSet& set, const RangeQuery& query, const auto& visit) {
   // Negative numbers become huge: such an offset leaves nothing, and such a limit is none.
   Slice slice{static_cast<uint64_t>(query.offset), static_cast<uint64_t>(query.limit)};
   if (query.by == By::kRank) slice = slice_of(query.start, query.stop, set.size());

@@ -13,13 +13,20 @@ namespace cairn::server {
 namespace {
 constexpr uint64_t kSignBit = uint64_t{1} << 63;
 constexpr uint64_t kErasedOneByOne = 64;
+
+using ScoreText = std::array<char, 32>;
+std::string_view print_score(double score, ScoreText& text) {
+  if (score != 0 && std::fabs(score) < 0x1p52 && score == static_cast<double>(static_cast<int64_t>(score)))
+    return {text.data(), std::to_chars(text.begin(), text.end(), static_cast<int64_t>(score)).ptr};
+  return {text.data(), std::to_chars(text.begin(), text.end(), score, std::chars_format::general, 17).ptr};
+}
 }  // namespace
 
 std::string order_key(double score, std::string_view member) {
   const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
   std::string key;
-  put_big_u64(key, (bits & kSignBit) != 0 ? ~bits : bits | kSignBit);
-  key += member;
+  const uint64_t ordered = (bits & kSignBit) != 0 ? ~bits : bits | kSignBit;
+  write_raw(write_fixed(extend(key, sizeof ordered + member.size()), std::byteswap(ordered)), member);
   return key;
 }
 
@@ -41,10 +48,13 @@ bool parse_score(std::string_view text, double& score) {
 }
 
 std::string score_text(double score) {
-  if (score != 0 && std::fabs(score) < 0x1p52 && score == std::trunc(score))
-    return std::to_string(static_cast<int64_t>(score));
-  char text[32];
-  return {text, std::to_chars(text, std::end(text), score, std::chars_format::general, 17).ptr};
+  ScoreText text;
+  return std::string(print_score(score, text));
+}
+
+void write_score(RespWriter& reply, double score) {
+  ScoreText text;
+  write_double(reply, print_score(score, text));
 }
 
 void write_double(RespWriter& reply, std::string_view text) {

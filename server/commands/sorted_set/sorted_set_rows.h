@@ -18,7 +18,7 @@ inline std::string_view member_of(std::string_view order_key) { return order_key
 bool parse_score(std::string_view text, double& score);
 std::string score_text(double score);
 void write_double(RespWriter& reply, std::string_view text);
-inline void write_score(RespWriter& reply, double score) { write_double(reply, score_text(score)); }
+void write_score(RespWriter& reply, double score);
 
 enum class Scores : uint8_t { kWithout, kFlat, kPaired };
 // What WITHSCORES means in the protocol of the call.

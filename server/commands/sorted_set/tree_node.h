@@ -6,7 +6,7 @@
 #pragma once
 
 #include <algorithm>
-#include <ranges>
+#include <boost/container/small_vector.hpp>
 #include <span>
 #include <string>
 #include <vector>
@@ -20,6 +20,8 @@ struct TreeEntry {
   std::string_view key;
   uint64_t count = 1;
 };
+
+using TreeEntries = boost::container::small_vector<TreeEntry, 4>;
 
 // Points into the rows. If they are malformed, it is empty or has wrong entries.
 class TreeNode {
@@ -36,25 +38,32 @@ class TreeNode {
 
   size_t size() const { return size_; }
   uint64_t count_before(size_t index) const { return sums_.width == 0 ? index : sums_.before(index); }
-  std::string_view key(size_t index) const {
-    const size_t end = std::min(ends_.before(index + 1), keys_.size()), start = std::min(ends_.before(index), end);
-    return {keys_.data() + start, end - start};
-  }
+  std::string_view key(size_t index) const { return keys(index, index + 1); }
   TreeEntry operator[](size_t index) const { return {key(index), count_before(index + 1) - count_before(index)}; }
-  void append_to(std::vector<TreeEntry>& entries, size_t from, size_t to) const {
+  void append_to(TreeEntries& entries, size_t from, size_t to) const {
     for (; from < to; ++from) entries.push_back((*this)[from]);
+  }
+  // The keys from `from` to `to` lie together.
+  [[gnu::always_inline]] std::string_view keys(size_t from, size_t to) const {
+    const size_t end = std::min(ends_.before(to), keys_.size()), start = std::min(ends_.before(from), end);
+    return {keys_.data() + start, end - start};
   }
 
   // The first index for which `passed(index)` is false.
   template <class Passed>
   size_t search(Passed passed) const {
-    return *std::ranges::partition_point(std::views::iota(size_t{0}, size_), passed);
+    size_t low = 0;
+    for (size_t high = size_; low < high;) {
+      const size_t middle = (low + high) / 2;
+      passed(middle) ? low = middle + 1 : high = middle;
+    }
+    return low;
   }
   size_t lower_bound(std::string_view bound) const {
-    return search([&](size_t i) { return key(i) < bound; });
+    return search([&, head = head_of(bound)](size_t i) { return compare(i, bound, head) < 0; });
   }
   size_t upper_bound(std::string_view bound) const {
-    return search([&](size_t i) { return key(i) <= bound; });
+    return search([&, head = head_of(bound)](size_t i) { return compare(i, bound, head) <= 0; });
   }
 
   // These append a row.
@@ -63,7 +72,31 @@ class TreeNode {
     for (const TreeEntry& entry : entries) bytes += entry.key.size();
     put_u8(row, static_cast<uint8_t>(entries.size()));
     Numbers::write(entries.size(), bytes, row, [&](size_t i) { return end += entries[i].key.size(); });
-    for (const TreeEntry& entry : entries) row += entry.key;
+    char* out = extend(row, bytes);
+    for (const TreeEntry& entry : entries) out = write_raw(out, entry.key);
+  }
+  // The keys row with `key` in the place of the entries from `from` to `to`; without one if it is empty. False: the
+  // row would need other numbers, and nothing is written.
+  bool write_keys_with(size_t from, size_t to, std::string_view key, std::string& row) const {
+    const std::string_view front = keys(0, from), back = keys(to, size_);
+    const size_t size = size_ - (to - from) + (key.empty() ? 0 : 1), bytes = front.size() + key.size() + back.size();
+    if (ends_.width != sizeof(uint16_t) || bytes > UINT16_MAX) return false;
+    char* out = write_fixed(extend(row, 2 + size * sizeof(uint16_t) + bytes), static_cast<uint8_t>(size));
+    out = write_raw(write_fixed(out, uint8_t{sizeof(uint16_t)}), {ends_.bytes, from * sizeof(uint16_t)});
+    if (!key.empty()) out = write_fixed(out, static_cast<uint16_t>(front.size() + key.size()));
+    out = ends_.write_raised<uint16_t>(out, to, size_, front.size() + key.size() - ends_.before(to));
+    write_raw(write_raw(write_raw(out, front), key), back);
+    return true;
+  }
+  // The counts row after the child `index` has got `more` keys, modulo 2^64.
+  void write_counts_with(size_t index, uint64_t more, std::string& row) const {
+    const uint64_t total = count_before(size_) + more;
+    if (Numbers::width_for(total) != sums_.width || sums_.width == sizeof(uint64_t))
+      return write_counts(size_, total, row, [&](size_t i) { return count_before(i + 1) + (i < index ? 0 : more); });
+    char* out = write_fixed(extend(row, 1 + size_ * sums_.width), static_cast<uint8_t>(sums_.width));
+    out = write_raw(out, {sums_.bytes, index * sums_.width});
+    sums_.width == sizeof(uint16_t) ? sums_.write_raised<uint16_t>(out, index, size_, more)
+                                    : sums_.write_raised<uint32_t>(out, index, size_, more);
   }
   // `sum(index)` is called in order, and gives count_before(index + 1).
   template <class Sum>
@@ -72,18 +105,45 @@ class TreeNode {
   }
 
  private:
+  // The first eight bytes as a number, with zeros behind a shorter key. They are the score, so they mostly decide.
+  static uint64_t head_of(std::string_view key) {
+    uint64_t head = 0;
+    for (size_t i = 0; i < sizeof head && key.size() < sizeof head; ++i)
+      head = head << 8U | (i < key.size() ? static_cast<uint8_t>(key[i]) : 0U);
+    return key.size() < sizeof head ? head : get_big_u64(key.data());
+  }
+  int compare(size_t index, std::string_view bound, uint64_t bound_head) const {
+    const std::string_view own = key(index);
+    if (static_cast<size_t>(keys_.end() - own.begin()) < sizeof bound_head) return own.compare(bound);
+    uint64_t head = get_big_u64(own.data());
+    if (own.size() < sizeof head) head &= ~(~uint64_t{0} >> (8 * own.size()));
+    return head == bound_head ? own.compare(bound) : head < bound_head ? -1 : 1;
+  }
+
   struct Numbers {
     size_t width = 0;
     const char* bytes = nullptr;
 
-    static Numbers read(Decoder& in, size_t size) {
+    [[gnu::always_inline]] static Numbers read(Decoder& in, size_t size) {
       const size_t width = in.u8();
       if (width != 2 && width != 4 && width != 8) in.fail();
       return {width, in.raw(size * width).data()};
     }
+    static size_t width_for(uint64_t highest) { return highest <= UINT16_MAX ? 2 : highest <= UINT32_MAX ? 4 : 8; }
+    // Those from `from` to `to`, each higher by `more`.
+    template <class Narrow>
+    char* write_raised(char* out, size_t from, size_t to, uint64_t more) const {
+      using Several [[gnu::vector_size(16)]] = Narrow;
+      const char* in = bytes + from * sizeof(Narrow);
+      const char* const end = bytes + to * sizeof(Narrow);
+      for (; in + sizeof(Several) <= end; in += sizeof(Several))
+        out = write_fixed(out, get_fixed<Several>(in) + static_cast<Narrow>(more));
+      for (; in < end; in += sizeof(Narrow)) out = write_fixed(out, static_cast<Narrow>(get_fixed<Narrow>(in) + more));
+      return out;
+    }
     template <class Number>
     static void write(size_t size, uint64_t highest, std::string& row, Number number) {
-      const size_t width = highest <= UINT16_MAX ? 2 : highest <= UINT32_MAX ? 4 : 8, start = row.size() + 1;
+      const size_t width = width_for(highest), start = row.size() + 1;
       put_u8(row, static_cast<uint8_t>(width));
       char* out = &row.append(size * width + sizeof(uint64_t), '\0')[start];
       for (size_t i = 0; i < size; ++i, out += width) {

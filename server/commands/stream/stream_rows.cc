@@ -41,6 +41,7 @@ Stream::Stream(Call& call, std::string_view key) : rows(call, key, Encoding::kSt
 
 void Stream::save() {
   std::string header;
+  header.reserve(3 * 2 * sizeof(uint64_t) + 4 * kVarintBytesMax);
   for (const StreamId id : {first_, last_, highest_deleted}) put_id(header, id);
   for (const uint64_t number : {added, groups, groups_made, generation_}) put_varint(header, number);
   rows.save(header);
