@@ -6,6 +6,7 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
+#include <atomic>
 #include <utility>
 
 #include "base/checksum.h"
@@ -16,6 +17,7 @@ namespace {
 
 constexpr uint32_t kMagic = 0x324E5243;  // "CRN2"
 constexpr size_t kProofBytes = 32;
+constexpr size_t kSmallFrameBytes = 256;
 constexpr uint8_t kContinues = 0x80;  // in the byte of the channel
 // Far above what is sent there: a heartbeat names nodes, joining sends and lists addresses.
 constexpr uint64_t kLinkFrameBytesMax = 64u << 10;
@@ -134,15 +136,14 @@ uint64_t frame_bytes_max(uint8_t channel) {
 }
 
 void append_frame_header(std::string& out, std::string_view payload) {
-  const size_t start = out.size();
-  put_u32(out, static_cast<uint32_t>(payload.size()));
-  put_u32(out, crc32c(payload));
-  put_u32(out, crc32c(std::string_view(out).substr(start)));
+  char* const header = extend(out, kFrameHeaderBytes);
+  char* const end = write_fixed(write_fixed(header, static_cast<uint32_t>(payload.size())), crc32c(payload));
+  write_fixed(end, crc32c({header, end}));
 }
 
 void append_frame(std::string& out, std::string_view payload) {
   append_frame_header(out, payload);
-  out.append(payload);
+  put_raw(out, payload);
 }
 
 Result<FrameHeader> read_frame_header(std::string_view bytes, uint64_t payload_max) {
@@ -167,6 +168,15 @@ std::optional<SharedBytes> FrameReader::fail(const Error& error) {
   return std::nullopt;
 }
 
+// Forwarded commands and their replies are done with before the next frame is read.
+SharedBytes FrameReader::small_frame(std::string_view payload) {
+  if (small_.use_count() != 1) small_ = std::make_shared<std::string>();
+  std::atomic_thread_fence(std::memory_order_acquire);  // behind the last holder
+  small_->clear();
+  put_raw(*small_, payload);
+  return SharedBytes(small_);
+}
+
 std::optional<SharedBytes> FrameReader::next() {
   if (failed()) return std::nullopt;
   if (large_) {
@@ -183,7 +193,7 @@ std::optional<SharedBytes> FrameReader::next() {
       const std::string_view payload = rest.substr(kFrameHeaderBytes, header->length);
       if (const auto checked = check_frame_payload(*header, payload); !checked) return fail(checked.error());
       at_ += kFrameHeaderBytes + payload.size();
-      SharedBytes frame{std::string(payload)};
+      SharedBytes frame = payload.size() <= kSmallFrameBytes ? small_frame(payload) : SharedBytes(std::string(payload));
       if (at_ == buffer_.size()) {
         buffer_.clear();
         at_ = 0;

@@ -99,12 +99,14 @@ class FrameReader {
 
  private:
   std::optional<SharedBytes> fail(const Error& error);
+  SharedBytes small_frame(std::string_view payload);
 
   uint64_t payload_max_;
   std::string buffer_;
   size_t at_ = 0;
   std::optional<FrameHeader> large_;  // of the frame that comes first: it is collected apart, and copied once
   std::string payload_;
+  std::shared_ptr<std::string> small_;  // of the last small frame; the next one takes it if nobody holds it
   std::string error_;
 };
 

@@ -1,8 +1,8 @@
 #include "server/cluster/forward/forwarding.h"
 
 #include <algorithm>
+#include <ranges>
 
-#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
@@ -45,6 +45,13 @@ constexpr std::string_view kPassedBy =
     "-CLUSTERDOWN the leader of the range was lost, and later writes of the connection may have been applied; the "
     "command was not applied\r\n";
 
+constexpr size_t kSpareStreamsMax = 1024;
+constexpr size_t kArgumentsKept = 1024;
+
+auto each_of(auto& items) {
+  return items | std::views::transform([](const auto& item) -> auto& { return *item; });
+}
+
 bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
 
 // A few words can make a healthy leader work for long: a script, or a write of a whole collection.
@@ -56,45 +63,65 @@ Duration longest_work(const CommandSpec& spec) {
 }
 }  // namespace
 
-Forwarding::Item& Forwarding::insert(const Key& key, const CommandCall& call, Instant deadline) {
-  const auto [found, begins] = streams_.try_emplace(key);
-  Stream& stream = found->second;
-  if (begins) stream.epoch = ++last_epoch_;
+Forwarding::Streams::iterator Forwarding::open_stream(const Key& key) {
+  auto at = streams_.lower_bound(key);
+  if (at != streams_.end() && at->first == key) return at;
+  if (spare_streams_.empty()) {
+    at = streams_.try_emplace(at, key);
+  } else {
+    spare_streams_.back().key() = key;
+    at = streams_.insert(at, std::move(spare_streams_.back()));
+    spare_streams_.pop_back();
+  }
+  at->second.epoch = ++last_epoch_;
+  return at;
+}
+
+void Forwarding::end_stream(Streams::iterator at) {
+  ++streams_ended_;
+  Streams::node_type ended = streams_.extract(at);
+  Stream& stream = ended.mapped();
+  if (spare_streams_.size() == kSpareStreamsMax || !stream.items.empty()) return;
+  stream.sent = stream.heard = 0;
+  stream.pumping = stream.refused = stream.reads = false;
+  spare_streams_.push_back(std::move(ended));
+}
+
+Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, Instant deadline) {
   // A replica may hand a command back while later ones wait here.
-  const auto is_later = [&](const Item& other) {
-    const ReplyTarget& target = other.command.target();
-    return other.request == 0 && target.kind == ReplyTarget::Kind::kSession && target.kind == call.target.kind &&
+  const auto is_later = [&](const std::unique_ptr<Item>& other) {
+    const ReplyTarget& target = other->command.target();
+    return other->request == 0 && target.kind == ReplyTarget::Kind::kSession && target.kind == call.target.kind &&
            target.sequence > call.target.sequence;
   };
-  Item& item = *stream.items.emplace(std::find_if_not(stream.items.rbegin(), stream.items.rend(), is_later).base());
-  item.command = OwnedCommand(call);
-  item.deadline = std::min(deadline, loop_.now() + wait_for_leader_);
-  return item;
+  auto made = std::make_unique<Item>(call, std::min(deadline, loop_.now() + wait_for_leader_));
+  Items& items = stream.items;
+  if (items.empty() || !is_later(items.back())) return *items.emplace_back(std::move(made));
+  return **items.insert(std::find_if_not(items.rbegin(), items.rend(), is_later).base(), std::move(made));
 }
 
 void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
-  insert({session, range}, call, deadline);
+  const auto at = open_stream({session, range});
+  insert(at->second, call, deadline);
   ++waiting_;
-  pump({session, range});
+  pump(at);
 }
 
 void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall& call, const Doubt& doubt,
                              std::string reply, Instant deadline) {
-  const Key key{session, range};
-  Item& item = insert(key, call, deadline);
+  const auto at = open_stream({session, range});
+  Stream& stream = at->second;
+  Item& item = insert(stream, call, deadline);
   item.range = range;
   item.request = next_request_++;
-  requests_[item.request] = key;
-  Stream& stream = streams_.at(key);
+  requests_[item.request] = {at, &item};
   ++stream.sent;
   inquire(stream, item, doubt, std::move(reply));
 }
 
 void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
   if (closed(session)) return host_.deliver(call.target, kWithdrawn);
-  Item& item = unrouted_[session].emplace_back();
-  item.command = OwnedCommand(call);
-  item.deadline = loop_.now() + wait_for_leader_;
+  unrouted_[session].emplace_back(call, loop_.now() + wait_for_leader_);
   ++waiting_;
   pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
 }
@@ -154,11 +181,15 @@ void Forwarding::expire_unrouted() {
   }
 }
 
-// Sends or runs what can go, in order. Items that were sent form a prefix unless something was refused.
 void Forwarding::pump(const Key& key) {
-  const auto found = streams_.find(key);
-  if (found == streams_.end() || found->second.pumping) return;
-  Stream& stream = found->second;
+  if (const auto found = streams_.find(key); found != streams_.end()) pump(found);
+}
+
+// Sends or runs what can go, in order. Items that were sent form a prefix unless something was refused.
+void Forwarding::pump(Streams::iterator at) {
+  const Key key = at->first;
+  Stream& stream = at->second;
+  if (stream.pumping) return;
   if (stream.refused) {
     if (stream.sent > 0) return;
     if (closed(key.first)) return withdraw(key);
@@ -166,41 +197,42 @@ void Forwarding::pump(const Key& key) {
     stream.epoch = ++last_epoch_;
   }
   stream.pumping = true;
-  std::vector<std::string_view> argv;
-  while (!stream.refused && stream.sent < stream.items.size() && !follows_script(stream.items[stream.sent])) {
-    const auto [kind, range] = host_.destination(stream.items[stream.sent].command, key.second);
+  while (!stream.refused && stream.sent < stream.items.size()) {
+    Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
+    if (follows_script(next)) break;
+    const auto [kind, range] = host_.destination(next.command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
-    const bool passed_by = stream.items[stream.sent].doubted && stream.items[stream.sent].overtaken;
+    const bool passed_by = next.doubted && next.overtaken;
     const bool gone = kind != Destination::Kind::kRange || passed_by;
     const bool here = gone || host_.leads(range);
-    if (here ? stream.sent > 0 : !may_send(range, stream)) break;  // earlier ones are still away
-    if (follows_read(stream) && !CAIRN_PLANTED("write-passes-read")) break;
-    std::string frame = here ? std::string() : encode(key, stream, argv);
-    if (!here && frame.size() <= kFrameBytesMax - kRelayHeaderMax && argv.size() <= kForwardArgumentsMax) {
-      send_next(key, stream, std::move(frame));
+    if (here ? stream.sent > 0 : !may_send(range, stream, next)) break;  // earlier ones are still away
+    if (follows_read(stream, next) && !CAIRN_PLANTED("write-passes-read")) break;
+    if (std::string frame = here ? std::string() : encode(key.first, stream, next); !frame.empty()) {
+      send_next(at, next, std::move(frame));
       continue;
     }
-    const auto next = stream.items.begin() + static_cast<std::ptrdiff_t>(stream.sent);
-    const Item item = std::move(*next);
-    stream.items.erase(next);
+    const std::unique_ptr<Item> item = std::move(stream.items[stream.sent]);
+    stream.items.erase(stream.items.begin() + static_cast<std::ptrdiff_t>(stream.sent));
     --waiting_;
+    const uint64_t epoch = stream.epoch;
+    std::vector<std::string_view> argv;
     std::string reply;
     if (passed_by) {
-      host_.deliver(item.command.target(), kPassedBy);
+      host_.deliver(item->command.target(), kPassedBy);
     } else if (gone) {
-      host_.deliver(item.command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
+      host_.deliver(item->command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
     } else if (!here) {
-      host_.deliver(item.command.target(), kTooLong);
-    } else if (host_.execute_here(range, item.command.call(argv), reply)) {
-      host_.deliver(item.command.target(), reply);
+      host_.deliver(item->command.target(), kTooLong);
+    } else if (host_.execute_here(range, item->command.call(argv), reply)) {
+      host_.deliver(item->command.target(), reply);
     }
     // Delivering may have ended the connection, and with it this stream.
     const auto still = streams_.find(key);
-    if (still == streams_.end() || &still->second != &stream) return;
+    if (still == streams_.end() || still->second.epoch != epoch) return;
   }
   stream.pumping = false;
   if (stream.items.empty()) {
-    streams_.erase(key);
+    end_stream(at);
     if (outdated_.contains(key)) pump_later(0);
   } else if (stream.sent == 0 && closed(key.first)) {
     withdraw(key);
@@ -210,11 +242,11 @@ void Forwarding::pump(const Key& key) {
 // Nothing of the stream is under way, and its client has closed the connection.
 void Forwarding::withdraw(const Key& key) {
   const auto found = streams_.find(key);
-  const std::deque<Item> items = std::move(found->second.items);
-  streams_.erase(found);
+  const Items items = std::exchange(found->second.items, {});
+  end_stream(found);
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
-  for (const Item& item : items) host_.deliver(item.command.target(), kWithdrawn);
+  for (const auto& item : items) host_.deliver(item->command.target(), kWithdrawn);
 }
 
 bool Forwarding::follows_script(const Item& item) const {
@@ -224,14 +256,13 @@ bool Forwarding::follows_script(const Item& item) const {
   return script != scripts_.end() && script->first == target.id && script->second < target.sequence;
 }
 
-// True: the next item is a write, and a read of one of its keys has no answer yet.
-bool Forwarding::follows_read(Stream& stream) {
+// True: `next` is a write, and a read of one of its keys has no answer yet.
+bool Forwarding::follows_read(Stream& stream, Item& next) {
   if (stream.sent == 0) stream.reads = false;
-  Item& next = stream.items[stream.sent];
   if (!stream.reads || !is_write(next.command)) return false;
   stream.reads = false;
   for (size_t at = stream.sent; at-- > 0;) {
-    Item& earlier = stream.items[at];
+    Item& earlier = *stream.items[at];
     if (is_write(earlier.command)) continue;
     stream.reads = true;
     if (earlier.prints().may_share(next.prints())) return true;
@@ -240,15 +271,14 @@ bool Forwarding::follows_read(Stream& stream) {
 }
 
 // False: no leader is known, or it is another one than what was sent before went to.
-bool Forwarding::may_send(RangeId range, Stream& stream) {
+bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   const NodeId leader = host_.leader_of(range);
   if (leader.value == 0) {
     pump_later(kRetry);
     return false;
   }
-  Item& item = stream.items[stream.sent];
   const NodeId hop = relay_.hop_to(leader);
-  const Item& first = stream.items.front();
+  const Item& first = *stream.items.front();
   // Wait for the answers of the former leader, and for what takes another way. A large command travels alone.
   if (stream.sent > 0 &&
       (first.range != range || first.peer != leader || first.hop != hop || first.large() || item.large()))
@@ -260,50 +290,49 @@ bool Forwarding::may_send(RangeId range, Stream& stream) {
   return true;
 }
 
-std::string Forwarding::encode(const Key& key, const Stream& stream, std::vector<std::string_view>& argv) const {
-  const CommandCall call = stream.items[stream.sent].command.call(argv);
-  ForwardFrame frame;
-  frame.request = next_request_;
-  frame.range = stream.items[stream.sent].range;
-  frame.session = key.first;
-  frame.epoch = stream.epoch;
-  frame.proto = call.proto;
-  frame.slot = call.place.slot;
-  frame.database = call.place.database;
-  frame.consistency = call.target.consistency;
-  if (const auto& log = stream.items[stream.sent].log) frame.terms = {log->term, log->commit, floor_};
-  frame.argv.assign(call.argv.begin(), call.argv.end());
-  return frame.encode();
+std::string Forwarding::encode(uint64_t session, const Stream& stream, const Item& item) {
+  const CommandCall call = item.command.call(frame_.argv);
+  if (call.argv.data() != frame_.argv.data()) frame_.argv.assign(call.argv.begin(), call.argv.end());
+  frame_.request = next_request_;
+  frame_.range = item.range;
+  frame_.session = session;
+  frame_.epoch = stream.epoch;
+  frame_.proto = call.proto;
+  frame_.slot = call.place.slot;
+  frame_.database = call.place.database;
+  frame_.consistency = call.target.consistency;
+  frame_.terms.reset();
+  if (item.log) frame_.terms = {item.log->term, item.log->commit, floor_};
+  std::string frame = frame_.encode();
+  const bool fits = frame.size() <= kFrameBytesMax - kRelayHeaderMax && frame_.argv.size() <= kForwardArgumentsMax;
+  if (frame_.argv.capacity() > kArgumentsKept) frame_.argv = std::vector<std::string_view>();
+  if (!fits) frame = std::string();
+  return frame;
 }
 
-void Forwarding::send_next(const Key& key, Stream& stream, std::string frame) {
-  Item& item = stream.items[stream.sent++];
+void Forwarding::send_next(Streams::iterator at, Item& item, std::string frame) {
+  const uint64_t session = at->first.first;
+  Stream& stream = at->second;
+  ++stream.sent;
   item.request = next_request_++;
   item.sent = loop_.now();
   stream.reads = stream.reads || !is_write(item.command);
-  requests_[item.request] = key;
+  requests_[item.request] = {at, &item};
   --waiting_;
   metrics_.forwarded.add_owned();
   relay_.send_command(item.way(), std::move(frame));
-  if (closed(key.first)) relay_.send(item.way(), WithdrawFrame{key.first, false}.encode());
-}
-
-Forwarding::Item* Forwarding::find_item(Stream& stream, uint64_t request, NodeId from) {
-  const auto item =
-      std::find_if(stream.items.begin(), stream.items.end(), [&](const Item& i) { return i.request == request; });
-  CAIRN_ASSERT(item != stream.items.end());
-  return item->peer == from ? &*item : nullptr;
+  if (closed(session)) relay_.send(item.way(), WithdrawFrame{session, false}.encode());
 }
 
 void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
-  const auto request = requests_.find(frame.request);
-  if (request == requests_.end()) return;  // given up
-  const Key key = request->second;
-  Stream& stream = streams_.at(key);
-  Item* item = find_item(stream, frame.request, from);
-  if (item == nullptr) return;
+  const auto found = requests_.find(frame.request);
+  if (found == requests_.end() || found->second.item->peer != from) return;  // given up
+  const Request request = found->second;
+  const Key key = request.stream->first;
+  Stream& stream = request.stream->second;
+  Item* item = request.item;
   if (frame.status == ForwardReplyFrame::Status::kReply) {
-    if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(key, stream, *item, frame.reply);
+    if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(request, frame.reply);
     if (item->asking) return;
     item->deadline = std::max(item->deadline, loop_.now() + wait_for_leader_ / 2);  // it may have been running for long
     return inquire(stream, *item, {item->log->term, item->log->commit, item->request});
@@ -343,23 +372,21 @@ void Forwarding::inquire(Stream& stream, Item& item, const Doubt& doubt, std::st
 void Forwarding::settle(uint64_t request, Finding finding, std::string_view reply) {
   const auto found = requests_.find(request);
   if (found == requests_.end()) return;
-  const Key key = found->second;
-  Stream& stream = streams_.at(key);
-  Item& item = *std::ranges::find(stream.items, request, &Item::request);
-  if (finding == Finding::kApplied) return answered(key, stream, item, reply);
+  const Request asked = found->second;
+  if (finding == Finding::kApplied) return answered(asked, reply);
   if (finding == Finding::kNotApplied) {
-    take_back(stream, item);
+    take_back(asked.stream->second, *asked.item);
     return pump_later(0);
   }
-  if (!is_write(item.command)) return answered(key, stream, item, kNoAnswer);
+  if (!is_write(asked.item->command)) return answered(asked, kNoAnswer);
   metrics_.lost.add_owned();
-  answered(key, stream, item, kNobodyTells);
+  answered(asked, kNobodyTells);
 }
 
 // The item may have been applied. A write before it that has left no receipt must not run behind it.
 void Forwarding::note_overtaking(Stream& stream, Item& item) {
   if (!is_write(item.command)) return;
-  for (Item& earlier : stream.items) {
+  for (Item& earlier : each_of(stream.items)) {
     if (&earlier == &item) return;
     if (!earlier.overtaken && (earlier.log || earlier.doubted))
       earlier.overtaken = earlier.prints().may_share(item.prints());
@@ -367,13 +394,11 @@ void Forwarding::note_overtaking(Stream& stream, Item& item) {
 }
 
 void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
-  const auto request = requests_.find(frame.request);
-  if (request == requests_.end()) return;
-  const Key key = request->second;
-  Stream& stream = streams_.at(key);
-  Item* item = find_item(stream, frame.request, from);
-  if (item == nullptr) return;
-  stream.heard = loop_.now();
+  const auto found = requests_.find(frame.request);
+  if (found == requests_.end() || found->second.item->peer != from) return;
+  const Request request = found->second;
+  Item* item = request.item;
+  request.stream->second.heard = loop_.now();
   // They come in order, over one connection.
   if (frame.total > kReplyBytesMax || frame.offset != item->pieces.size() ||
       frame.data.size() > frame.total - frame.offset) {
@@ -383,19 +408,27 @@ void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
   item->pieces += frame.data;
   if (item->pieces.size() < frame.total) return;
   const std::string reply = std::move(item->pieces);
-  answered(key, stream, *item, reply);
+  answered(request, reply);
 }
 
-void Forwarding::answered(const Key& key, Stream& stream, Item& item, std::string_view reply) {
-  const ReplyTarget target = item.command.target();
+void Forwarding::answered(Request request, std::string_view reply) {
+  const Key key = request.stream->first;
+  Stream& stream = request.stream->second;
+  Item& item = *request.item;
+  ReplyTarget target = item.command.target();
   requests_.erase(item.request);
   --stream.sent;
-  stream.heard = loop_.now();
+  target.replied_at = stream.heard = loop_.now();
   if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
-  note_overtaking(stream, item);
-  std::erase_if(stream.items, [request = item.request](const Item& i) { return i.request == request; });
+  if (stream.items.front().get() == &item) {
+    stream.items.pop_front();
+  } else {
+    note_overtaking(stream, item);
+    stream.items.erase(std::ranges::find(stream.items, &item, &std::unique_ptr<Item>::get));
+  }
+  const uint64_t ended = streams_ended_;
   host_.deliver(target, reply);
-  pump(key);
+  ended == streams_ended_ ? pump(request.stream) : pump(key);
 }
 
 // A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
@@ -424,28 +457,29 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
     if (found == streams_.end()) continue;
     Stream& stream = found->second;
     std::vector<ReplyTarget> unknown, expired;
-    for (auto item = stream.items.begin(); item != stream.items.end();) {
+    for (auto at = stream.items.begin(); at != stream.items.end();) {
+      Item* const item = at->get();
       if (item->request == 0 || item->asking || !lost(*item)) {
-        ++item;
+        ++at;
         continue;
       }
       const bool too_often = sent && ++item->lost == kLostMax;
       if (sent && item->log && !too_often) {
         item->deadline = loop_.now() + wait_for_leader_;  // it may have been running for long
         inquire(stream, *item, {item->log->term, item->log->commit, item->request});
-        ++item;
+        ++at;
         continue;
       }
       take_back(stream, *item);
       const bool may_have_run = sent && is_write(item->command);
       if (!may_have_run && !too_often && loop_.now() < item->deadline) {
-        ++item;
+        ++at;
         continue;
       }
       if (may_have_run) note_overtaking(stream, *item);
       (may_have_run ? unknown : expired).push_back(item->command.target());
       --waiting_;
-      item = stream.items.erase(item);
+      at = stream.items.erase(at);
     }
     const bool empty = stream.items.empty();  // what is delivered may end the stream
     for (const ReplyTarget& target : unknown) {
@@ -474,7 +508,7 @@ void Forwarding::client_closed(uint64_t session) {
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;
        ++at) {
     keys.push_back(at->first);
-    for (const Item& item : at->second.items) {
+    for (const Item& item : each_of(at->second.items)) {
       if (item.peer.value != 0 && item.request != 0) ways.insert(item.way());
     }
   }
@@ -503,11 +537,11 @@ void Forwarding::session_closed(uint64_t session) {
   }
   std::set<ForwardWay> ways;
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;) {
-    for (const Item& item : at->second.items) {
+    for (const Item& item : each_of(at->second.items)) {
       if (item.peer.value != 0 && item.request != 0) ways.insert(item.way());
       drop(item);
     }
-    at = streams_.erase(at);
+    end_stream(at++);
   }
   for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, true}.encode());
   for (const ReplyTarget& target : parts) host_.deliver(target, kWithdrawn);
@@ -529,7 +563,7 @@ void Forwarding::pump_all() {
 void Forwarding::raise_floor() {
   floor_ = next_request_;
   for (const auto& [key, stream] : streams_) {
-    for (const Item& item : stream.items) {
+    for (const Item& item : each_of(stream.items)) {
       if (item.log && item.request != 0) floor_ = std::min(floor_, item.request);
     }
   }
@@ -548,7 +582,7 @@ void Forwarding::pump_later(Duration delay) {
 // Until when the leader may take to answer what was sent to it.
 Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
   const Duration patience =
-      std::max(2 * wait_for_leader_, kAnswerMin) + longest_work(*stream.items.front().command.spec());
+      std::max(2 * wait_for_leader_, kAnswerMin) + longest_work(*stream.items.front()->command.spec());
   const Instant due = std::max(item.sent, stream.heard) + patience;
   if (!item.large()) return due;
   const Duration longer = patience + item.command.size() * kAnswerForByte;
@@ -563,10 +597,11 @@ void Forwarding::expire(const Key& key) {
   Stream& stream = found->second;
   const Instant now = loop_.now();
   std::vector<std::pair<ReplyTarget, std::string_view>> expired;
-  for (auto item = stream.items.begin(); item != stream.items.end();) {
+  for (auto at = stream.items.begin(); at != stream.items.end();) {
+    Item* const item = at->get();
     const bool sent = item->request != 0;
     if (now < (sent ? answer_due(stream, *item) : item->deadline)) {
-      ++item;
+      ++at;
       continue;
     }
     const bool writes = is_write(item->command);
@@ -578,9 +613,9 @@ void Forwarding::expire(const Key& key) {
     } else {
       --waiting_;
     }
-    item = stream.items.erase(item);
+    at = stream.items.erase(at);
   }
-  if (stream.items.empty()) streams_.erase(found);
+  if (stream.items.empty()) end_stream(found);
   for (const auto& [target, error] : expired) {
     (error == kNoOutcome ? metrics_.lost : metrics_.expired).add_owned();
     host_.deliver(target, error);
@@ -590,10 +625,12 @@ void Forwarding::expire(const Key& key) {
 void Forwarding::fail_all(std::string_view error) {
   auto streams = std::exchange(streams_, {});
   const auto unrouted = std::exchange(unrouted_, {});
+  ++streams_ended_;
   requests_.clear();
   waiting_ = 0;
   for (auto& [key, stream] : streams) {
-    for (const Item& item : stream.items) host_.deliver(item.command.target(), item.request == 0 ? error : kLost);
+    for (const Item& item : each_of(stream.items))
+      host_.deliver(item.command.target(), item.request == 0 ? error : kLost);
   }
   for (const auto& [session, items] : unrouted) {
     for (const Item& item : items) host_.deliver(item.command.target(), error);

@@ -4,16 +4,19 @@
 // until a leader has said what became of it.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "base/metrics.h"
 #include "base/types.h"
 #include "server/call/command_call.h"
@@ -129,6 +132,7 @@ class Forwarding {
 
  private:
   struct Item {
+    Item(const CommandCall& call, Instant until) : command(call), deadline(until) {}
     OwnedCommand command;
     Instant deadline = 0;
     uint64_t request = 0;  // 0 = waiting; otherwise sent to `peer`
@@ -147,6 +151,7 @@ class Forwarding {
     bool large() const { return command.size() > kLargeFrameBytes; }
     ForwardWay way() const { return {peer, hop, large()}; }
   };
+  using Items = LazyQueue<std::unique_ptr<Item>, 16>;
   struct Stream {
     uint64_t epoch = 0;
     size_t sent = 0;
@@ -155,13 +160,19 @@ class Forwarding {
     bool refused = false;  // some item came back: everything sent has to come back before anything is sent again
     bool reads = false;    // some item that is away may be a read
     Instant heard = 0;     // when the last answer, or a piece of one, has come
-    std::deque<Item> items;
+    Items items;
   };
   using Key = std::pair<uint64_t, RangeId>;
+  using Streams = std::map<Key, Stream>;
+  struct Request {
+    Streams::iterator stream;
+    Item* item = nullptr;
+  };
 
-  static Item* find_item(Stream& stream, uint64_t request, NodeId from);
-  void answered(const Key& key, Stream& stream, Item& item, std::string_view reply);
-  Item& insert(const Key& key, const CommandCall& call, Instant deadline);
+  Streams::iterator open_stream(const Key& key);
+  void end_stream(Streams::iterator at);
+  void answered(Request request, std::string_view reply);
+  Item& insert(Stream& stream, const CommandCall& call, Instant deadline);
   void take_back(Stream& stream, Item& item);
   void inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply = {});
   void settle(uint64_t request, Finding finding, std::string_view reply);
@@ -169,15 +180,16 @@ class Forwarding {
   void raise_floor();
   void give_back(bool sent, const std::function<bool(const Item&)>& lost);
   void pump(const Key& key);
+  void pump(Streams::iterator at);
   bool has_outdated(uint64_t session) const;
   void withdraw(const Key& key);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
   bool follows_script(const Item& item) const;
-  static bool follows_read(Stream& stream);
-  bool may_send(RangeId range, Stream& stream);
-  std::string encode(const Key& key, const Stream& stream, std::vector<std::string_view>& argv) const;
-  void send_next(const Key& key, Stream& stream, std::string frame);
+  static bool follows_read(Stream& stream, Item& next);
+  bool may_send(RangeId range, Stream& stream, Item& item);
+  std::string encode(uint64_t session, const Stream& stream, const Item& item);  // empty: it is too long
+  void send_next(Streams::iterator at, Item& item, std::string frame);
   void expire_unrouted();
 
   const Loop& loop_;
@@ -185,10 +197,13 @@ class Forwarding {
   Relay& relay_;
   const Duration& wait_for_leader_;  // an option that may change
   Instant pump_at_ = kNever;
-  std::map<Key, Stream> streams_;
+  Streams streams_;
+  std::vector<Streams::node_type> spare_streams_;  // A pipeline over many ranges begins one for nearly each command.
+  uint64_t streams_ended_ = 0;                     // While it stays the same, so do the iterators.
+  ForwardFrame frame_;                             // scratch
   std::map<uint64_t, std::deque<Item>> unrouted_;
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended
-  std::map<uint64_t, Key> requests_;
+  boost::unordered_flat_map<uint64_t, Request> requests_;
   std::set<std::pair<uint64_t, uint64_t>> scripts_;  // session and sequence of those that others wait behind
   std::set<uint64_t> closed_;                        // connections whose clients have closed their side
   std::map<NodeId, Instant> large_heard_;  // when a node has last answered a large command: it works on the others

@@ -56,8 +56,8 @@ Ranges::Ranges(const ShardPart& part, ShardStorage& storage, ReplicaHost& host, 
 Ranges::~Ranges() = default;
 
 Replica* Ranges::find(RangeId range) const {
-  const auto found = replicas_.find(range);
-  return found == replicas_.end() ? nullptr : found->second.get();
+  const auto found = by_id_.find(range.value);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 Replica* Ranges::at(KeyPlace place, std::string_view key) const {
@@ -174,6 +174,7 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   if (range.id == kSystemRange) options.applied_whole_max = ~uint64_t{0};
   auto replica = std::make_unique<Replica>(host_, range.id, id, encoded(range), std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
+  by_id_[range.id.value] = &added;
   events_.replica_added(added);
   if (added.convergent()) convergent_.add(added, range.is_first() && id == range.replica_on(node_.identity.node));
   added.step(consensus::TimeReached{});
@@ -345,6 +346,7 @@ bool Ranges::is_needless(const Replica& replica) const {
 void Ranges::destroy_all(std::span<const RangeId> ranges) {
   std::vector<std::unique_ptr<Replica>> leaving;
   for (const RangeId range : ranges) {
+    by_id_.erase(range.value);
     leaving.push_back(std::move(replicas_.extract(range).mapped()));
     attended_.erase(range);
     heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));

@@ -2,6 +2,7 @@
 // more.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <map>
 #include <memory>
 #include <set>
@@ -122,6 +123,7 @@ class Ranges : ShardPart {
   Repairs& repairs_;
   Reshapes& reshapes_;
   Instant started_at_ = 0;
+  boost::unordered_flat_map<uint64_t, Replica*> by_id_;  // replicas_ again: a forwarded command asks several times
   Replicas replicas_;
   sharding::RangeMap map_;
   std::vector<std::pair<KeyspaceId, SlotReplicas>> by_place_;

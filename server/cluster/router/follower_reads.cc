@@ -44,7 +44,7 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   const auto stream = streams_.find(key);
   const bool wait = stream != streams_.end() && !stream->second.behind.empty();
   Replica* replica = ranges_.find(range);
-  const bool possible = replica != nullptr && replica->applier().may_follow() && execution != Execution::kOnLeader &&
+  const bool possible = execution != Execution::kOnLeader && replica != nullptr && replica->applier().may_follow() &&
                         may_read_here(call.target.id, execution) && !router_.forwarding().busy(call.target.id, range);
   if (wait || (stream != streams_.end() && !possible)) {
     stream->second.behind.emplace_back(call, loop_.now());

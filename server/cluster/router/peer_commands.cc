@@ -12,6 +12,7 @@ constexpr uint64_t kReplyQueueMax = 32u << 20;
 constexpr Duration kReplyQueueLook = kMillisecond;
 constexpr Duration kLongReplyLook = kMillisecond;
 constexpr size_t kToldMax = 10'000;
+constexpr size_t kSpareArgumentsMax = 1024;
 // A peer that cannot read pieces drops the connection at a longer frame, and asks again.
 constexpr size_t kWholeReplyMax = kFrameBytesMax - 1024;
 constexpr std::string_view kReplyTooLongForPeer =
@@ -69,7 +70,7 @@ void PeerCommands::on_withdraw(const PeerIdentity& from, const SharedBytes& byte
 
 void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& bytes) {
   if (frame_kind(bytes.view()) == static_cast<uint8_t>(FrameKind::kWithdraw)) return on_withdraw(from, bytes);
-  const auto frame = ForwardFrame::decode(bytes.view());
+  auto frame = ForwardFrame::decode(bytes.view(), std::move(spare_argv_));
   if (!frame) return;
   relay_.command_came(from);
   const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame->request, frame->session, frame->epoch},
@@ -83,6 +84,7 @@ void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& byte
   if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kOnceLevel) tell_log(*replica, from.node);
   const bool barred = leads && frame->terms && !replica->admits(target, frame->terms->term, frame->terms->floor);
   range_router_.serve(frame->range, call, refused_.refused(target, frame->range) || barred);
+  if (frame->argv.capacity() <= kSpareArgumentsMax) spare_argv_ = std::move(frame->argv);
 }
 
 // A replica that has started behind the commit that an origin knows cannot tell it what became of its writes. An
@@ -105,10 +107,10 @@ void PeerCommands::answer(const ReplyTarget& target, std::string_view reply) {
     if (!long_replies_armed_) send_long_replies();
     return;
   }
-  const std::string too_long = "-" + std::string(kReplyTooLong) + "\r\n";
+  static const std::string kTooLong = "-" + std::string(kReplyTooLong) + "\r\n";
   ForwardReplyFrame frame;
   frame.request = target.id;
-  frame.reply = reply.size() <= kWholeReplyMax ? reply : pieces ? std::string_view(too_long) : kReplyTooLongForPeer;
+  frame.reply = reply.size() <= kWholeReplyMax ? reply : pieces ? std::string_view(kTooLong) : kReplyTooLongForPeer;
   send_reply(target.node, frame.encode());
 }
 

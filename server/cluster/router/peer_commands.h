@@ -40,6 +40,7 @@ class PeerCommands : ShardPart {
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;  // their replies would pile up
   LongReplies long_replies_;
   std::map<std::pair<NodeId, RangeId>, LogIndex> told_;  // by tell_log()
+  std::vector<std::string_view> spare_argv_;
   bool deferred_armed_ = false, long_replies_armed_ = false;
 };
 

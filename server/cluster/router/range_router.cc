@@ -18,6 +18,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
+constexpr size_t kSpareReplyMax = 64U << 10U;
 constexpr std::string_view kShuttingDown = "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
 
@@ -90,7 +91,8 @@ bool RangeRouter::execute_convergent(CommandCall call, RespWriter& reply) {
 }
 
 bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
-  Replica* replica = forwarding_.busy(stream, range) ? nullptr : taker(range, call);
+  Replica* replica = taker(range, call);
+  if (replica != nullptr && forwarding_.busy(stream, range)) replica = nullptr;
   if (replica == nullptr) forwarding_.add(stream, range, call, deadline);
   return replica != nullptr && run_here(*replica, call, reply);
 }
@@ -102,11 +104,15 @@ void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call,
 }
 
 void RangeRouter::serve(RangeId range, const CommandCall& call, bool behind_refusal) {
-  if (call.spec == nullptr || behind_refusal || taker(range, call) == nullptr) {
+  Replica* const leader = call.spec == nullptr || behind_refusal ? nullptr : taker(range, call);
+  if (leader == nullptr) {
     const Replica* replica = ranges_.find(range);
     return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
   }
-  if (std::string reply; execute_here(range, call, reply)) deliver(call.target, reply);
+  std::string bytes = std::move(spare_reply_);
+  bytes.clear();
+  if (RespWriter reply(bytes, call.proto); run_here(*leader, call, reply)) deliver(call.target, bytes);
+  if (bytes.capacity() <= kSpareReplyMax) spare_reply_ = std::move(bytes);
 }
 
 void RangeRouter::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
@@ -177,7 +183,7 @@ bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::stri
   return run_here(*ranges_.find(range), call, reply);
 }
 
-bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
+[[gnu::always_inline]] inline bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
   if (replica.convergent() && convergent_.execute(call, replica.range())) return false;
   if (replica.execute(call, reply)) {
     if (call.served_at != nullptr) *call.served_at = replica.served_at();

@@ -99,6 +99,7 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   PeerCommands peer_commands_{*this, *this, ranges_, relay_};
   std::map<RangeId, NodeId> leader_hints_;
   std::map<RangeId, KnownLog> known_logs_;
+  std::string spare_reply_;
   ClosedClients withdrawn_;
   Instant redispatch_by_ = kNever;  // for what a replica hands on now
   std::map<uint64_t, ReplyDone> callbacks_;

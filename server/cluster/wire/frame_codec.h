@@ -30,7 +30,7 @@ inline uint64_t count(Decoder& in) {
 template <class T>
 std::optional<T> finish(Decoder& in, T value) {
   if (!in.ok() || !in.at_end()) return std::nullopt;
-  return value;
+  return std::optional<T>(std::move(value));
 }
 
 }  // namespace cairn::server

@@ -75,30 +75,28 @@ std::optional<ConsensusFrame> ConsensusFrame::decode(const SharedBytes& frame) {
 }
 
 std::string ForwardFrame::encode() const {
-  std::string out = begin(terms ? FrameKind::kForwardWrite : FrameKind::kForward);
-  size_t bytes = 96;
-  for (std::string_view arg : argv) bytes += arg.size() + 5;
-  out.reserve(bytes);
-  if (terms) {
-    for (const uint64_t part : {terms->term.value, terms->commit.value, request - terms->floor}) put_varint(out, part);
-  }
-  put_varint(out, request);
-  put_varint(out, range.value);
-  put_varint(out, session);
-  put_varint(out, epoch);
-  put_u8(out, proto);
-  put_u16(out, slot);
-  put_varint(out, argv.size());
-  for (std::string_view arg : argv) put_bytes(out, arg);
-  if (database != 0 || consistency != Consistency::kDefault) put_u8(out, database);
-  if (consistency != Consistency::kDefault) put_u8(out, static_cast<uint8_t>(consistency));
-  return out;
+  size_t bytes = 8 * kVarintBytesMax + 6;
+  for (std::string_view arg : argv) bytes += written_bytes(arg);
+  std::string frame = unfilled_string(bytes);
+  char* out = write_fixed(frame.data(), terms ? FrameKind::kForwardWrite : FrameKind::kForward);
+  if (terms)
+    out = write_varint(write_varint(write_varint(out, terms->term.value), terms->commit.value), request - terms->floor);
+  out = write_varint(write_varint(out, request), range.value);
+  out = write_varint(write_varint(out, session), epoch);
+  out = write_varint(write_fixed(write_fixed(out, proto), slot), argv.size());
+  for (std::string_view arg : argv) out = write_bytes(out, arg);
+  if (database != 0 || consistency != Consistency::kDefault) out = write_fixed(out, database);
+  if (consistency != Consistency::kDefault) out = write_fixed(out, consistency);
+  set_size(frame, static_cast<size_t>(out - frame.data()));
+  return frame;
 }
-std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame) {
+std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame, std::vector<std::string_view> memory) {
   Decoder in(frame);
   const bool has_terms = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kForwardWrite);
   if (!expect(in, has_terms ? FrameKind::kForwardWrite : FrameKind::kForward)) return std::nullopt;
   ForwardFrame f;
+  f.argv = std::move(memory);
+  f.argv.clear();
   if (has_terms) f.terms = {in.number<TermTag>(), in.number<LogIndexTag>(), in.varint()};
   f.request = in.varint();
   if (f.terms && f.terms->floor > f.request) return std::nullopt;
@@ -135,12 +133,10 @@ std::optional<KnownLogFrame> KnownLogFrame::decode(std::string_view frame) {
 }
 
 std::string ForwardReplyFrame::encode() const {
-  std::string out = begin(FrameKind::kForwardReply);
-  put_varint(out, request);
-  put_u8(out, static_cast<uint8_t>(status));
-  put_varint(out, leader.value);
-  put_bytes(out, reply);
-  return out;
+  std::string frame = unfilled_string(2 + varint_bytes(request) + varint_bytes(leader.value) + written_bytes(reply));
+  char* const out = write_varint(write_fixed(frame.data(), FrameKind::kForwardReply), request);
+  write_bytes(write_varint(write_fixed(out, status), leader.value), reply);
+  return frame;
 }
 std::optional<ForwardReplyFrame> ForwardReplyFrame::decode(std::string_view frame) {
   Decoder in(frame);

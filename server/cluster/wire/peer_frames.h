@@ -105,7 +105,8 @@ struct ForwardFrame {
   };
   std::optional<Terms> terms;
   std::string encode() const;
-  static std::optional<ForwardFrame> decode(std::string_view frame);
+  static std::optional<ForwardFrame> decode(std::string_view frame,
+                                            std::vector<std::string_view> memory = {});  // for argv
 };
 // From the leader of a range to a node whose writes have outdated ForwardFrame::Terms.
 struct KnownLogFrame {
