@@ -11,6 +11,11 @@ namespace cairn::server {
 
 namespace asio = boost::asio;
 
+namespace {
+// A larger batch pays for its write already. The loop does better to evaluate the next one meanwhile.
+constexpr size_t kAwaitedBytesMax = 16U << 10U;
+}  // namespace
+
 std::unique_ptr<UringDurableWriter> UringDurableWriter::create(EventLoop& loop, Duration wait) {
   auto writer = std::unique_ptr<UringDurableWriter>(new UringDurableWriter(loop, wait));
   for (const unsigned flags : {IORING_SETUP_COOP_TASKRUN | IORING_SETUP_SINGLE_ISSUER, 0u}) {  // older kernels: plain
@@ -42,7 +47,8 @@ void UringDurableWriter::write(storage::File& file, uint64_t offset, std::string
   if (sqe == nullptr) return done(file.write_durable(offset, data));
   io_uring_prep_write(sqe, fd, data.data(), static_cast<unsigned>(data.size()), offset);
   job_ = Job{&file, offset, data, std::move(done)};
-  if (wait_ != 0) {
+  const bool waits = wait_ != 0 && data.size() < kAwaitedBytesMax;
+  if (waits) {
     io_uring_cqe* cqe = nullptr;
     __kernel_timespec limit{};
     limit.tv_nsec = static_cast<long long>(wait_);
@@ -53,7 +59,7 @@ void UringDurableWriter::write(storage::File& file, uint64_t offset, std::string
     const int result = io_uring_submit(&ring_);
     CAIRN_ASSERT(result >= 0 || result == -EINTR || result == -EAGAIN || result == -EBUSY);
   }
-  if (wait_ == 0 || !reap()) wait();
+  if (!waits || !reap()) wait();
 }
 
 void UringDurableWriter::wait() {
