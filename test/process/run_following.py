@@ -352,8 +352,9 @@ def redis_cluster(workspace):
                 cairnd("verify", to(node), of(masters[2]), cwd=workspace.path)
             finally:
                 importer.kill()
-        run_all(replica, [("CLUSTER", "FAILOVER")])
-        wait_for(lambda: all(any(run[2][1] == replica.port for run in server("CLUSTER", "SLOTS")) for server in servers), "the failover", 60)
+        # Redis gives a manual failover up after 5 s.
+        wait_for(lambda: replica("ROLE")[0] == b"master" or replica("CLUSTER", "FAILOVER") is None, "the failover", 60, 1)
+        wait_for(lambda: all(any(run[2][1] == replica.port for run in server("CLUSTER", "SLOTS")) for server in servers), "its new master", 60)
         masters[0] = replica
         run_all(replica, [("INCR", "{3}promoted")])
         wait_for(lambda: all(server("PTTL", key) == -1 for server in masters for key in server("KEYS", "brief:*")), "the short expiries")
