@@ -10,6 +10,7 @@ set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 
 option(CAIRN_FUZZ "Build the libFuzzer targets (needs clang 19)" OFF)
 option(CAIRN_UNITY "Compile several files of a folder at once" ON)
+set(CAIRN_PROFILE "" CACHE STRING "The step of the preset tuned: generate or use")
 option(CAIRN_SANITIZE "Sanitizers: '', 'address' (with undefined) or 'thread'" "")
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)

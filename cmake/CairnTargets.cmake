@@ -10,7 +10,7 @@ add_library(cairn_flags INTERFACE)
 target_link_libraries(cairn_flags INTERFACE fmt::fmt)
 target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR})
 target_compile_options(cairn_flags INTERFACE -Wall -Wextra -Werror -Wnon-virtual-dtor -Woverloaded-virtual
-  -fstack-protector-strong -fno-omit-frame-pointer -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
+  -fstack-protector-strong -fno-plt -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(cairn_flags INTERFACE -fno-semantic-interposition)  # else -fPIC forbids most inlining
   target_compile_options(cairn_flags INTERFACE --param=ggc-min-heapsize=1048576)  # GCC collects no garbage below 1 GiB
@@ -25,6 +25,9 @@ set(CMAKE_CXX_FLAGS_DEBUG "-Og -g1 -D_GLIBCXX_ASSERTIONS")
 if(MOLD AND NOT CAIRN_FUZZ)
   target_link_options(cairn_flags INTERFACE -fuse-ld=mold)
 endif()
+if(CAIRN_SANITIZE OR CAIRN_FUZZ)
+  target_compile_options(cairn_flags INTERFACE -fno-omit-frame-pointer)
+endif()
 if(CAIRN_SANITIZE STREQUAL "address")
   target_compile_options(cairn_flags INTERFACE -fsanitize=address,undefined -fno-sanitize-recover=undefined
     -Wno-error=maybe-uninitialized -Wno-maybe-uninitialized)
@@ -38,6 +41,19 @@ if(CAIRN_FUZZ)
   target_link_options(cairn_flags INTERFACE -fsanitize=address,undefined)
 endif()
 
+# scripts/build tuned compiles twice: for a training run, and then by its profile and across all files.
+if(CAIRN_PROFILE STREQUAL "generate")
+  set(tuning -fprofile-generate)
+  target_link_options(cairn_flags INTERFACE -fprofile-generate)
+elseif(CAIRN_PROFILE STREQUAL "use")
+  set(tuning -fprofile-use -fprofile-partial-training -Wno-missing-profile -flto)
+  target_link_options(cairn_flags INTERFACE -flto=auto -Wno-stringop-overflow -Wno-stringop-overread)
+endif()
+if(CAIRN_PROFILE)
+  # The release build judges the warnings. With a profile GCC finds others, which are false.
+  target_compile_options(cairn_flags INTERFACE "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_COLD>>>:${tuning};-Wno-error>")
+endif()
+
 # The compiler reads the standard headers and fmt once, for all targets.
 if(CAIRN_UNITY)
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/common_headers.cc CONTENT "")
@@ -49,6 +65,7 @@ endif()
 # cairn_cold(TARGET)
 # No command of a client runs through this target, so it is compiled quickly and not well.
 function(cairn_cold target)
+  set_target_properties(${target} PROPERTIES CAIRN_COLD ON)
   if(NOT CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel|Debug)$")
     return()  # -Og does not fit headers that were precompiled without any optimization
   endif()

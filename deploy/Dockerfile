@@ -9,7 +9,7 @@ COPY scripts/lib.sh scripts/lib.sh
 RUN [ -n "$PACKAGE" ] || bash -c 'source scripts/lib.sh && install_packages "${BUILD_PACKAGES[@]}"'
 COPY . .
 RUN if [ -n "$PACKAGE" ]; then dpkg-deb --extract "$PACKAGE" /tmp/package && cp /tmp/package/usr/bin/cairnd /cairnd; \
-    else bash -c 'source scripts/lib.sh && build release cairnd' && strip -o /cairnd build/release/cairnd; fi
+    else bash -c 'source scripts/lib.sh && build_tuned' && strip -o /cairnd build/tuned/cairnd; fi
 
 FROM debian:12-slim
 # The shared libraries that cairnd needs, and nothing else.

@@ -88,11 +88,11 @@ install_packages() {
   done
 }
 
-# configure PRESET, then build PRESET [target...]. Ninja's output is shown only when it fails.
+# configure PRESET [option...], then build PRESET [target...]. Ninja's output is shown only when it fails.
 configure() {
   local log
   log=$(mktemp /tmp/cairn-configure.XXXXXX)
-  if ! (cd "$ROOT" && cmake --preset "$1") >"$log" 2>&1; then
+  if ! (cd "$ROOT" && cmake --preset "$@") >"$log" 2>&1; then
     cat "$log" >&2
     rm -f "$log"
     die "configuring $1 failed"
@@ -102,7 +102,7 @@ configure() {
 build() {
   local preset=$1
   shift
-  configure "$preset"
+  configure "$preset" ${PROFILE_STEP:+"-DCAIRN_PROFILE=$PROFILE_STEP"}
   say "building $preset${*:+: $*} (with $JOBS jobs)"
   local started=$SECONDS
   if [[ -t 1 ]]; then
@@ -115,4 +115,13 @@ build() {
     fi
   fi
   say "built $preset in $((SECONDS - started)) s"
+}
+
+# build/tuned/cairnd, optimized across files and by the profile of a training run. It takes twice as long as the release.
+build_tuned() {
+  PROFILE_STEP=generate build tuned cairn-counts
+  find "$ROOT/build/tuned" -name '*.gcda' -delete
+  say "training"
+  (cd "$ROOT/build/tuned" && ./cairn-counts --train) || die "the training run failed"
+  PROFILE_STEP=use build tuned cairnd
 }

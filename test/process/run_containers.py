@@ -2,7 +2,7 @@
 """deploy/compose.yaml in real containers: Docker Compose drives Podman, in namespaces and with storage of the test's own.
 
 It needs root, and the variable COMPOSE names the program docker-compose. No image comes from a registry: the base is a bare
-Debian, and the image of Prometheus holds Debian's. PACKAGE names a package; without it scripts/package makes one.
+Debian, and the image of Prometheus holds Debian's. PACKAGE names a package; without it `scripts/package quick` makes one.
 """
 import contextlib
 import json
@@ -213,7 +213,7 @@ def main() -> None:
     runner = Runner(__doc__)
     workspace = Workspace("containers")
     engine = Engine(workspace)
-    engine.make_images(os.environ.get("PACKAGE") or must([os.path.join(ROOT, "scripts", "package")]).splitlines()[-1])
+    engine.make_images(os.environ.get("PACKAGE") or must([os.path.join(ROOT, "scripts", "package"), "quick"]).splitlines()[-1])
     with engine.serving():
         deployment = Deployment(engine)
         for check in (one_command, kill, down_and_up, lost_volume, own_password, monitoring):

@@ -29,7 +29,7 @@ def make_package(workspace):
     """From a clone, for what is not committed is not in it."""
     clone = os.path.join(workspace.path, "clone")
     must(["git", "clone", "--quiet", "file://" + ROOT, clone])
-    package = must([os.path.join(clone, "scripts", "package")]).splitlines()[-1]
+    package = must([os.path.join(clone, "scripts", "package"), "quick"]).splitlines()[-1]
     kept = os.path.join(workspace.path, os.path.basename(package))
     shutil.move(package, kept)
     shutil.rmtree(clone)

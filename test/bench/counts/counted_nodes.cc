@@ -27,26 +27,27 @@ size_t take_replies(std::string& received) {
 }
 }  // namespace
 
-CountedNodes::CountedNodes(bool forwarded) {
-  for (const std::string name : {"one", "two"}) {
+CountedNodes::CountedNodes(const Layout& layout) {
+  for (const std::string name : {"one", "two", "three"}) {
     server::NodeOptions options = test::NodeHarness::options(name);
     options.bootstrap = name == "one";
     if (!options.bootstrap) options.join = {"one:7379"};
-    options.initial_nodes = forwarded ? 2 : 1;
-    options.replication_factor = 1;
-    options.ranges = 1;
+    options.initial_nodes = layout.nodes;
+    options.replication_factor = layout.copies;
+    options.ranges = layout.ranges;
+    if (layout.memtable_bytes != 0) options.store.memtable_bytes = layout.memtable_bytes;
     options.balance = false;
     options.log.first_segment_bytes = options.log.segment_bytes = kSegmentBytes;
     harness_.writers[name] = this;
     harness_.start(options);
-    if (!forwarded) break;
+    if (harness_.nodes.size() == layout.nodes) break;
   }
   const auto ready = [](const auto& entry) { return entry.second.node->ready(nullptr); };
   if (!harness_.run_until([&] { return std::ranges::all_of(harness_.nodes, ready) && leader() != nullptr; }))
     throw std::runtime_error("the nodes are not ready");
   harness_.run_for(3 * kSecond);
   for (auto& [address, node] : harness_.nodes) {
-    if ((&node != leader()) == forwarded) door_ = &node;
+    if ((&node != leader()) == (layout.nodes > 1)) door_ = &node;
   }
 }
 

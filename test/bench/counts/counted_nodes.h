@@ -1,4 +1,4 @@
-// A node that holds all keys, and a client of it or of a second node. The clock moves only if a command waits for
+// Nodes in one process, and a client of one of them. The clock moves only if a command waits for
 // a timer, so nothing is counted but the commands' own work.
 #pragma once
 
@@ -15,9 +15,15 @@ struct Counts {
   uint64_t log_bytes = 0;  // without the padding of a batch
 };
 
+// With several nodes, the client's one does not lead the first range.
+struct Layout {
+  uint32_t nodes = 1, copies = 1, ranges = 1;
+  uint64_t memtable_bytes = 0;  // 0: as usual
+};
+
 class CountedNodes final : private storage::DurableWriter {
  public:
-  explicit CountedNodes(bool forwarded);
+  explicit CountedNodes(const Layout& layout);
 
   // Sends each pipeline of `depth` commands when the one before is answered. Errors and null replies are thrown.
   void run(std::span<const std::string> pipelines, size_t depth);

@@ -96,7 +96,7 @@ void fill(CountedNodes& nodes, Random& random, const std::string& value) {
 }
 
 void print_counts(bool forwarded) {
-  CountedNodes nodes(forwarded);
+  CountedNodes nodes({.nodes = forwarded ? 2U : 1U});
   SeededRandom random(1);
   const std::string value(64, 'x');
   fill(nodes, random, value);
@@ -107,15 +107,37 @@ void print_counts(bool forwarded) {
                counts.allocations, counts.log_bytes);
   }
 }
+
+// The compiler optimizes `scripts/build tuned` for this. It is the same in each run, and so is the program.
+void train() {
+  constexpr size_t kPipelines = 400;
+  constexpr uint64_t kSmallMemtable = 512U << 10U;
+  for (const Layout& layout : {Layout{.ranges = 4}, Layout{.ranges = 4, .memtable_bytes = kSmallMemtable},
+                               Layout{.nodes = 3, .copies = 3, .ranges = 6}}) {
+    CountedNodes nodes(layout);
+    SeededRandom random(1);
+    const std::string value(64, 'x');
+    fill(nodes, random, value);
+    for (const auto& draw : commands(random, value)) {
+      nodes.run(pipelines(kPipelines, draw), kDepth);
+      for (size_t i = 0; i < kPipelines / 2; ++i) nodes.run(std::array{test::request(draw())}, 1);
+    }
+  }
+}
 }  // namespace
 }  // namespace cairn::bench
 
-int main(int argc, char** /*argv*/) {
-  if (argc > 1) {
-    fmt::print(stderr, "cairn-counts takes no arguments\n");
+int main(int argc, char** argv) {
+  const bool trains = argc == 2 && std::string_view(argv[1]) == "--train";
+  if (argc > 1 && !trains) {
+    fmt::print(stderr, "the only argument of cairn-counts is --train\n");
     return 2;
   }
   try {
+    if (trains) {
+      cairn::bench::train();
+      return 0;
+    }
     fmt::print("command,way,commands,allocations,log_bytes\n");
     for (const bool forwarded : {false, true}) cairn::bench::print_counts(forwarded);
   } catch (const std::runtime_error& error) {
