@@ -1,6 +1,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
+#include "base/append.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/codec.h"
@@ -79,4 +80,74 @@ TEST_CASE("a slice keeps its bytes alive") {
     part = whole.slice(100, 4);
   }
   CHECK(part.view() == "tail");
+}
+
+namespace {
+std::string counting_bytes(size_t size) {
+  std::string bytes;
+  for (size_t i = 0; i < size; ++i) bytes.push_back(static_cast<char>(0x61 + i));
+  return bytes;
+}
+}  // namespace
+
+TEST_CASE("a piece of any size is written whole, and nothing beside it") {
+  for (size_t size = 0; size <= 70; ++size) {
+    const std::string piece = counting_bytes(size);
+    std::string raw(size + 2, '.');
+    REQUIRE(write_raw(&raw[1], piece) == &raw[1 + size]);
+    REQUIRE(raw == "." + piece + ".");
+    std::string counted(written_bytes(piece) + 2, '.');
+    REQUIRE(write_bytes(&counted[1], piece) == &counted.back());
+    REQUIRE(counted == "." + std::string(1, static_cast<char>(size)) + piece + ".");
+  }
+}
+
+TEST_CASE("a string grows as by append, whatever room it has, and also by a part of itself") {
+  for (size_t before = 0; before <= 70; ++before) {
+    for (size_t size = 0; size <= 70; ++size) {
+      const std::string front = counting_bytes(before);
+      const std::string piece(size, '#');
+      for (const size_t room : {size_t{0}, size - std::min<size_t>(size, 1), size, size + 1}) {
+        const auto with_room = [&] {
+          std::string out;
+          out.reserve(before + room);
+          out += front;
+          return out;
+        };
+        std::string put = with_room();
+        put_raw(put, piece);
+        std::string extended = with_room();
+        write_raw(extend(extended, size), piece);
+        std::string doubled = with_room();
+        const size_t from = before - std::min(before, size);
+        put_raw(doubled, std::string_view(doubled).substr(from));
+        REQUIRE((put == front + piece && extended == put && doubled == front + front.substr(from)));
+        set_size(extended, before);
+        REQUIRE((put.c_str() == put && extended.c_str() == front));  // they end with a zero
+      }
+    }
+  }
+}
+
+TEST_CASE("a string that is extended byte by byte moves rarely") {
+  std::string out;
+  size_t moves = 0;
+  for (size_t i = 0; i < 100'000; ++i) {
+    moves += has_spare(out, 1) ? 0 : 1;
+    *extend(out, 1) = 'x';
+  }
+  CHECK(moves < 30);
+}
+
+TEST_CASE("a varint has the length that was told, and is not read if it is cut") {
+  for (unsigned bit = 0; bit < 64; ++bit) {
+    for (const uint64_t value : {(uint64_t{1} << bit) - 1, uint64_t{1} << bit, ~uint64_t{0} >> bit}) {
+      std::string room(kVarintBytesMax, '\0');
+      const std::string_view written(room.data(), write_varint(room.data(), value));
+      REQUIRE(written.size() == varint_bytes(value));
+      REQUIRE(Decoder(written).varint() == value);
+      Decoder cut(written.substr(0, written.size() - 1));
+      REQUIRE((cut.varint() == 0 && !cut.ok()));
+    }
+  }
 }

@@ -43,6 +43,30 @@ TEST_CASE("a memtable keeps the order of std::map for keys of every shape") {
   }
 }
 
+TEST_CASE("rows are put in order however deeply their prefixes nest, and if only zeros at the end tell them apart") {
+  for (uint64_t seed = 1; seed <= 16; ++seed) {
+    SeededRandom random(seed);
+    Memtable table(1);
+    std::map<std::string, uint64_t> model;
+    for (uint64_t i = 1; i <= 2000; ++i) {
+      std::string key(seed % 2 * 200, 'p');
+      // Each fork lies more than a head behind the one before.
+      for (uint64_t forks = random.below(8); forks > 0; --forks)
+        key.append(1, random.chance(0.8) ? '\xff' : '\0').append(7 + seed, '-');
+      key.append(random.below(45), '\0');
+      table.put(key, hash64(key), "v", i, i);
+      model[key] = i;
+    }
+    MemtableCursor cursor(table);
+    CursorState state = cursor.seek({});
+    for (const auto& [key, sequence] : model) {
+      REQUIRE((state == CursorState::kRow && cursor.row().key == key && cursor.row().sequence == sequence));
+      state = cursor.next();
+    }
+    REQUIRE(state == CursorState::kEnd);
+  }
+}
+
 TEST_CASE("an inner node whose first separator is above the next ones stays in order when it is split") {
   Memtable table(1, true);
   std::map<std::string, uint64_t> model;

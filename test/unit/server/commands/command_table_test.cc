@@ -1,5 +1,6 @@
 #include <catch2/catch.hpp>
 #include <cctype>
+#include <map>
 #include <string>
 
 #include "server/commands/command.h"
@@ -21,6 +22,31 @@ TEST_CASE("every command is found in any case, and nothing else is") {
   CHECK(find_command("") == nullptr);
   CHECK(find_command(std::string("GET\0", 4)) == nullptr);
   CHECK(find_command(std::string(1000, 'a')) == nullptr);
+}
+
+TEST_CASE("a name with one other byte is a command only if its upper case is one") {
+  std::map<std::string, const CommandSpec*> by_name;
+  for (const CommandSpec& spec : command_table()) by_name.emplace(spec.name, &spec);
+  const auto check = [&](const std::string& name) {
+    std::string upper = name;
+    for (char& c : upper) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+    const auto known = by_name.find(upper);
+    if (find_command(name) != (known == by_name.end() ? nullptr : known->second)) FAIL(name);
+  };
+  REQUIRE(std::ranges::any_of(by_name, [](const auto& named) { return named.first.size() > 16; }));  // has a middle
+  for (const auto& [upper, spec] : by_name) {
+    std::string lower = upper;
+    for (char& c : lower) c = static_cast<char>(std::tolower(c));
+    REQUIRE(find_command(lower) == spec);
+    for (const std::string& name : {upper, lower}) {
+      for (size_t at = 0; at < name.size(); ++at) {
+        for (const int bits : {0x01, 0x20, 0x40, 0x80, 0xA0})
+          check(std::string(name).replace(at, 1, 1, static_cast<char>(name[at] ^ bits)));
+        check(std::string(name).erase(at, 1));
+        check(std::string(name).insert(at, 1, name[at]));
+      }
+    }
+  }
 }
 
 TEST_CASE("a connection has an answer to each of its commands, and to no other") {

@@ -1,10 +1,12 @@
 #include "server/replica/evaluation/overlay.h"
 
 #include <catch2/catch.hpp>
+#include <deque>
 #include <map>
 #include <string>
 
 #include "base/random.h"
+#include "server/replica/evaluation/byte_queue.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
@@ -73,8 +75,37 @@ TEST_CASE("the overlay shows the newest pending write of each row, by key and in
   }
 }
 
-}  // namespace
-}  // namespace cairn::server
+TEST_CASE("the pieces of a byte queue keep their place and their bytes until they go") {
+  const uint64_t bytes_max = GENERATE(3u, 700u, 5000u, 70'000u);
+  SeededRandom random(bytes_max);
+  ByteQueue queue;
+  std::deque<std::pair<const char*, std::string>> model;
+  const auto intact = [](const auto& piece) {
+    return std::string_view(piece.first, piece.second.size()) == piece.second;
+  };
+  for (int step = 0; step < 4000; ++step) {
+    const uint64_t dice = random.below(400);
+    if (model.empty() || dice < 220) {
+      std::string bytes(random.chance(0.1) ? 4096 : 1 + random.below(bytes_max), static_cast<char>(step));
+      char* const piece = queue.push_back(bytes.size());
+      bytes.copy(piece, bytes.size());
+      model.emplace_back(piece, std::move(bytes));
+    } else if (dice < 310) {
+      REQUIRE(intact(model.back()));
+      queue.pop_back(model.back().second.size());
+      model.pop_back();
+    } else if (dice < 399) {
+      REQUIRE(intact(model.front()));
+      queue.pop_front(model.front().second.size());
+      model.pop_front();
+    } else {
+      REQUIRE(std::ranges::all_of(model, intact));
+      queue.clear();
+      model.clear();
+    }
+  }
+  CHECK(std::ranges::all_of(model, intact));
+}
 
 TEST_CASE("an entry keeps the last write of each row, at its place") {
   Overlay overlay;
@@ -99,3 +130,6 @@ TEST_CASE("an entry keeps the last write of each row, at its place") {
   expected.put("a", "last");
   CHECK(batch.bytes() == expected.bytes());
 }
+
+}  // namespace
+}  // namespace cairn::server

@@ -209,3 +209,37 @@ TEST_CASE("integers are read strictly") {
     CHECK(value(bad) == "no");
   }
 }
+
+TEST_CASE("the usual way reads what the general one reads, also of damaged input") {
+  SeededRandom random(42);
+  const std::vector<size_t> lengths{0, 1, 9, 10, 99, 100, 999, 1000, 9999, 10'000};
+  const std::string_view damage("*$\r\n0019-+/: \xb1\0", 15);
+  size_t usual = 0;
+  for (int round = 0; round < 4000; ++round) {
+    std::string input;
+    for (uint64_t commands = 1 + random.below(3); commands > 0; --commands) {
+      std::vector<std::string> argv(random.chance(0.02) ? 98 + random.below(4) : 1 + random.below(3));
+      for (std::string& word : argv)
+        word.assign(random.chance(0.05) ? lengths[random.below(lengths.size())] : 1 + random.below(12), 'w');
+      input += request(argv);
+    }
+    for (uint64_t faults = random.below(3); faults > 0; --faults)
+      input.replace(random.below(input.size()), random.below(2), damage.substr(random.below(15), random.below(2)));
+    if (random.chance(0.2)) input.resize(random.below(input.size()));
+    ParserLimits limits;
+    if (random.chance(0.2)) limits.command_bytes_max = 10 + random.below(50);
+    // Who is not authenticated never takes the usual way.
+    limits.unauthenticated_arguments_max = limits.arguments_max;
+    limits.unauthenticated_bulk_bytes_max = limits.bulk_bytes_max;
+    const Parsed general = parse(input, {}, limits, /*authenticated=*/false);
+    INFO(input.substr(0, 200));
+    REQUIRE(parse(input, {}, limits) == general);
+    REQUIRE(parse(input, {random.below(input.size() + 1)}, limits) == general);
+
+    const std::vector<char> exact(input.begin(), input.end());  // A sanitizer sees a read behind it.
+    const size_t bytes = RequestParser::read_usual({exact.data(), exact.size()}, [](size_t, std::string_view) {});
+    REQUIRE(bytes <= input.size());
+    usual += bytes != 0 ? 1 : 0;
+  }
+  CHECK(usual > 1000);
+}

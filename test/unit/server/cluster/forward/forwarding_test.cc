@@ -3,6 +3,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "base/random.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/command.h"
@@ -460,4 +461,56 @@ TEST_CASE("a write is given up when the way is lost that its answer may take") {
   host.reach_node_2_through_3(true);
   forwarding.relay_lost({2}, {3});
   CHECK(host.delivered == std::vector<std::string>{"1 -INDETERMINATE", "2 -INDETERMINATE"});
+}
+
+TEST_CASE("replies in any order reach their own commands, once") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  SeededRandom random(1);
+  for (const uint64_t commands : {1U, 2U, 17U, 200U}) {
+    host.frames.clear();
+    for (uint64_t i = 0; i < commands; ++i) add_write(forwarding, std::to_string(i), i);
+    REQUIRE(host.frames.size() == commands);
+    while (!host.frames.empty()) {
+      std::swap(host.frames[random.below(host.frames.size())], host.frames.back());
+      const std::string key(ForwardFrame::decode(host.frames.back())->argv[1]);
+      host.delivered.clear();
+      answer(forwarding, host.frames.back(), kOkFrame);
+      answer(forwarding, host.frames.back(), kOkFrame);
+      host.frames.pop_back();
+      REQUIRE(host.delivered == std::vector<std::string>{key + " +ok"});
+      REQUIRE(forwarding.waiting() == host.frames.size());
+      REQUIRE(forwarding.busy(7, kRange) == !host.frames.empty());
+    }
+  }
+}
+
+TEST_CASE("a stream that begins while the last reply of another is delivered inherits nothing of it") {
+  const bool ran_here = GENERATE(false, true);
+  const uint64_t session = GENERATE(7U, 8U);
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  add(forwarding, "a", 1);
+  const std::string former = host.frames.at(0);
+  host.on_deliver = [&](const ReplyTarget& target) {
+    if (target.sequence != 1) return;
+    forwarding.session_closed(7);
+    host.here = false;
+    const std::string_view argv[] = {"DEL", "a"};
+    forwarding.add(session, kRange, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, session, 2}});
+  };
+  host.here = ran_here;
+  answer(forwarding, former, ran_here ? kRefused : kOkFrame);
+  forwarding.pump_all();
+  REQUIRE(host.frames.size() == 2);
+  const auto next = ForwardFrame::decode(host.frames[1]);
+  CHECK((next->session == session && next->epoch > ForwardFrame::decode(former)->epoch));
+  CHECK(forwarding.busy(7, kRange) == (session == 7));
+  answer(forwarding, former, kOkFrame);
+  CHECK(host.delivered.size() == 1);
+  answer(forwarding, host.frames[1], kOkFrame);
+  CHECK(host.delivered == std::vector<std::string>{ran_here ? "1 +OK" : "1 +ok", "2 +ok"});
+  CHECK((forwarding.waiting() == 0 && !forwarding.busy(session, kRange)));
 }

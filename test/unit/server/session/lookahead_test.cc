@@ -1,0 +1,99 @@
+// Which keys of a pipeline are named ahead of their commands.
+#include "server/session/parts/lookahead.h"
+
+#include <catch2/catch.hpp>
+
+#include "test/support/session_harness.h"
+
+using namespace cairn;
+using namespace cairn::server;
+using cairn::test::request;
+
+namespace {
+using Hints = std::vector<std::vector<std::string>>;
+
+// It takes hints, and runs nothing.
+struct HintedSink final : CommandSink {
+  Hints hints;
+  KeyspaceId hinted_keyspace;
+  bool hinted_followers = false;
+  SessionHub sessions;
+
+  void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
+    for (size_t i = 0; i < keys.size(); ++i) CHECK(slots[i] == sharding::key_slot(keys[i]));
+    hints.emplace_back(keys.begin(), keys.end());
+    hinted_keyspace = keyspace;
+    hinted_followers = on_followers;
+  }
+  bool execute(const CommandSpec& /*spec*/, Argv /*argv*/, KeyPlace /*place*/, ReplySlot /*where*/, int /*proto*/,
+               RespWriter& /*reply*/) override {
+    return false;
+  }
+  void execute_everywhere(const CommandSpec& /*spec*/, Argv /*argv*/, KeyPlace /*place*/, ReplySlot /*where*/,
+                          int /*proto*/) override {}
+  bool whole() const override { return false; }
+  RedirectMode redirect_mode() const override { return {}; }
+  bool advertised_here(KeyPlace /*place*/, bool /*tls*/, std::string* /*moved_to*/) const override { return true; }
+  Topology topology() const override { return {}; }
+  Instant now() const override { return 0; }
+  uint64_t wall_us() const override { return 0; }
+  InfoSections info_sections() const override { return {}; }
+  SessionHub& hub() override { return sessions; }
+  std::string_view requirepass() const override { return {}; }
+};
+
+struct Pipeline {
+  HintedSink sink;
+  ClientState client;
+  KeyspaceChoices choices;
+  KeyPlaces places{client, sink, choices};
+  InputMemory memory;
+  InputBuffer input{memory};
+  Lookahead lookahead{input, places, sink};
+
+  // The commands arrive together, with `rest` behind them, and run one after another.
+  Hints run(const std::vector<std::string>& commands, std::string_view rest = {}) {
+    for (const std::string& command : commands) input.append(command);
+    input.append(rest);
+    for (const std::string& command : commands) {
+      lookahead.before_command(command.size(), client.read_only);
+      input.consume(command.size());
+    }
+    return std::exchange(sink.hints, {});
+  }
+};
+
+std::string get(const std::string& key) { return request({"GET", key}); }
+}  // namespace
+
+TEST_CASE("the keys of a pipeline are named, in the keyspace of their connection") {
+  Pipeline pipeline;
+  CHECK(pipeline.run({get("a"), request({"PING"}), request({"set", "b", "1"}), get("b"), request({"ECHO", "c"}),
+                      request({"NOSUCH", "d"}), request({"ZADD", "{e}f", "1", "m"})}) == Hints{{"a", "b", "{e}f"}});
+  CHECK(!pipeline.sink.hinted_followers);
+  pipeline.client.read_only = true;
+  pipeline.client.selected.keyspace = {5};
+  CHECK(pipeline.run({get("a"), get("b")}) == Hints{{"a", "b"}});
+  CHECK((pipeline.sink.hinted_followers && pipeline.sink.hinted_keyspace == KeyspaceId{5}));
+}
+
+TEST_CASE("a long pipeline is named sixteen keys at a time, each of them once") {
+  std::vector<std::string> commands;
+  Hints expected(3);
+  for (size_t i = 0; i < 40; ++i) commands.push_back(get(expected[i / 16].emplace_back(std::to_string(i))));
+  CHECK(Pipeline().run(commands) == expected);
+}
+
+TEST_CASE("nothing is named of one command, of one key, or where prefix rules place the keys") {
+  Pipeline pipeline;
+  CHECK(pipeline.run({get("a")}).empty());
+  CHECK(pipeline.run({get("a"), get("a"), get("a")}).empty());
+  pipeline.choices.rules.push_back({"a", {}, {5}});
+  CHECK(pipeline.run({get("a"), get("b")}).empty());
+}
+
+TEST_CASE("looking ahead stops at an unusual or unfinished command, and goes on behind the former") {
+  const std::string unfinished = get("f").substr(0, get("f").size() - 1);
+  CHECK(Pipeline().run({get("a"), get("b"), "GET c\r\n", get("d"), get("e")}, unfinished) ==
+        Hints{{"a", "b"}, {"d", "e"}});
+}
