@@ -2,7 +2,11 @@
 find_program(CCACHE ccache)
 if(CCACHE)
   # Without the setting ccache keeps nothing that uses a precompiled header.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
+  set(CAIRN_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
+endif()
+# A profile names the paths of the sources, and ccache would shorten them in only one of the two steps.
+if(NOT CAIRN_PROFILE)
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CAIRN_LAUNCHER})
 endif()
 find_program(MOLD mold)
 
@@ -65,7 +69,7 @@ endif()
 # cairn_cold(TARGET)
 # No command of a client runs through this target, so it is compiled quickly and not well.
 function(cairn_cold target)
-  set_target_properties(${target} PROPERTIES CAIRN_COLD ON)
+  set_target_properties(${target} PROPERTIES CAIRN_COLD ON CXX_COMPILER_LAUNCHER "${CAIRN_LAUNCHER}")
   if(NOT CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel|Debug)$")
     return()  # -Og does not fit headers that were precompiled without any optimization
   endif()

@@ -51,8 +51,8 @@ class Replica final : private LogDriverOwner {
   Retention retention() const { return state_.retention; }
   void set_retention(Retention retention) { state_.retention = retention; }
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
-  bool is_elected() const { return leadership_ != nullptr; }  // It may not lead yet.
   bool leads() const;
+  bool is_elected() const { return leadership_ != nullptr; }  // It may not lead yet.
   LogIndex applied() const;
   RangeStatus status() const;
   Backlog backlog() const;  // a follower has none

@@ -239,6 +239,7 @@ void Collection::save(std::string_view header) {
   }
   write_fixed(&row_key_[key_prefix_bytes_], sharding::RowKind::kMeta);
   call_.ctx.rows.put({row_key_.data(), key_prefix_bytes_ + 1}, row);
+  set_version(version_);
   if (!existed) notify(call_.ctx, kNewKeyEvent, "new", key_);
 }
 

@@ -16,7 +16,6 @@ constexpr std::string_view kCorruptSketch = "INVALIDOBJ Corrupted HLL object det
 
 std::string& sketch_scratch() {
   static thread_local std::string memory;
-  if (memory.capacity() > 2 * hll::kDenseBytes) std::string().swap(memory);
   return memory;
 }
 
@@ -24,6 +23,11 @@ std::string& sketch_scratch() {
 class StoredSketch {
  public:
   StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) { call.take(key_.load()); }
+  StoredSketch(const StoredSketch&) = delete;
+  StoredSketch& operator=(const StoredSketch&) = delete;
+  ~StoredSketch() {
+    if (bytes.capacity() > 2 * hll::kDenseBytes) std::string().swap(bytes);  // The key held a long string.
+  }
 
   bool exists() const { return key_.found(); }
 

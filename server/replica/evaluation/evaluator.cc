@@ -106,6 +106,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
     return result;
   }
   batch_.rollback(mark);
+  if (batch_.empty()) batch_.mutable_bytes().shrink_to_fit();  // No entry may come that would take its memory.
   overlay_.rollback();
   // What it has seen of its own writes is gone. Nobody would propose a batch that they have left empty.
   if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, newest_batch());
