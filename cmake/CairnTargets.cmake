@@ -50,7 +50,8 @@ if(CAIRN_PROFILE STREQUAL "generate")
   set(tuning -fprofile-generate)
   target_link_options(cairn_flags INTERFACE -fprofile-generate)
 elseif(CAIRN_PROFILE STREQUAL "use")
-  set(tuning -fprofile-use -fprofile-partial-training -Wno-missing-profile -flto)
+  set(tuning -fprofile-use -fprofile-partial-training -Wno-missing-profile -flto
+    --param=max-inline-insns-auto=120 --param=max-inline-insns-single=240)  # The profile says where that pays.
   target_link_options(cairn_flags INTERFACE -flto=auto -Wno-stringop-overflow -Wno-stringop-overread)
 endif()
 if(CAIRN_PROFILE)
