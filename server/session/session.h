@@ -9,9 +9,9 @@
 #include <string_view>
 #include <vector>
 
+#include "server/session/input/large_commands.h"
+#include "server/session/input/lookahead.h"
 #include "server/session/login_check.h"
-#include "server/session/parts/large_commands.h"
-#include "server/session/parts/lookahead.h"
 #include "server/session/parts/output_buffer.h"
 #include "server/session/scatter.h"
 #include "server/session/session_transaction.h"

@@ -152,25 +152,22 @@ void TabletImpl::account() {
   if (delta != 0 || sealed_delta != 0) store_.memtable_changed(delta, sealed_delta);
 }
 
-Lookup TabletImpl::get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
-
 Lookup TabletImpl::get_hashed(std::string_view row_key, uint64_t hash) {
+  const auto get_anywhere = [this](std::string_view key, uint64_t key_hash) __attribute__((noinline)) {
+    CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
+    RunsProbed probed;
+    uint64_t reads = 0;
+    Lookup answer = look_up(key, key_hash, source, probed, reads);
+    // What needs the disk is counted when it has been there.
+    if (reads != 0 && answer.state != Lookup::State::kNeedsDisk) count_reads(reads, probed);
+    return answer;
+  };
   count_step();
   store_.hot_rows().prefetch(hash);
   const MemEntry* entry = mutable_->prefixes().empty() ? mutable_->find(row_key, hash) : nullptr;
   if (entry == nullptr) return get_anywhere(row_key, hash);
   if (static_cast<OpKind>(entry->kind) == OpKind::kDelete) return {};
   return {Lookup::State::kFound, {entry->value, entry->value_size}, nullptr};
-}
-
-[[gnu::noinline]] Lookup TabletImpl::get_anywhere(std::string_view row_key, uint64_t hash) {
-  CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
-  RunsProbed probed;
-  uint64_t reads = 0;
-  Lookup answer = look_up(row_key, hash, source, probed, reads);
-  // What needs the disk is counted when it has been there.
-  if (reads != 0 && answer.state != Lookup::State::kNeedsDisk) count_reads(reads, probed);
-  return answer;
 }
 
 Lookup TabletImpl::look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,

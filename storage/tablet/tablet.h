@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/checksum.h"
 #include "base/result.h"
 #include "base/types.h"
 #include "storage/census/row_class.h"
@@ -47,9 +48,9 @@ class Tablet {
 
   // Newest committed value of a row, from memory only: memtables, filters, cached blocks, pages the kernel
   // holds.
-  virtual Lookup get(std::string_view row_key) = 0;
+  virtual Lookup get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
   // The same for a caller that has hash64() of the key.
-  virtual Lookup get_hashed(std::string_view row_key, uint64_t /*hash*/) { return get(row_key); }
+  virtual Lookup get_hashed(std::string_view row_key, uint64_t hash) = 0;
   // Hints that get() will be called soon for a row with this hash64(): first for the place where it is looked up, some
   // rows later, when that has come, for the row.
   virtual void expect_place(uint64_t hash) const = 0;

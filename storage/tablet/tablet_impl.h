@@ -47,7 +47,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   const std::string& state() const override { return state_; }
   const AppliedPosition& applied() const override { return applied_; }
   const AppliedPosition& flushed() const override { return flushed_; }
-  Lookup get(std::string_view row_key) override;
   Lookup get_hashed(std::string_view row_key, uint64_t hash) override;
   void expect_place(uint64_t hash) const override { mutable_->prefetch_slot(hash); }
   void expect_row(uint64_t hash) const override { mutable_->prefetch_entry(hash); }
@@ -139,7 +138,6 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   std::shared_ptr<Memtable> new_memtable(bool keep_order = false) {
     return std::make_shared<Memtable>(next_memtable_++, keep_order, store_.slabs());
   }
-  Lookup get_anywhere(std::string_view row_key, uint64_t hash);
   void apply_op(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);
   void put(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);
   void remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms);

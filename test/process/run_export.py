@@ -144,7 +144,9 @@ def losses(workspace):
     with loaded(file) as server, node.client_connection() as client:
         expect(server.pipeline([("SELECT", 20), ("GET", "k"), ("SELECT", 16), ("GET", "k")])[1::2] == [b"20", b"newer"], "it lacks something")
         expect("2 time series" in Path("%s.log" % file).read_text(), "the server does not log the loss")
-        run_all(client, [("DEL", "heat", "cold")])
+        run_all(client, [("DEL", "heat", "cold"), ("SELECT", 1)])
+        # KEYS asks only the replica here, which has missed the last writes.
+        wait_for(lambda: set(client("KEYS", "cart:[a-z]*")) == {b"cart:set", b"cart:count", b"cart:hash"}, "the repair of the restarted node", 60)
         ours, theirs = content(client), content(server)
         expect({key: value for key, value in ours.items() if key[0] != 0 or key[1] == b"h"} == theirs, "the data differ")
 

@@ -12,7 +12,7 @@
 #include "server/cluster/indexes/index_clients.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/session/hub.h"
-#include "server/session/parts/large_commands.h"
+#include "server/session/input/large_commands.h"
 
 namespace cairn::storage {
 class Tablet;

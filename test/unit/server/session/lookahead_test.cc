@@ -1,5 +1,5 @@
 // Which keys of a pipeline are named ahead of their commands.
-#include "server/session/parts/lookahead.h"
+#include "server/session/input/lookahead.h"
 
 #include <catch2/catch.hpp>
 

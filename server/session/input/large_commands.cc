@@ -1,4 +1,4 @@
-#include "server/session/parts/large_commands.h"
+#include "server/session/input/large_commands.h"
 
 namespace cairn::server {
 

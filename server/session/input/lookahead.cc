@@ -1,4 +1,4 @@
-#include "server/session/parts/lookahead.h"
+#include "server/session/input/lookahead.h"
 
 #include <array>
 

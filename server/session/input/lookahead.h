@@ -1,7 +1,7 @@
 // Looks at the commands of a pipeline before they run, so that memory brings their rows side by side.
 #pragma once
 
-#include "server/session/parts/input_buffer.h"
+#include "server/session/input/input_buffer.h"
 #include "server/session/parts/key_places.h"
 
 namespace cairn::server {
