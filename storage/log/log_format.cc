@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstring>
 
+#include "base/append.h"
 #include "base/checksum.h"
 #include "base/plant.h"
 
@@ -11,20 +12,6 @@ namespace cairn::storage {
 namespace {
 
 constexpr size_t kHeaderChecksumAt = 60;
-
-char* write_varint(char* at, uint64_t value) {
-  while (value >= 0x80) {
-    *at++ = static_cast<char>(value | 0x80);
-    value >>= 7;
-  }
-  *at++ = static_cast<char>(value);
-  return at;
-}
-char* write_bytes(char* at, std::string_view bytes) {
-  at = write_varint(at, bytes.size());
-  if (!bytes.empty()) std::memcpy(at, bytes.data(), bytes.size());
-  return at + bytes.size();
-}
 
 }  // namespace
 

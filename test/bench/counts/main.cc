@@ -108,7 +108,7 @@ void print_counts(bool forwarded) {
   }
 }
 
-// The compiler optimizes `scripts/build tuned` for this. It is the same in each run, and so is the program.
+// The compiler optimizes `scripts/build tuned` for this. It sends the same commands in each run.
 void train() {
   constexpr size_t kPipelines = 400;
   constexpr uint64_t kSmallMemtable = 512U << 10U;
