@@ -121,8 +121,7 @@ void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall&
 
 void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
   if (closed(session)) return host_.deliver(call.target, kWithdrawn);
-  unrouted_[session].emplace_back(call, loop_.now() + wait_for_leader_);
-  ++waiting_;
+  unrouted_.add(session, call, loop_.now() + wait_for_leader_);
   pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
 }
 
@@ -142,43 +141,8 @@ void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
 void Forwarding::route_all() {
   std::erase_if(outdated_,
                 [&](const Key& key) { return !streams_.contains(key) && !host_.reads_beside(key.first, key.second); });
-  std::vector<uint64_t> sessions;
-  for (const auto& [session, items] : unrouted_) sessions.push_back(session);
-  std::vector<std::string_view> argv;
-  for (const uint64_t session : sessions) {
-    // Looked up again each time: what is delivered may bring further commands, or close the session.
-    for (auto found = unrouted_.find(session); found != unrouted_.end(); found = unrouted_.find(session)) {
-      if (found->second.empty()) {
-        unrouted_.erase(found);
-        break;
-      }
-      if (has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain")) break;
-      Item item = std::move(found->second.front());
-      found->second.pop_front();
-      --waiting_;
-      if (host_.resume(item.command.call(argv), item.deadline)) continue;
-      ++waiting_;
-      found->second.push_front(std::move(item));
-      break;
-    }
-  }
-}
-
-void Forwarding::expire_unrouted() {
-  const Instant now = loop_.now();
-  std::vector<ReplyTarget> expired;
-  for (auto at = unrouted_.begin(); at != unrouted_.end();) {
-    std::deque<Item>& items = at->second;
-    for (; !items.empty() && now >= items.front().deadline; items.pop_front()) {
-      expired.push_back(items.front().command.target());
-      --waiting_;
-    }
-    at = items.empty() ? unrouted_.erase(at) : std::next(at);
-  }
-  for (const ReplyTarget& target : expired) {
-    metrics_.expired.add_owned();
-    host_.deliver(target, kNoRange);
-  }
+  unrouted_.offer([this](uint64_t session) { return has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain"); },
+                  [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
 }
 
 void Forwarding::pump(const Key& key) {
@@ -443,7 +407,7 @@ void Forwarding::relay_lost(NodeId peer, NodeId hop) {
 
 void Forwarding::peer_unsent(NodeId peer, bool large) {
   give_back(false, [peer, large](const Item& item) { return item.hop == peer && item.large() == large; });
-  if (waiting_ > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
+  if (waiting_ + unrouted_.size() > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
 }
 
 // Of what waits for an answer, all that `lost` picks. `sent`: it may have run; otherwise it has not.
@@ -496,12 +460,9 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
 
 void Forwarding::client_closed(uint64_t session) {
   if (!closed_.insert(session).second) return;
-  if (const auto found = unrouted_.find(session); found != unrouted_.end()) {
-    const std::deque<Item> items = std::move(found->second);
-    unrouted_.erase(found);
-    waiting_ -= items.size();
-    metrics_.withdrawn.add_owned(items.size());
-    for (const Item& item : items) host_.deliver(item.command.target(), kWithdrawn);
+  for (const ReplyTarget& target : unrouted_.take(session)) {
+    metrics_.withdrawn.add_owned();
+    host_.deliver(target, kWithdrawn);
   }
   std::vector<Key> keys;
   std::set<ForwardWay> ways;
@@ -522,19 +483,15 @@ void Forwarding::client_closed(uint64_t session) {
 void Forwarding::session_closed(uint64_t session) {
   closed_.erase(session);
   scripts_.erase(scripts_.lower_bound({session, 0}), scripts_.lower_bound({session + 1, 0}));
-  std::vector<ReplyTarget> parts;  // of commands that run in several ranges: their node counts the answers
+  std::vector<ReplyTarget> dropped = unrouted_.take(session);
   const auto drop = [&](const Item& item) {
-    if (item.command.target().kind == ReplyTarget::Kind::kCallback) parts.push_back(item.command.target());
+    dropped.push_back(item.command.target());
     if (item.request != 0) {
       requests_.erase(item.request);
     } else {
       --waiting_;
     }
   };
-  if (const auto found = unrouted_.find(session); found != unrouted_.end()) {
-    for (const Item& item : found->second) drop(item);
-    unrouted_.erase(found);
-  }
   std::set<ForwardWay> ways;
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;) {
     for (const Item& item : each_of(at->second.items)) {
@@ -544,11 +501,17 @@ void Forwarding::session_closed(uint64_t session) {
     end_stream(at++);
   }
   for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, true}.encode());
-  for (const ReplyTarget& target : parts) host_.deliver(target, kWithdrawn);
+  // A command that runs in several ranges counts the answers of its parts.
+  for (const ReplyTarget& target : dropped) {
+    if (target.kind == ReplyTarget::Kind::kCallback) host_.deliver(target, kWithdrawn);
+  }
 }
 
 void Forwarding::pump_all() {
-  expire_unrouted();
+  for (const ReplyTarget& target : unrouted_.take_expired(loop_.now())) {
+    metrics_.expired.add_owned();
+    host_.deliver(target, kNoRange);
+  }
   std::vector<Key> keys;
   for (const auto& [key, stream] : streams_) keys.push_back(key);
   for (const Key& key : keys) {
@@ -557,7 +520,7 @@ void Forwarding::pump_all() {
   }
   route_all();
   raise_floor();
-  if (waiting_ > 0) pump_later(4 * kRetry);
+  if (waiting_ + unrouted_.size() > 0) pump_later(4 * kRetry);
 }
 
 void Forwarding::raise_floor() {
@@ -624,7 +587,7 @@ void Forwarding::expire(const Key& key) {
 
 void Forwarding::fail_all(std::string_view error) {
   auto streams = std::exchange(streams_, {});
-  const auto unrouted = std::exchange(unrouted_, {});
+  const std::vector<ReplyTarget> unrouted = unrouted_.take_all();
   ++streams_ended_;
   requests_.clear();
   waiting_ = 0;
@@ -632,9 +595,7 @@ void Forwarding::fail_all(std::string_view error) {
     for (const Item& item : each_of(stream.items))
       host_.deliver(item.command.target(), item.request == 0 ? error : kLost);
   }
-  for (const auto& [session, items] : unrouted) {
-    for (const Item& item : items) host_.deliver(item.command.target(), error);
-  }
+  for (const ReplyTarget& target : unrouted) host_.deliver(target, error);
 }
 
 }  // namespace cairn::server

@@ -6,7 +6,6 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -24,6 +23,7 @@
 #include "server/cluster/forward/key_prints.h"
 #include "server/cluster/forward/refused_streams.h"
 #include "server/cluster/forward/relay.h"
+#include "server/cluster/forward/unrouted_commands.h"
 
 namespace cairn::server {
 
@@ -92,9 +92,7 @@ class Forwarding {
   // Commands whose range this node does not know yet (it is starting, or the cluster has none): one queue for each
   // connection. While it is not empty, whatever else the connection sends has to queue behind.
   bool unrouted(uint64_t session) const {
-    if (unrouted_.empty() && outdated_.empty()) return false;
-    const auto found = unrouted_.find(session);
-    return (found != unrouted_.end() && !found->second.empty()) || has_outdated(session);
+    return (unrouted_.size() > 0 && unrouted_.has(session)) || (!outdated_.empty() && has_outdated(session));
   }
   void add_unrouted(uint64_t session, const CommandCall& call);
   void route_all();  // the ranges may be known now
@@ -127,7 +125,7 @@ class Forwarding {
   void pump_all();
   void pump_later(Duration delay);
   void fail_all(std::string_view error);  // shutdown
-  size_t waiting() const { return requests_.size() + waiting_; }
+  size_t waiting() const { return requests_.size() + waiting_ + unrouted_.size(); }
   const ForwardingMetrics& metrics() const { return metrics_; }
 
  private:
@@ -190,7 +188,6 @@ class Forwarding {
   bool may_send(RangeId range, Stream& stream, Item& item);
   std::string encode(uint64_t session, const Stream& stream, const Item& item);  // empty: it is too long
   void send_next(Streams::iterator at, Item& item, std::string frame);
-  void expire_unrouted();
 
   const Loop& loop_;
   ForwardingHost& host_;
@@ -201,7 +198,7 @@ class Forwarding {
   std::vector<Streams::node_type> spare_streams_;  // A pipeline over many ranges begins one for nearly each command.
   uint64_t streams_ended_ = 0;                     // While it stays the same, so do the iterators.
   ForwardFrame frame_;                             // scratch
-  std::map<uint64_t, std::deque<Item>> unrouted_;
+  UnroutedCommands unrouted_;
   std::set<Key> outdated_;  // streams whose range has changed; they may have ended
   boost::unordered_flat_map<uint64_t, Request> requests_;
   std::set<std::pair<uint64_t, uint64_t>> scripts_;  // session and sequence of those that others wait behind
@@ -211,7 +208,7 @@ class Forwarding {
   uint64_t floor_ = 1;  // no write with a lower request is without an answer
   // Of all streams: other nodes remember what they refused of one that has ended, and another may follow it.
   uint64_t last_epoch_ = 0;
-  size_t waiting_ = 0;
+  size_t waiting_ = 0;  // items of streams that are not sent
   ForwardingMetrics metrics_;
 };
 
