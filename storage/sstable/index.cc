@@ -6,6 +6,10 @@
 #include "storage/rows/key_head.h"
 
 namespace cairn::storage {
+namespace {
+constexpr uint32_t kStretchMin = 16;  // separators
+constexpr int kStretchLevels = 3;
+}  // namespace
 
 // Whole ones, one behind the other.
 struct TableIndex::Separators {
@@ -65,6 +69,29 @@ void TableIndex::keep(const Separators& separators) {
     heads_.push_back(key_head(rest));
     if (i % kHeadsPerTop == 0) tops_.push_back(heads_.back());
   }
+  add_stretches(0, heads_, kStretchLevels);
+}
+
+// `heads` are those of the blocks from `first` on.
+void TableIndex::add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels) {
+  for (uint32_t at = 0, end = 0; at < heads.size() && levels > 0; at = end) {
+    while (end < heads.size() && heads[end] == heads[at]) ++end;
+    if (end - at < kStretchMin) continue;
+    Stretch made{first + at, first + end, 0, {}};
+    made.shared = static_cast<uint32_t>(common_prefix(rest(made.low), rest(made.high - 1)));
+    made.heads.reserve(end - at);
+    for (uint32_t i = made.low; i < made.high; ++i) made.heads.push_back(key_head(rest(i).substr(made.shared)));
+    if (made.heads.front() == made.heads.back()) continue;  // They differ in how many zeros they end with.
+    stretches_.push_back(made);
+    add_stretches(made.low, made.heads, levels - 1);
+  }
+}
+
+const TableIndex::Stretch* TableIndex::stretch(uint32_t low, uint32_t high) const {
+  if (high - low < kStretchMin) return nullptr;
+  const auto found = std::ranges::partition_point(
+      stretches_, [&](const Stretch& other) { return other.low < low || (other.low == low && other.high > high); });
+  return found != stretches_.end() && found->low == low && found->high == high ? &*found : nullptr;
 }
 
 // The heads between two tops are asked for together, not one after the other as a search finds its way.
@@ -84,10 +111,19 @@ uint32_t TableIndex::find(std::string_view key) const {
   if (order != 0) return order < 0 ? 0 : size();
   key.remove_prefix(shared_.size());
   const uint64_t head = key_head(key);
-  const uint32_t low = heads_below(head);
+  uint32_t low = heads_below(head);
   if (low == size() || heads_[low] != head) return low;
-  const uint32_t high = head == ~0ull ? size() : heads_below(head + 1);
-  return first_not_below(low, high, [&](uint32_t i) { return rest(i) < key; });
+  uint32_t high = head == ~0ull ? size() : heads_below(head + 1);
+  while (const Stretch* inner = stretch(low, high)) {
+    const int side = compare_keys(key.substr(0, inner->shared), rest(low).substr(0, inner->shared));
+    if (side != 0) return side < 0 ? low : high;
+    const uint64_t next = key_head(key.substr(inner->shared));
+    const uint32_t count = high - low;
+    low += storage::heads_below(inner->heads.data(), count, next);
+    if (low == high || inner->heads[low - inner->low] != next) return low;
+    if (next != ~0ull) high = inner->low + storage::heads_below(inner->heads.data(), count, next + 1);
+  }
+  return first_not_below(low, high, [&](uint32_t i) { return compare_keys(rest(i), key) < 0; });
 }
 
 std::string separator_between(std::string_view last, std::string_view next) {

@@ -35,10 +35,20 @@ class TableIndex {
 
   uint32_t heads_below(uint64_t head) const;
 
+  // Many separators with one head, as a large collection has them. They have further heads, behind what they share.
+  struct Stretch {
+    uint32_t low = 0, high = 0;
+    uint32_t shared = 0;  // bytes of their rests
+    std::vector<uint64_t> heads;
+  };
+  void add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels);
+  const Stretch* stretch(uint32_t low, uint32_t high) const;  // null: there is none
+
   // A lookup that misses the caches of the processor does so in here: few bytes a block.
   static constexpr uint32_t kHeadsPerTop = 32;
   std::vector<uint64_t> tops_;        // every 32nd head: so few that they stay in those caches
   std::vector<uint64_t> heads_;       // of the rests
+  std::vector<Stretch> stretches_;    // in order, each before those inside it
   std::vector<uint32_t> ends_;        // of the rests
   std::string shared_, rests_;        // shared_: what all separators begin with
   std::vector<uint64_t> offsets_{0};  // of the blocks, and where the last one ends

@@ -167,6 +167,30 @@ TEST_CASE("an index of any size names the block that may hold a key, where heads
   }
 }
 
+TEST_CASE("an index finds any key among separators that are alike for many bytes") {
+  SeededRandom random(6);
+  const auto key = [&] {
+    std::string text;
+    for (uint64_t parts = random.between(1, 6); parts > 0; --parts)
+      text.append(random.chance(0.9) ? 11 : random.below(12), std::string_view("\0a\xff", 3)[random.below(3)]);
+    return random.chance(0.5) ? text : text + std::to_string(random.below(100));
+  };
+  for (const uint32_t blocks : {40, 400, 4000}) {
+    std::set<std::string> keys;
+    while (keys.size() < blocks) keys.insert("k" + key());
+    IndexBuilder builder;
+    for (const std::string& last : keys) builder.add(last, {}, 10);
+    const auto index = TableIndex::parse(builder.finish(blocks), false, blocks, ~0ull, "test");
+    REQUIRE(index);
+    const std::vector<std::string> separators(keys.begin(), keys.end());
+    for (uint32_t i = 0; i < 5000; ++i) {
+      const std::string& near = separators[i % blocks];
+      for (const std::string& wanted : {"k" + key(), near, near + '\0', near.substr(0, random.below(near.size()))})
+        REQUIRE(index->find(wanted) == std::ranges::lower_bound(separators, wanted) - separators.begin());
+    }
+  }
+}
+
 TEST_CASE("a block finds its keys by tag and by head, whatever they look like") {
   SeededRandom random(4);
   for (int round = 0; round < 400; ++round) {
