@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "storage/rows/key_head.h"
+
 namespace cairn::storage {
 
 struct PrefixTombstone {
@@ -30,15 +32,23 @@ class PrefixTombstones {
     while (it != map_.end() && it->first.starts_with(prefix) && it->second.first <= sequence) it = map_.erase(it);
     auto& entry = map_[std::string(prefix)];
     if (sequence >= entry.first) entry = {sequence, time_ms};
+    if (map_.size() == 1 || highest_.starts_with(prefix) || prefix.substr(0, highest_.size()) > highest_)
+      highest_ = prefix;
   }
   bool empty() const { return map_.empty(); }
   size_t size() const { return map_.size(); }
 
+  // False: the key lies below or above all that they cover.
+  bool may_cover(std::string_view key) const {
+    return !map_.empty() && compare_keys(key, map_.begin()->first) >= 0 &&
+           compare_keys(key.substr(0, highest_.size()), highest_) <= 0;
+  }
   // Highest sequence at which a prefix of `key` was deleted; 0 = none.
   uint64_t covering(std::string_view key) const {
+    if (!may_cover(key)) return 0;
     uint64_t found = 0;
     std::string_view rest = key;
-    while (!map_.empty()) {
+    for (;;) {
       auto it = map_.upper_bound(rest);
       if (it == map_.begin()) break;
       --it;
@@ -66,6 +76,7 @@ class PrefixTombstones {
 
  private:
   std::map<std::string, std::pair<uint64_t, uint64_t>, std::less<>> map_;
+  std::string highest_;  // the prefix whose keys reach furthest
 };
 
 }  // namespace cairn::storage

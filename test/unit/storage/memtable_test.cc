@@ -197,6 +197,29 @@ TEST_CASE("the newest deleted prefix above a key is found, nested ones too") {
   CHECK(list.size() == 2);
 }
 
+TEST_CASE("deleted prefixes cover what a search through all of them finds") {
+  SeededRandom random(5);
+  const auto word = [&](uint64_t least) {
+    std::string text;
+    for (uint64_t n = random.between(least, 4); n > 0; --n) text += std::string_view("\0ab\xff", 4)[random.below(4)];
+    return text;
+  };
+  for (int round = 0; round < 300; ++round) {
+    PrefixTombstones list;
+    std::vector<std::string> added;
+    while (added.size() < 6) {
+      added.push_back(word(round % 10 == 0 ? 0 : 1));
+      list.add(added.back(), added.size(), 0);
+      for (int i = 0; i < 30; ++i) {
+        const std::string key = word(0) + word(0);
+        size_t newest = added.size();
+        while (newest > 0 && !key.starts_with(added[newest - 1])) --newest;
+        REQUIRE(list.covering(key) == newest);
+      }
+    }
+  }
+}
+
 TEST_CASE("memtable speed", "[.bench]") {
   using Now = std::chrono::steady_clock;
   Memtable table(1);
