@@ -8,7 +8,7 @@
 namespace cairn::server {
 namespace {
 constexpr char kKeysPart = 's', kCountsPart = 'n';
-constexpr size_t kFanOut = 48;
+constexpr size_t kLeafKeys = 48, kFanOut = 96;
 constexpr size_t kLeafBytes = 512;  // a change replicates the whole leaf
 constexpr size_t kInnerBytes = 4096;
 
@@ -186,7 +186,7 @@ bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) 
   const size_t to = from + (removes ? 1 : 0), size = leaf.size() - (to - from) + (added.empty() ? 0 : 1);
   const size_t bytes = leaf.keys(0, from).size() + added.size() + leaf.keys(to, leaf.size()).size();
   std::string& row = value_scratch();
-  if (size == 0 || size > kFanOut || bytes > kLeafBytes || !leaf.write_keys_with(from, to, added, row)) return false;
+  if (size == 0 || size > kLeafKeys || bytes > kLeafBytes || !leaf.write_keys_with(from, to, added, row)) return false;
   rows_.put(node_row(kKeysPart, 0, entry.key), row);
   entry.count = size;
   return true;
@@ -233,7 +233,7 @@ void CountedTree::store(size_t level, std::string_view name, std::span<const Ent
     for (const Entry& entry : entries) bytes += entry.key.size();
     const bool heavy =
         level == 0 ? bytes > kLeafBytes && entries.size() > 1 : bytes > kInnerBytes && entries.size() > 3;
-    if (heavy || entries.size() > kFanOut) {
+    if (heavy || entries.size() > (level == 0 ? kLeafKeys : kFanOut)) {
       entries = entries.subspan(lower.emplace_back(entries.first(entries.size() / 2)).size());
       continue;
     }
