@@ -136,9 +136,9 @@ void Accounts::answered(const Account& account, std::string_view reply, Instant 
   this->account(trace_, reply, took);
 }
 
-void Accounts::answered_later(const Account& account, CommandTrace& trace, bool commits) {
+void Accounts::answered_later(const Account& account, CommandTrace& trace, bool commits, Instant served_at) {
   begin_trace(trace, account);
-  note_time();
+  note_time(served_at);
   if (commits) trace.handed_over = started_;
   if (hub_.users.audit) {  // The client may be gone when the reply comes.
     audit_account(hub_.users, client_, account, "begun");

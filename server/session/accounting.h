@@ -38,7 +38,7 @@ class Accounts final : public ReplyObserver {
   // The command that runs has its reply, or will have it later. `commits`: all that is left is the commit of what it
   // has written.
   void answered(const Account& account, std::string_view reply, Instant served_at = 0);
-  void answered_later(const Account& account, CommandTrace& trace, bool commits = false);
+  void answered_later(const Account& account, CommandTrace& trace, bool commits = false, Instant served_at = 0);
   void late_reply(const CommandTrace& trace, std::string_view reply, Instant at) override;
   // The session answers an error by itself. It counts for the command that is being dispatched, if there is one.
   void set_dispatched(const Invocation* command) { dispatched_ = command; }

@@ -134,7 +134,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
       if (account.spec != nullptr) {
         accounts_.answered_later(
             account, replies_.trace(sequence),
-            (spec.flags & kWrite) != 0 && !leaves && place.slot != kAcrossRanges && sink_.leads_here(place));
+            (spec.flags & kWrite) != 0 && !leaves && place.slot != kAcrossRanges && sink_.leads_here(place), served_at);
       }
     }
     if (leaves) send_scripts_across();

@@ -185,10 +185,9 @@ bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::stri
 
 [[gnu::always_inline]] inline bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
   if (replica.convergent() && convergent_.execute(call, replica.range())) return false;
-  if (replica.execute(call, reply)) {
-    if (call.served_at != nullptr) *call.served_at = replica.served_at();
-    return true;
-  }
+  const bool replied = replica.execute(call, reply);
+  if (call.served_at != nullptr) *call.served_at = replica.served_at();
+  if (replied) return true;
   if (call.target.kind == ReplyTarget::Kind::kSession && forwarding_.closed(call.target.id))
     withdraw({}, call.target.id, false);
   return false;

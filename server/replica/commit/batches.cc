@@ -93,9 +93,14 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
     return true;
   }
   if (CAIRN_PLANTED("uncommitted-read")) return true;
-  ReplyGate::Reply parked(call, std::string_view(reply.buffer()).substr(reply_start), order, round);
-  parked.batch = evaluator_.batch_number();
-  gate_.add(std::move(parked), waits ? seen_batch : 0);
+  const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
+  if (round == 0) {
+    gate_.add_read(call, text, order, seen_batch, evaluator_.batch_number());
+  } else {  // It may outlast the batch.
+    ReplyGate::Reply parked(call, text, order, round);
+    parked.batch = evaluator_.batch_number();
+    gate_.add(std::move(parked), waits ? seen_batch : 0);
+  }
   reply.rollback(reply_start);
   return false;
 }

@@ -52,19 +52,34 @@ void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64
   reply.retry = std::make_unique<OwnedCommand>(call);
 }
 
+ReplyGate::Batch* ReplyGate::waited_for(uint64_t batch) {
+  if (proposed_.empty() || batch > proposed_.back().number) {
+    if (open_.empty()) open_.reserve(last_replies_);
+    return nullptr;
+  }
+  CAIRN_ASSERT(batch >= proposed_.front().number);
+  Batch& found = proposed_[batch - proposed_.front().number];
+  found.modes_reached = 0;
+  return &found;
+}
+
+void ReplyGate::add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch,
+                         uint64_t open) {
+  note_level(call.target);
+  Batch* const proposed = waited_for(batch);
+  Reply& reply = (proposed != nullptr ? proposed->replies : open_).emplace_back(call, order);
+  put_raw(reply.text, text);
+  reply.batch = open;
+  reply.writes = false;
+  reply.only_read = true;
+  reply.number = (proposed != nullptr ? proposed->commands : commands_).add(call);
+}
+
 void ReplyGate::add(Reply reply, uint64_t batch) {
   note_level(reply.target);
-  if (batch == 0) {
-    rounds_[reply.round].push_back(std::move(reply));
-  } else if (proposed_.empty() || batch > proposed_.back().number) {
-    if (open_.empty()) open_.reserve(last_replies_);
-    open_.push_back(std::move(reply));
-  } else {
-    CAIRN_ASSERT(batch >= proposed_.front().number);
-    Batch& waited_for = proposed_[batch - proposed_.front().number];
-    waited_for.replies.push_back(std::move(reply));
-    waited_for.modes_reached = 0;
-  }
+  if (batch == 0) return rounds_[reply.round].push_back(std::move(reply));
+  Batch* const proposed = waited_for(batch);
+  (proposed != nullptr ? proposed->replies : open_).push_back(std::move(reply));
 }
 
 void ReplyGate::add_committed(Reply reply, LogIndex index) {
@@ -114,7 +129,7 @@ template <class Test>
 void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
   const auto leaving = std::ranges::stable_partition(batch.replies, std::not_fn(leaves));
   for (Reply& reply : leaving) {
-    if (!reply.retry) batch.answered.emplace_back(connection_of(reply.target), reply.order);
+    if (!reply.retry && !reply.only_read) batch.answered.emplace_back(connection_of(reply.target), reply.order);
     taken.push_back(std::move(reply));
   }
   batch.replies.erase(leaving.begin(), leaving.end());
@@ -134,7 +149,7 @@ void ReplyGate::pass(Batch batch, Instant now) {
 void ReplyGate::leave(Reply& reply, Instant now) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
   reply.target.replied_at = now;
-  if (!reply.retry || reply.number != 0) replica_.metrics.writes_acked.add_owned();
+  if (!reply.only_read && (!reply.retry || reply.number != 0)) replica_.metrics.writes_acked.add_owned();
   replica_.host.deliver(reply.target, reply.text);
 }
 
@@ -197,6 +212,13 @@ bool ReplyGate::awaits_copies() const {
                        std::ranges::any_of(short_, has_one));
 }
 
+void ReplyGate::own_commands(std::vector<Reply>& replies, BatchCommands& commands) {
+  for (Reply& reply : replies) {
+    if (std::exchange(reply.only_read, false))
+      reply.retry = std::make_unique<OwnedCommand>(commands.take(std::exchange(reply.number, 0), reply.target));
+  }
+}
+
 // What was proposed may still commit under the next leader, so it is in doubt. Everything else runs elsewhere, unless
 // it would see, or undo, such a write that its connection has sent behind it.
 void ReplyGate::sort_out_uncommitted(Leftovers& left) {
@@ -205,7 +227,9 @@ void ReplyGate::sort_out_uncommitted(Leftovers& left) {
     if (connection.second != 0) last_write[connection] = std::max(last_write[connection], order);
   };
   std::vector<Reply*> reads;
+  own_commands(open_, commands_);
   for (Batch& batch : proposed_) {
+    own_commands(batch.replies, batch.commands);
     const auto sort_out = [&](Reply& reply) {
       reply.batch = std::max(reply.batch, batch.number);
       if (reply.retry) return reads.push_back(&reply);

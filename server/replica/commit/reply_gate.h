@@ -19,7 +19,7 @@ namespace cairn::server {
 
 struct ReplicaState;
 
-// The commands whose effects are in a batch, until it commits: if it never does, the commands run elsewhere.
+// The commands that wait for a batch, until it commits: if it never does, the commands run elsewhere.
 // They share a buffer, for nearly all of them are forgotten together. Thread safety: none.
 class BatchCommands {
  public:
@@ -88,10 +88,11 @@ class ReplyGate {
 
     ReplyTarget target;
     std::string text;
-    uint64_t order = 0;   // of arrival
-    uint64_t round = 0;   // also waits for this read round; 0: none
-    uint64_t batch = 0;   // that was open when a command without effects ran: its commit proves the reply right
-    bool writes = false;  // it needs the durability of a write
+    uint64_t order = 0;      // of arrival
+    uint64_t round = 0;      // also waits for this read round; 0: none
+    uint64_t batch = 0;      // that was open when a command without effects ran: its commit proves the reply right
+    bool writes = false;     // it needs the durability of a write
+    bool only_read = false;  // It has a number and no effects.
     // To run elsewhere if leadership is lost: its number among the commands of its batch, or the command.
     uint32_t number = 0;
     std::unique_ptr<OwnedCommand> retry;
@@ -121,6 +122,8 @@ class ReplyGate {
 
   // The effects of the command are in the open batch.
   void add_write(const CommandCall& call, std::string_view text, uint64_t order);
+  // The command has no effects, and has seen those of `batch`, which is open or proposed. `open`: see Reply::batch.
+  void add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch, uint64_t open);
   // `batch` is open or proposed; 0: the reply waits only for its round.
   void add(Reply reply, uint64_t batch);
   // The reply tells of a write that is committed at `index` or before. It leaves with open().
@@ -171,10 +174,12 @@ class ReplyGate {
   Durability mode_of(const Reply& reply) const { return rule_.mode_for(reply.target.consistency, reply.writes); }
   bool has_reached(Durability mode, LogIndex index) const { return reach_.at(static_cast<size_t>(mode)) >= index; }
   bool is_short(const Reply& reply, LogIndex committed) const;
+  Batch* waited_for(uint64_t batch);  // null: it is open
   template <class Test>
   static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
   void pass(Batch batch, Instant now = 0);
   void leave(Reply& reply, Instant now = 0);  // 0: the clock was not read
+  static void own_commands(std::vector<Reply>& replies, BatchCommands& commands);
   void sort_out_uncommitted(Leftovers& left);
   static void sort_out_write(Reply& write, Batch& batch, Leftovers& left);
   void sort_out_overtaken(Reply& read, Leftovers& left);
