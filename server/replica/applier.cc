@@ -35,16 +35,19 @@ void Applier::committed(const std::vector<consensus::Entry>& entries) {
   const Instant began = replica_.loop.now();
   for (const consensus::Entry& entry : entries) {
     const bool shape = entry.type == consensus::EntryType::kShape;
-    if (unapplied_.empty() && !shape && !reshaping_ && entry.payload.size() <= replica_.options.applied_whole_max) {
+    const bool unhindered = unapplied_.size() == deferred_ && !shape && !reshaping_ &&
+                            entry.payload.size() <= replica_.options.applied_whole_max;
+    if (unhindered && deferred_ == 0 && entry.payload.size() <= replica_.options.applied_at_once_max) {
       size_t all = ~size_t{0};
       (void)apply_part(entry, all);
       continue;
     }
     if (leadership_) leadership_->batches().committed(entry.index);
+    if (unhindered) ++deferred_;
     unapplied_.push_back(entry);
   }
-  replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
-  apply_later();
+  if (deferred_ == 0) replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
+  unapplied_.size() > deferred_ ? apply_later() : replica_.touch();
 }
 
 void Applier::apply_later() {
@@ -52,9 +55,20 @@ void Applier::apply_later() {
   replica_.loop.run_later(replica_.life.guard([this] { apply_some(); }));
 }
 
+// All of them, or a turn could commit more than the next one applies.
+void Applier::apply_deferred() {
+  const Instant began = replica_.loop.now();
+  for (; deferred_ > 0; --deferred_, unapplied_.pop_front()) {
+    size_t all = ~size_t{0};
+    (void)apply_part(consensus::Entry(unapplied_.front()), all);
+  }
+  replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
+}
+
 void Applier::apply_some() {
   applying_later_ = false;
   if (changes_tablet()) return;  // it goes on afterwards
+  if (deferred_ > 0) apply_deferred();
   size_t left = replica_.options.operations_at_once;
   bool held = false;  // by a split
   while (!unapplied_.empty() && left > 0 && !held) {

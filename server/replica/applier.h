@@ -1,5 +1,6 @@
-// Committed entries on their way into the tablet. A small one is applied at once. A large one is applied in parts, a
-// few thousand operations a turn, so that others have their turn in between.
+// Committed entries on their way into the tablet. A small one is applied at once. Others are applied when the replies
+// and the log write of their turn have left. A large one is applied in parts, a few thousand operations a turn, so that
+// others have their turn in between.
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
@@ -16,6 +17,9 @@ class Applier {
 
   void committed(const std::vector<consensus::Entry>& entries);
   void apply_later();  // the entries that wait, if there are any
+  void end_turn() {
+    if (deferred_ > 0 && !changes_tablet()) apply_later();
+  }
   bool idle() const { return unapplied_.empty(); }
 
   // The replica has come late to its range, and waits for a snapshot. Its shape is the row that it was made from.
@@ -40,6 +44,7 @@ class Applier {
   void flush_for_split();
 
  private:
+  void apply_deferred();
   void apply_some();
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
   bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);
@@ -49,6 +54,7 @@ class Applier {
   ReplicaState& replica_;
   const std::unique_ptr<Leadership>& leadership_;
   LazyQueue<consensus::Entry> unapplied_;  // a large one is applied in parts, and others wait behind it
+  size_t deferred_ = 0;                    // So many first ones wait only for the end of a turn.
   size_t parts_applied_ = 0;               // operations of the first one
   size_t part_place_ = 0;                  // bytes of its payload that they take
   bool applying_later_ = false;

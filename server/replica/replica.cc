@@ -65,6 +65,7 @@ void Replica::receive(NodeId from, consensus::Message message) {
 
 void Replica::end_turn(bool gather) {
   if (leadership_) leadership_->end_turn(gather);
+  applier_.end_turn();
 }
 
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }

@@ -95,6 +95,7 @@ class Life {
     if (r.chance(0.3)) o.replica.arguments_here_max = r.below(4);  // nearly every write is evaluated in the background
     if (r.chance(0.3)) {
       o.replica.applied_whole_max = r.below(200);
+      o.replica.applied_at_once_max = o.replica.applied_whole_max / 3;
       o.replica.operations_at_once = r.between(1, 3);
     }
     if (r.chance(0.6)) {  // commands on collections leave the loop, and write bulk rows

@@ -20,6 +20,7 @@ struct ReplicaOptions {
   size_t bulk_piece_bytes = 64u << 10;      // see BulkRows
   size_t arguments_here_max = 8192;         // commands with more are evaluated in the background
   uint64_t work_here_max = 16384;           // and so are those that need more units of a WorkBudget
+  uint64_t applied_at_once_max = 512;       // bytes: larger entries are applied behind their turn
   uint64_t applied_whole_max = 2u << 20;    // bytes: larger entries are applied in parts
   size_t operations_at_once = 4096;         // of such an entry; then others have their turn
 };

@@ -71,10 +71,12 @@ server::NodeOptions Stage::subject_options() {
   if (tiny("long")) replica.arguments_here_max = random_.below(5);
   if (tiny("in parts")) {
     replica.applied_whole_max = random_.below(200);
+    replica.applied_at_once_max = replica.applied_whole_max / 3;
     replica.operations_at_once = random_.between(1, 3);
     replica.batch_bytes_max = random_.between(1, 500);
   }
   if (tiny("paged")) {
+    replica.applied_at_once_max = 0;
     replica.first_page_rows = random_.between(1, 3);
     replica.block_samples_min = 2;
     options.store.scan_steps_max = random_.between(2, 30);
