@@ -81,6 +81,8 @@ class CommandSink {
   // Hints that commands which are executed next read these keys, of these slots: on leaders, or on any replica.
   virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/,
                       bool /*on_followers*/) {}
+  // The same for members of one set or sorted set.
+  virtual void expect_members(KeyPlace /*place*/, std::string_view /*key*/, Argv /*members*/, bool /*on_followers*/) {}
   // Runs a command of CommandPlace::kEverywhere on every range of a keyspace (the reply is an integer sum, +OK, or the
   // first error), or one of kWalk, whose arguments are right, on one after another. The reply always arrives later.
   virtual void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) = 0;

@@ -122,6 +122,7 @@ enum CommandFlag : uint64_t {
   kTakesSamples = 1ull << 34,          // A time and a value follow each key, and each has an answer of its own.
   kOfTransaction = 1ull << 35,         // It is a step of a transaction across ranges.
   kOfIndexes = 1ull << 36,             // It is an FT command of clients.
+  kEndsWithMember = 1ull << 37,        // Without options, it looks its last word up in a set or a sorted set.
 };
 
 // ACL categories beyond those that follow from flags and place. COMMAND lists them in the order of command_info.cc.

@@ -37,6 +37,9 @@ class HotRows {
   [[gnu::always_inline]] void prefetch(uint64_t hash) const {
     if (!sets_.empty()) __builtin_prefetch(&sets_[place_of(hash, sets_.size())]);
   }
+  [[gnu::always_inline]] void prefetch_offer(uint64_t hash) const {
+    if (!seen_.empty()) __builtin_prefetch(&seen_[place_of(hash >> 16, seen_.size())]);
+  }
   // Of a key that find() did not find and a table has.
   void offer(uint64_t life, std::string_view key, uint64_t hash, std::string_view value) {
     if (bytes_max_ == 0 || key.size() + value.size() > kRowBytesMax) return;

@@ -87,12 +87,13 @@ class Memtable {
 
   // Hints for find() and write(): first the one, some rows later the other.
   void prefetch_slot(uint64_t hash) const { slots_.prefetch(static_cast<uint32_t>(hash)); }
-  [[gnu::always_inline]] void prefetch_entry(uint64_t hash) const {
-    if (!slots_.reserved()) return;
+  [[gnu::always_inline]] bool prefetch_entry(uint64_t hash) const {  // false: there is none
+    if (!slots_.reserved()) return false;
     const SlotTable::Slot& slot = slots_.find(static_cast<uint32_t>(hash), [](uint32_t /*ref*/) { return true; });
-    if (slot.ref == 0) return;
+    if (slot.ref == 0) return false;
     __builtin_prefetch(entry_at(slot.ref));
     prefetch_behind_head(entry_at(slot.ref));
+    return true;
   }
 
  private:

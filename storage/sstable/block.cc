@@ -159,6 +159,19 @@ uint32_t BlockRows::find(std::string_view key, uint64_t hash) const {
   return rows_;
 }
 
+void BlockRows::prefetch_row(uint64_t hash) const {
+  if (tags_at_ == 0) return;
+  const auto* tags = reinterpret_cast<const uint8_t*>(raw_ + tags_at_);
+  for (uint32_t base = 0; base < rows_; base += kTagsAtOnce) {
+    uint64_t found = match_tags(tags + base, std::min(rows_ - base, kTagsAtOnce), tag_of(hash));
+    for (; found != 0; found &= found - 1) {
+      const uint32_t row = base + static_cast<uint32_t>(std::countr_zero(found));
+      __builtin_prefetch(suffix(row).data());
+      __builtin_prefetch(value(row).data());
+    }
+  }
+}
+
 uint32_t BlockRows::lower_bound(std::string_view key) const {
   const int order = key.substr(0, prefix_bytes_).compare(prefix());
   if (order != 0) return order < 0 ? 0 : rows_;

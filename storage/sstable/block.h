@@ -53,6 +53,7 @@ class BlockRows {
   [[gnu::always_inline]] void prefetch() const {  // else GCC drops the call: it has no effect that it knows of
     for (size_t at = 0; at < kSearchBytes; at += kCacheLine) __builtin_prefetch(raw_ + at);
   }
+  void prefetch_row(uint64_t hash) const;  // and what it looks at then
   // What a scan from the first row on comes to first.
   [[gnu::always_inline]] void prefetch_rows() const {
     for (size_t at = 0; at < kFirstRowsBytes; at += kCacheLine) __builtin_prefetch(raw_ + keys_at_ + at);

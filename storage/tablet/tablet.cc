@@ -9,6 +9,7 @@
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
+#include "storage/version/prefetch.h"
 
 namespace cairn::storage {
 namespace {
@@ -152,6 +153,10 @@ void TabletImpl::account() {
   if (delta != 0 || sealed_delta != 0) store_.memtable_changed(delta, sealed_delta);
 }
 
+void TabletImpl::expect_rows(std::span<const std::string> row_keys) const {
+  prefetch_rows(row_keys, *mutable_, store_.hot_rows(), *version_, store_.cache());
+}
+
 Lookup TabletImpl::get_hashed(std::string_view row_key, uint64_t hash) {
   const auto get_anywhere = [this](std::string_view key, uint64_t key_hash) __attribute__((noinline)) {
     CachedSource source(store_.cache(), store_.cached_reader(), store_.point_reader(), store_.mutable_metrics());
@@ -164,7 +169,7 @@ Lookup TabletImpl::get_hashed(std::string_view row_key, uint64_t hash) {
   };
   count_step();
   store_.hot_rows().prefetch(hash);
-  const MemEntry* entry = mutable_->prefixes().empty() ? mutable_->find(row_key, hash) : nullptr;
+  const MemEntry* entry = mutable_->prefixes().may_cover(row_key) ? nullptr : mutable_->find(row_key, hash);
   if (entry == nullptr) return get_anywhere(row_key, hash);
   if (static_cast<OpKind>(entry->kind) == OpKind::kDelete) return {};
   return {Lookup::State::kFound, {entry->value, entry->value_size}, nullptr};

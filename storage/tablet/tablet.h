@@ -53,8 +53,10 @@ class Tablet {
   virtual Lookup get_hashed(std::string_view row_key, uint64_t hash) = 0;
   // Hints that get() will be called soon for a row with this hash64(): first for the place where it is looked up, some
   // rows later, when that has come, for the row.
-  virtual void expect_place(uint64_t hash) const = 0;
-  virtual void expect_row(uint64_t hash) const = 0;
+  enum class Hint : uint8_t { kPlace, kRow };
+  virtual void expect(uint64_t hash, Hint hint) const = 0;
+  // The same for up to 16 rows at once, also for those in cached blocks.
+  virtual void expect_rows(std::span<const std::string> row_keys) const = 0;
   // Visits the rows with this prefix in key order from memory only. False if some block would have to come
   // from disk (nothing useful was visited then). `visit` returns false to stop early.
   virtual bool scan(std::string_view prefix, std::string_view start_after,

@@ -48,8 +48,10 @@ class TabletImpl final : public Tablet, private TabletReads, public std::enable_
   const AppliedPosition& applied() const override { return applied_; }
   const AppliedPosition& flushed() const override { return flushed_; }
   Lookup get_hashed(std::string_view row_key, uint64_t hash) override;
-  void expect_place(uint64_t hash) const override { mutable_->prefetch_slot(hash); }
-  void expect_row(uint64_t hash) const override { mutable_->prefetch_entry(hash); }
+  void expect(uint64_t hash, Hint hint) const override {
+    hint == Hint::kPlace ? mutable_->prefetch_slot(hash) : void(mutable_->prefetch_entry(hash));
+  }
+  void expect_rows(std::span<const std::string> row_keys) const override;
   bool scan(std::string_view prefix, std::string_view start_after,
             const std::function<bool(std::string_view, std::string_view)>& visit) override;
   bool scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) override;

@@ -101,19 +101,6 @@ bool CommandRouter::leads_here(KeyPlace place) const {
   return replica != nullptr && replica->leads() && !replica->convergent();
 }
 
-void CommandRouter::expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) {
-  expected_.clear();
-  for (size_t i = 0; i < keys.size(); ++i) {
-    Replica* replica = ranges_.at({keyspace, slots[i]});
-    if (replica == nullptr || !(on_followers || replica->is_elected())) continue;
-    expected_key_.clear();
-    sharding::append_meta_key(expected_key_, keyspace, slots[i], keys[i]);
-    expected_.emplace_back(&replica->tablet(), hash64(expected_key_));
-    expected_.back().first->expect_place(expected_.back().second);
-  }
-  for (const auto& [tablet, hash] : expected_) tablet->expect_row(hash);
-}
-
 bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                             RespWriter& reply) {
   const CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,

@@ -8,15 +8,12 @@
 #include "server/cluster/clients/blocked_across.h"
 #include "server/cluster/clients/blocked_clients.h"
 #include "server/cluster/clients/copy_waits.h"
+#include "server/cluster/clients/row_hints.h"
 #include "server/cluster/clients/series_clients.h"
 #include "server/cluster/indexes/index_clients.h"
 #include "server/cluster/state/shard_host.h"
 #include "server/session/hub.h"
 #include "server/session/input/large_commands.h"
-
-namespace cairn::storage {
-class Tablet;
-}  // namespace cairn::storage
 
 namespace cairn::server {
 
@@ -41,7 +38,12 @@ class CommandRouter final : ShardPart, public CommandSink {
   SeriesClients& series() { return series_; }
 
   // CommandSink
-  void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override;
+  void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
+    hints_.expect_keys(keyspace, keys, slots, on_followers);
+  }
+  void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) override {
+    hints_.expect_members(place, key, members, on_followers);
+  }
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
@@ -97,8 +99,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
   SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};
   LargeCommands large_commands_;
-  std::vector<std::pair<const storage::Tablet*, uint64_t>> expected_;  // scratch of expect()
-  std::string expected_key_;
+  RowHints hints_{ranges_};
 };
 
 }  // namespace cairn::server

@@ -85,9 +85,10 @@ bool Transactions::read_at_once(const CommandCall& call, RespWriter& reply) {
     places.at(i) = {replica, place.slot};
     row_key.clear();
     sharding::append_meta_key(row_key, place.keyspace, place.slot, keys[i]);
-    replica->tablet().expect_place(hashes.at(i) = hash64(row_key));
+    replica->tablet().expect(hashes.at(i) = hash64(row_key), storage::Tablet::Hint::kPlace);
   }
-  for (size_t i = 0; i < keys.size(); ++i) places.at(i).first->tablet().expect_row(hashes.at(i));
+  for (size_t i = 0; i < keys.size(); ++i)
+    places.at(i).first->tablet().expect(hashes.at(i), storage::Tablet::Hint::kRow);
   const size_t start = reply.size();
   const bool counts = call.spec->name != "MGET";
   if (!counts) reply.array(keys.size());

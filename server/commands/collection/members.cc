@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "server/commands/arguments.h"
 #include "server/commands/rows/glob.h"
+#include "sharding/key_encoding.h"
 
 namespace cairn::server {
 namespace {
@@ -22,6 +23,11 @@ std::string hash_bound(uint64_t hash) {
   return name;
 }
 
+void append_member_row(std::string& row, std::string_view member) {
+  char* const out = write_raw(extend(row, kMemberAt + member.size()), kMemberPart);
+  write_raw(write_fixed(out, std::byteswap(hash32(member))), member);
+}
+
 struct Member {
   std::string name, value;
 };
@@ -29,9 +35,15 @@ struct Member {
 
 std::string member_row(std::string_view member) {
   std::string row;
-  char* const out = write_raw(extend(row, kMemberAt + member.size()), kMemberPart);
-  write_raw(write_fixed(out, std::byteswap(hash32(member))), member);
+  append_member_row(row, member);
   return row;
+}
+void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_t version, std::string_view member) {
+  row_key.clear();
+  put_raw(row_key, meta_key);
+  row_key.back() = static_cast<char>(sharding::RowKind::kCollection);
+  put_big_u64(row_key, version);
+  append_member_row(row_key, member);
 }
 std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
 Interval member_rows() { return names_under(kMemberPart); }

@@ -27,7 +27,8 @@ void run_sunionstore(Call& call);
 
 // clang-format off
 inline constexpr auto kSetCommands = std::to_array<CommandSpec>({
-    {.name = "SADD", .arity = -3, .flags = kWrite | kDenyOom | kFast, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kAddMembers, .needs = MergeNeeds::kEveryName,
+    {.name = "SADD", .arity = -3, .flags = kWrite | kDenyOom | kFast | kEndsWithMember,
+     .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kAddMembers, .needs = MergeNeeds::kEveryName,
      .categories = kAclWrite | kAclSet | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_sadd>,
      .key_flags = "RW insert", .arguments = "key:key member...", .summary = "Puts members into a set",
      .since = "1.0.0"},
@@ -56,7 +57,8 @@ inline constexpr auto kSetCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclSet | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_sinterstore>, .key_flags = "RW update|RO access",
      .arguments = "destination:key key:key1...", .summary = "Stores the members that all sets have", .since = "1.0.0"},
-    {.name = "SISMEMBER", .arity = 3, .flags = kReadOnly | kFast, .first_key = 1, .last_key = 1, .step = 1, .needs = MergeNeeds::kFirstName,
+    {.name = "SISMEMBER", .arity = 3, .flags = kReadOnly | kFast | kEndsWithMember,
+     .first_key = 1, .last_key = 1, .step = 1, .needs = MergeNeeds::kFirstName,
      .categories = kAclRead | kAclSet | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_sismember>,
      .key_flags = "RO", .arguments = "key:key member", .summary = "Tells whether a set has a member", .since = "1.0.0"},
     {.name = "SMEMBERS", .arity = 2, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
@@ -79,7 +81,8 @@ inline constexpr auto kSetCommands = std::to_array<CommandSpec>({
      .categories = kAclRead | kAclSet | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_srandmember>, .tips = "nondeterministic_output", .key_flags = "RO access",
      .arguments = "key:key [count:int@2.6.0]", .summary = "Random members of a set", .since = "1.0.0"},
-    {.name = "SREM", .arity = -3, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kRemoveNames, .needs = MergeNeeds::kEveryName,
+    {.name = "SREM", .arity = -3, .flags = kWrite | kFast | kEndsWithMember,
+     .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kRemoveNames, .needs = MergeNeeds::kEveryName,
      .categories = kAclWrite | kAclSet | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_srem>,
      .key_flags = "RW delete", .arguments = "key:key member...", .summary = "Deletes members of a set",
      .since = "1.0.0"},

@@ -25,6 +25,11 @@ struct HintedSink final : CommandSink {
     hinted_keyspace = keyspace;
     hinted_followers = on_followers;
   }
+  void expect_members(KeyPlace place, std::string_view key, Argv members, bool /*on_followers*/) override {
+    CHECK(place.slot == sharding::key_slot(key));
+    std::vector<std::string>& hint = hints.emplace_back(1, "members of " + std::string(key));
+    hint.insert(hint.end(), members.begin(), members.end());
+  }
   bool execute(const CommandSpec& /*spec*/, Argv /*argv*/, KeyPlace /*place*/, ReplySlot /*where*/, int /*proto*/,
                RespWriter& /*reply*/) override {
     return false;
@@ -90,6 +95,15 @@ TEST_CASE("nothing is named of one command, of one key, or where prefix rules pl
   CHECK(pipeline.run({get("a"), get("a"), get("a")}).empty());
   pipeline.choices.rules.push_back({"a", {}, {5}});
   CHECK(pipeline.run({get("a"), get("b")}).empty());
+}
+
+TEST_CASE("the members of the first collection that a pipeline asks twice are named") {
+  const auto score = [](const std::string& key, const std::string& member) { return request({"ZSCORE", key, member}); };
+  CHECK(Pipeline().run({score("z", "a"), request({"ZCARD", "z"}), request({"ZINCRBY", "z", "1", "b"})}) ==
+        Hints{{"members of z", "a", "b"}});
+  CHECK(Pipeline().run({score("y", "a"), score("z", "b"), score("z", "c"), score("y", "d"), score("z", "e")}) ==
+        Hints{{"y", "z", "y", "z"}, {"members of z", "b", "c", "e"}});
+  CHECK(Pipeline().run({score("y", "a"), score("z", "a")}) == Hints{{"y", "z"}});
 }
 
 TEST_CASE("looking ahead stops at an unusual or unfinished command, and goes on behind the former") {

@@ -1,0 +1,38 @@
+// Tells the tablets which rows the next commands of a pipeline read, so that memory brings them side by side.
+#pragma once
+
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/key_place.h"
+#include "server/commands/command.h"
+
+namespace cairn::storage {
+class Tablet;
+}  // namespace cairn::storage
+
+namespace cairn::server {
+
+class Ranges;
+
+// See CommandSink::expect(). A wrong hint costs time, and changes no reply. Thread safety: on the range loop.
+class RowHints {
+ public:
+  explicit RowHints(const Ranges& ranges) : ranges_(ranges) {}
+
+  void expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
+  void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
+
+ private:
+  storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // null: the command runs elsewhere
+
+  const Ranges& ranges_;
+  // These are scratch.
+  std::vector<std::pair<const storage::Tablet*, uint64_t>> hashes_;
+  std::string meta_key_;
+  std::vector<std::string> row_keys_;
+};
+
+}  // namespace cairn::server
