@@ -172,6 +172,8 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   Replica::Options options = node_.options.replica;
   // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
   if (range.id == kSystemRange) options.applied_at_once_max = options.applied_whole_max = ~uint64_t{0};
+  // Its log sends no appends, and a cut waits for a moment in which it has applied everything.
+  if (consensus::is_convergent(range.keyspace_id)) options.applied_at_once_max = ~uint64_t{0};
   auto replica = std::make_unique<Replica>(host_, range.id, id, encoded(range), std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
   by_id_[range.id.value] = &added;
