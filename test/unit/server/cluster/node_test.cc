@@ -183,6 +183,7 @@ TEST_CASE("a burst of writes while a flush lags is let through bit by bit, witho
   while (n.node->shard(0).store().memtable_bytes() < 12 << 20) {  // of 16 MB
     n.session->on_input(request({"SET", "k" + std::to_string(keys++), value}));
     REQUIRE(h.run_until([&] { return n.take() == "+OK\r\n"; }));
+    h.run_for(kMillisecond);
   }
   const auto held = [&] { return n.node->shard(0).counters().replica.writes_held.get(); };
   CHECK(held() == 0);

@@ -53,7 +53,8 @@ struct Cluster {
     h.run_until([&] { return !(got += n.take()).empty(); }, 8 * kSecond);
     return got;
   }
-  static size_t chunk_rows(HarnessNode& n) {
+  size_t chunk_rows(HarnessNode& n) {
+    CHECK(h.run_until([&] { return replica(n).applier().idle(); }));
     size_t rows = 0;
     CHECK(replica(n).tablet().scan("", "", [&](std::string_view key, std::string_view) {
       const auto decoded = sharding::decode_row_key(key);

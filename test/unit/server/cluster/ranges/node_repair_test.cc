@@ -60,8 +60,10 @@ struct Trio {
     return *found;
   }
   bool caught_up(RangeId range) {
-    return std::ranges::all_of(
-        nodes, [&](HarnessNode* n) { return replica(*n, range).applied() == replica(*nodes[0], range).applied(); });
+    return std::ranges::all_of(nodes, [&](HarnessNode* n) {
+      const LogIndex applied = replica(*n, range).applied();
+      return applied == replica(*nodes[0], range).applied() && applied == replica(*n, range).core().commit_index();
+    });
   }
   bool whole(RangeId range) {
     return std::ranges::all_of(nodes, [&](HarnessNode* n) {
