@@ -38,6 +38,20 @@ void put_width(std::string& out, uint64_t value, uint8_t width) {
   out.append(raw, width);
 }
 
+// The first row with the tag of `hash` for which `is_it` holds; `rows`: there is none.
+template <class Test>
+[[gnu::always_inline]] inline uint32_t first_tagged(const char* column, uint32_t rows, uint64_t hash, Test is_it) {
+  const auto* tags = reinterpret_cast<const uint8_t*>(column);
+  for (uint32_t base = 0; base < rows; base += kTagsAtOnce) {
+    uint64_t found = match_tags(tags + base, std::min(rows - base, kTagsAtOnce), tag_of(hash));
+    for (; found != 0; found &= found - 1) {
+      const uint32_t row = base + static_cast<uint32_t>(std::countr_zero(found));
+      if (is_it(row)) return row;
+    }
+  }
+  return rows;
+}
+
 }  // namespace
 
 Result<std::shared_ptr<const Block>> Block::parse(std::string raw, const std::string& path,
@@ -147,29 +161,19 @@ uint32_t BlockRows::find(std::string_view key, uint64_t hash) const {
   }
   if (!key.starts_with(prefix())) return rows_;
   const std::string_view rest = key.substr(prefix_bytes_);
-  const auto* tags = reinterpret_cast<const uint8_t*>(raw_ + tags_at_);
-  for (uint32_t base = 0; base < rows_; base += kTagsAtOnce) {
-    uint64_t found = match_tags(tags + base, std::min(rows_ - base, kTagsAtOnce), tag_of(hash));
-    for (; found != 0; found &= found - 1) {
-      const uint32_t row = base + static_cast<uint32_t>(std::countr_zero(found));
-      __builtin_prefetch(value(row).data());
-      if (suffix(row) == rest) return row;
-    }
-  }
-  return rows_;
+  return first_tagged(raw_ + tags_at_, rows_, hash, [&](uint32_t row) {
+    __builtin_prefetch(value(row).data());
+    return suffix(row) == rest;
+  });
 }
 
 void BlockRows::prefetch_row(uint64_t hash) const {
   if (tags_at_ == 0) return;
-  const auto* tags = reinterpret_cast<const uint8_t*>(raw_ + tags_at_);
-  for (uint32_t base = 0; base < rows_; base += kTagsAtOnce) {
-    uint64_t found = match_tags(tags + base, std::min(rows_ - base, kTagsAtOnce), tag_of(hash));
-    for (; found != 0; found &= found - 1) {
-      const uint32_t row = base + static_cast<uint32_t>(std::countr_zero(found));
-      __builtin_prefetch(suffix(row).data());
-      __builtin_prefetch(value(row).data());
-    }
-  }
+  first_tagged(raw_ + tags_at_, rows_, hash, [&](uint32_t row) {
+    __builtin_prefetch(suffix(row).data());
+    __builtin_prefetch(value(row).data());
+    return false;
+  });
 }
 
 uint32_t BlockRows::lower_bound(std::string_view key) const {
