@@ -28,7 +28,7 @@ std::string_view kind_name(KeyKind kind) {
   return "text";
 }
 
-json value_of(const config::KeySpec& key, const config::NodeConfig& config) {
+json json_of_key(const config::KeySpec& key, const config::NodeConfig& config) {
   if (key.kind == KeyKind::kSecret) return nullptr;
   if (key.text_of != nullptr) return key.text_of(config);
   const uint64_t number = key.number_of(config);
@@ -43,7 +43,7 @@ json key_json(const config::KeySpec& key, const config::NodeConfig& config) {
   const auto origin = config.origins.find(std::string(key.name));
   const std::string from = origin == config.origins.end() ? "default" : origin->second;
   const bool set = key.text_of == nullptr || !key.text_of(config).empty();
-  return {{"key", key.name},      {"value", value_of(key, config)},
+  return {{"key", key.name},      {"value", json_of_key(key, config)},
           {"set", set},           {"kind", kind_name(key.kind)},
           {"allowed", key.range}, {"origin", from},
           {"help", key.help}};

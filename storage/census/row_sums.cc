@@ -5,15 +5,15 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kMagic = 0x53574F524E524943ull;  // "CIRNROWS"
-constexpr uint32_t kVersion = 1;
+constexpr uint64_t kSumsMagic = 0x53574F524E524943ull;  // "CIRNROWS"
+constexpr uint32_t kSumsVersion = 1;
 constexpr size_t kHashBytes = 8;
 }  // namespace
 
 std::string encode_row_sums(const StoredSums& sums) {
   std::string out;
-  put_u64(out, kMagic);
-  put_u32(out, kVersion);
+  put_u64(out, kSumsMagic);
+  put_u32(out, kSumsVersion);
   put_varint(out, sums.size());
   for (const auto& [life, stored] : sums) {
     put_varint(out, life);
@@ -30,7 +30,7 @@ StoredSums decode_row_sums(std::string_view bytes) {
   const std::string_view body = bytes.substr(0, bytes.size() - kHashBytes);
   if (get_fixed<uint64_t>(bytes.data() + body.size()) != hash64(body)) return {};
   Decoder in(body);
-  if (in.u64() != kMagic || in.u32() != kVersion) return {};
+  if (in.u64() != kSumsMagic || in.u32() != kSumsVersion) return {};
   StoredSums sums;
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const uint64_t life = in.varint();

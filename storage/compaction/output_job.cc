@@ -8,7 +8,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kSliceBytes = 256u << 10;
+constexpr uint64_t kOutputSliceBytes = 256u << 10;
 constexpr size_t kDeletedMax = 1u << 14;  // prefixes: more take longer to sort than a few bytes a row are worth
 }  // namespace
 
@@ -104,7 +104,7 @@ void OutputJob::note_deleted() {
 }
 
 Result<void> OutputJob::write_rows() {
-  for (uint64_t bytes = 0; at_ == CursorState::kRow && bytes < kSliceBytes && !rest_;) {
+  for (uint64_t bytes = 0; at_ == CursorState::kRow && bytes < kOutputSliceBytes && !rest_;) {
     bytes += source_->row().key.size() + source_->row().value.size() + 32;
     CAIRN_TRY_VOID(write_row(source_->row()));
     if (!rest_) at_ = source_->next();
@@ -209,7 +209,7 @@ Result<void> OutputJob::check_slice() {
   }
   const Sstable& table = *tables_[check_table_];
   std::string key;
-  for (uint64_t bytes = 0; check_block_ < table.blocks() && bytes < kSliceBytes; ++check_block_) {
+  for (uint64_t bytes = 0; check_block_ < table.blocks() && bytes < kOutputSliceBytes; ++check_block_) {
     CAIRN_TRY(const auto block, table.read_block(check_block_, false, check_ahead_));
     bytes += block->bytes();
     if (kept_bytes_ + block->bytes() <= plan_.keep_bytes) {

@@ -19,8 +19,7 @@ struct MemoryFileSystem::Node {
 };
 
 namespace {
-using Node = MemoryFileSystem::Node;
-using NodePtr = std::shared_ptr<Node>;
+using NodePtr = std::shared_ptr<MemoryFileSystem::Node>;
 
 // One unsynced change of names. A rename has both sides and is atomic.
 struct DirectoryOp {

@@ -6,7 +6,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kSliceBytes = 512u << 10;
+constexpr uint64_t kFillSliceBytes = 512u << 10;
 }
 
 SegmentMaker::SegmentMaker(FileSystem& fs, std::string dir, uint64_t sequence, uint64_t bytes, uint64_t recycle)
@@ -31,7 +31,7 @@ bool SegmentMaker::step() {
 }
 
 Result<bool> SegmentMaker::fill() {
-  static const std::string zeroes(kSliceBytes, '\0');
+  static const std::string zeroes(kFillSliceBytes, '\0');
   if (!file_) {
     CAIRN_TRY(const bool stale, fs_.exists(temporary_));
     if (stale) CAIRN_TRY_VOID(fs_.remove(temporary_));
@@ -39,7 +39,7 @@ Result<bool> SegmentMaker::fill() {
     CAIRN_TRY_VOID(file_->write_at(0, encode_segment_header({.sequence = sequence_, .bytes = bytes_})));
     filled_ = kLogAlign;
   }
-  const uint64_t part = std::min(kSliceBytes, bytes_ - filled_);
+  const uint64_t part = std::min(kFillSliceBytes, bytes_ - filled_);
   CAIRN_TRY_VOID(file_->write_at(filled_, std::string_view(zeroes).substr(0, part)));
   // Each part by itself: writes of the log would wait for all that the device has been given at once.
   CAIRN_TRY_VOID(file_->sync());

@@ -12,7 +12,7 @@
 namespace cairn::storage {
 namespace {
 
-constexpr std::array<std::string_view, std::size(kCompressions)> kNames{"none", "lz4", "zstd"};
+constexpr std::array<std::string_view, std::size(kCompressions)> kCompressionNames{"none", "lz4", "zstd"};
 constexpr int kZstdLevel = 1;      // of 4 KiB blocks level 3 makes nothing smaller, and takes a fifth longer
 constexpr size_t kPackedMin = 64;  // smaller blocks stay as they are
 
@@ -54,7 +54,7 @@ size_t pack_zstd(std::string_view raw, std::string& out) {
 
 }  // namespace
 
-std::string_view to_string(Compression compression) { return kNames[static_cast<size_t>(compression)]; }
+std::string_view to_string(Compression compression) { return kCompressionNames[static_cast<size_t>(compression)]; }
 
 std::optional<Compression> parse_compression(std::string_view name) {
   for (const Compression compression : kCompressions) {

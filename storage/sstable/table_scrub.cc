@@ -5,7 +5,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kSliceBytes = 256u << 10;
+constexpr uint64_t kScrubSliceBytes = 256u << 10;
 }
 
 Result<bool> TableScrub::step() {
@@ -37,7 +37,7 @@ Result<void> TableScrub::open() {
 }
 
 Result<void> TableScrub::read_blocks() {
-  for (uint64_t bytes = 0; next_block_ < copy_->blocks() && bytes < kSliceBytes; ++next_block_) {
+  for (uint64_t bytes = 0; next_block_ < copy_->blocks() && bytes < kScrubSliceBytes; ++next_block_) {
     CAIRN_TRY(const auto block, copy_->read_block(next_block_, false, ahead_));
     rows_ += block->rows();
     bytes += copy_->stored_bytes(next_block_);

@@ -14,7 +14,7 @@ namespace {
 constexpr size_t kCensusSliceRows = 1024;
 constexpr uint64_t kCensusSliceBytes = 256u << 10;
 constexpr Duration kLookAfter = 200 * kMillisecond;  // after the first row that has to be looked up
-constexpr size_t kKeysMax = 4u << 20;                // bytes that wait for one lookup
+constexpr size_t kLookupBytesMax = 4u << 20;         // bytes that wait for one lookup
 constexpr size_t kLookupsMax = 4;                    // of one tablet: what more they cost is better spent on a scan
 constexpr uint64_t kFillAheadMs = 10'000;            // DueRows are filled again so long before they end
 constexpr uint64_t kForgetMs = 60'000;               // a follower keeps expired rows so long, in case it leads next
@@ -128,7 +128,7 @@ void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t ti
 void TabletCensus::first_written(const MemEntry* entry) {
   if (reads_.nothing_below()) return;
   put_bytes(first_, entry->key());
-  if (first_.size() > kKeysMax) give_up_lookups();
+  if (first_.size() > kLookupBytesMax) give_up_lookups();
   arm(kLookAfter);
 }
 

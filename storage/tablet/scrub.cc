@@ -9,7 +9,7 @@ namespace cairn::storage {
 namespace {
 constexpr int kReadAttempts = 5;  // of reading a slice
 constexpr Duration kRetryDelay = kSecond;
-constexpr Duration kBurst = 50 * kMillisecond;  // of the rate, that a pause may have saved up
+constexpr Duration kScrubBurst = 50 * kMillisecond;  // of the rate, that a pause may have saved up
 }  // namespace
 
 Scrubber::~Scrubber() {
@@ -80,7 +80,8 @@ void Scrubber::slice_done(const std::shared_ptr<TableScrub>& scrub, const Result
   status_.bytes_done += bytes;
   store_.mutable_metrics().scrubbed_bytes.add(bytes);
   const Instant now = store_.env().clock->now();
-  free_at_ = std::max(free_at_, now > kBurst ? now - kBurst : 0) + bytes * kSecond / std::max<uint64_t>(rate_, 1);
+  free_at_ =
+      std::max(free_at_, now > kScrubBurst ? now - kScrubBurst : 0) + bytes * kSecond / std::max<uint64_t>(rate_, 1);
   const Duration delay = free_at_ > now ? free_at_ - now : 0;
   if (!result) return failed(scrub, result.error());
   attempts_ = 0;

@@ -13,8 +13,8 @@
 namespace cairn::storage {
 namespace {
 
-constexpr uint64_t kMagic = 0x50414E534E524943ull;  // "CIRNSNAP"
-constexpr uint32_t kVersion = 1;
+constexpr uint64_t kSnapshotMagic = 0x50414E534E524943ull;  // "CIRNSNAP"
+constexpr uint32_t kSnapshotVersion = 1;
 
 // Checks every block of a table, in slices, then links and hashes it: damage must not travel.
 class CheckpointJob {
@@ -92,8 +92,8 @@ class CheckpointJob {
 
 std::string encode_snapshot_manifest(const std::vector<SnapshotTable>& tables, std::string_view state) {
   std::string out;
-  put_u64(out, kMagic);
-  put_u32(out, kVersion);
+  put_u64(out, kSnapshotMagic);
+  put_u32(out, kSnapshotVersion);
   uint32_t features = state.empty() ? 0 : kFeatureState;
   for (const SnapshotTable& table : tables) features |= features_of(table.info);
   put_u32(out, features);
@@ -121,10 +121,10 @@ Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view byt
     return bad;
   }
   Decoder in(bytes.substr(0, bytes.size() - 4));
-  if (in.u64() != kMagic) return bad;
+  if (in.u64() != kSnapshotMagic) return bad;
   const uint32_t version = in.u32();
   const uint32_t features = in.u32();
-  if (version != kVersion || (features & ~kManifestFeaturesKnown) != 0) {
+  if (version != kSnapshotVersion || (features & ~kManifestFeaturesKnown) != 0) {
     return Error{ErrorCode::kUnsupported, "snapshot manifest of version " + std::to_string(version)};
   }
   std::vector<SnapshotTable> tables;

@@ -26,7 +26,7 @@ std::string_view role_of(const RangeStatus& status, NodeId node) {
   return status.consensus.configuration.is_learner(node) ? "learner" : "follower";
 }
 
-struct ReplicaView {
+struct ShownReplica {
   NodeId node;
   ReplicaId replica;
   std::string_view role;
@@ -35,13 +35,13 @@ struct ReplicaView {
   bool reachable = false;
 };
 
-std::vector<ReplicaView> replica_views(const NodeAdmin& node, const RangeStatus& status, bool confirmed) {
+std::vector<ShownReplica> replica_views(const NodeAdmin& node, const RangeStatus& status, bool confirmed) {
   std::map<NodeId, bool> reachable;
   for (const PeerView& peer : node.peers()) reachable[peer.record.id] = peer.reachable;
-  std::vector<ReplicaView> views;
+  std::vector<ShownReplica> views;
   const uint64_t last = status.consensus.last_index.value;
   for (const auto& member : status.consensus.configuration.members()) {
-    ReplicaView view{member.node, member.replica, confirmed ? role_of(status, member.node) : "follower"};
+    ShownReplica view{member.node, member.replica, confirmed ? role_of(status, member.node) : "follower"};
     if (member.node == status.consensus.leader) view.match = last;
     for (const auto& peer : status.consensus.peers) {
       if (peer.member.node != member.node) continue;
@@ -56,8 +56,8 @@ std::vector<ReplicaView> replica_views(const NodeAdmin& node, const RangeStatus&
 }
 
 // They have no common log, so none lags by entries.
-std::vector<ReplicaView> convergent_views(const NodeAdmin& node, const sharding::RangeDescriptor& row) {
-  std::vector<ReplicaView> views;
+std::vector<ShownReplica> convergent_views(const NodeAdmin& node, const sharding::RangeDescriptor& row) {
+  std::vector<ShownReplica> views;
   for (const HealthReport::Copy& copy : node.convergent_copies(row.id)) {
     const bool reachable = copy.state != CopyState::kUnreachable;
     views.push_back(
@@ -66,10 +66,10 @@ std::vector<ReplicaView> convergent_views(const NodeAdmin& node, const sharding:
   return views;
 }
 
-std::string_view state_of(bool damaged, bool confirmed, const std::vector<ReplicaView>& replicas) {
+std::string_view state_of(bool damaged, bool confirmed, const std::vector<ShownReplica>& replicas) {
   if (damaged) return "damaged";
   if (!confirmed) return "leaderless";
-  const bool behind = std::any_of(replicas.begin(), replicas.end(), [](const ReplicaView& r) {
+  const bool behind = std::any_of(replicas.begin(), replicas.end(), [](const ShownReplica& r) {
     return !r.reachable || r.snapshotting || r.lag > kLagMax;
   });
   return behind ? "degraded" : "healthy";
@@ -134,7 +134,7 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
   const auto views =
       convergent ? convergent_views(node, descriptor->second) : replica_views(node, status, confirmed.has_value());
   out["replicas"] = json::array();
-  for (const ReplicaView& view : views) {
+  for (const ShownReplica& view : views) {
     out["replicas"].push_back({{"node", view.node.value},
                                {"replica", view.replica.value},
                                {"role", view.role},

@@ -7,7 +7,7 @@
 
 namespace cairn::server::backup {
 namespace {
-constexpr size_t kBatchBytes = size_t{512} << 10;
+constexpr size_t kOwnBatchBytes = size_t{512} << 10;
 constexpr Duration kOwnPatience = 60 * kSecond;
 constexpr uint64_t kRepeatPauseMs = 100;
 
@@ -80,7 +80,7 @@ Result<void> OwnClient::send(uint64_t database, transfer::Request request) {
     CAIRN_TRY(const std::string reply, call(database, {"SELECT", std::to_string(database)}));
     CAIRN_TRY_VOID(transfer::leaves_of(reply));
   }
-  if (next_.bytes >= kBatchBytes) {
+  if (next_.bytes >= kOwnBatchBytes) {
     CAIRN_TRY_VOID(finish());
     start(std::exchange(next_, {}));
   }

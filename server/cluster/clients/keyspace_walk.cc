@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kRandomPage = 16;  // RANDOMKEY chooses among neighbours
-constexpr std::string_view kTooManyKeys =
+constexpr std::string_view kKeysReplyTooLong =
     "ERR the keys take more than 268435456 bytes in one reply: use SCAN, which brings them in parts";
 }  // namespace
 
@@ -133,7 +133,7 @@ void KeyspaceWalk::more(uint64_t looked_at) {
     return ask();
   }
   if (end) return finish();
-  if (form_ == CommandForm::kKeys) return keys_.size() > kReplyMax ? fail(kTooManyKeys) : ask();
+  if (form_ == CommandForm::kKeys) return keys_.size() > kReplyMax ? fail(kKeysReplyTooLong) : ask();
   count_ -= std::min(count_, looked_at);
   has_looked_ = has_looked_ || looked_at > 0;
   if (scan_goes_on(count_, keys_.size())) return ask();

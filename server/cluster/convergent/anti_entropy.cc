@@ -13,7 +13,7 @@ using consensus::ReplicaSet;
 constexpr size_t kSessionsMax = 4;
 constexpr Duration kSecondLook = 2 * kSecond;  // a write that was on its way has arrived by then
 constexpr Duration kQuietLook = 10 * kSecond;
-constexpr Duration kFillPause = 100 * kMillisecond;
+constexpr Duration kFillRoundPause = 100 * kMillisecond;
 constexpr Duration kWaitsForAll = 10 * kSecond;  // that answer, where a majority of the replicas is enough
 }  // namespace
 
@@ -97,7 +97,7 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
             known->second.fetched[node] = filled;
           const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();
           peer.agreed_root = copy->tree().root();
-          peer.next_at = loop_.now() + (!ok && thorough ? kFillPause : quiet ? kQuietLook : kSecondLook);
+          peer.next_at = loop_.now() + (!ok && thorough ? kFillRoundPause : quiet ? kQuietLook : kSecondLook);
           if (ok && thorough) loop_.run_after(0, [this] { tick(); });
         });
 }

@@ -24,10 +24,12 @@ constexpr std::string_view kTooFewReplicas =
 constexpr std::string_view kOtherSite =
     "-CLUSTERDOWN no majority of the key's replicas in this site answers; the command was not applied\r\n";
 
-uint64_t line_of(std::string_view key, const ReplyTarget& target) {
+uint64_t line_hash(std::string_view key, const ReplyTarget& target) {
   return hash64(key, target.session() * 0x9E3779B97F4A7C15ULL + target.node.value);
 }
-uint64_t line_of(const CommandCall& command) { return line_of(key_of(*command.spec, command.argv), command.target); }
+uint64_t line_hash(const CommandCall& command) {
+  return line_hash(key_of(*command.spec, command.argv), command.target);
+}
 
 // Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
 std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
@@ -56,9 +58,9 @@ void Coordinator::Call::begin(Phase next_phase) {
 
 bool Coordinator::is_behind(const CommandCall& command) const {
   if (lines_.empty()) return false;
-  if (command.spec->place != CommandPlace::kScatter) return lines_.contains(line_of(command));
+  if (command.spec->place != CommandPlace::kScatter) return lines_.contains(line_hash(command));
   return std::ranges::any_of(command.argv.subspan(1),
-                             [&](std::string_view key) { return lines_.contains(line_of(key, command.target)); });
+                             [&](std::string_view key) { return lines_.contains(line_hash(key, command.target)); });
 }
 
 void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
@@ -75,7 +77,7 @@ void Coordinator::start(const CommandCall& command, RangeId range, Done done) {
   call->range = range;
   call->done = std::move(done);
   call->deadline = loop_.now() + node_.options.wait_for_leader;
-  call->line = line_of(command);
+  call->line = line_hash(command);
   bytes_ += call->command.size();
   for_peers_ += command.target.kind == ReplyTarget::Kind::kPeer ? 1 : 0;
   ((command.spec->flags & kWrite) != 0 ? metrics_.writes : metrics_.reads).add_owned();

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kHandoverPause = 250 * kMillisecond;
+constexpr Duration kHandoverRetryPause = 250 * kMillisecond;
 constexpr Duration kFetchedWithin = 30 * kSecond;  // by a replica that compares its tree with the one here
 }  // namespace
 
@@ -80,7 +80,7 @@ void Handover::walk_on(ConvergentRange& range, uint64_t since_ms) {
   walk->next_at = kNever;
   const auto next = std::make_shared<std::string>();
   WaitGroup all([this, id = range.id, walk, next](bool ok) {
-    walk->next_at = ok ? 0 : loop_.now() + kHandoverPause;
+    walk->next_at = ok ? 0 : loop_.now() + kHandoverRetryPause;
     if (!ok) return;
     walk->done = next->empty();
     walk->after = std::move(*next);

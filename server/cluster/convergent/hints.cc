@@ -13,7 +13,7 @@ namespace {
 constexpr uint64_t kNotedBytesMax = 64U << 20;   // of a shard; anti-entropy finds the other keys
 constexpr uint64_t kStoredBytesMax = 64U << 20;  // for one range, in one replica
 constexpr uint64_t kNoteOverhead = 80;
-constexpr size_t kKeysAtOnce = 256, kDebtorsAtOnce = 4;
+constexpr size_t kHintsAtOnce = 256, kDebtorsAtOnce = 4;
 constexpr Duration kHintPause = 250 * kMillisecond;
 }  // namespace
 
@@ -74,7 +74,7 @@ void Hints::send(const Debtor& debtor) {
     if (ok) loop_.run_after(0, [this] { tick(); });
   });
   std::vector<std::string> keys;
-  while (!owed.keys.empty() && keys.size() < kKeysAtOnce) {
+  while (!owed.keys.empty() && keys.size() < kHintsAtOnce) {
     keys.push_back(std::move(owed.keys.extract(owed.keys.begin()).value()));
     bytes_ -= keys.back().size() + kNoteOverhead;
   }

@@ -23,7 +23,7 @@ using consensus::MerkleTree;
 constexpr std::string_view kControlRow = "\xff\xff\xff\xff\x04";
 constexpr std::string_view kHintRows = "\xff\xff\xff\xff\x05";
 constexpr size_t kPositionAt = 5, kPositionBytes = 6;  // in a row key
-constexpr uint64_t kPageRowsMax = 1000, kPageBytes = 128U << 10;
+constexpr uint64_t kPageRowsMax = 1000, kPageBytesMax = 128U << 10;
 constexpr uint64_t kPurgeAfterMs = 2000;            // so that one purge takes many rows
 constexpr size_t kLargeMergesBytesMax = 64U << 20;  // that wait; the origin of a further one keeps a hint
 constexpr uint64_t kNeverMs = ~uint64_t{0};
@@ -323,7 +323,7 @@ std::string LocalCopy::leaf_bound(size_t leaf) const {
 
 void LocalCopy::read_page(storage::RowPage page, PageDone done) {
   page.rows_max = kPageRowsMax;
-  page.bytes_max = kPageBytes;
+  page.bytes_max = kPageBytesMax;
   auto found = std::make_shared<std::pair<KeyRows, std::string>>();
   const auto read = [page = std::move(page), found](RowView& rows) {
     *found = {};

@@ -11,7 +11,7 @@ namespace {
 constexpr Duration kCutOffAfter = kSecond;
 constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above it nothing more is passed on to it
 
-bool is_answer(std::string_view frame) {
+bool is_answer_frame(std::string_view frame) {
   const auto kind = static_cast<FrameKind>(frame_kind(frame));
   return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece || kind == FrameKind::kKnownLog;
 }
@@ -135,7 +135,7 @@ void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& fra
   const bool notices =
       frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
   const bool large = frame.size() > kLargeFrameBytes && !notices;
-  const bool answer = is_answer(relay.inner.view());
+  const bool answer = is_answer_frame(relay.inner.view());
   const uint64_t queued = sender_.queued(relay.to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
   if (queued > kQueueMax || (!answer && !node_.peer(relay.to).reachable)) {

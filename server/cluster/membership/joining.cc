@@ -25,7 +25,7 @@ constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of 
 constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
 constexpr std::string_view kNotServed = "not a request this node serves";                // and this one
 
-std::string refusal(std::string cluster, std::string why) {
+std::string refusal_frame(std::string cluster, std::string why) {
   JoinReplyFrame reply;
   reply.cluster = std::move(cluster);
   reply.detail = std::move(why);
@@ -379,11 +379,11 @@ void Joining::serve(std::string_view request, Transport::CallDone done) {
 
 void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
   if (!frame.cluster.empty() && !state_.identity.cluster.empty() && frame.cluster != state_.identity.cluster) {
-    return done(refusal(state_.identity.cluster, "this is cluster " + to_hex(state_.identity.cluster)));
+    return done(refusal_frame(state_.identity.cluster, "this is cluster " + to_hex(state_.identity.cluster)));
   }
   for (const auto& [id, record] : state_.directory.all_nodes()) {
     if (record.uuid != frame.uuid || (record.membership < Membership::kLost && !state_.given_up(id))) continue;
-    return done(refusal(state_.identity.cluster, removed_text(id)));
+    return done(refusal_frame(state_.identity.cluster, removed_text(id)));
   }
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
   const std::string old = known == nullptr ? std::string() : known->addresses.peer;
@@ -408,11 +408,12 @@ void Joining::serve_move(const JoinFrame& frame, const NodeRecord& known, Transp
         const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
                                             frame.addresses.peer, kAdvertiseAdvice);
         loop_.note(LogLevel::kWarn, why);
-        return (*answer)(refusal(state_.identity.cluster, why));
+        return (*answer)(refusal_frame(state_.identity.cluster, why));
       }
       loop_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
                                                id.value, old, frame.addresses.peer));
-      (*answer)(refusal(state_.identity.cluster, fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
+      (*answer)(
+          refusal_frame(state_.identity.cluster, fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
     });
   });
 }
@@ -437,8 +438,8 @@ Result<std::string> Joining::address_taken(const JoinFrame& frame, const LifeRep
     return Error{ErrorCode::kUnavailable,
                  fmt::format("another node answers at {}: {}", frame.addresses.peer, kAdvertiseAdvice)};
   }
-  return refusal(state_.identity.cluster,
-                 fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice));
+  return refusal_frame(state_.identity.cluster,
+                       fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice));
 }
 
 std::string Joining::ask_other() const {
@@ -467,9 +468,10 @@ void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool
   }
   if (!shards_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() || state_.directory.foreign())
     return done(ask_other());
-  if (known == nullptr && frame.level < state_.directory.level()) return done(refusal({}, std::string(kLevelTooLow)));
+  if (known == nullptr && frame.level < state_.directory.level())
+    return done(refusal_frame({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
-    return done(refusal({}, std::string(kNameClusterPort)));
+    return done(refusal_frame({}, std::string(kNameClusterPort)));
   const std::string cluster_address = frame.cluster_address.value_or(known != nullptr ? known->cluster_address : "");
   NodeAddresses addresses = frame.addresses;
   if (state_.directory.level() < kUsersLevel) addresses.tls.clear();

@@ -15,9 +15,9 @@
 namespace cairn::server {
 namespace {
 
-constexpr Duration kPauseMax = 30 * kSecond;    // between two tries for one replica
-constexpr Duration kCatchUp = 30 * kSecond;     // after a snapshot its receiver gets what was written meanwhile
-constexpr Duration kBurst = 10 * kMillisecond;  // that sending may be ahead of its rate
+constexpr Duration kRetryPauseMax = 30 * kSecond;  // between two tries for one replica
+constexpr Duration kCatchUp = 30 * kSecond;        // after a snapshot its receiver gets what was written meanwhile
+constexpr Duration kBurst = 10 * kMillisecond;     // that sending may be ahead of its rate
 constexpr Duration kResumePause = 200 * kMillisecond;
 constexpr uint32_t kDoublingsMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
@@ -228,7 +228,7 @@ void Snapshots::end_outgoing(uint64_t id, const std::string& failure) {
     metrics_.failed.add_owned();
     Failure& known = failures_[key];
     const Duration pause =
-        known.times == 0 ? 0 : std::min(kPauseMax, kSecond << std::min(known.times - 1, kDoublingsMax));
+        known.times == 0 ? 0 : std::min(kRetryPauseMax, kSecond << std::min(known.times - 1, kDoublingsMax));
     ++known.times;
     known.again_at = loop_.now() + pause;
     loop_.note(LogLevel::kError, out.range,
@@ -344,7 +344,7 @@ void Snapshots::tick(Instant now) {
   for (uint64_t id : needless) drop_outgoing(id);
   for (uint64_t id : late) end_outgoing(id, "the receiver has told no progress for too long");
   if (queued) start_queued();
-  std::erase_if(failures_, [&](const auto& entry) { return now > entry.second.again_at + 10 * kPauseMax; });
+  std::erase_if(failures_, [&](const auto& entry) { return now > entry.second.again_at + 10 * kRetryPauseMax; });
   let_logs_go(now);
   tell_progress(now);
 }
@@ -380,7 +380,7 @@ bool Snapshots::cancel(uint64_t id) {
   }
   const auto out = outgoing_.find(id);
   if (out == outgoing_.end()) return false;
-  failures_[{out->second.range, out->second.peer}].again_at = loop_.now() + kPauseMax;
+  failures_[{out->second.range, out->second.peer}].again_at = loop_.now() + kRetryPauseMax;
   loop_.note(LogLevel::kInfo, out->second.range,
              fmt::format("an operator has cancelled the snapshot for node {}", out->second.peer.value));
   drop_outgoing(id);

@@ -9,7 +9,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kPagesAtOnce = 16;  // of one question
+constexpr size_t kPagesInFlight = 16;  // of one question
 constexpr std::string_view kAbandoned = "-ERR the connection is closed\r\n";
 
 // A write has run on these rows, and must not run on them a second time.
@@ -89,7 +89,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   }
 
   void send_page_later() {
-    if (chains_.empty() || pages_open_ == kPagesAtOnce || std::exchange(page_due_, true)) return;
+    if (chains_.empty() || pages_open_ == kPagesInFlight || std::exchange(page_due_, true)) return;
     loop_.run_later([self = shared_from_this()] {
       self->page_due_ = false;
       self->send_page();

@@ -288,7 +288,7 @@ uint64_t extended(const FieldOp& op, uint64_t bits) {
   return bits << unused >> unused;
 }
 
-uint64_t read_field(std::string_view text, const FieldOp& op) {
+uint64_t read_bit_field(std::string_view text, const FieldOp& op) {
   uint64_t bits = 0;
   for (int i = 0; i < op.bits; ++i) bits = bits << 1 | (bit_at(text, op.offset + static_cast<uint64_t>(i)) ? 1 : 0);
   return extended(op, bits);
@@ -335,7 +335,7 @@ std::optional<uint64_t> new_value(const FieldOp& op, uint64_t old) {
 enum class FieldResult : uint8_t { kNotWritten, kSame, kChanged };
 
 FieldResult run_field_op(RespWriter& reply, std::string& text, const FieldOp& op) {
-  const uint64_t old = read_field(text, op);
+  const uint64_t old = read_bit_field(text, op);
   const std::optional<uint64_t> value = op.kind == FieldOp::Kind::kGet ? old : new_value(op, old);
   if (!value) {
     reply.null();
@@ -373,7 +373,7 @@ EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<FieldOp> op
   }
   if (bytes_min == 0) {
     for (const FieldOp& op : ops)
-      ctx.reply.integer(static_cast<int64_t>(read_field(chunks ? chunks->text : key.meta().payload, op)));
+      ctx.reply.integer(static_cast<int64_t>(read_bit_field(chunks ? chunks->text : key.meta().payload, op)));
     return EvalStatus::kDone;
   }
   std::string& text = chunks ? chunks->text : editable_copy(key, bytes_min);

@@ -116,7 +116,7 @@ RowState walk_rows(RowView& view, Walk& walk, Found& found) {
   }
 }
 
-bool matches(const std::optional<std::string_view>& pattern, std::string_view text) {
+bool passes_pattern(const std::optional<std::string_view>& pattern, std::string_view text) {
   return !pattern || *pattern == kEveryKey || glob_matches(*pattern, text);
 }
 
@@ -305,7 +305,7 @@ EvalStatus scan_elements(EvalContext& ctx, const KeyAccess& key, uint64_t cursor
     ElementValue value;
     if (row_key.size() < name_at || !decode_element(key.meta().encoding, row, value)) return fail(ctx, kCorruptRow);
     const std::string_view name = std::string_view(row_key).substr(name_at);
-    if (!matches(options.pattern, name)) continue;
+    if (!passes_pattern(options.pattern, name)) continue;
     std::string_view text;
     const Answered answered =
         options.names_only ? Answered() : element_text(ctx, key.key_prefix(), key.meta().version, value, text);
@@ -326,7 +326,7 @@ bool is_shown(EvalContext& ctx, const ScanOptions& options, std::string_view row
   const bool known = decode_meta_row(row_value, meta);
   if (known && meta.is_due(ctx.rows.now_ms())) return false;
   if (options.type && !(known && is_of_type(meta, *options.type))) return false;
-  return matches(options.pattern, key);
+  return passes_pattern(options.pattern, key);
 }
 
 std::string cluster_scan_cursor(uint64_t cursor) {
@@ -390,7 +390,7 @@ EvalStatus evaluate_hscan(EvalContext& ctx, Argv argv) {
   // A small hash comes whole, whatever the cursor and the count, as Redis has it.
   std::vector<HashField> fields;
   if (!decode_fields(key.meta().payload, fields)) return fail(ctx, kCorruptRow);
-  std::erase_if(fields, [&](const HashField& field) { return !matches(options.pattern, field.name); });
+  std::erase_if(fields, [&](const HashField& field) { return !passes_pattern(options.pattern, field.name); });
   return answer_fields(ctx, 0, fields, options.names_only);
 }
 

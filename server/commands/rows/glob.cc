@@ -6,20 +6,20 @@
 namespace cairn::server {
 namespace {
 
-char fold(char c, bool ignore_case) { return ignore_case && c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; }
+char fold_case(char c, bool ignore_case) { return ignore_case && c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; }
 
 // Matches one character against the pattern's element at `p`; moves `p` behind it.
 bool element_matches(std::string_view pattern, size_t& p, char c, bool ignore_case) {
-  c = fold(c, ignore_case);
+  c = fold_case(c, ignore_case);
   if (pattern[p] == '?') {
     ++p;
     return true;
   }
   if (pattern[p] == '\\' && p + 1 < pattern.size()) {
     p += 2;
-    return fold(pattern[p - 1], ignore_case) == c;
+    return fold_case(pattern[p - 1], ignore_case) == c;
   }
-  if (pattern[p] != '[') return fold(pattern[p++], ignore_case) == c;
+  if (pattern[p] != '[') return fold_case(pattern[p++], ignore_case) == c;
   ++p;
   const bool negated = p < pattern.size() && pattern[p] == '^';
   if (negated) ++p;
@@ -27,16 +27,16 @@ bool element_matches(std::string_view pattern, size_t& p, char c, bool ignore_ca
   while (p < pattern.size() && pattern[p] != ']') {
     if (pattern[p] == '\\' && p + 1 < pattern.size()) {
       ++p;
-      if (fold(pattern[p], ignore_case) == c) matched = true;
+      if (fold_case(pattern[p], ignore_case) == c) matched = true;
       ++p;
     } else if (p + 2 < pattern.size() && pattern[p + 1] == '-') {
-      char low = fold(pattern[p], ignore_case);
-      char high = fold(pattern[p + 2], ignore_case);
+      char low = fold_case(pattern[p], ignore_case);
+      char high = fold_case(pattern[p + 2], ignore_case);
       if (low > high) std::swap(low, high);
       if (c >= low && c <= high) matched = true;
       p += 3;
     } else {
-      if (fold(pattern[p], ignore_case) == c) matched = true;
+      if (fold_case(pattern[p], ignore_case) == c) matched = true;
       ++p;
     }
   }

@@ -11,9 +11,6 @@
 namespace cairn::server {
 namespace {
 
-constexpr int64_t kInt64Max = std::numeric_limits<int64_t>::max();
-constexpr int64_t kInt64Min = std::numeric_limits<int64_t>::min();
-
 enum class OptionsOf : uint8_t { kSet, kGetex, kMsetex };
 struct Options {
   bool nx = false, xx = false, get = false, keep_ttl = false, persist = false;
@@ -75,7 +72,7 @@ bool read_expiry(EvalContext& ctx, const Options& options, std::string_view comm
   if (!read_integer(ctx, options.expiry_text, ms)) return false;
   const bool seconds = options.expiry == Expiry::kEx || options.expiry == Expiry::kExAt;
   const bool relative = options.expiry == Expiry::kEx || options.expiry == Expiry::kPx;
-  bool valid = ms > 0 && !(seconds && ms > kInt64Max / 1000);
+  bool valid = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
   if (valid && seconds) ms *= 1000;
   if (valid && relative) valid = !__builtin_add_overflow(ms, static_cast<int64_t>(ctx.rows.now_ms()), &ms);
   if (!valid) {
@@ -92,7 +89,7 @@ bool too_long(EvalContext& ctx, size_t bytes) {
   return true;
 }
 
-std::optional<std::string_view> text_of(const KeyAccess& key) {
+std::optional<std::string_view> string_of(const KeyAccess& key) {
   if (!key.found()) return std::nullopt;
   return key.meta().payload;
 }
@@ -240,7 +237,7 @@ EvalStatus evaluate_mget(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_getdel(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_text(ctx, key)) return *answered;
-  answer(ctx, text_of(key));
+  answer(ctx, string_of(key));
   key.erase();
   return EvalStatus::kDone;
 }
@@ -248,7 +245,7 @@ EvalStatus evaluate_getdel(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_getset(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_text(ctx, key)) return *answered;
-  answer(ctx, text_of(key));
+  answer(ctx, string_of(key));
   overwrite(ctx, key, argv[2], 0);
   return EvalStatus::kDone;
 }
@@ -261,7 +258,7 @@ EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
   if (!key.found()) return answer(ctx, std::nullopt);
   uint64_t expire_ms = 0;
   if (!read_expiry(ctx, options, "getex", expire_ms)) return EvalStatus::kDone;
-  answer(ctx, text_of(key));
+  answer(ctx, string_of(key));
   if (expire_ms != 0 && expire_ms <= ctx.rows.expired_by_ms()) {
     key.erase();
   } else if (expire_ms != 0 || (options.persist && key.meta().expire_ms != 0)) {
@@ -292,7 +289,7 @@ EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
   if (const Answered answered = options.comparison ? options.comparison->judge(ctx, key, sets) : Answered())
     return *answered;
   if (options.get) {
-    answer(ctx, text_of(key));
+    answer(ctx, string_of(key));
   }
   if (!sets) {
     if (!options.get) ctx.reply.null();
@@ -450,7 +447,7 @@ EvalStatus evaluate_incrby(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_decrby(EvalContext& ctx, Argv argv) {
   int64_t delta = 0;
   if (!read_integer(ctx, argv[2], delta)) return EvalStatus::kDone;
-  if (delta == kInt64Min) return fail(ctx, "ERR decrement would overflow");  // has no opposite
+  if (delta == INT64_MIN) return fail(ctx, "ERR decrement would overflow");  // has no opposite
   return add(ctx, argv, -delta);
 }
 

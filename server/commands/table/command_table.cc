@@ -30,12 +30,12 @@
 namespace cairn::server {
 namespace {
 
-struct Family {
+struct CommandFamily {
   std::string_view group;
   std::span<const CommandSpec> commands;
   uint32_t level = kFirstLevel;
 };
-constexpr auto kFamilies = std::to_array<Family>({
+constexpr auto kFamilies = std::to_array<CommandFamily>({
     {"string", kStringCommands},
     {"bitmap", kBitmapCommands},
     {"hash", kHashCommands},
@@ -70,7 +70,7 @@ constexpr auto kFamilies = std::to_array<Family>({
 
 // Sorted by name.
 constexpr auto kCommands = [] {
-  constexpr auto kAdd = [](size_t sum, const Family& family) { return sum + family.commands.size(); };
+  constexpr auto kAdd = [](size_t sum, const CommandFamily& family) { return sum + family.commands.size(); };
   std::array<CommandSpec, std::accumulate(kFamilies.begin(), kFamilies.end(), size_t{0}, kAdd)> all{};
   size_t count = 0;
   for (const auto& [group, commands, level] : kFamilies) {

@@ -5,7 +5,7 @@
 
 namespace cairn::sim::transactions {
 namespace {
-constexpr uint64_t kRangesSought = 5;  // splits get rarer on the way to it
+constexpr uint64_t kAmbushRanges = 5;  // splits get rarer on the way to it
 }  // namespace
 
 void Ambush::lay() {
@@ -49,7 +49,7 @@ void Ambush::ask_for_change(server::Node& node) {
   std::string name;
   const bool reshapes = stage_.choice.keyspace.replication.protocol == consensus::Protocol::kRaft &&
                         stage_.choice.keyspace.sharding != server::Sharding::kWhole;
-  if (reshapes && random.below(kRangesSought) >= ranges.size() - 1) {
+  if (reshapes && random.below(kAmbushRanges) >= ranges.size() - 1) {
     name = "split";
     request.kind = Kind::kSplit;
     if (is_ordered(range.keyspace_id)) {

@@ -7,11 +7,11 @@ namespace cairn::server::series {
 namespace {
 
 constexpr unsigned kOrderMax = 2;
-constexpr unsigned kOrderBits = 2, kPackingBits = 2, kParameterBits = 6;
+constexpr unsigned kOrderBits = 2, kResiduePackingBits = 2, kParameterBits = 6;
 constexpr unsigned kWideShift = 6;  // of the code for numbers in a column's head
 
 // How the residues are written.
-enum class Packing : uint8_t {
+enum class ResiduePacking : uint8_t {
   kZeros,  // not at all
   kFixed,  // with `shift` + 1 bits each
   kGamma,  // by put_gamma()
@@ -93,7 +93,7 @@ struct Coding {
   bool centred = false;  // `base` is the median, and residues are zigzagged; otherwise it is the minimum
   uint64_t base = 0;
   uint64_t factor = 1;
-  Packing packing = Packing::kZeros;
+  ResiduePacking packing = ResiduePacking::kZeros;
   unsigned shift = 0;
   unsigned run_shift = 0;
   uint64_t bits = ~uint64_t{0};
@@ -146,7 +146,9 @@ Coding cheapest_packing(Coding coding, std::span<const uint64_t> differences) {
   const Widths::Gamma gamma = all.best_gamma(), run = runs.best_gamma(), other = between.best_gamma();
   const uint64_t fixed_bits = all.widest() * differences.size(), runs_bits = run.bits + other.bits + kParameterBits;
   const uint64_t least = std::min({fixed_bits, gamma.bits, runs_bits});
-  coding.packing = least == fixed_bits ? Packing::kFixed : least == gamma.bits ? Packing::kGamma : Packing::kRuns;
+  coding.packing = least == fixed_bits   ? ResiduePacking::kFixed
+                   : least == gamma.bits ? ResiduePacking::kGamma
+                                         : ResiduePacking::kRuns;
   coding.shift = least == fixed_bits ? all.widest() - 1 : least == gamma.bits ? gamma.shift : other.shift;
   coding.run_shift = run.shift;
   coding.bits += 1 + wide_bits(coding.factor - 1) + kParameterBits + least;
@@ -183,7 +185,7 @@ Coding cheapest_coding(std::span<const uint64_t> column) {
           {.order = order, .centred = centred, .base = centred ? middle_of(differences) : least}, differences);
       coding.bits += head_bits;
       if (coding.bits < best.bits) best = coding;
-      if (coding.packing == Packing::kZeros) return best;
+      if (coding.packing == ResiduePacking::kZeros) return best;
     }
   }
   return best;
@@ -193,7 +195,7 @@ void put_residues(BitWriter& out, const Coding& coding, std::span<const uint64_t
   out.put(coding.centred ? 1 : 0, 1);
   put_gamma(out, coding.factor - 1, kWideShift);
   out.put(coding.shift, kParameterBits);
-  if (coding.packing == Packing::kRuns) {
+  if (coding.packing == ResiduePacking::kRuns) {
     out.put(coding.run_shift, kParameterBits);
     const uint64_t last_zeros = for_each_run(coding, differences, [&](uint64_t zeros, uint64_t residue) {
       put_gamma(out, zeros, coding.run_shift);
@@ -203,19 +205,20 @@ void put_residues(BitWriter& out, const Coding& coding, std::span<const uint64_t
   }
   for (const uint64_t difference : differences) {
     const uint64_t residue = coding.residue(difference);
-    coding.packing == Packing::kFixed ? out.put(residue, coding.shift + 1) : put_gamma(out, residue, coding.shift);
+    coding.packing == ResiduePacking::kFixed ? out.put(residue, coding.shift + 1)
+                                             : put_gamma(out, residue, coding.shift);
   }
 }
 
-void take_residues(BitReader& stream, Packing packing, uint64_t base, std::span<uint64_t> differences) {
+void take_residues(BitReader& stream, ResiduePacking packing, uint64_t base, std::span<uint64_t> differences) {
   BitReader in = stream;
   const bool centred = in.take(1) != 0;
   const uint64_t factor = take_gamma(in, kWideShift) + 1;
   const auto shift = static_cast<unsigned>(in.take(kParameterBits));
   const auto difference_of = [=](uint64_t residue) { return base + factor * (centred ? unzigzag(residue) : residue); };
-  if (packing == Packing::kFixed) {
+  if (packing == ResiduePacking::kFixed) {
     for (uint64_t& difference : differences) difference = difference_of(in.take(shift + 1));
-  } else if (packing == Packing::kGamma) {
+  } else if (packing == ResiduePacking::kGamma) {
     for (uint64_t& difference : differences) difference = difference_of(take_gamma(in, shift));
   } else {
     std::ranges::fill(differences, base);
@@ -237,25 +240,25 @@ void put_column(BitWriter& out, std::span<const uint64_t> numbers) {
   const Coding coding = cheapest_coding(numbers);
   std::vector<uint64_t> differences(numbers.begin(), numbers.end());
   out.put(coding.order, kOrderBits);
-  out.put(static_cast<uint64_t>(coding.packing), kPackingBits);
+  out.put(static_cast<uint64_t>(coding.packing), kResiduePackingBits);
   for (unsigned order = 1; order <= coding.order; ++order) {
     differentiate(differences, order);
     put_gamma(out, zigzag(differences[order - 1]), kWideShift);
   }
   put_gamma(out, zigzag(coding.base), kWideShift);
-  if (coding.packing != Packing::kZeros) put_residues(out, coding, std::span(differences).subspan(coding.order));
+  if (coding.packing != ResiduePacking::kZeros) put_residues(out, coding, std::span(differences).subspan(coding.order));
 }
 
 void take_column(BitReader& in, std::span<uint64_t> numbers) {
   const auto order = static_cast<unsigned>(in.take(kOrderBits));
-  const auto packing = static_cast<Packing>(in.take(kPackingBits));
+  const auto packing = static_cast<ResiduePacking>(in.take(kResiduePackingBits));
   if (order > kOrderMax || order >= numbers.size()) {
     std::ranges::fill(numbers, 0);
     return in.fail();
   }
   for (uint64_t& number : numbers.first(order)) number = unzigzag(take_gamma(in, kWideShift));
   const uint64_t base = unzigzag(take_gamma(in, kWideShift));
-  if (packing == Packing::kZeros) {
+  if (packing == ResiduePacking::kZeros) {
     std::ranges::fill(numbers.subspan(order), base);
   } else {
     take_residues(in, packing, base, numbers.subspan(order));

@@ -11,7 +11,7 @@ using namespace cairn::server;
 using cairn::test::bulk;
 
 namespace {
-constexpr const char* kQueued = "+QUEUED\r\n";
+constexpr const char* kQueuedReply = "+QUEUED\r\n";
 
 struct Numbers : test::QuietRange {
   Numbers() : QuietRange([](size_t /*node*/, NodeOptions& options) { options.ranges = 3; }) {}
@@ -85,7 +85,7 @@ TEST_CASE_METHOD(Numbers, "a node that has missed a new keyspace does not take i
   SECTION("a transaction") {
     send(late, {{"MULTI"}, {"GET", "k"}, {"EXEC"}});
     h.cut.clear();
-    CHECK(replies(late, 3) == Words{kOk, kQueued, "*1\r\n" + bulk("v")});
+    CHECK(replies(late, 3) == Words{kOk, kQueuedReply, "*1\r\n" + bulk("v")});
   }
   SECTION("FLUSHALL") {
     send(late, {{"SELECT", "0"}, {"FLUSHALL"}});
@@ -118,7 +118,7 @@ TEST_CASE_METHOD(Numbers, "transactions under vacant numbers", "[vacancies]") {
   Session& session = in("1", 1);
   SECTION("a write behind a read") {
     CHECK(all_replies(session, {{"MULTI"}, {"GET", "k"}, {"INCR", "k"}, {"EXEC"}, {"GET", "k"}}) ==
-          Words{kOk, kQueued, kQueued, "*2\r\n$-1\r\n:1\r\n", bulk("1")});
+          Words{kOk, kQueuedReply, kQueuedReply, "*2\r\n$-1\r\n:1\r\n", bulk("1")});
   }
   SECTION("a SELECT before the keys") {
     CHECK(last_reply(session, {{"MULTI"}, {"SELECT", "4"}, {"INCR", "k"}, {"EXEC"}}) == "*2\r\n+OK\r\n:1\r\n");
@@ -126,10 +126,10 @@ TEST_CASE_METHOD(Numbers, "transactions under vacant numbers", "[vacancies]") {
     CHECK(named("db4").number == 4);
   }
   SECTION("the keyspace comes between its commands") {
-    REQUIRE(last_reply(session, {{"MULTI"}, {"GET", "k"}}) == kQueued);
+    REQUIRE(last_reply(session, {{"MULTI"}, {"GET", "k"}}) == kQueuedReply);
     REQUIRE(ask(in("1", 1), {"SET", "k", "5"}) == kOk);
     CHECK(all_replies(session, {{"SELECT", "1"}, {"INCR", "k"}, {"EXEC"}}) ==
-          Words{kQueued, kQueued, "*3\r\n" + bulk("5") + "+OK\r\n:6\r\n"});
+          Words{kQueuedReply, kQueuedReply, "*3\r\n" + bulk("5") + "+OK\r\n:6\r\n"});
   }
   SECTION("WATCH notices the first write") {
     REQUIRE(ask(session, {"WATCH", "k"}) == kOk);

@@ -38,7 +38,7 @@ Result<Definition> created(std::string_view words) {
   return parse_definition(split_at("FT.CREATE i "s.append(words), ' '));
 }
 
-std::string repeated(std::string_view text, size_t times) {
+std::string repeated_text(std::string_view text, size_t times) {
   std::string all;
   while (times-- > 0) all += text;
   return all;
@@ -132,8 +132,8 @@ TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
                                                         "\4\1fox"s, "\4\1ärger"s, "\5\1e-mail"s});
   CHECK(terms_of(index, hashes[3]).terms == std::vector{"\0"s});
   CHECK(terms_of(index, hashes[4]).failure == "'n' is not a number");
-  CHECK(piece_term(0, repeated("a", 254)).size() == 256);
-  CHECK(piece_term(0, repeated("a", 1'000'000)).substr(255) ==
+  CHECK(piece_term(0, repeated_text("a", 254)).size() == 256);
+  CHECK(piece_term(0, repeated_text("a", 1'000'000)).substr(255) ==
         "a\xcd\xc7\x6e\x5c\x99\x14\xfb\x92\x81\xa1\xc7\xe2\x84\xd7\x3e\x67");
   std::string text = "AZ ÀÞ× ŁŸŽİ ΆΣς ЁЯ Ệ \xC3 \xE1\xB8";
   fold_case(text);
@@ -143,10 +143,10 @@ TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
 TEST_CASE_METHOD(Shop, "a query leaves out the documents that the index does") {
   std::string words;
   for (size_t word = 1; word < kTermsMax; ++word) words += fmt::format("w{} ", word);
-  const std::string long_tag = repeated("x", 300);
+  const std::string long_tag = repeated_text("x", 300);
   hashes = {{"fits", {{"w", words + words}}},  // and the term of its missing tags
             {"many", {{"w", words + "more"}}},
-            {"large", {{"w", repeated("x", kIndexedBytesMax)}, {"n", "1"}}},
+            {"large", {{"w", repeated_text("x", kIndexedBytesMax)}, {"n", "1"}}},
             {"long1", {{"tags", long_tag + "1"}}},
             {"long2", {{"tags", long_tag + "2"}}}};
   expect("SEARCH", ";NOCONTENT",
@@ -154,7 +154,7 @@ TEST_CASE_METHOD(Shop, "a query leaves out the documents that the index does") {
           {"w1 w2 w3 w9999 w500* -w0 -zz", "[1 fits]"},
           {"@t:{" + long_tag + "2}", "[1 long2]"},
           {"@t:{" + long_tag + "*}", "[2 long1 long2]"}});
-  CHECK(ask("SEARCH", "w1 " + repeated("-*zz* ", 200)).starts_with("ERR the query takes too much work"));
+  CHECK(ask("SEARCH", "w1 " + repeated_text("-*zz* ", 200)).starts_with("ERR the query takes too much work"));
 }
 
 TEST_CASE_METHOD(Shop, "each clause of a query finds its documents") {
@@ -293,16 +293,16 @@ TEST_CASE_METHOD(Shop, "questions beyond the language or its limits are refused"
           {"%fox%", "ERR Cairn does not support fuzzy matching (%word%)"},
           {"*;withscores", "ERR Cairn does not support WITHSCORES"},
           {"*;LIMIT;1;1000000", "ERR more than 1000000 rows up to the end of a LIMIT"},
-          {repeated("(-", 30'000), "ERR more than 128 levels in the query"},
-          {repeated("x ", 2049), "ERR more than 4096 clauses in the query"}});
+          {repeated_text("(-", 30'000), "ERR more than 128 levels in the query"},
+          {repeated_text("x ", 2049), "ERR more than 4096 clauses in the query"}});
   expect("AGGREGATE", "",
          {{"*;WITHCURSOR", "ERR Cairn does not support WITHCURSOR"},
           {"*;FILTER;@other", "ERR the property 'other' is neither loaded nor in the schema"},
           {"*;GROUPBY;1;@t;SORTBY;1;@n", "ERR the property 'n' is not in the groups"},
           {"*;APPLY;abs(1, 2)", "ERR wrong number of arguments for 'abs'"},
-          {"*;FILTER;" + repeated("!", 9000), "ERR more than 128 levels in an expression"},
-          {"*" + repeated(";LIMIT;0;1", 65), "ERR more than 64 steps in the pipeline"},
-          {"*" + repeated(";APPLY;format('%s%s', @w, @w);AS;w", 20),
+          {"*;FILTER;" + repeated_text("!", 9000), "ERR more than 128 levels in an expression"},
+          {"*" + repeated_text(";LIMIT;0;1", 65), "ERR more than 64 steps in the pipeline"},
+          {"*" + repeated_text(";APPLY;format('%s%s', @w, @w);AS;w", 20),
            "ERR an expression makes a value of more than 1048576 bytes"}});
   const auto question = parsed("SEARCH", "*").value();
   const auto reply = question->reply_maker();
