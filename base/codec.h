@@ -16,13 +16,13 @@ namespace cairn {
 static_assert(std::endian::native == std::endian::little, "Cairn is built for little-endian machines");
 
 template <class T>
-inline void put_fixed(std::string& out, T value) {  // little endian
+[[gnu::always_inline]] inline void put_fixed(std::string& out, T value) {  // little endian
   write_fixed(extend(out, sizeof(T)), value);
 }
-inline void put_u8(std::string& out, uint8_t value) { put_fixed(out, value); }
+[[gnu::always_inline]] inline void put_u8(std::string& out, uint8_t value) { put_fixed(out, value); }
 inline void put_u16(std::string& out, uint16_t value) { put_fixed(out, value); }
 inline void put_u32(std::string& out, uint32_t value) { put_fixed(out, value); }
-inline void put_u64(std::string& out, uint64_t value) { put_fixed(out, value); }
+[[gnu::always_inline]] inline void put_u64(std::string& out, uint64_t value) { put_fixed(out, value); }
 
 template <class T>
 inline T get_fixed(const char* in) {
@@ -60,39 +60,43 @@ class Decoder {
   }
 
   template <class T>
-  T fixed() {
+  [[gnu::always_inline]] T fixed() {
     if (in_.size() < sizeof(T)) {
       fail();
       return T{};
     }
     T value = get_fixed<T>(in_.data());
-    in_.remove_prefix(sizeof(T));
+    skip(sizeof(T));
     return value;
   }
-  uint8_t u8() { return fixed<uint8_t>(); }
+  [[gnu::always_inline]] uint8_t u8() { return fixed<uint8_t>(); }
   uint16_t u16() { return fixed<uint16_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
-  uint64_t varint() { return !in_.empty() && static_cast<uint8_t>(in_.front()) < 0x80 ? u8() : long_varint(); }
+  [[gnu::always_inline]] uint64_t varint() {
+    return !in_.empty() && static_cast<uint8_t>(in_.front()) < 0x80 ? u8() : long_varint();
+  }
   template <class Tag>
   Number<Tag> number() {  // a strong id as varint
     return {varint()};
   }
-  std::string_view raw(size_t length) {
+  [[gnu::always_inline]] std::string_view raw(size_t length) {
     if (length > in_.size()) {
       fail();
       return {};
     }
     const std::string_view bytes(in_.data(), length);
-    in_.remove_prefix(length);
+    skip(length);
     return bytes;
   }
-  [[gnu::flatten]] std::string_view bytes() {
+  [[gnu::always_inline]] std::string_view bytes() {
     const uint64_t length = varint();
     return raw(length > in_.size() ? in_.size() + 1 : static_cast<size_t>(length));
   }
 
  private:
+  // Requires: so many bytes remain.
+  [[gnu::always_inline]] void skip(size_t bytes) { in_ = {in_.data() + bytes, in_.size() - bytes}; }
   [[gnu::noinline]] uint64_t long_varint() {
     uint64_t value = 0;
     const size_t most = std::min(in_.size(), kVarintBytesMax);
@@ -101,7 +105,7 @@ class Decoder {
       value |= static_cast<uint64_t>(byte & 0x7F) << (7 * i);
       if (byte >= 0x80) continue;
       if (i + 1 == kVarintBytesMax && byte > 1) break;
-      in_.remove_prefix(i + 1);
+      skip(i + 1);
       return value;
     }
     fail();

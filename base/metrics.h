@@ -16,7 +16,7 @@ class Counter {
  public:
   void add(uint64_t n = 1) { value_.fetch_add(n, std::memory_order_relaxed); }
   // For a counter that only one thread writes: no locked instruction.
-  void add_owned(uint64_t n = 1) {
+  [[gnu::always_inline]] void add_owned(uint64_t n = 1) {
     value_.store(value_.load(std::memory_order_relaxed) + n, std::memory_order_relaxed);
   }
   void set(uint64_t n) { value_.store(n, std::memory_order_relaxed); }

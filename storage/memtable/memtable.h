@@ -54,7 +54,7 @@ class Memtable {
   }
 
   // The row's entry, a tombstone included, whether or not a deleted prefix covers it; null = no entry.
-  const MemEntry* find(std::string_view key, uint64_t hash) const {
+  [[gnu::always_inline]] const MemEntry* find(std::string_view key, uint64_t hash) const {
     if (!slots_.reserved()) return nullptr;
     const MemEntry* entry = nullptr;
     const SlotTable::Slot& slot = slots_.find(static_cast<uint32_t>(hash), [&](uint32_t ref) {

@@ -39,9 +39,9 @@ class PrefixTombstones {
   size_t size() const { return map_.size(); }
 
   // False: the key lies below or above all that they cover.
-  bool may_cover(std::string_view key) const {
+  [[gnu::always_inline]] bool may_cover(std::string_view key) const {
     return !map_.empty() && compare_keys(key, map_.begin()->first) >= 0 &&
-           compare_keys(key.substr(0, highest_.size()), highest_) <= 0;
+           compare_keys({key.data(), std::min(key.size(), highest_.size())}, highest_) <= 0;
   }
   // Highest sequence at which a prefix of `key` was deleted; 0 = none.
   uint64_t covering(std::string_view key) const {

@@ -21,7 +21,7 @@ inline uint64_t key_head(std::string_view key) {
 }
 
 // Like std::string_view::compare, without a call: keys are short.
-inline int compare_keys(std::string_view a, std::string_view b) {
+[[gnu::always_inline]] inline int compare_keys(std::string_view a, std::string_view b) {
   const size_t shared = std::min(a.size(), b.size());
   size_t i = 0;
   for (; i + 8 <= shared; i += 8) {

@@ -31,7 +31,7 @@ class Call {
   bool take(KeyState state);
   bool take(Answered answered);
   // See WorkBudget. False: the command has to leave the loop.
-  bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
+  [[gnu::always_inline]] bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
   bool expect(uint64_t units) { return ctx.rows.work.expect(units) || take(KeyState::kNeedsRows); }
   bool hold(size_t bytes);  // of one more element that the command keeps in memory; returns ok()
   void wrote_row();         // refuses the effects when they become too large

@@ -50,7 +50,7 @@ class Collection {
   bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size()); }
 
   // Room for a name that the next call takes without a copy. It lasts until that call, of any function.
-  char* name_room(size_t bytes) {
+  [[gnu::always_inline]] char* name_room(size_t bytes) {
     const size_t all = prefix_bytes() + bytes;
     if (all > row_key_.size()) row_key_.resize(std::max(all, row_key_.capacity()), boost::container::default_init);
     return row_key_.data() + prefix_bytes();

@@ -23,7 +23,7 @@ class WorkBudget {
     exceeded_ = exceeded_ || units > left_;
     return !exceeded_;
   }
-  bool spend(uint64_t units) {
+  [[gnu::always_inline]] bool spend(uint64_t units) {
     if (expect(units)) left_ -= units;
     return !exceeded_;
   }

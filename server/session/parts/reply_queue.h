@@ -114,8 +114,8 @@ class ReplyQueue {
   };
   static constexpr uint64_t kNoParent = ~uint64_t{0};
 
-  Slot& at(uint64_t sequence) { return ring_[(sequence - first_) & (slots_ - 1)]; }
-  const Slot& at(uint64_t sequence) const { return ring_[(sequence - first_) & (slots_ - 1)]; }
+  [[gnu::always_inline]] Slot& at(uint64_t sequence) { return ring_[(sequence - first_) & (slots_ - 1)]; }
+  [[gnu::always_inline]] const Slot& at(uint64_t sequence) const { return ring_[(sequence - first_) & (slots_ - 1)]; }
   bool contains(uint64_t sequence) const { return sequence - head_ < count_; }
   void grow();
   [[gnu::always_inline]] inline void prefetch(uint64_t sequence) const;

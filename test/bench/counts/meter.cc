@@ -9,7 +9,7 @@ namespace {
 uint64_t allocations = 0;
 
 // The usual operator delete frees this, that of jemalloc too.
-void* allocate(size_t bytes, std::align_val_t alignment = std::align_val_t{1}) {
+[[gnu::always_inline]] inline void* allocate(size_t bytes, std::align_val_t alignment = std::align_val_t{1}) {
   ++allocations;
   bytes = std::max<size_t>(bytes, 1);
   const auto boundary = static_cast<size_t>(alignment);
