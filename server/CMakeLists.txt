@@ -1,6 +1,13 @@
 # The part of the server that has no sockets and no threads: it runs unchanged inside the simulator.
+set(core_folders resp lua commands prometheus call session)
+if(NOT CAIRN_FUZZ)  # A fuzz target names the few files that it needs of these.
+  list(APPEND core_folders replica cluster)
+endif()
+file(GLOB node_admin CONFIGURE_DEPENDS cluster/node_*.cc cluster/footprint.cc)
 cairn_library(cairn_server_core
-  DIRS resp lua commands prometheus call session replica cluster
+  DIRS ${core_folders}
+  COLD commands/info session/answers cluster/backups cluster/planner cluster/duties cluster/membership cluster/cut ${node_admin}
+  UNITS "commands resp lua prometheus" "session call replica"
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA
   PkgConfig::SNAPPY PkgConfig::RE2 ZOO)
 
@@ -13,9 +20,6 @@ if(NOT CAIRN_FUZZ)
     OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
   cairn_unity(cairn_server_shell)
 
-  cairn_library(cairn_server_transfer DIRS transfer DEPS cairn_server_core cairn_config LIBS PkgConfig::ZLIB)
-  cairn_library(cairn_server_backup DIRS backup DEPS cairn_server_transfer cairn_server_shell LIBS PkgConfig::CURL)
-
   file(GLOB embedded RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS admin/schemas/*.json admin/console/*.* cli/lab/page/*.*)
   file(GLOB pages RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS cli/pages/*.*)
   list(APPEND embedded ${pages})
@@ -25,18 +29,13 @@ if(NOT CAIRN_FUZZ)
     COMMAND ${CMAKE_COMMAND} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/embedded.cc -DHEADER=server/http/embedded.h
       -DBASE=${CMAKE_CURRENT_SOURCE_DIR} "-DITEMS=${embedded}" -P ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake
     DEPENDS ${embedded_files} ${CMAKE_SOURCE_DIR}/cmake/EmbedText.cmake VERBATIM)
-  file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc)
+  file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc transfer/*.cc backup/*.cc)
   add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
-  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell cairn_server_backup nlohmann_json::nlohmann_json
-    CLI11::CLI11 yaml-cpp)
-  cairn_unity(cairn_server_admin <boost/asio/io_context.hpp> <boost/asio/ip/tcp.hpp> <nlohmann/json.hpp>)
+  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell nlohmann_json::nlohmann_json CLI11::CLI11 yaml-cpp
+    PkgConfig::ZLIB PkgConfig::CURL)
+  cairn_unity(cairn_server_admin "cli transfer backup")
   cairn_cold(cairn_server_admin)
 
   add_executable(cairnd main.cc)
-  # mold takes the first copy of an inline function, so the optimized libraries come first.
-  target_link_libraries(cairnd PRIVATE cairn_server_core cairn_storage cairn_consensus cairn_sharding cairn_base
-    cairn_server_shell cairn_server_admin)
-  if(JEMALLOC_FOUND AND NOT CAIRN_SANITIZE)
-    target_link_libraries(cairnd PRIVATE PkgConfig::JEMALLOC)
-  endif()
+  cairn_link_node(cairnd cairn_server_shell cairn_server_core cairn_server_admin)
 endif()

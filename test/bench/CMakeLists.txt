@@ -9,10 +9,7 @@ if(NOT CAIRN_FUZZ)
   target_compile_options(cairn_growth PRIVATE -O1)  # most of its time goes into the node
   target_link_libraries(cairn_growth PRIVATE cairn_server_core)
   cairn_unity(cairn_growth)
-  target_link_libraries(cairn-bench PRIVATE cairn_growth cairn_server_core cairn_storage PkgConfig::URING OpenSSL::Crypto)
-  if(JEMALLOC_FOUND AND NOT CAIRN_SANITIZE)
-    target_link_libraries(cairn-bench PRIVATE PkgConfig::JEMALLOC)
-  endif()
+  cairn_link_node(cairn-bench cairn_growth cairn_server_core PkgConfig::URING OpenSSL::Crypto)
   # What the engine is compared with. Both libraries are linked into this program only.
   foreach(peer rocksdb leveldb)
     string(TOUPPER ${peer} upper)
@@ -33,10 +30,7 @@ if(NOT CAIRN_FUZZ)
   target_link_libraries(cairn-planner-bench PRIVATE cairn_sharding)
   if(NOT CAIRN_SANITIZE)  # which has its own operator new
     add_executable(cairn-counts counts/counted_nodes.cc counts/main.cc counts/meter.cc)
-    target_link_libraries(cairn-counts PRIVATE cairn_server_core)
-    if(JEMALLOC_FOUND)
-      target_link_libraries(cairn-counts PRIVATE PkgConfig::JEMALLOC)
-    endif()
+    cairn_link_node(cairn-counts cairn_server_core)
     cairn_unity(cairn-counts)
     set_source_files_properties(counts/meter.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # so that none of it is inlined
   endif()
