@@ -27,7 +27,7 @@ export function holding(tag, className, ...children) {
 
 export const nodeName = (node) => holding("span", "who", make("i", "swatch " + colour(node)), "node " + node);
 
-// It shows only to the role that it `needs`, and to those above.
+// On a page with roles, the button shows only to the role that it `needs` and to those above.
 export function action(word, label, act, needs = "operator") {
   const button = make("button", "act", word);
   button.dataset.needs = needs;
