@@ -2,11 +2,42 @@
 import base64
 import json
 import os
+import re
 import socket
 import struct
 import subprocess
 
 from cluster import Failure, expect, wait_for
+
+# This function acts on an element that a user can reach, and otherwise returns what is in the way. It checks and acts
+# in one turn of the page, so that the page cannot replace or move the element in between.
+REACH = """(selector, act) => {
+  const element = document.querySelector(selector);
+  if (!element) return "missing";
+  if (!element.checkVisibility({checkOpacity: true, checkVisibilityCSS: true})) return "hidden";
+  if (element.matches(":disabled") || element.readOnly) return "disabled";
+  element.scrollIntoView({block: "center", inline: "center"});
+  const box = element.getBoundingClientRect();
+  const top = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
+  if (!element.contains(top)) return top ? "covered by " + top.cloneNode().outerHTML : "off the screen";
+  return act(element, top);
+}"""
+CLICK = """(element, top) => {
+  element.focus();
+  top.dispatchEvent(new MouseEvent("click", {bubbles: true, cancelable: true}));
+}"""
+ENTER = """(element) => {
+  const value = %s;
+  if (element.options && ![...element.options].some((o) => o.value === value && !o.disabled)) return "without that choice";
+  element.focus();
+  element.value = value;
+  for (const kind of ["input", "change"]) element.dispatchEvent(new Event(kind, {bubbles: true}));
+}"""
+PRESS_ENTER = """(element) => {
+  const passes = element.dispatchEvent(new KeyboardEvent("keydown", {key: "Enter", bubbles: true, cancelable: true}));
+  if (passes && element.matches("input")) element.form?.requestSubmit();
+}"""
+INPUT_BY_SCRIPT = re.compile(r"\.click\(|requestSubmit|dispatchEvent|\.value = ")
 
 
 class Browser:
@@ -99,7 +130,32 @@ class Browser:
         self.call("Page.navigate", url=url)
         self.until("location.href === %s && document.readyState === 'complete'" % json.dumps(url), "the page " + url)
 
+    def click(self, selector, limit=20):
+        self.reach(selector, CLICK, limit)
+
+    def enter(self, selector, value, limit=20):
+        """Types into a field, or chooses an option."""
+        self.reach(selector, ENTER % json.dumps(value), limit)
+
+    def submit(self, selector, value):
+        """Types into a field, and presses Enter."""
+        self.enter(selector, value)
+        self.reach(selector, PRESS_ENTER)
+
+    def reach(self, selector, act, limit=20):
+        """Fails unless the element becomes visible, enabled and uncovered within `limit` seconds."""
+        def acted():
+            obstacle = self.evaluate("(%s)(%s, %s)" % (REACH, json.dumps(selector), act))
+            if obstacle:
+                raise ValueError("it is " + obstacle)
+            return True
+        wait_for(acted, "a user can reach " + selector, limit, 0.1)
+
     def value(self, expression):
+        expect(not INPUT_BY_SCRIPT.search(expression), "a script reaches hidden elements too; use click, enter or submit: " + expression)
+        return self.evaluate(expression)
+
+    def evaluate(self, expression):
         result = self.call("Runtime.evaluate", expression=expression, returnByValue=True, awaitPromise=True)
         expect("exceptionDetails" not in result, "%s: %s" % (expression, result.get("exceptionDetails")))
         return result["result"].get("value")

@@ -98,6 +98,7 @@ def choose(browser, path, content=None):
     if content is not None:
         with open(path, "w") as file:
             file.write(content)
+    browser.reach("#file", "() => {}")
     field = browser.call("Runtime.evaluate", expression="document.querySelector('#file')")["result"]["objectId"]
     browser.call("DOM.setFileInputFiles", files=[path], objectId=field)
 

@@ -10,7 +10,7 @@ import subprocess
 import urllib.parse
 
 from browser import Browser
-from cluster import Cluster, Runner, expect, http_get, wait_for
+from cluster import Cluster, Failure, Runner, expect, http_get, wait_for
 from operations import contend, get
 from run_admin import TOKEN, single
 from run_roles import set_user
@@ -65,14 +65,15 @@ def shows_the_cluster(workspace):
         browser.until("document.querySelectorAll('#ranges tbody tr').length === 17", "seventeen ranges")
         wanted = json.loads(http_get(node.admin, "/v1/ranges?key=user:42"))
         expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => r.cells[0].innerText).join()") == ",".join(map(str, range(17))), "their order")
-        browser.value("document.querySelector('#key').value = 'user:42'; document.querySelector('#by-key').requestSubmit()")
+        browser.submit("#key", "user:42")
         browser.until("(document.querySelector('tr.found td') || {}).innerText === '%d'" % wanted["id"], "the range of a key")
-        browser.value("{ const s = document.querySelector('#search'); s.value = 'nothing fits this'; s.dispatchEvent(new Event('input')); }")
-        browser.value("{ const k = document.querySelector('#key'); k.value = ''; k.dispatchEvent(new Event('input')); }")
+        browser.enter("#search", "nothing fits this")
+        browser.enter("#key", "")
         browser.until("document.querySelectorAll('#ranges tbody tr').length === 0 && !document.getElementById('no-ranges').hidden", "an empty search says so")
-        browser.value("{ const s = document.querySelector('#search'); s.value = '%d'; s.dispatchEvent(new Event('input')); }" % wanted["slots"][0])
+        browser.enter("#search", str(wanted["slots"][0]))
         expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].some(r => r.cells[0].innerText === '%d')" % wanted["id"]), "search by slot")
-        browser.value("{ const s = document.querySelector('#search'); s.value = ''; s.dispatchEvent(new Event('input')); document.querySelector('th[data-sort=commit]').click(); }")
+        browser.enter("#search", "")
+        browser.click("th[data-sort=commit] button")
         commits = browser.value("[...document.querySelectorAll('#ranges tbody tr')].map(r => Number(r.cells[6].innerText.replaceAll(',', '')))")
         expect(commits == sorted(commits, reverse=True), "sorted by commit: %s" % commits)
         expect("127.0.0.1:%d" % node.client in browser.text("#whose"), "whose figures these are: %s" % browser.text("#whose"))
@@ -94,7 +95,7 @@ def shows_the_cluster(workspace):
             client("HSET", "person:1", "city", "Oslo", "name", "<i>Ada</i>")
             expect(client("FT.CREATE", "<b>people</b>", "PREFIX", 1, "person:", "SCHEMA", "city", "TAG") == b"OK", "FT.CREATE")
         browser.until("document.querySelector('#indexes tbody').innerText.includes('<b>people</b>')", "the index, as text")
-        browser.value("document.getElementById('query-words').value = '@city:{oslo}', document.getElementById('query-form').requestSubmit()")
+        browser.submit("#query-words", "@city:{oslo}")
         browser.until("document.querySelector('#query-hits tbody').innerText.includes('name=<i>Ada</i>')", "the hit, as text")
         browser.until("document.querySelectorAll('#query-ranges .read').length === 1", "the range that has read it")
         for dark in (False, True):
@@ -146,17 +147,17 @@ def asks_for_the_token(workspace):
     try:
         browser.open("http://127.0.0.1:%d/" % node.admin)
         browser.until("!document.getElementById('gate').hidden", "the question for the token")
-        enter = "document.getElementById('token').value = %s; document.getElementById('gate').requestSubmit()"
-        browser.value(enter % json.dumps("wrong"))
+        expect(not browser.value("document.querySelector('[data-shows=users]').checkVisibility()"), "an admin's view is offered before the login")
+        browser.submit("#token", "wrong")
         browser.until("!document.getElementById('wrong').hidden", "a wrong token is told")
         shoot(browser, workspace, "token")
-        browser.value(enter % json.dumps(TOKEN))
+        browser.submit("#token", TOKEN)
         browser.until("!document.getElementById('board').hidden && document.getElementById('gate').hidden", "the board")
         expect(browser.value("JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])") == '[0,0,""]', "the token is kept")
-        for link, wanted in (("API", "openapi"), ("Metrics", "cairn_build_info"), ("Configuration", "data_dir")):
-            browser.value("[...document.querySelectorAll('footer a')].find(a => a.innerText === '%s').click()" % link)
+        for link, wanted in (("/v1/openapi.json", "openapi"), ("/metrics", "cairn_build_info"), ("/v1/config", "data_dir")):
+            browser.click("footer a[href='%s']" % link)
             browser.until("document.getElementById('viewer').open && document.getElementById('viewer-text').innerText.includes('%s')" % wanted, link)
-            browser.value("document.querySelector('#viewer button').click()")
+            browser.click("#viewer button")
         clean(browser, node.admin, allowed=("401",))  # Chromium notes these by itself
     finally:
         browser.close()
@@ -171,7 +172,8 @@ def follows_the_role(workspace):
 
     def log_in(name, password):
         browser.until("document.getElementById('gate')?.hidden === false", "the login")
-        browser.value("user.value = %s; token.value = %s; gate.requestSubmit()" % (json.dumps(name), json.dumps(password)))
+        browser.enter("#user", name)
+        browser.submit("#token", password)
 
     def shown():
         return set(browser.value("[...document.querySelectorAll('main .act, #views a')].filter(e => e.checkVisibility()).map(e => e.innerText)"))
@@ -185,7 +187,8 @@ def follows_the_role(workspace):
         seen = {}
         for name, role in ((odd, "viewer"), ("otto", "operator"), ("ada", "admin")):
             if seen:
-                browser.value("window.leaves = setTimeout(() => document.getElementById('log-out').click(), 50)")
+                browser.value("window.leaves = true")
+                browser.click("#log-out")
                 browser.until("!window.leaves && document.readyState === 'complete'", "the page after the logout")
             log_in(name, "pä ss:" + role)
             browser.until("!board.hidden && document.querySelector('#ranges tbody tr') !== null", "the board")
@@ -194,12 +197,14 @@ def follows_the_role(workspace):
         expect(seen["viewer"] == {"Cluster", "Range", "Ring", "Commands", "Protocols"}, "a viewer sees %s" % seen["viewer"])
         expect("Drain" in seen["operator"] and seen["admin"] - seen["operator"] == {"Users", "Decommission", "Change", "New keyspace…", "Add a node…"},
                "the buttons of the roles: %s" % seen)
-        browser.value("location.hash = 'users'; document.getElementById('new-user').click()")
-        save = "{ const f = document.getElementById('user-form'); f.user.value = 'new'; f.password.value = 'secret'; f.rules.value = '%s'; f.requestSubmit() }"
-        browser.value(save % "+nosuch")
+        browser.click("[data-shows=users]")
+        browser.click("#new-user")
+        for field, value in (("user", "new"), ("password", "secret"), ("rules", "+nosuch")):
+            browser.enter("#user-form [name=%s]" % field, value)
+        browser.click("#user-yes")
         browser.until("document.getElementById('user-wrong').innerText.includes('+nosuch')", "a wrong rule is told")
         shoot(browser, workspace, "user-form")
-        browser.value(save % "~new:* +get")
+        browser.submit("#user-form [name=rules]", "~new:* +get")
         browser.until("users.innerText.includes('~new:*') && denials.innerText.includes('shop')", "the new user, and the denials")
         with node.client_connection() as client:
             expect(client("AUTH", "new", "secret") == b"OK" and client("GET", "new:1") is None, "the new user logs in")
@@ -228,7 +233,7 @@ def draws_series(workspace):
     browser = Browser(workspace.path)
 
     def find(words, selector, wanted):
-        browser.value("document.querySelector('#series-words').value = %s; document.querySelector('#series-form').requestSubmit()" % json.dumps(words))
+        browser.submit("#series-words", words)
         browser.until("document.querySelector('%s').innerText.includes(%s)" % (selector, json.dumps(wanted)), wanted)
         picture = browser.value("document.querySelector('#plot-picture').innerHTML")
         expect("NaN" not in picture and "Infinity" not in picture, "the picture of %s: %s" % (words, picture))
@@ -248,7 +253,7 @@ def draws_series(workspace):
         find("room=hall note!=", "#plot-key", markup)
         expect(browser.text("#n-series") == "5 series" and markup in browser.text("#plot-labels"), "the list and the labels")
         expect(browser.value("document.querySelector('#series-card img') === null"), "keys and labels stay text")
-        browser.value("document.querySelectorAll('#series-list button')[1].click()")
+        browser.click("#series-list li:nth-child(2) button")
         browser.until("document.querySelector('#plot-facts').innerText.includes('20,000 samples')", "the long series")
         expect(300 < path("mean").count("L") < 640, "it is summed up to the width")
         shoot(browser, workspace, "series")
@@ -270,8 +275,7 @@ def keeps_backups(workspace):
     browser = Browser(workspace.path)
 
     def click(selector, shows):
-        browser.until("!!document.querySelector(%s)?.offsetParent" % json.dumps(selector), selector)
-        browser.value("document.querySelector(%s).click()" % json.dumps(selector))
+        browser.click(selector)
         browser.until("document.querySelector('#backups-card').innerText.includes(%s)" % json.dumps(shows), shows)
 
     try:
@@ -279,7 +283,8 @@ def keeps_backups(workspace):
         browser.open("http://127.0.0.1:%d/" % node.admin)
         click("#new-backup", "is complete")
         click("#backups [aria-label^=Restore]", "From 2")
-        browser.value("document.querySelector('#restore-keyspace').value = 'default', document.querySelector('#restore-as').value = 'copy'")
+        browser.enter("#restore-keyspace", "default")
+        browser.enter("#restore-as", "copy")
         fits(browser, 390)
         shoot(browser, workspace, "backups-phone")
         click("#restore-form button", "is restored: copy")
@@ -288,9 +293,38 @@ def keeps_backups(workspace):
         browser.close()
 
 
+def is_used_as_by_a_user(workspace):
+    """The browser of the tests refuses what a user cannot do."""
+    page = ("<body onclick='document.title += event.target.id'><button id=plain>a</button><button id=hidden hidden>b</button>"
+            "<button id=clear style='opacity: 0'>c</button><button id=off disabled>d</button><select id=choice><option>e</select>"
+            "<p style='position: relative'><button id=under>f</button><i style='position: absolute; inset: 0'></i></p>"
+            "<button id=far style='position: fixed; left: -99px'>g</button><input id=field hidden>")
+    browser = Browser(workspace.path)
+
+    def refusal(act, *arguments):
+        try:
+            act(*arguments)
+        except Failure as failure:
+            return str(failure)
+        return ""
+
+    try:
+        browser.open("data:text/html," + urllib.parse.quote(page))
+        for name, why in (("hidden", "hidden"), ("clear", "hidden"), ("off", "disabled"), ("under", "covered by <i"), ("far", "off the screen"),
+                          ("none", "missing")):
+            expect("it is " + why in refusal(browser.click, "#" + name, 0), "a click on #%s is not refused as %s" % (name, why))
+        expect("it is hidden" in refusal(browser.enter, "#field", "x", 0), "a hidden field takes text")
+        expect("without that choice" in refusal(browser.enter, "#choice", "x", 0), "an option that is not offered is chosen")
+        expect("use click" in refusal(browser.value, "under.click()"), "a script clicks")
+        browser.click("#plain")
+        expect(browser.value("document.title") == "plain", "the clicks that have arrived: " + browser.value("document.title"))
+    finally:
+        browser.close()
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (shows_the_cluster, asks_for_the_token, follows_the_role, draws_series, keeps_backups):
+    for check in (shows_the_cluster, asks_for_the_token, follows_the_role, draws_series, keeps_backups, is_used_as_by_a_user):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

@@ -82,15 +82,6 @@ def shows(browser, selector, text):
     browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector))
 
 
-def click(browser, selector):
-    browser.until("(e => e && (e.click(), true))(document.querySelector(%s))" % json.dumps(selector), selector)
-
-
-def enter(browser, selector, value):
-    browser.value("{ const e = document.querySelector(%s); e.value = %s; for (const kind of ['input', 'change']) "
-                  "e.dispatchEvent(new Event(kind, {bubbles: true})); }" % (json.dumps(selector), json.dumps(value)))
-
-
 def timeline_with(browser, range_id, wanted):
     """Waits until the timeline has these kinds in this order."""
     browser.value("location.hash = 'range/%d'" % range_id)
@@ -194,21 +185,21 @@ def check_ring(browser, workspace, node):
 
 
 def check_new_keyspace(browser, workspace, node):
-    click(browser, "#new-keyspace")
-    enter(browser, "[name=name]", MARKUP)
-    click(browser, "#keyspace-yes")
+    browser.click("#new-keyspace")
+    browser.enter("[name=name]", MARKUP)
+    browser.click("#keyspace-yes")
     shows(browser, "#keyspace-wrong", "letters, digits")
     for name, value in (("name", "pages"), ("sharding", "range"), ("compaction", "lcs")):
-        enter(browser, "[name=%s]" % name, value)
+        browser.enter("[name=%s]" % name, value)
     look_at(browser, workspace, "new-keyspace", "#keyspace-fields label")
-    click(browser, "#keyspace-yes")
+    browser.click("#keyspace-yes")
     shows(browser, "#keyspaces", "lcs")
-    click(browser, "[aria-label='Change keyspace pages']")
-    enter(browser, "[name=compaction]", "stcs")
-    enter(browser, "[name=durability]", "own-disk")
-    click(browser, "#keyspace-yes")
+    browser.click("[aria-label='Change keyspace pages']")
+    browser.enter("[name=compaction]", "stcs")
+    browser.enter("[name=durability]", "own-disk")
+    browser.click("#keyspace-yes")
     shows(browser, "#keyspace-wrong", "can lose acknowledged writes")
-    click(browser, "#keyspace-yes")
+    browser.click("#keyspace-yes")
     shows(browser, "#keyspaces", "stcs")
     made = get(node, "/v1/keyspaces/pages")
     expect(made["sharding"] == "range" and made["compression"]["origin"] == "configuration", "only what was chosen: %s" % made)
@@ -223,12 +214,12 @@ def check_tree(browser, workspace, node, number, range_id):
     shows(browser, "#n-tree", "stcs, 0 runs")
     for runs, size in ((1, 3000), (2, 1000), (3, 200)):
         run_in(node, number, *[("SET", "key:%d" % i, "%d" % (i * 7919 * runs) * 20) for i in range(size)])
-        click(browser, "#tree-flush")
+        browser.click("#tree-flush")
         browser.until("document.querySelectorAll('#levels .run:not(.memory)').length === %d" % runs, "%d runs" % runs)
     run_in(node, number, *[("GET", "key:%d" % i) for i in range(100)])
     browser.until("[...document.querySelectorAll('#costs b')].every((b) => Number(b.innerText) > 0)", "three amplifications")
     look_at(browser, workspace, "tree", ".run:not(.memory)", ".level small", "#tree-next")
-    click(browser, "#tree-compact")
+    browser.click("#tree-compact")
     shows(browser, "#changes", "merged into")
     shows(browser, "#n-tree", "1 run")
     look_at(browser, workspace, "compaction", "#changes .tag.good")
@@ -241,28 +232,27 @@ def check_tree(browser, workspace, node, number, range_id):
 def check_retention(browser, node):
     make_keyspace(node, "heat", retention="30d")
     browser.value("location.hash = ''")
-    click(browser, "[aria-label='Change keyspace heat']")
-    enter(browser, "[name=replication_factor]", "")
+    browser.click("[aria-label='Change keyspace heat']")
+    browser.enter("[name=replication_factor]", "")
     expect(not browser.value("document.querySelector('#keyspace-form').checkValidity()"), "an emptied number of copies passes")
-    enter(browser, "[name=replication_factor]", str(get(node, "/v1/keyspaces/heat")["replication_factor"]))
+    browser.enter("[name=replication_factor]", str(get(node, "/v1/keyspaces/heat")["replication_factor"]))
     for retention, says in (("", "can be changed, but not removed"), ("2w", "drops all that is older than 14d")):
-        enter(browser, "[name=retention]", retention)
-        click(browser, "#keyspace-yes")
+        browser.enter("[name=retention]", retention)
+        browser.click("#keyspace-yes")
         shows(browser, "#keyspace-wrong", says)
     expect(get(node, "/v1/keyspaces/heat")["retention"] == "30d", "a change before the answer")
-    click(browser, "#keyspace-yes")
+    browser.click("#keyspace-yes")
     wait_for(lambda: get(node, "/v1/keyspaces/heat")["retention"] == "14d", "the shorter retention")
 
 
 def check_box(browser, workspace, node, number):
     browser.value("location.hash = 'commands'")
-    enter(browser, "#command-keyspace", "pages")
+    browser.enter("#command-keyspace", "pages")
     for lines, wanted in (('SET %s "%s\\n"' % (MARKUP, MARKUP), "OK"), ("GET " + MARKUP, '"%s\\n"' % MARKUP), ('ECHO "\\xff<b>"', '"\\xff<b>"'),
                           ("MULTI\nINCR n\nMGET n n\nEXEC", '1) (integer) 1\n2) 1) "1"\n   2) "1"'), (MARKUP, "unknown command '%s'" % MARKUP),
                           ("SUBSCRIBE news", "use redis-cli")):
         browser.until("!document.querySelector('#command-run').disabled", "the box is free")
-        enter(browser, "#command", lines)
-        browser.value("document.querySelector('#command').dispatchEvent(new KeyboardEvent('keydown', {key: 'Enter'}))")
+        browser.submit("#command", lines)
         shows(browser, "#exchanges li:last-child pre", wanted)
     expect(run_in(node, number, ("GET", MARKUP)) == [MARKUP.encode() + b"\n"], "the key is in the chosen keyspace")
     look_at(browser, workspace, "commands", "#exchanges pre", "#exchanges .wrong", "#exchanges span")
@@ -284,10 +274,10 @@ def keyspace_tree_and_box(workspace):
         shows(browser, "#ranges", '/\\x07"')
         shows(browser, "#keyspace-figures", "default")
         look_at(browser, workspace, "long-bound", "td.bounds")
-        click(browser, "[aria-label='Delete keyspace pages']")
+        browser.click("[aria-label='Delete keyspace pages']")
         expect(browser.value("document.querySelector('#asker-yes').disabled"), "a keyspace is deleted without its name")
-        enter(browser, "#asker input", "pages")
-        click(browser, "#asker-yes")
+        browser.enter("#asker input", "pages")
+        browser.click("#asker-yes")
         wait_for(lambda: ask(node.admin, "GET", "/v1/keyspaces/pages").status == 404, "the keyspace is gone")
 
 
@@ -326,14 +316,14 @@ def commands_are_guarded(workspace):
     expect(len(run("CLIENT LIST").json()["replies"][0]["text"].splitlines()) == 1, "the sessions end with their requests")
     with console_of(workspace, node, "#commands", allowed=("401", "403")) as browser:
         browser.until("!document.querySelector('#gate').hidden", "the question for the token")
-        enter(browser, "#token", TOKEN)
-        click(browser, "#gate button")
+        browser.enter("#token", TOKEN)
+        browser.click("#gate button")
         browser.until("!document.querySelector('#board').hidden", "the board")
-        enter(browser, "#command", "PING")
-        click(browser, "#command-run")
+        browser.enter("#command", "PING")
+        browser.click("#command-run")
         shows(browser, "#exchanges", "Clients need a password")
-        enter(browser, "#command-password", "the-password")
-        click(browser, "#command-run")
+        browser.enter("#command-password", "the-password")
+        browser.click("#command-run")
         shows(browser, "#exchanges", "PONG")
 
 

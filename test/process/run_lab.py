@@ -14,7 +14,7 @@ from cluster import BINARY, Demo, Node, Runner, expect, free_base, gone, process
 from resp import Client, Error
 from run_admin import TOKEN, ask
 from run_console import clean
-from run_inside import MARKUP, click, enter, look_at, shows
+from run_inside import MARKUP, look_at, shows
 
 
 def cairnd(*words, code=0, **variables):
@@ -185,26 +185,40 @@ def page(workspace):
         browser.size(1280, 900)
         browser.open("http://127.0.0.1:%d/" % lab.page)
         shows(browser, "#gate:not([hidden])", "token")
-        enter(browser, "#token", TOKEN)
-        click(browser, "#gate button")
+        browser.enter("#token", TOKEN)
+        browser.click("#gate button")
         shows(browser, "#node-3", MARKUP)
         expect(browser.value("document.querySelector('#node-2 a').href") == "http://127.0.0.1:%d/" % lab.admin(1), "the link")
-        click(browser, "[aria-label='Kill node 2']")
-        wait_for(lambda: gone(lab.pids()[1]), "the end of node 2")
+        pid = lab.pids()[1]
+        browser.click("[aria-label='Pause node 2']")
+        wait_for(lambda: process_state(pid) == "T", "a frozen process")
+        browser.click("[aria-label='Resume node 2']")
+        wait_for(lambda: process_state(pid) != "T", "a process that goes on")
+        browser.click("[aria-label='Part site east from the others']")
+        shows(browser, "#n-faults", "2 disturbed links")
+        for other in (2, 3):
+            browser.click("[aria-label='Heal the link between nodes 1 and %d']" % other)
+        shows(browser, "#n-faults", "No link")
+        browser.click("[aria-label='Delay the links between all sites']")
+        shows(browser, "#n-faults", "3 disturbed links")
+        browser.click("#heal-all")
+        shows(browser, "#n-faults", "No link")
+        browser.click("[aria-label='Kill node 2']")
+        wait_for(lambda: gone(pid), "the end of node 2")
         shows(browser, "#node-1", "Node 2 (127.0.0.1:%d) does not answer" % (lab.port + 1))
-        browser.value("document.querySelector('#line-1-2').dispatchEvent(new MouseEvent('click'))")
+        browser.click("#line-1-2")
         shows(browser, "#deeds", "cairnd lab cut 1 2 --port %d" % lab.port)
-        enter(browser, "#side-a", MARKUP)
-        click(browser, "#delay")
+        browser.enter("#side-a", MARKUP)
+        browser.click("#delay")
         shows(browser, "#faults", "50 ms")
         status = lab("status", CAIRN_ADMIN__TOKEN=TOKEN)
         expect(status.endswith("link 1-2: cut\nlink 1-3: 50 ms each way\nlink 2-3: 50 ms each way\n"), status)
-        enter(browser, "#side-b", "3")
-        click(browser, "#cut")
+        browser.enter("#side-b", "3")
+        browser.click("#cut")
         shows(browser, "#refusal", "no link")
         look_at(browser, workspace, "lab", ".says", ".tag.dead", "#faults .warn", "#deeds code", "#refusal")
-        click(browser, "#heal-all")
-        click(browser, "[aria-label='Start node 2']")
+        browser.click("#heal-all")
+        browser.click("[aria-label='Start node 2']")
         shows(browser, "#n-faults", "No link")
         shows(browser, "#node-2", "All is well")
         expect(browser.value("document.querySelector('main img') === null"), "markup has become an element")

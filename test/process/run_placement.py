@@ -225,23 +225,22 @@ def console(workspace):
     load, browser = loaded(cluster), Browser(workspace.path)
 
     def click(label, words):
-        browser.until("!!document.querySelector('[aria-label=\"%s\"]')" % label, label)
-        browser.value("document.querySelector('[aria-label=\"%s\"]').click()" % label)
+        browser.click("[aria-label='%s']" % label)
         browser.until("document.getElementById('asker-text').innerText.includes('%s')" % words, "what would happen")
     try:
         browser.open("http://127.0.0.1:%d/" % cluster.nodes[0].admin)
         click("Decommission node 2", "add a node first")
         expect(browser.value("document.getElementById('asker-yes').disabled"), "a refused request can be sent")
-        browser.value("document.getElementById('asker-no').click()")
+        browser.click("#asker-no")
         click("Split range 3", "new range 17")
         expect(len(cluster.ranges()) == 16, "it has split before the second click")
-        browser.value("document.getElementById('asker-yes').click()")
+        browser.click("#asker-yes")
         browser.until("document.querySelectorAll('#slots i').length === 17", "the new range")
         browser.until("document.getElementById('decisions').innerText.includes('Range 3 gives slots')", "the decision")
         browser.until("document.getElementById('heat-sub').innerText.includes('hottest')", "the heat map")
         expect(call(cluster.nodes[0], "POST", "/v1/keyspaces", {"name": "sorted", "sharding": "range"})[0] == 201, "a keyspace")
         browser.until("document.getElementById('keyspace').options.length === 3", "a choice of keyspaces")
-        browser.value("document.getElementById('keyspace').value = 'sorted'")
+        browser.enter("#keyspace", "sorted")
         browser.until("document.querySelector('#slots i').title.startsWith('keys ')", "the range of the ordered keyspace")
         browser.screenshot(os.path.join(os.environ.get("CAIRN_SCREENSHOTS") or workspace.path, "console-placement.png"))
     finally:
