@@ -53,7 +53,8 @@ def writing(workspace):
     expect(page.count("| SET | 16 | 1.25 | 300 | 3.33 | 100 | 10.00 | 200 | 5.00 | 900 | 1.11 |\n") == 2, "the rows of SET")
     expect("| Cairn, clients that know the leaders | 7.00 | 56.0 | 17.86 |\n" in page, "the row of cluster clients")
     expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
-    expect("| 1.25 times | the faster of Redis 8 and Valkey 9 |" in readme and "| 4.00 times | etcd |" in readme, "the headline")
+    expect("| 1.25 (SET) | 1.25 (SET) | 0 of 3 |" in readme and "| etcd | 4.00 (all on one node) | 7.00 (cluster clients) | 0 of 2 |" in readme,
+           "the headline")
     widths = [int(bar.get("width")) for bar in ElementTree.parse(tree / pages.CHART).findall("{*}rect")[1:]]
     expect(len(widths) == 5 and abs(widths[4] / widths[3] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
     pages.write(tree, kept)
@@ -65,6 +66,31 @@ def writing(workspace):
            "a section with a failed row was written: %s" % said)
     (tree / pages.PERFORMANCE).write_text(page.replace("<!-- end -->", "", 1))
     expect("bench setting" in refusal(lambda: pages.write(tree, results())), "a place without its end")
+
+
+def headline_has_the_range(workspace):
+    tree = copy_of_pages(workspace)
+    rates = {("SET", 1): 300, ("SET", 16): 150, ("GET", 16): 100, ("INCR", 16): 90, ("ZADD", 16): 40}
+
+    def measured(section, *rivals):
+        return Result(section, cells={cell_name(*load, generator): cell({CAIRN: [rate], **{rival: [100] for rival in rivals}})
+                                      for load, rate in rates.items() for generator in GENERATORS})
+
+    pages.write(tree, [measured("one-node", REDIS_8, VALKEY_9)])
+    pages.write(tree, [measured("more", VALKEY_9)])
+    readme = (tree / pages.README).read_text()
+    spread = " | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2 of 5 |\n"
+    expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 2 and "further commands | Valkey 9" + spread in readme, "the ranges")
+    expect("the median of the rounds' ratios" in readme, "what a ratio is")
+    said = pages.write(tree, [measured("one-node", REDIS_7)])
+    expect("README.md is not written" in said[0] and (tree / pages.README).read_text() == readme, "a headline without a rival: %s" % said)
+
+
+def readme_follows_the_tables(_):
+    root = pathlib.Path(ROOT)
+    files = pages.summaries((root / pages.PERFORMANCE).read_text(), (root / pages.README).read_text())
+    for name in (pages.README, pages.CHART):
+        expect(files.get(name) == (root / name).read_text(), "%s does not have the figures of %s" % (name, pages.PERFORMANCE))
 
 
 def judging(_):
@@ -98,7 +124,7 @@ def taking_turns(_):
 
 def main():
     runner = Runner(__doc__)
-    for check in (writing, judging, comparing, taking_turns):
+    for check in (writing, headline_has_the_range, readme_follows_the_tables, judging, comparing, taking_turns):
         runner.check("bench_suite_" + check.__name__, check)
     runner.finish()
 

@@ -16,9 +16,22 @@ def table(head: Sequence[str], rows: Sequence[Row]) -> str:
     return "\n".join("| " + " | ".join(line[i] or "" for i in kept) + " |" for line in lines) if rows else ""
 
 
-def with_block(page: str, name: str, text: str) -> str:
-    """The page with `text` between <!-- bench NAME --> and the next <!-- end -->."""
+def place_of(page: str, name: str) -> re.Match[str]:
+    """The two groups are <!-- bench NAME --> and the next <!-- end -->."""
     found = list(re.finditer(rf"^(<!-- bench {re.escape(name)} -->\n)(?:(?!<!-- bench ).*\n)*?(<!-- end -->)$", page, re.M))
     if len(found) != 1:
         raise ValueError(f"the page must have one place from <!-- bench {name} --> to <!-- end -->, and has {len(found)}")
-    return f"{page[:found[0].end(1)]}\n{text}\n\n{page[found[0].start(2):]}"
+    return found[0]
+
+
+def with_block(page: str, name: str, text: str) -> str:
+    """The page with `text` in the place NAME."""
+    place = place_of(page, name)
+    return f"{page[:place.end(1)]}\n{text}\n\n{page[place.start(2):]}"
+
+
+def rows_of(page: str, name: str) -> list[dict[str, str]]:
+    """The rows of the table in the place NAME, each by the heads of its columns."""
+    place = place_of(page, name)
+    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in page[place.end(1):place.start(2)].splitlines() if line.startswith("|")]
+    return [dict(zip(lines[0], line)) for line in lines[2:]]

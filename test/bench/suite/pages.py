@@ -3,39 +3,49 @@ import pathlib
 
 from . import tables
 from .chart import Panel, chart
-from .markdown import number, table, with_block
-from .results import (CAIRN, ETCD, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result, beside_fastest, cell_name, knowing_leaders, parts_of, ratio)
-from .three_nodes import MANY
+from .markdown import number, rows_of, table, with_block
+from .results import CAIRN, CLIENT_LOAD, ETCD, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
 
 PERFORMANCE, README, CHART = "docs/operating/performance.md", "README.md", "docs/pictures/speed.svg"
 TITLE = "Cairn's speed beside Redis, Valkey and etcd"
+RATIO = ("A ratio is Cairn's commands a second divided by the other server's, so below 1 Cairn is slower. The servers take turns\n"
+         "in rounds, and each figure is the median of the rounds' ratios.")
 
 
-def known(ratios: dict[str, float | None]) -> dict[str, float]:
-    return {name: value for name, value in ratios.items() if value is not None}
+def commands(page: str, place: str, title: str) -> Panel:
+    rows = [row for row in rows_of(page, place) if row.get("ratio")]
+    rivals = [side for side in (REDIS_8, VALKEY_9) if any(row.get(side) for row in rows)]
+    return Panel(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals),
+                 {row["command"] + (", no pipeline" if row["pipeline"] == "1" else ""): float(row["ratio"]) for row in rows})
 
 
-def panels(one_node: Result, etcd: Result) -> list[Panel]:
-    """Those that have figures."""
-    commands = {}
-    for name, cell in one_node.cells.items():
-        command, pipeline, generator = parts_of(name)
-        if generator == REDIS_BENCHMARK:
-            commands[command + (", no pipeline" if pipeline == 1 else "")] = beside_fastest(cell)
-    rivals = [side for side in (REDIS_8, VALKEY_9) if any(side in cell for cell in one_node.cells.values())]
-    many = etcd.cell(cell_name(MANY, 1))
-    both = [Panel("One node, 50 clients, pipeline 16; every write is synced", ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals),
-                  known(commands)),
-            Panel("Three nodes, 64 clients that write", ETCD,
-                  known({"all on one node": ratio(many, CAIRN, ETCD), "cluster clients": ratio(many, knowing_leaders(CAIRN), ETCD)}))]
-    return [panel for panel in both if panel.ratios]
+def writes(page: str, title: str) -> Panel:
+    names = {f"{CAIRN}, {tables.ON_ONE_NODE}": "all on one node", f"{CAIRN}, {tables.KNOWING_LEADERS}": "cluster clients"}
+    return Panel(title, ETCD, {names[row["three nodes"]]: float(row["ratio"]) for row in rows_of(page, "etcd")
+                               if row["three nodes"] in names and row.get("ratio")})
 
 
-def headline(one_node: Panel, etcd: Panel) -> str:
-    rows = [("synced SETs a second; one node, pipeline 16", one_node, "SET"), ("GETs a second; one node, pipeline 16", one_node, "GET"),
-            ("writes a second; three nodes, 64 clients on one of them", etcd, "all on one node")]
-    figures = table(["what", "Cairn", "beside"], [[what, f"{number(panel.ratios[name])} times", panel.other] for what, panel, name in rows])
-    return f"{figures}\n\n![{TITLE}]({CHART})"
+def spread(panel: Panel) -> list[str]:
+    ends = [f"{number(panel.ratios[name])} ({name})" for name in (pick(panel.ratios, key=panel.ratios.__getitem__) for pick in (min, max))]
+    return [panel.title, panel.other, *ends, f"{sum(value < 1 for value in panel.ratios.values())} of {len(panel.ratios)}"]
+
+
+def headline(page: str) -> str:
+    """The range of every table in which the page on performance compares Cairn with another server."""
+    panels = [commands(page, REDIS_BENCHMARK, f"one node, common commands under `{REDIS_BENCHMARK}`"),
+              commands(page, CLIENT_LOAD, f"the same under `{CLIENT_LOAD}`"),
+              commands(page, "more", "one node, further commands"), writes(page, "three nodes, 64 clients that write")]
+    figures = table(["what", "beside", "lowest ratio", "highest ratio", "Cairn is slower in"], [spread(panel) for panel in panels if panel.ratios])
+    return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
+
+
+def summaries(page: str, readme: str) -> dict[str, str]:
+    """The README and its chart, with the figures of the page on performance. There are none if a panel of the chart lacks figures."""
+    drawn = [commands(page, REDIS_BENCHMARK, "One node, 50 clients, pipeline 16; every write is synced"),
+             writes(page, "Three nodes, 64 clients that write")]
+    if not all(panel.ratios for panel in drawn):
+        return {}
+    return {README: with_block(readme, "headline", headline(page)), CHART: chart(TITLE, drawn)}
 
 
 def write(tree: pathlib.Path, results: list[Result]) -> list[str]:
@@ -52,11 +62,8 @@ def write(tree: pathlib.Path, results: list[Result]) -> list[str]:
         blocks["setting"] = tables.setting(timed)
     for name, text in blocks.items():
         page = with_block(page, name, text)
-    files = {PERFORMANCE: page}
-    drawn = panels(*(whole.get(section, Result(section)) for section in ("one-node", "etcd")))
-    if len(drawn) == 2:
-        files |= {README: with_block((tree / README).read_text(), "headline", headline(*drawn)), CHART: chart(TITLE, drawn)}
-    elif timed:
+    files = {PERFORMANCE: page, **(summaries(page, (tree / README).read_text()) if timed else {})}
+    if timed and README not in files:
         said.append(f"{README} is not written: it needs the sections etcd, and one-node with {REDIS_8} or {VALKEY_9}")
     for name, text in files.items():
         (tree / name).write_text(text)

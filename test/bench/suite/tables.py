@@ -11,6 +11,7 @@ from .three_nodes import ALONE, DEEP, FORWARDED, MANY, SHALLOW, at_depth
 
 Blocks = dict[str, str]
 OLDER = f"commit {BEFORE_COMMIT}"
+ON_ONE_NODE, KNOWING_LEADERS = "all clients on one node", "clients that know the leaders"
 
 
 def heads(*sides: str) -> list[str]:
@@ -45,7 +46,7 @@ def beside_etcd(result: Result) -> str:
     many, alone = (result.cell(cell_name(name, 1)) for name in (MANY, ALONE))
     titles = {ETCD: ETCD}
     for side, title in ((CAIRN, CAIRN), (BEFORE, OLDER)):
-        titles |= {side: title + ", all clients on one node", knowing_leaders(side): title + ", clients that know the leaders"}
+        titles |= {side: f"{title}, {ON_ONE_NODE}", knowing_leaders(side): f"{title}, {KNOWING_LEADERS}"}
     rows = [[title, None if side == ETCD else number(ratio(many, side, ETCD)), *rates(many, side), number(middle(alone, side, "p50_ms"))]
             for side, title in titles.items() if side in many or side in alone]
     return table(["three nodes", "ratio", *heads("64 clients"), "median ms of one client"], rows)
