@@ -58,6 +58,7 @@ class Browser:
 
     def connect(self):
         port_file = os.path.join(self.profile, "DevToolsActivePort")
+
         def port():
             expect(self.process.poll() is None, "chromium ended")
             with open(port_file) as f:
@@ -177,6 +178,8 @@ class Browser:
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": "dark" if dark else "light"}])
 
     def screenshot(self, path, whole=True):
+        if whole:
+            self.value("scrollTo(0, 0)")
         data = self.call("Page.captureScreenshot", format="png", captureBeyondViewport=whole)["data"]
         with open(path, "wb") as out:
             out.write(base64.b64decode(data))

@@ -6,6 +6,7 @@ Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
 import json
 import os
+import signal
 import subprocess
 import urllib.parse
 
@@ -14,6 +15,7 @@ from cluster import Cluster, Failure, Runner, expect, http_get, wait_for
 from operations import contend, get
 from run_admin import TOKEN, single
 from run_roles import set_user
+from tls import Certs
 
 SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
 
@@ -34,6 +36,13 @@ def fits(browser, width):
     expect(browser.value("document.documentElement.scrollWidth") <= width, "the page is wider than %d" % width)
 
 
+def is_grey(browser, selector):
+    return browser.value("""(() => {
+      for (let e = document.querySelector(%s); e; e = e.parentElement) if (getComputedStyle(e).filter.includes("grayscale(1)")) return true;
+      return false;
+    })()""" % json.dumps(selector))
+
+
 # Contrast of an element's text to what is behind it, by the rule of WCAG.
 CONTRAST = """((selector) => {
   const element = document.querySelector(selector);
@@ -44,6 +53,14 @@ CONTRAST = """((selector) => {
   const a = light(parse(getComputedStyle(element).color).slice(0, 3)), b = light(ground.slice(0, 3));
   return (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05);
 })(%s)"""
+
+
+def headline(browser, text):
+    browser.until("document.getElementById('verdict')?.textContent === %s" % json.dumps(text), "the headline " + text)
+
+
+def links_to_others(browser):
+    return sorted(browser.value("[...document.querySelectorAll('#others a')].filter((a) => a.checkVisibility()).map((a) => a.href)"))
 
 
 def shows_the_cluster(workspace):
@@ -128,16 +145,131 @@ def shows_the_cluster(workspace):
         expect(browser.value(red % (".dot", "backgroundColor")) == browser.value(red % (".tag.leaderless", "color")), "the outage is red")
         shoot(browser, workspace, "outage")
         clean(browser, node.admin)
-        # This node goes: the page says that too, keeps what it had, and comes back with the node.
+        # This node goes: its warnings go with it, and the links say which nodes were down.
         load.terminate()
         node.kill()
-        browser.until("document.getElementById('live').classList.contains('off')", "the connection is lost")
-        expect(not browser.value("document.getElementById('board').hidden"), "the board goes away")
-        node.start()
-        browser.until("document.getElementById('live').classList.contains('on')", "it comes back", 40)
+        headline(browser, "Node 1 does not answer")
+        expect(browser.text("#health").count("it was down") == 2 and name not in browser.text("#health"), "the top: " + browser.text("#health"))
     finally:
         load.terminate()
         load.wait()
+        browser.close()
+
+
+def says_that_its_node_is_gone(workspace):
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}).start()
+    node, *others = cluster.nodes
+    browser = Browser(workspace.path)
+
+    def is_gone(view):
+        headline(browser, "Node 1 does not answer")
+        browser.until("document.querySelector('[data-view=%s]').checkVisibility()" % (view.split("/")[0] or "cluster"), "the view " + view)
+        page = browser.text("body")
+        expect("Node 1 does not answer" in page and "All is well" not in page and "nodes reachable" not in page, "#%s says %s" % (view, page))
+        expect(is_grey(browser, "[data-view]:not([hidden])") and not is_grey(browser, "#others"), "only the figures of #%s are grey" % view)
+        wanted = ["http://127.0.0.1:%d/%s" % (other.admin, view and "#" + view) for other in others]
+        expect(links_to_others(browser) == wanted, "the links of #%s: %s" % (view, links_to_others(browser)))
+        expect("does not answer" in browser.value("document.title"), "the title of the tab")
+
+    def is_back():
+        headline(browser, "All is well")
+        expect(not is_grey(browser, "#nodes") and not links_to_others(browser) and "answer" not in browser.value("document.title"), "still stale")
+        browser.until("/[0-9]/.test(document.getElementById('t-ops').innerText) && /^[0-9]/.test(document.getElementById('n-ranges').innerText)",
+                      "new figures")
+
+    try:
+        browser.size(1280, 900)
+        browser.open("http://127.0.0.1:%d/" % node.admin)
+        is_back()
+        node.process.send_signal(signal.SIGSTOP)
+        is_gone("")
+        node.process.send_signal(signal.SIGCONT)
+        is_back()
+        node.kill()
+        is_gone("")
+        expect(browser.text("#nodes .node .tag") == "unknown", "the card of the node says " + browser.text("#nodes .node .tag"))
+        shoot(browser, workspace, "gone")
+        for view in ("range/1", "ring", "commands", "users", ""):
+            browser.click("#views [href='#%s']" % view)
+            is_gone(view)
+        node.start()
+        is_back()
+        browser.click("[data-shows=range]")
+        browser.until("document.querySelector('#timeline .event') !== null", "the events of a range")
+        node.kill()
+        is_gone("range/1")
+        browser.size(390, 844, dark=True, mobile=True)
+        fits(browser, 390)
+        for selector in ("#verdict", "#verdict-more", "#others a"):
+            expect(browser.value(CONTRAST % json.dumps(selector)) >= 4.5, "the contrast of " + selector)
+        shoot(browser, workspace, "gone-phone")
+        clean(browser, node.admin, allowed=("net::ERR_", "503"))
+        browser.click("#others a")
+        browser.until("document.getElementById('verdict-more')?.textContent.startsWith('2 of 3 nodes reachable')", "the console of another node")
+        expect(browser.value("location.hash") == "#range/1", "the other console shows another view")
+    finally:
+        browser.close()
+
+
+def keeps_tls_and_login_while_gone(workspace):
+    certs = Certs(workspace.path)
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "admin.tls": "accept", "tls.ca_file": certs.ca,
+                                                "tls.cert_file": certs.file("node.crt"), "tls.key_file": certs.file("node.key")}).start()
+    node, *others = cluster.nodes
+    with node.client_connection() as client:
+        expect(client("ACL", "SETUSER", "ada", "on", ">secret", "~*", "+@all") == b"OK", "ACL SETUSER")
+    set_user(node, "ada", role="admin")
+    browser = Browser(workspace.path)
+    try:
+        browser.call("Security.setIgnoreCertificateErrors", ignore=True)  # Chromium does not know the test's authority.
+        browser.open("https://127.0.0.1:%d/" % node.admin)
+        browser.enter("#user", "ada")
+        node.kill()
+        browser.submit("#token", "secret")
+        browser.until("gate.innerText.includes('The node does not answer')", "why the login does not go on")
+        node.start()
+        headline(browser, "All is well")
+        node.kill()
+        headline(browser, "Node 1 does not answer")
+        expect(links_to_others(browser) == ["https://127.0.0.1:%d/" % other.admin for other in others], "the links: %s" % links_to_others(browser))
+        expect("after a new login" in browser.text("#verdict-more"), "the page says " + browser.text("#verdict-more"))
+        node.start()
+        headline(browser, "All is well")
+        expect(browser.text("#caller-name") == "ada · admin", "the login has ended")
+    finally:
+        browser.close()
+
+
+def links_only_where_a_browser_can_go(workspace):
+    """The addresses are only written into links. None of them is asked."""
+    node = single(workspace)
+    markup = "<img/src=x>"
+    browser = Browser(workspace.path)
+    try:
+        browser.open("http://127.0.0.1:%d/" % node.admin)
+        for page, admin, peer, wanted in (
+                ("http://localhost:8379", "127.0.0.1:8380", "127.0.0.1:7380", "http://127.0.0.1:8380/"),
+                ("https://a.example:8379", "b.example:8379", "192.0.2.2:7379", "https://b.example:8379/"),
+                ("http://a.example:8379", "0.0.0.0:8379", "192.0.2.2:7379", "http://192.0.2.2:8379/"),
+                ("http://a.example:8379", "[::]:8379", "[2001:db8::2]:7379", "http://[2001:db8::2]:8379/"),
+                ("http://a.example:8379", "0.0.0.0:8380", "127.0.0.1:7380", "http://a.example:8380/"),
+                ("http://a.example:8379", "0.0.0.0:8379", "0.0.0.0:7379", None),
+                ("http://a.example:8379", "127.0.0.1:8380", "192.0.2.2:7379", None),
+                ("http://localhost:8379", "127.0.0.1:8379", "192.0.2.2:7379", None),
+                *(("http://a.example:8379", odd, "", None) for odd in ("", markup + ":1", "a@b.example:1", "javascript:alert(1)", "b.example:99999"))):
+            found = browser.value("import('/console/addresses.js').then((m) => m.consoleUrl(%s, new URL('%s'))?.href)"
+                                  % (json.dumps({"admin_addr": admin, "peer_addr": peer}), page))
+            expect(found == wanted, "from %s, the link to %s is %s" % (page, admin, found))
+        browser.until("!board.hidden", "the board")
+        other = {"id": 2, "admin_addr": markup, "peer_addr": "", "state": "reachable"}
+        text, elements = browser.value("""Promise.all([import('/console/page.js'), import('/console/health.js')]).then(([page, top]) => {
+          page.state.nodes.push(%s);
+          top.showGone(new Error(%s));
+          return [health.innerText, health.querySelectorAll('img, a').length];
+        })""" % (json.dumps(other), json.dumps(markup)))
+        expect("Node 1 answers with an error" in text and text.count(markup) == 2 and "no link" in text and elements == 0, "the top: " + text)
+        clean(browser, node.admin)
+    finally:
         browser.close()
 
 
@@ -324,7 +456,8 @@ def is_used_as_by_a_user(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (shows_the_cluster, asks_for_the_token, follows_the_role, draws_series, keeps_backups, is_used_as_by_a_user):
+    for check in (shows_the_cluster, says_that_its_node_is_gone, keeps_tls_and_login_while_gone, links_only_where_a_browser_can_go,
+                  asks_for_the_token, follows_the_role, draws_series, keeps_backups, is_used_as_by_a_user):
         runner.check("console_" + check.__name__, check)
     runner.finish()
 

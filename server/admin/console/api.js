@@ -2,6 +2,7 @@
 import { sentence } from "./text.js";
 
 export class Unauthorized extends Error {}
+class Silent extends Error {}
 
 // With `user`, the token is his password.
 export const access = { token: null, user: "" };
@@ -32,9 +33,25 @@ export async function ask(path, method = "GET", body = undefined) {
 
 export const askJson = async (path, method, body) => (await ask(path, method, body)).json();
 
+const PATIENCE_MS = 5000;
+
+// A frozen process leaves its requests open, so no error tells of it. This function calls `late` when `work` has taken
+// too long, and goes on waiting: the answer shows at once that the process is back.
+export async function watched(work, late) {
+  const timer = setTimeout(() => late(new Silent()), PATIENCE_MS);
+  try {
+    return await work;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+// fetch() throws a TypeError when it gets no answer.
+export const isSilence = (error) => error instanceof Silent || error instanceof TypeError;
+
 export function reason(error) {
   if (error instanceof Unauthorized) return "the login is no longer accepted";
-  return error instanceof TypeError ? "the node does not answer" : error.message;
+  return isSilence(error) ? "the node does not answer" : error.message;
 }
 
 export const explained = (error) => [sentence(reason(error)) + ".", error.problem?.hint ?? ""].join(" ").trim();

@@ -1,12 +1,12 @@
 // The clockwork of the console: which view shows, and how often each part asks the node. No part waits for another,
 // so that an outage, in which ranges answer slowly, shows at once.
-import { access, ask, askJson, explained, reason, Unauthorized } from "/console/api.js";
+import { access, ask, askJson, explained, reason, Unauthorized, watched } from "/console/api.js";
 import { showCommands } from "/console/commands.js";
-import { showDecisions, showHealth, showJobs, showSlow } from "/console/health.js";
+import { aimAtView, showDecisions, showGone, showHealth, showJobs, showSlow } from "/console/health.js";
 import { showKeyspaceFigures, showKeyspaces } from "/console/keyspaces.js";
 import { parseMetrics } from "/console/metrics.js";
 import { showNodes } from "/console/nodes.js";
-import { $, state } from "/console/page.js";
+import { $, showConnection, state } from "/console/page.js";
 import { leaderships, loadRanges, rangeButtons, showRanges } from "/console/ranges.js";
 import { showRing } from "/console/ring.js";
 import { showMaps } from "/console/slots.js";
@@ -23,11 +23,6 @@ import "/console/series.js";
 const LOOK_MS = 100; // for what is due
 const view = { name: "", range: null, drawn: null, locked: false, outage: false, moving: false, decided: 0 };
 
-function connection(on, text) {
-  $("live").className = "live " + (on ? "on" : "off");
-  $("live").lastElementChild.textContent = text;
-}
-
 // Nothing of the last login stays for the next one.
 function showGate(why) {
   if (view.locked) return;
@@ -37,7 +32,7 @@ function showGate(why) {
   $("wrong").hidden = access.token === null;
   $("wrong").textContent = sentence(why || "that was not accepted") + ".";
   if (document.body.dataset.role) return location.reload();
-  connection(false, "locked");
+  showConnection(false, "locked");
   $(access.user || access.token ? "token" : "user").focus();
   access.token = null;
 }
@@ -62,6 +57,8 @@ async function askCluster() {
     .map((n) => n.id)
     .sort((a, b) => a - b)
     .forEach((id, i) => state.order.set(id, i));
+  state.stale ||= state.gone;
+  state.gone = false;
   view.outage = cluster.status === "failing";
   view.moving ||= jobs.length > 0;
   showHealth(cluster);
@@ -70,15 +67,24 @@ async function askCluster() {
   showKeyspaces(cluster.keyspaces);
   showCommands();
   const uptime = nodes.find((node) => node.self)?.facts?.uptime_s;
-  connection(true, uptime === undefined ? "live" : "live · up " + age(uptime));
+  showConnection(true, uptime === undefined ? "live" : "live · up " + age(uptime));
   $("loading").hidden = $("gate").hidden = true;
   $("board").hidden = false;
 }
 
 function clusterFailed(error) {
-  connection(false, reason(error));
-  $("loading").textContent = sentence(reason(error)) + ". Asking again…";
+  if (view.locked) return;
+  state.gone = true;
+  showConnection(false, reason(error));
+  forgetFigures();
+  if (!$("board").hidden) {
+    showNodes(state.nodes, leaderships());
+    return showGone(error);
+  }
   $("loading").className = "notice error";
+  const notice = $("gate").hidden ? $("loading") : $("wrong");
+  notice.textContent = sentence(reason(error)) + ". Asking again…";
+  notice.hidden = false;
 }
 
 async function askFigures() {
@@ -134,9 +140,10 @@ function insideFailed(error) {
   $("range-wrong").textContent = sentence(reason(error)) + ".";
 }
 
-// Those with a view run only while it shows. `period`: from the end of one run to the next, in ms.
+// A task with a view runs only while that view shows and the node answers, and less often after it has failed.
+// `period`: from the end of one run to the next, in ms.
 const tasks = [
-  { run: askCluster, period: () => 2000, failed: clusterFailed },
+  { run: () => watched(askCluster(), clusterFailed), period: () => 2000, failed: clusterFailed },
   { view: "cluster", run: askFigures, period: () => 2000, failed: forgetFigures },
   { view: "cluster", run: showTransactions, period: () => 2000, failed: transactionsFailed },
   { view: "cluster", run: showBackups, period: () => 2000, failed: backupsFailed },
@@ -178,8 +185,9 @@ async function runTask(task) {
 function runWhatIsDue() {
   if (document.hidden || view.locked) return;
   for (const task of tasks) {
-    task.due ||= state.stale || performance.now() >= task.ended + task.period() * Math.min(1 + task.failures, 5);
-    const shows = !task.view || (task.view === view.name && !$("board").hidden);
+    const periods = task.view ? Math.min(1 + task.failures, 5) : 1;
+    task.due ||= state.stale || performance.now() >= task.ended + periods * task.period();
+    const shows = !task.view || (task.view === view.name && !$("board").hidden && !state.gone);
     if (task.due && shows && !task.running) runTask(task);
   }
   state.stale = false;
@@ -196,6 +204,7 @@ function followAddress() {
   $("range-number").value = view.range;
   if (name === "range" && view.drawn !== view.range) forgetRange();
   forgetFigures();
+  aimAtView();
   scrollTo(0, 0);
   state.stale = true;
   runWhatIsDue();

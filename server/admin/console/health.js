@@ -1,10 +1,12 @@
 // How the cluster is, and what goes on in it: warnings, jobs, decisions and slow commands.
-import { ask } from "./api.js";
+import { access, ask, explained, isSilence } from "./api.js";
 import { confirmFirst } from "./asker.js";
-import { $, action, colour, fillTable, holding, make, meter, state } from "./page.js";
-import { age, clock, count, seconds, sentence, sizeText } from "./text.js";
+import { consoleLink } from "./nodes.js";
+import { $, action, colour, fillTable, holding, make, meter, nodeName, state } from "./page.js";
+import { age, clock, count, seconds, sentence, sizeText, timeOfDay } from "./text.js";
 
 const DECISIONS = 8;
+const lastVerdict = { node: 0, at: 0 };
 
 // Nothing where the keyspaces differ.
 function replicasText({ keyspaces, nodes }) {
@@ -17,7 +19,9 @@ const hintLine = (hint) =>
   holding("span", "", ...hint.split("`").map((part, i) => (i % 2 ? make("code", "", part) : part)));
 
 export function showHealth(cluster) {
+  Object.assign(lastVerdict, { node: cluster.node, at: Date.now() });
   $("health").className = "health " + cluster.status;
+  $("others").replaceChildren();
   const nodes = cluster.nodes,
     copies = cluster.copies;
   const text = { ok: "All is well", degraded: "Needs a look", failing: "Outage: some keys take no writes" };
@@ -49,6 +53,40 @@ export function showHealth(cluster) {
   $("own-colour").className = "swatch " + colour(cluster.node);
   $("version").textContent = "Cairn " + cluster.version;
   document.title = (cluster.status === "ok" ? "" : "● ") + "Cairn · node " + cluster.node;
+}
+
+function otherNode(node) {
+  const link = consoleLink(node);
+  const notes = [
+    ...(link ? [] : ["no link: that address does not lead there from here"]),
+    ...(node.state === "reachable" ? [] : ["it was down"]),
+  ];
+  return holding("li", "", nodeName(node.id), link ?? node.admin_addr, make("span", "count", notes.join("; ")));
+}
+
+// The links to the other nodes open the view that shows here.
+export function aimAtView() {
+  for (const link of $("others").querySelectorAll("a")) link.hash = location.hash;
+}
+
+// This takes the place of the verdict while the node gives none. The page then knows nothing of the cluster.
+export function showGone(error) {
+  const others = state.nodes.filter((node) => !node.self && node.membership !== "lost");
+  const verdict = `Node ${lastVerdict.node} ${isSilence(error) ? "does not answer" : "answers with an error"}`;
+  const more = [
+    ...(isSilence(error) ? [] : [explained(error)]),
+    `The figures below are from ${timeOfDay(lastVerdict.at)}. This page keeps asking.`,
+    ...(others.length ? [`Another node may know how the cluster is${access.token ? ", after a new login" : ""}:`] : []),
+  ].join(" ");
+  // Nothing is replaced without need: a link keeps its focus, and a screen reader says the verdict once.
+  if ($("verdict-more").textContent === more) return;
+  $("health").className = "health failing gone";
+  $("verdict").textContent = verdict;
+  $("verdict-more").textContent = more;
+  $("messages").replaceChildren();
+  $("others").replaceChildren(...others.map(otherNode));
+  aimAtView();
+  document.title = "● Cairn · " + verdict.toLowerCase();
 }
 
 function cancelJob(job) {

@@ -1,6 +1,7 @@
 // A card for each node.
+import { consoleUrl } from "./addresses.js";
 import { buttons, explain } from "./asker.js";
-import { $, colour, make, meter, state } from "./page.js";
+import { $, colour, holding, make, meter, state } from "./page.js";
 import { age, bytes, clock, count, short } from "./text.js";
 
 function factLines({ facts, state }) {
@@ -12,6 +13,12 @@ function factLines({ facts, state }) {
     ["Disk", `${bytes(facts.disk_bytes).join(" ")}, ${bytes(facts.disk_free_bytes).join(" ")} free`],
     ["Version", `${facts.version}, up ${age(facts.uptime_s)}`],
   ];
+}
+
+// The result is null for this node, and for one whose console the browser cannot reach.
+export function consoleLink(node) {
+  const url = node.self ? null : consoleUrl(node);
+  return url && Object.assign(make("a", "", url.host), { href: url, rel: "noreferrer" });
 }
 
 export function showNodes(nodes, led) {
@@ -26,7 +33,8 @@ export function showNodes(nodes, led) {
       if (node.self) name.append(make("em", "", "this one"));
       if (node.membership !== "up") name.append(make("span", "tag " + node.membership, node.membership));
       if (node.disk_full) name.append(make("span", "tag damaged", "disk full"));
-      name.append(make("span", "tag " + node.state, node.state === "reachable" ? "up" : "down"));
+      if (node.self && state.gone) name.append(make("span", "tag", "unknown"));
+      else name.append(make("span", "tag " + node.state, node.state === "reachable" ? "up" : "down"));
       const list = make("dl");
       const facts = [["Clients", node.client_addr]];
       if (node.state !== "reachable")
@@ -39,17 +47,7 @@ export function showNodes(nodes, led) {
       if (node.zone) facts.push(["Zone", node.zone]);
       facts.push(["Starts", node.incarnation || "not heard of"]);
       for (const [term, value] of facts) list.append(make("dt", "", term), make("dd", "", value));
-      list.append(make("dt", "", "Admin"));
-      const there = make("dd");
-      if (node.self) {
-        there.textContent = node.admin_addr;
-      } else {
-        const link = make("a", "", node.admin_addr);
-        link.href = location.protocol + "//" + node.admin_addr + "/";
-        link.rel = "noreferrer";
-        there.append(link);
-      }
-      list.append(there);
+      list.append(make("dt", "", "Admin"), holding("dd", "", consoleLink(node) ?? node.admin_addr));
       card.append(name, list, meter(share(node)), nodeButtons(node));
       return card;
     }),

@@ -1,8 +1,16 @@
 // What the parts of the page share: what is known of the cluster, and how elements are made. Text stays text.
 
 // `order`: a node's place among the others, for its colour. `stale`: the ranges have changed by a request.
-export const state = { nodes: [], keyspaces: [], ranges: null, order: new Map(), stale: false };
+// `gone`: this node no longer tells how the cluster is.
+export const state = { nodes: [], keyspaces: [], ranges: null, order: new Map(), stale: false, gone: false };
 export const $ = (id) => document.getElementById(id);
+
+// Without a connection the page is stale, and the style sheet greys out its figures.
+export function showConnection(on, text) {
+  $("live").className = "live " + (on ? "on" : "off");
+  $("live").lastElementChild.textContent = text;
+  document.body.classList.toggle("stale", !on);
+}
 
 export function make(tag, className, text) {
   const element = document.createElement(tag);
