@@ -5,6 +5,7 @@ Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
 import json
 import os
+import signal
 import socket
 import subprocess
 import time
@@ -13,7 +14,7 @@ from browser import Browser
 from cluster import BINARY, Demo, Node, Runner, expect, free_base, gone, process_state, wait_for
 from resp import Client, Error
 from run_admin import TOKEN, ask
-from run_console import clean
+from run_console import clean, is_grey
 from run_inside import MARKUP, look_at, shows
 
 
@@ -174,6 +175,18 @@ def refused_labs(workspace):
     expect(not os.path.exists(directory), "a refused lab leaves files")
 
 
+def says_it_is_gone(browser):
+    shows(browser, "#gone:not([hidden]) h1", "The lab does not answer")
+    expect(is_grey(browser, "#node-1") and not is_grey(browser, "#verdict"), "only the figures are grey")
+    expect(not any(claim in browser.text("body") for claim in ("All is well", "nodes run")), "the page says " + browser.text("body"))
+
+
+def says_it_is_back(browser):
+    shows(browser, "#node-1", "All is well")
+    shows(browser, "body", "3 of 3 nodes run")
+    expect("The lab does not answer" not in browser.text("body") and not is_grey(browser, "#node-1"), "the page is still stale")
+
+
 def page(workspace):
     base = free_base(4, lab=True)
     for i, site in enumerate(("east", "west", MARKUP)):  # --sites takes no such name, but a file does
@@ -223,8 +236,17 @@ def page(workspace):
         shows(browser, "#node-2", "All is well")
         expect(browser.value("document.querySelector('main img') === null"), "markup has become an element")
         clean(browser, lab.page, ("401", "400"))
+        lab.process.send_signal(signal.SIGSTOP)
+        try:
+            says_it_is_gone(browser)
+        finally:
+            lab.process.send_signal(signal.SIGCONT)
+        says_it_is_back(browser)
         lab.stop()
-        shows(browser, "#live", "does not answer")
+        says_it_is_gone(browser)
+        look_at(browser, workspace, "lab-gone", "#verdict", "#verdict-more")
+        Lab(lab.directory, port=base)
+        says_it_is_back(browser)
     finally:
         browser.close()
 

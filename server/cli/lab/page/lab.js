@@ -1,33 +1,45 @@
 // The lab's page: it shows how the switches stand and what each node says, and it throws the switches.
-import { access, askJson, Unauthorized } from "/console/api.js";
-import { $, action, colour, holding, make, state } from "/console/page.js";
+import { access, askJson, isSilence, Unauthorized, watched } from "/console/api.js";
+import { $, action, colour, holding, make, showConnection, state } from "/console/page.js";
 import { count, sentence, timeOfDay } from "/console/text.js";
 import { drawLab, isDisturbed } from "/drawing.js";
 
 const LOOK_MS = 500;
 const DEEDS_MAX = 20;
 const DEFAULT_PORT = "6379";
-const SILENT = "the demo does not answer";
+const SILENT = "the lab does not answer";
 
 // `throws` counts the switches: an answer that was asked for before the last one is out of date.
 const known = { lab: null, views: null, throws: 0, locked: false };
 const cards = new Map(); // by node. They stay, so that no button goes away under the pointer.
 
 const portOf = (address) => address.split(":").at(-1);
-const reasonOf = (error) => (error instanceof TypeError ? SILENT : error.message);
+const reasonOf = (error) => (isSilence(error) ? SILENT : error.message);
 
-function connection(on, text) {
-  $("live").className = "live " + (on ? "on" : "off");
-  $("live").lastElementChild.textContent = text;
-  document.body.classList.toggle("stale", !on);
+// The nodes end with the lab, so what they have said no longer counts.
+function showGone(error) {
+  showConnection(false, reasonOf(error));
+  known.views = null;
+  if (known.lab) showNodes();
+  const verdict = sentence(reasonOf(error));
+  if (!$("gone").hidden && $("verdict").textContent === verdict) return;
+  $("gone").hidden = false;
+  $("verdict").textContent = verdict;
+  $("verdict-more").replaceChildren(
+    known.lab ? "Below is how the switches last stood. " : "",
+    "This page keeps asking. If the lab has ended, ",
+    make("code", "", "cairnd demo --lab"),
+    " starts it again.",
+  );
+  $("summary").hidden = true;
 }
 
 function failed(error) {
-  if (!(error instanceof Unauthorized)) return connection(false, reasonOf(error));
-  known.locked = $("board").hidden = true;
+  if (!(error instanceof Unauthorized)) return showGone(error);
+  known.locked = $("board").hidden = $("gone").hidden = true;
   $("gate").hidden = false;
   $("wrong").hidden = access.token === null;
-  connection(false, "locked");
+  showConnection(false, "locked");
   $("token").focus();
 }
 
@@ -161,9 +173,9 @@ async function askSwitches() {
   const throws = known.throws,
     lab = await askJson("/v1/lab");
   if (throws !== known.throws) return;
-  connection(true, "live");
-  $("gate").hidden = true;
-  $("board").hidden = false;
+  showConnection(true, "live");
+  $("gate").hidden = $("gone").hidden = true;
+  $("board").hidden = $("summary").hidden = false;
   if (JSON.stringify(lab) === JSON.stringify(known.lab)) return;
   const layout = (one) => JSON.stringify(one?.nodes.map((node) => [node.id, node.site]));
   if (layout(lab) !== layout(known.lab)) furnish(lab.nodes);
@@ -178,7 +190,7 @@ async function askViews() {
 }
 
 async function keepAsking(look) {
-  if (!document.hidden && !known.locked) await look().catch(failed);
+  if (!document.hidden && !known.locked) await watched(look(), failed).catch(failed);
   setTimeout(keepAsking, LOOK_MS, look);
 }
 
