@@ -284,7 +284,7 @@ class ReplicatedLog {
   // Leader that accepts proposals: own term durable, own-term no-op applied, no transfer under way.
   virtual bool may_propose() const = 0;
   // False: a proposal of so many bytes is refused until more is committed (RaftOptions::uncommitted_bytes_max).
-  virtual bool has_room(uint64_t payload_bytes) const = 0;
+  virtual bool has_room(uint64_t /*payload_bytes*/) const { return true; }
   virtual Status status() const = 0;  // a copy, for the admin API and tests
   // Cheap parts of status().
   virtual Role role() const = 0;

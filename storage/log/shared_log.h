@@ -117,8 +117,9 @@ class SharedLog {
   virtual void put_slot(RangeId group, const LogEntry& entry) = 0;
   virtual void truncate_from(RangeId group, LogIndex index) = 0;
   virtual void hard_state(RangeId group, const HardStateRecord& state) = 0;
-  // The group's hard state is lost, and maybe entries; until the next hard_state().
-  virtual void suspect(RangeId group) = 0;
+  // The group's hard state is lost, and maybe entries; until the next hard_state(). The default writes no record: such
+  // a log must find the loss again at each recovery.
+  virtual void suspect(RangeId /*group*/) {}
   // Requires: the state machine has made everything up to start.index durable.
   virtual void compact_to(RangeId group, const LogStart& start) = 0;
   // Drops the group's entries up to start.index; later ones too, unless the log has start.index with the same
@@ -139,7 +140,8 @@ class SharedLog {
   // False while no room is prepared (disk full): callers refuse new writes; what was appended still fits.
   // Asking also makes the log try again in the background.
   virtual bool has_room() const = 0;
-  virtual uint64_t room_bytes() const = 0;  // that still fit where the log is written now
+  // So many bytes still fit where the log is written now. The default knows no bound while there is room.
+  virtual uint64_t room_bytes() const { return has_room() ? ~uint64_t{0} : 0; }
   // Groups whose entries keep the oldest segment alive although the log has more than `budget_bytes`; flush
   // their tablets.
   virtual std::vector<RangeId> pinning_groups(uint64_t budget_bytes) const = 0;

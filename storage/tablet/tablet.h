@@ -27,6 +27,8 @@ namespace cairn::storage {
 class PinnedRows;
 class TabletImage;
 
+// This interface is released, so each function that came after the first release has a default. A default that is asked
+// for what it cannot do answers kUnsupported, and calls `done` inside the call.
 class Tablet {
  public:
   virtual ~Tablet() = default;
@@ -38,25 +40,27 @@ class Tablet {
   // The same in parts, in their order. `first`: how many operations of the entry came before. applied() moves with the
   // last part; until then some rows are new and others old. A kClear must be in the last part.
   virtual Result<void> apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
-                                  bool last) = 0;
+                                  bool last);
   // Applies an entry that changes no row, but the state. `state` is not empty.
-  virtual Result<void> apply_state(const AppliedPosition& position, std::string state) = 0;
+  virtual Result<void> apply_state(const AppliedPosition& position, std::string state);
   // What the owner keeps beside the rows, as of applied(). Flushes store it, and checkpoints carry it. Empty: nothing.
-  virtual const std::string& state() const = 0;
+  virtual const std::string& state() const;
   virtual const AppliedPosition& applied() const = 0;
   virtual const AppliedPosition& flushed() const = 0;
 
   // Newest committed value of a row, from memory only: memtables, filters, cached blocks, pages the kernel
   // holds.
   virtual Lookup get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
-  // The same for a caller that has hash64() of the key.
-  virtual Lookup get_hashed(std::string_view row_key, uint64_t hash) = 0;
+  // The same for a caller that has hash64() of the key. Each default calls the other, so a class overrides one or both.
+  virtual Lookup get_hashed(std::string_view row_key, uint64_t /*hash*/) { return get(row_key); }
   // Hints that get() will be called soon for a row with this hash64(): first for the place where it is looked up, some
   // rows later, when that has come, for the row.
   enum class Hint : uint8_t { kPlace, kRow };
-  virtual void expect(uint64_t hash, Hint hint) const = 0;
+  virtual void expect(uint64_t /*hash*/, Hint /*hint*/) const {}
+  virtual void expect_place(uint64_t hash) const { expect(hash, Hint::kPlace); }
+  virtual void expect_row(uint64_t hash) const { expect(hash, Hint::kRow); }
   // The same for up to 16 rows at once, also for those in cached blocks.
-  virtual void expect_rows(std::span<const std::string> row_keys) const = 0;
+  virtual void expect_rows(std::span<const std::string> row_keys) const;
   // Visits the rows with this prefix in key order from memory only. False if some block would have to come
   // from disk (nothing useful was visited then). `visit` returns false to stop early.
   virtual bool scan(std::string_view prefix, std::string_view start_after,
@@ -69,9 +73,10 @@ class Tablet {
   // damaged.
   virtual void fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) = 0;
   // The rows under these prefixes as they are now (pinned_rows.h). Other rows may be older. It may begin a flush.
-  virtual std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes) = 0;
+  // The default pins nothing, and returns null.
+  virtual std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes);
   // Tells the tablet of the damage that a reader of pinned rows has met, if any.
-  virtual void report(const PinnedRows& rows) = 0;
+  virtual void report(const PinnedRows& /*rows*/) {}
 
   // Seals the memtable and writes it out in the background. Harmless when there is nothing to flush or one is
   // under way.
@@ -82,7 +87,7 @@ class Tablet {
   virtual void compact(std::move_only_function<void(Result<void>)> done) = 0;
   // Flushes, and keeps exactly what is applied now. `done` runs on the loop, maybe inside this call, and must not
   // change the tablet.
-  virtual void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) = 0;
+  virtual void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done);
   // Hard-links every file of an image into a fresh directory below snap/. The caller removes the directory.
   virtual void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) = 0;
   // A file of a checkpoint (SnapshotFile::name) is not what it was when that was made. Reads it in the background as a
@@ -100,13 +105,13 @@ class Tablet {
 
   // How many rows TabletStoreOptions::classify counts. An estimate while rows are written for which it is not known yet
   // whether they were there before; exact some moments later.
-  virtual RowSum row_sum() const = 0;
+  virtual RowSum row_sum() const { return {}; }
   // The exact number as of the call; `done` on the loop, after the call. Reads only what was not looked up yet, but for
   // a tablet whose rows were never counted, which it goes through.
-  virtual void count(std::move_only_function<void(Result<RowSum>)> done) = 0;
+  virtual void count(std::move_only_function<void(Result<RowSum>)> done);
   // Brings the keys of at most `rows_max` rows that have expired by `now_ms`, each once; true: there may be more (with
   // 0 also those that a scan has yet to find). Whoever leads deletes them if they still have expired. Call it often.
-  virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) = 0;
+  virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
   // Some row that has expired by `now_ms` is still to be taken, or a scan has yet to find out. It takes none, but
   // counts as a call of take_due().
   bool has_due(uint64_t now_ms) {
@@ -126,7 +131,7 @@ class Tablet {
   // TabletStore::set_strategy().
   virtual void set_strategy(StrategyKind kind) = 0;
   // Likewise, but it begins no compaction, so it comes before set_strategy(). Children of a split or merge inherit it.
-  virtual void set_windows(const TimeWindows& windows) = 0;
+  virtual void set_windows(const TimeWindows& /*windows*/) {}
   // From the next flush or compaction on. With kZstd only what a compaction writes as the oldest run is compressed so;
   // flushes, and what will soon be merged again, are with kLz4.
   virtual void set_compression(Compression compression) = 0;

@@ -46,6 +46,8 @@ struct Reshape {
 // Thread safety: on the loop of the owner; flushes, compactions and fetches run on the background executor
 // and come back through `loop`. Ownership: owns its tablets; a Tablet* is valid until drop() or the store
 // dies.
+//
+// This interface is released, and has defaults in the same way as Tablet.
 class TabletStore {
  public:
   struct Environment {
@@ -79,11 +81,12 @@ class TabletStore {
   // One durable manifest edit; returns the tablet if it exists. kUnavailable: a snapshot that is being installed, a
   // split or a merge makes it just now.
   virtual Result<Tablet*> create(RangeId range) = 0;
-  virtual Result<void> create_all(std::span<const RangeId> ranges) = 0;  // the same for many, in one edit
+  virtual Result<void> create_all(std::span<const RangeId> ranges);  // in one edit; the default makes one for each
   // One durable manifest edit; files go when unreferenced. Installations under way for the range end with kUnavailable,
   // however far they are. kUnavailable: a split or merge that concerns the range is under way.
-  Result<void> drop(RangeId range) { return drop_all({&range, 1}); }
-  virtual Result<void> drop_all(std::span<const RangeId> ranges) = 0;  // the same for many, in one edit
+  virtual Result<void> drop(RangeId range) { return drop_all({&range, 1}); }
+  // The same for many, in one edit. The default calls drop() for each, so a class overrides one or both.
+  virtual Result<void> drop_all(std::span<const RangeId> ranges);
 
   // Replaces the whole content of `range` (created if needed) by the files of a received snapshot in `dir`,
   // verified against `manifest` before. Redone at recovery when the log's snapshot mark says so.
@@ -102,11 +105,11 @@ class TabletStore {
 
   // The paths of the SSTables that open() found and the manifest did not name. No file that the store makes is among
   // them, for it gives each a higher number.
-  virtual const std::vector<std::string>& leftovers() const = 0;
+  virtual const std::vector<std::string>& leftovers() const;
   // Has the leftovers unlinked, as remove_snapshot() does, and begins the compactions that are due. At any time.
   virtual Result<void> collect_garbage() = 0;
   // Looks in the background whether every SSTable still has its file, and writes a missing one again; see on_missing.
-  virtual void look_for_missing_tables() = 0;
+  virtual void look_for_missing_tables() {}
 
   // Two tablets in the place of one: `left` gets what lies below `key` (not empty), `right` the rest. One durable
   // manifest edit; no row is written anew. Either may take over the parent's id, else they must not exist, and the
@@ -127,7 +130,7 @@ class TabletStore {
                      std::move_only_function<void(Result<void>)> done) = 0;
   // Both of them, by one edit that also stores the position and the states. A child with the id of a parent keeps
   // its Tablet. That of another parent lives until `done` returns.
-  virtual void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) = 0;
+  virtual void reshape(Reshape what, std::move_only_function<void(Result<void>)> done);
 
   // Unlinks a directory below snap/ in the background, at the rate of SSTables: its links may be the last.
   virtual void remove_snapshot(const std::string& dir) = 0;
@@ -148,9 +151,10 @@ class TabletStore {
   virtual void set_compression(Compression compression) = 0;
   virtual Compression compression() const = 0;
   virtual Amplification amplification() const = 0;  // of all tablets together; counts never go down
+  // The total_bytes of amplification(). It is cheap while no SSTable comes or goes.
+  virtual uint64_t table_bytes() const { return amplification().total_bytes; }
+  virtual uint64_t temp_bytes() const { return 0; }  // of gauges(); cheap
   // For a look now and then: looks at every table that has changed since the last time.
-  virtual uint64_t table_bytes() const = 0;  // its total_bytes; cheap while no SSTable comes or goes
-  virtual uint64_t temp_bytes() const = 0;   // of gauges(); cheap
   virtual StoreGauges gauges() = 0;
   virtual const TabletStoreMetrics& metrics() const = 0;
 
