@@ -60,10 +60,13 @@ def expiry(workspace):
     cluster = Cluster(workspace.path, 3).start()
     with cluster.nodes[0].client_connection(30) as client:
         load(client, ["stays%d" % i for i in range(100)])
-        due = int(time.time() * 1000) + 3000
-        load(client, ["e%d" % i for i in range(20000)], "PXAT", str(due))
+        keys, began = ["e%d" % i for i in range(20000)], time.monotonic()
+        load(client, keys)
+        lifetime = 2 + 3 * (time.monotonic() - began)  # A slow machine gets more time to write them again.
+        due = int((time.time() + lifetime) * 1000)
+        load(client, keys, "PXAT", str(due))
         expect(client("DBSIZE") == 20100, "DBSIZE before they expire")
-    wait_for(lambda: time.time() * 1000 >= due, "the expiry", 5)
+    wait_for(lambda: time.time() * 1000 >= due, "the expiry", lifetime + 2)
     # Nobody asks for a key, nor for their number.
     wait_for(lambda: sum(metrics(n.admin)["cairn_keys_expired_total"] for n in cluster.nodes) == 20000, "all of them are deleted", 2)
     expect_keys(cluster, 100, 0, "after they have expired")

@@ -167,7 +167,7 @@ def full_compaction(workspace):
     cluster = Cluster(workspace.path).start()
     node = cluster.nodes[0]
     with node.client_connection() as client:
-        for round in range(4):
+        for round in 1, 2, 3:  # A fourth run would begin a compaction, which might leave nothing for the request.
             for i in range(200):
                 client("SET", "key:%d" % i, "%d" % round + "v" * 300)
             for i in range(0, 200, 4):
