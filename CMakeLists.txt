@@ -16,6 +16,7 @@ option(CAIRN_SANITIZE "Sanitizers: '', 'address' (with undefined) or 'thread'" "
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(CairnDependencies)
 include(CairnTargets)
+include(CairnTests)
 
 add_subdirectory(base)
 add_subdirectory(storage)

@@ -18,14 +18,21 @@ BUILD_PACKAGES=(
 # What scripts/package needs beside those: it names the libraries that cairnd was linked with.
 PACKAGE_PACKAGES=(dpkg-dev file)
 # shellcheck disable=SC2034
-# What only tests need: the test library, the compiler with libFuzzer, judges of code, the peer of the differential test
-# and its tools, what the process tests look at processes and networks with, a browser for the console, judges of metrics,
-# schemas, units and manual pages, bare systems to install the package on, the engines that cairn-bench compares ours with.
+# What scripts/test needs: the test library, the peer of the differential test and its tools, what the process tests look at
+# processes and networks with, and judges of metrics and schemas.
 TEST_PACKAGES=(
-  catch2 clang-19 libclang-rt-19-dev clang-format clang-tidy-19 mypy flake8 shellcheck git
-  redis-server redis-tools python3-redis libhiredis-dev prometheus-redis-exporter strace python3 iproute2 procps util-linux curl jq
-  chromium prometheus python3-jsonschema python3-yaml systemd mandoc mmdebstrap
-  librocksdb-dev libleveldb-dev
+  catch2 git python3 redis-server redis-tools python3-redis strace iproute2 procps util-linux curl jq
+  prometheus python3-jsonschema python3-yaml
+)
+# shellcheck disable=SC2034
+# What scripts/check needs.
+LINT_PACKAGES=(clang-format clang-tidy-19 mypy flake8 shellcheck git python3)
+# shellcheck disable=SC2034
+# What only `scripts/test all` needs: the compiler with libFuzzer, a browser for the console, judges of units and manual
+# pages, bare systems to install the package on, the engines that cairn-bench compares ours with, and programs made for Redis.
+REST_PACKAGES=(
+  clang-19 libclang-rt-19-dev chromium systemd mandoc mmdebstrap librocksdb-dev libleveldb-dev
+  libhiredis-dev prometheus-redis-exporter
   php-cli php-redis ruby-redis  # cluster clients that do not name their library
   python3-celery python3-rq  # job queues that run on Cairn
 )
@@ -86,7 +93,35 @@ install_packages() {
   done
 }
 
-# configure PRESET [option...], then build PRESET [target...]. Ninja's output is shown only when it fails.
+# Node.js is taken from wherever it is: its distributions disagree about which package has npm.
+install_npm() { command -v npm >/dev/null || install_packages nodejs npm; }
+
+# Prints how many compilers may run at once: JOBS, or fewer if the memory does not hold so many of the largest units.
+build_jobs() {
+  local unit_kib=$((2500 * 1024)) free_kib limit
+  free_kib=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
+  if limit=$(cat /sys/fs/cgroup/memory.max 2>/dev/null) && [[ $limit != max ]] && ((limit / 1024 < free_kib)); then
+    free_kib=$((limit / 1024))
+  fi
+  local fit=$((free_kib / unit_kib))
+  echo $((fit < 1 ? 1 : fit < JOBS ? fit : JOBS))
+}
+
+# Reads Ninja's output, and says every half minute how far it is.
+print_progress() {
+  local line steps="no step" started=$SECONDS next=$((SECONDS + 30))
+  while IFS= read -r -t 1 line || [[ $? -gt 128 ]]; do
+    if [[ $line =~ ^\[([1-9][0-9]*)/([0-9]+)\] ]]; then
+      steps="${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} steps"
+    fi
+    if ((SECONDS >= next)); then
+      say "  $steps done after $((SECONDS - started)) s"
+      next=$((SECONDS + 30))
+    fi
+  done
+}
+
+# configure PRESET [option...], then build PRESET [target...]. Without a terminal, Ninja's output is shown only when it fails.
 configure() {
   local log
   log=$(mktemp /tmp/cairn-configure.XXXXXX)
@@ -101,13 +136,14 @@ build() {
   local preset=$1
   shift
   configure "$preset" ${PROFILE_STEP:+"-DCAIRN_PROFILE=$PROFILE_STEP"}
-  say "building $preset${*:+: $*} (with $JOBS jobs)"
-  local started=$SECONDS
+  local jobs started=$SECONDS
+  jobs=$(build_jobs)
+  say "building $preset${*:+: $*} (with $jobs jobs)"
   if [[ -t 1 ]]; then
-    cmake --build "$ROOT/build/$preset" -j "$JOBS" ${1:+--target "$@"} || die "building $preset failed"
+    cmake --build "$ROOT/build/$preset" -j "$jobs" ${1:+--target "$@"} || die "building $preset failed"
   else
     local log=$ROOT/build/$preset/build-output.txt
-    if ! cmake --build "$ROOT/build/$preset" -j "$JOBS" ${1:+--target "$@"} >"$log" 2>&1; then
+    if ! cmake --build "$ROOT/build/$preset" -j "$jobs" ${1:+--target "$@"} 2>&1 | tee "$log" | print_progress; then
       grep -v '^\[[0-9]*/[0-9]*\] ' "$log" | head -n 100 >&2 || true
       die "building $preset failed; the whole output is in $log"
     fi

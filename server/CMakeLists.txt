@@ -33,7 +33,7 @@ if(NOT CAIRN_FUZZ)
   add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
   target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell nlohmann_json::nlohmann_json CLI11::CLI11 yaml-cpp
     PkgConfig::ZLIB PkgConfig::CURL)
-  cairn_unity(cairn_server_admin "cli transfer backup")
+  cairn_unity(cairn_server_admin cli "transfer backup")
   cairn_cold(cairn_server_admin)
 
   add_executable(cairnd main.cc)

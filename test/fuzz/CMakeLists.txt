@@ -1,37 +1,40 @@
-# Fuzz targets: every parser of bytes that come from a disk, a peer or a client. Preset `fuzz`; scripts/fuzz runs one.
-if(CAIRN_FUZZ)
-  function(cairn_fuzz name)
-    add_executable(${name} ${name}.cc)
-    target_link_libraries(${name} PRIVATE ${ARGN})
-    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
-    set_property(GLOBAL APPEND PROPERTY CAIRN_FUZZ_TARGETS ${name})
-  endfunction()
-
-  cairn_fuzz(log_fuzz cairn_storage)
-  cairn_fuzz(sst_fuzz cairn_storage)
-  cairn_fuzz(manifest_fuzz cairn_storage)
-  cairn_fuzz(message_fuzz cairn_consensus)
-  cairn_fuzz(resp_fuzz cairn_server_core)
-  cairn_fuzz(collections_fuzz cairn_server_core)
-  cairn_fuzz(lua_fuzz cairn_server_core)
-  cairn_fuzz(series_fuzz cairn_server_core)
-  cairn_fuzz(search_fuzz cairn_server_core)
-  cairn_fuzz(acl_fuzz cairn_server_core)
-  cairn_fuzz(rdb_fuzz cairn_server_core)
-  target_sources(rdb_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/transfer/rdb_source.cc ${CMAKE_SOURCE_DIR}/server/transfer/piece.cc
-    ${CMAKE_SOURCE_DIR}/server/transfer/aof_source.cc)
-  # The framing of the peer protocol stands beside the sockets, but needs none.
-  cairn_fuzz(peer_fuzz cairn_server_core OpenSSL::Crypto)
-  target_sources(peer_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
-
-  cairn_fuzz(yaml_fuzz cairn_config)
-  # What stands between the socket of the admin API and its handlers.
-  cairn_fuzz(http_fuzz cairn_server_core nlohmann_json::nlohmann_json)
-  set(http ${CMAKE_SOURCE_DIR}/server/http)
-  target_sources(http_fuzz PRIVATE ${http}/http_request.cc ${http}/http_guard.cc ${http}/router.cc ${http}/json_schema.cc
-    ${http}/admin_message.cc)
-
-  get_property(targets GLOBAL PROPERTY CAIRN_FUZZ_TARGETS)
-  list(JOIN targets "\n" lines)
-  file(WRITE ${CMAKE_BINARY_DIR}/fuzz_targets.txt "${lines}\n")
+# Fuzz targets: every parser of bytes that come from a disk, a peer or a client. The presets fuzz and fuzz-fixed build
+# them, and scripts/fuzz runs one. Every other preset has a test for each, with so many fixed inputs.
+if(NOT CAIRN_FUZZ)
+  cairn_add_build(build_fuzzers fuzzers_built ${CMAKE_SOURCE_DIR}/scripts/build fuzz-fixed)
 endif()
+
+# cairn_fuzz(NAME RUNS library... [SOURCES file...])
+# SOURCES are named from server/, and are those that the libraries of these presets lack.
+function(cairn_fuzz name runs)
+  if(NOT CAIRN_FUZZ)
+    cairn_add_test(${name} fuzz 10 REST AFTER fuzzers_built
+      COMMAND env CAIRN_FUZZ_BUILT=1 ${CMAKE_SOURCE_DIR}/scripts/fuzz ${name} --runs ${runs})
+    return()
+  endif()
+  cmake_parse_arguments(ARG "" "" SOURCES ${ARGN})
+  list(TRANSFORM ARG_SOURCES PREPEND ${CMAKE_SOURCE_DIR}/server/)
+  add_executable(${name} ${name}.cc ${ARG_SOURCES})
+  target_link_libraries(${name} PRIVATE ${ARG_UNPARSED_ARGUMENTS})
+  target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+  cairn_unity(${name})
+endfunction()
+
+cairn_fuzz(log_fuzz 5000 cairn_storage)
+cairn_fuzz(sst_fuzz 20000 cairn_storage)
+cairn_fuzz(manifest_fuzz 5000 cairn_storage)
+cairn_fuzz(message_fuzz 20000 cairn_consensus)
+cairn_fuzz(yaml_fuzz 2000 cairn_config)
+set(walks cluster/clients/keyspace_walk.cc)
+cairn_fuzz(resp_fuzz 8000 cairn_server_core SOURCES ${walks})
+cairn_fuzz(collections_fuzz 2000 cairn_server_core SOURCES ${walks})
+cairn_fuzz(lua_fuzz 3000 cairn_server_core)
+cairn_fuzz(series_fuzz 3000 cairn_server_core)
+cairn_fuzz(search_fuzz 3000 cairn_server_core)
+cairn_fuzz(acl_fuzz 3000 cairn_server_core)
+cairn_fuzz(rdb_fuzz 2000 cairn_server_core SOURCES transfer/rdb_source.cc transfer/piece.cc transfer/aof_source.cc)
+cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wire.cc cluster/forward/relay.cc
+  cluster/wire/peer_frames.cc cluster/wire/range_facts.cc cluster/wire/replica_report.cc cluster/wire/snapshot_frames.cc
+  cluster/convergent/values/notes.cc cluster/convergent/values/versioned_row.cc)
+cairn_fuzz(http_fuzz 20000 cairn_server_core nlohmann_json::nlohmann_json
+  SOURCES http/http_request.cc http/http_guard.cc http/router.cc http/json_schema.cc http/admin_message.cc)

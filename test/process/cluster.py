@@ -2,7 +2,10 @@
 import argparse
 import atexit
 import contextlib
+import fcntl
+import functools
 import http.client
+import itertools
 import json
 import os
 import re
@@ -30,6 +33,15 @@ class BadStatus(Failure, ValueError):
     """An HTTP answer other than 200: to wait_for() it means not yet."""
 
 
+class Skipped(Exception):
+    """This machine lacks what the check needs."""
+
+
+def need_root(what_for):
+    if os.geteuid() != 0:
+        raise Skipped("it needs root for " + what_for)
+
+
 def expect(good, what):
     if not good:
         raise Failure(what)
@@ -50,10 +62,27 @@ def wait_for(condition, what, limit=20.0, pause=0.01):
         time.sleep(pause)
 
 
+LANE_PORTS = 100
+_lane_lock = socket.socket(socket.AF_UNIX)
+
+
+@functools.cache
+def own_ports():
+    """Goes round and round the first ports that this process may take. Its lane is the hundreds' digit of all its ports, and
+    no other test has that lane until this one ends. So no test takes the port of another test's node while that is down."""
+    for lane in range(1000 // LANE_PORTS):
+        with contextlib.suppress(OSError):
+            _lane_lock.bind("\0cairn-test-ports-%d" % lane)
+            return itertools.cycle([block + lane * LANE_PORTS + i for block in range(10000, 30000, 5000) for i in range(LANE_PORTS)])
+    raise Failure("no free ports: ten other tests are running")
+
+
 def free_base(count=1, lab=False):
     """A port P with P..P+count-1, and the same at +1000, +2000 and +3000, free on loopback; for a lab at +4000 too."""
-    for attempt in range(200):
-        base = 10000 + (os.getpid() * 37 + attempt * 101 + time.monotonic_ns() // 1000) % 18000
+    for _ in range(200):
+        base, *others = itertools.islice(own_ports(), count)
+        if others and others[-1] != base + count - 1:
+            continue
         held = []
         try:
             for offset in range(0, 5000 if lab else 4000, 1000):
@@ -124,6 +153,15 @@ class Workspace:
 def _clean():
     for workspace in _workspaces:
         workspace.remove()
+
+
+@contextlib.contextmanager
+def locked(folder):
+    """Makes the folder, and keeps other tests out of it meanwhile."""
+    os.makedirs(folder, exist_ok=True)
+    with open(os.path.join(folder, "lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 def process_state(pid):
@@ -410,27 +448,46 @@ def client_fields(port, sock):
 
 
 class Runner:
-    """Runs named checks; prints PASS or FAIL for each."""
+    """Runs named checks; prints PASS, FAIL or SKIP for each."""
 
     def __init__(self, description):
         parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
         parser.add_argument("--full", action="store_true", help="the full number of rounds")
         parser.add_argument("--only", default="", help="only checks whose name contains this")
+        parser.add_argument("--without", action="append", default=[], help="no check whose name contains this; may be repeated")
         parser.add_argument("--rounds", type=int, default=0, help="rounds, where a test has rounds")
         self.arguments = parser.parse_args()
-        self.failed = 0
+        self.ran = self.failed = self.skipped = 0
 
     def rounds(self, reduced, full):
         return self.arguments.rounds or (full if self.arguments.full else reduced)
 
+    def wants(self, name):
+        return self.arguments.only in name and not any(part in name for part in self.arguments.without)
+
+    def skip(self, name, why):
+        if self.wants(name):
+            self.skipped += 1
+            print("SKIP %s: %s" % (name, why), flush=True)
+
+    def check_with(self, variable, name, function):
+        """The check needs a peer that the environment variable names. `function` gets it behind the workspace."""
+        if peer := os.environ.get(variable):
+            self.check(name, lambda workspace: function(workspace, peer))
+        else:
+            self.skip(name, "%s is not set" % variable)
+
     def check(self, name, function):
-        if self.arguments.only not in name:
+        if not self.wants(name):
             return
+        self.ran += 1
         workspace = Workspace(name)
         began = time.monotonic()
         try:
             function(workspace)
             print("PASS %s (%.1f s)" % (name, time.monotonic() - began), flush=True)
+        except Skipped as why:
+            self.skip(name, why)
         except (Failure, OSError, http.client.HTTPException, subprocess.SubprocessError, AssertionError, ValueError,
                 KeyError, IndexError, TypeError, StopIteration) as error:
             self.failed += 1
@@ -456,4 +513,6 @@ class Runner:
                 _demos.discard(demo)
 
     def finish(self):
+        if not self.ran and not self.skipped:
+            sys.exit("FAIL no check has such a name")
         sys.exit(1 if self.failed else 0)

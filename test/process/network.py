@@ -7,7 +7,7 @@ import ctypes
 import os
 import subprocess
 
-from cluster import Node, expect, wait_for
+from cluster import Node, expect, need_root, wait_for
 from load import Load
 
 CLONE_NEWNET = 0x40000000
@@ -18,6 +18,7 @@ class Namespace:
     """Lives as long as this object's process, which only waits."""
 
     def __init__(self, *more):
+        need_root("a network namespace")
         self.keeper = subprocess.Popen(["unshare", "-n", *more, "sh", "-c", "ip link set lo up && echo up && exec cat"],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         atexit.register(self.end)

@@ -17,7 +17,7 @@ import threading
 from pathlib import Path
 
 import s3_mock
-from cluster import ROOT, Cluster, Runner, expect, free_base, http_request, metrics, wait_for, write_config
+from cluster import ROOT, Cluster, Runner, expect, free_base, http_request, metrics, need_root, wait_for, write_config
 from resp import Error
 from run_admin import TOKEN, ask, check_against
 from run_import import LATER, LIBRARY, cairnd, every_type, pairs, run_all, value_of
@@ -270,6 +270,7 @@ def schedules_and_routes(workspace):
 
 def too_little_room(workspace):
     """The small disks are a tmpfs in a mount namespace of the node (needs root)."""
+    need_root("a small disk")
     small, large = workspace.sub("small"), workspace.sub("large")
 
     def restart(site, disk, size):

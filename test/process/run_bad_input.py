@@ -13,7 +13,7 @@ import threading
 import time
 
 from cluster import (BINARY, Cluster, Demo, Node, Runner, expect, free_base, gone, http_get, http_request, info, metrics,
-                     wait_for, write_config)
+                     need_root, wait_for, write_config)
 from load import Load
 from resp import Client, Error, Map, encode
 from run_failover import check_history
@@ -428,6 +428,7 @@ def demo_ephemeral(workspace):
 def full_disk(workspace, nodes=1):
     disk = workspace.sub("disk")
     # The namespace is made by a process that then waits; nodes enter it with nsenter.
+    need_root("a small disk")
     keeper = subprocess.Popen(["unshare", "-m", "sh", "-c", "mount -t tmpfs -o size=160m none '%s' && echo mounted && exec cat" % disk],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     node = None

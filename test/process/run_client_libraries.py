@@ -10,7 +10,7 @@ import subprocess
 import time
 import urllib.request
 
-from cluster import Cluster, Demo, Runner, expect, free_base, wait_for
+from cluster import Cluster, Demo, Runner, expect, free_base, locked, wait_for
 from resp import Client
 from run_clients import cli, run
 
@@ -25,11 +25,11 @@ def node_modules():
     done = os.path.join(root, "node_modules", "ioredis", "package.json")
     wanted = open(os.path.join(CLIENTS, "package.json")).read()
     copy = os.path.join(root, "package.json")
-    if not os.path.exists(done) or not os.path.exists(copy) or open(copy).read() != wanted:
-        os.makedirs(root, exist_ok=True)
-        shutil.copy(os.path.join(CLIENTS, "package.json"), copy)
-        code, output = run("npm", "install", "--no-audit", "--no-fund", "--prefix", root, limit=200)
-        expect(code == 0, "npm install: %s" % output[-500:])
+    with locked(root):
+        if not os.path.exists(done) or not os.path.exists(copy) or open(copy).read() != wanted:
+            shutil.copy(os.path.join(CLIENTS, "package.json"), copy)
+            code, output = run("npm", "install", "--no-audit", "--no-fund", "--prefix", root, limit=200)
+            expect(code == 0, "npm install: %s" % output[-500:])
     return os.path.join(os.path.abspath(root), "node_modules")
 
 

@@ -175,6 +175,8 @@ def main():
     for family in TEMPLATES:
         if family != "fields" or LATER_REDIS:
             runner.check("collections_" + family, lambda w: compare(w, family, runner.rounds(1, 50)))
+        else:
+            runner.skip("collections_fields", "REDIS_8 is not set")
     runner.finish()
 
 

@@ -13,7 +13,7 @@ import time
 
 import yaml
 
-from cluster import BINARY, ROOT, Failure, Runner, expect, free_base, gone, wait_for
+from cluster import BINARY, ROOT, Failure, Runner, expect, free_base, gone, need_root, wait_for
 from resp import Client
 from run_admin import ask
 
@@ -52,6 +52,7 @@ def unit(workspace):
     # The allocator finds what it needs to know for its huge pages in /proc as the unit shows it.
     shown = {"ProtectProc=invisible": "hidepid=invisible", "ProcSubset=pid": "subset=pid"}
     options = ",".join(option for setting, option in shown.items() if re.search("^%s$" % setting, text, re.M))
+    need_root("a mount namespace")
     seen = run(["unshare", "--mount", "--pid", "--fork", "sh", "-c", "mount -t proc -o %s proc /proc && cat /proc/sys/vm/overcommit_memory" % options])
     expect(seen.returncode == 0 and seen.stdout.strip() in "012", "/proc/sys with %s: %s" % (options, seen.stderr))
 

@@ -7,7 +7,7 @@ import os
 import subprocess
 import time
 
-from cluster import Cluster, Runner, expect, http_get, metrics, wait_for
+from cluster import Cluster, Runner, expect, http_get, metrics, need_root, wait_for
 from resp import Error
 
 DISK = 200 << 20
@@ -18,6 +18,7 @@ class SmallDisk:
 
     def __init__(self, path):
         self.path = path
+        need_root("a small disk")
         self.keeper = subprocess.Popen(["unshare", "-m", "sh", "-c", "mount -t tmpfs -o size=%d none '%s' && echo mounted && exec cat" % (DISK, path)],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         expect(self.keeper.stdout.readline().strip() == "mounted", "no tmpfs: this test needs root")

@@ -8,7 +8,6 @@ import pty
 import random
 import re
 import resource
-import shutil
 import signal
 import socket
 import subprocess
@@ -251,8 +250,7 @@ def main():
         runner.check("export_databases_and_long_groups",
                      lambda workspace: out_and_back(workspace, "redis-server", "redis-7.0", 70_000, {"cluster.sharding": "whole"}))
         for variable, target in ("REDIS_8", "redis-8"), ("VALKEY_9", "valkey-9"):
-            if program := shutil.which(os.environ.get(variable, "")):
-                runner.check("export_to_" + target, lambda workspace: out_and_back(workspace, program, target, 100, FEW_RANGES))
+            runner.check_with(variable, "export_to_" + target, lambda workspace, program: out_and_back(workspace, program, target, 100, FEW_RANGES))
     runner.finish()
 
 

@@ -396,8 +396,7 @@ def main():
         for number, program in enumerate(("redis-server", *OTHERS)):
             victims = ("leader", "importer", "first node", "split", "link") * runner.rounds(0, 2)
             runner.check("following_more_kills_%d" % number, lambda workspace: live_under_kills(workspace, victims, program))
-    if folder := os.environ.get("RDB_FILES"):
-        runner.check("following_given_files", lambda workspace: given_files(workspace, folder))
+    runner.check_with("RDB_FILES", "following_given_files", given_files)
     runner.finish()
 
 

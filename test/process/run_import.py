@@ -347,9 +347,8 @@ def main():
     if runner.arguments.full:
         runner.check("import_more_kills", lambda workspace: kills(workspace, runner.rounds(0, 50_000), ("signal", "leader", "connected leader")))
         runner.check("import_largest", largest)
-    if folder := os.environ.get("RDB_FILES"):
-        runner.check("import_given_files", lambda workspace: given_files(workspace, folder, FEW_RANGES))
-        runner.check("import_given_files_in_pieces", lambda workspace: given_files(workspace, folder, SMALL_PIECES))
+    runner.check_with("RDB_FILES", "import_given_files", lambda workspace, folder: given_files(workspace, folder, FEW_RANGES))
+    runner.check_with("RDB_FILES", "import_given_files_in_pieces", lambda workspace, folder: given_files(workspace, folder, SMALL_PIECES))
     runner.finish()
 
 

@@ -21,7 +21,7 @@ import signal
 import subprocess
 import time
 
-from cluster import ROOT, Cluster, Failure, Runner, Workspace, expect, free_base, wait_for
+from cluster import ROOT, Cluster, Failure, Runner, Workspace, expect, free_base, locked, wait_for
 from resp import Client
 
 PROGRAMS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libraries")
@@ -71,12 +71,12 @@ LIBRARIES = [
 ]
 
 
+@locked(MODULES)
 def install_modules():
     installed = os.path.join(MODULES, "installed.json")
     lock = os.path.join(PROGRAMS, "package-lock.json")
     if os.path.exists(installed) and filecmp.cmp(installed, lock, shallow=False):
         return
-    os.makedirs(MODULES, exist_ok=True)
     for name in ("package.json", "package-lock.json"):
         shutil.copy(os.path.join(PROGRAMS, name), MODULES)
     npm = subprocess.run(["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=MODULES, capture_output=True, text=True,
@@ -287,10 +287,11 @@ def check_name(layout, library):
 
 def main():
     runner = Runner(__doc__)
-    only, libraries = runner.arguments.only, []
+    libraries = []
     install_modules()
     for library in LIBRARIES:
         if library.name in HEAVY_PACKAGES and not runner.arguments.full:
+            runner.skip("libraries_" + library.name, "only --full asks for " + " and ".join(HEAVY_PACKAGES[library.name]))
             continue
         missing = missing_packages(library)
         if missing:
@@ -298,7 +299,7 @@ def main():
         else:
             libraries.append(library)
     for layout in ("redis", *ANYWHERE):
-        chosen = [library for library in libraries if layout in ("redis", *library.layouts) and only in check_name(layout, library)]
+        chosen = [library for library in libraries if layout in ("redis", *library.layouts) and runner.wants(check_name(layout, library))]
         if chosen:
             run_layout(runner, layout, chosen)
     runner.finish()

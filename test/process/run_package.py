@@ -9,7 +9,7 @@ import shlex
 import shutil
 import time
 
-from cluster import BINARY, ROOT, Runner, expect, wait_for
+from cluster import BINARY, ROOT, Runner, expect, need_root, wait_for
 from machine import Machine, Switch, System, must
 from resp import Client
 
@@ -157,6 +157,7 @@ def check_out(root):
 
 
 def package(workspace):
+    need_root("bare systems")
     made = make_package(workspace)
     contents(made)
     began = time.monotonic()

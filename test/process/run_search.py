@@ -95,14 +95,20 @@ def refusals(shared, full):
         expect("search" in str(default("MODULE", "LIST")) and default("COMMAND", "INFO", "ft.search")[0], "MODULE LIST and COMMAND INFO")
 
 
+def newer_redis_py(shared, python):
+    port = str(shared.cluster.ports()[1])
+    run_programs([[python, os.path.join(CLIENTS, "redis_py_search.py"), port, resp] for resp in "23"], os.environ)
+
+
 def libraries(shared):
     port = str(shared.cluster.ports()[1])
     python, node = os.path.join(CLIENTS, "redis_py_search.py"), os.path.join(CLIENTS, "node_search.js")
     commands = [["/usr/bin/python3", python, port, "2"], ["node", os.path.join(CLIENTS, "node_om.js"), port]]
     commands += [["node", node, mode, port, resp] for mode, resp in (("plain", "2"), ("plain", "3"), ("cluster", "3"))]
-    if newer := os.environ.get("REDIS_PY"):
-        commands += [[newer, python, port, resp] for resp in "23"]
-    environment = dict(os.environ, CAIRN_NODE_MODULES=node_modules())
+    run_programs(commands, dict(os.environ, CAIRN_NODE_MODULES=node_modules()))
+
+
+def run_programs(commands, environment):
     for command in commands:
         done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
         expect(done.stdout == "done\n", "%s: %s" % (" ".join(command[1:]), done.stderr[-1500:]))
@@ -131,6 +137,7 @@ def main():
         "libraries": libraries}
     for name, check in checks.items():
         runner.check("search_" + name, lambda workspace: shared.run(workspace, check))
+    runner.check_with("REDIS_PY", "search_libraries_newer", lambda workspace, python: shared.run(workspace, lambda s: newer_redis_py(s, python)))
     runner.check("search_databases", search_writes.databases)
     runner.finish()
 

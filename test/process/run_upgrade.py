@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
-CAIRND_RELEASED names a cairnd of commit 82ce15c or 4511fcb."""
+CAIRND_RELEASED names a cairnd of a release; `scripts/endure 1 upgrade` builds each and sets it."""
 import os
 import threading
 
@@ -25,6 +25,10 @@ def level_of(node):
 
 def has_level(node):
     return level_of(node) == LEVEL
+
+
+def ports_of_slots(node):
+    return {row[2][1] for row in ask(node, "CLUSTER", "SLOTS")}
 
 
 class ConvergentRows:
@@ -107,6 +111,7 @@ def upgrade(workspace):
     load = Load(cluster.ports(), rate=3000)
     load.start()
     old_level = level_of(first)
+    old_offset = 0 if ports_of_slots(first) <= set(cluster.ports()) else 3000  # The later releases have a cluster port.
     convergent = ConvergentRows(cluster, load.down) if old_level >= 5 else None
     if old_level >= 3:
         fill_group(first)
@@ -139,11 +144,11 @@ def upgrade(workspace):
 
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
-        expect(not any(map(has_level, cluster.nodes)), "the new level in a mixed cluster")
+        expect(all(level_of(each) == old_level for each in cluster.nodes), "another level in a mixed cluster")
         if old_level >= 3:
             check_group(node)
             reply = ask(node, "ZRANK", "ranks", "a", "WITHSCORE")
-            expect(str(reply).startswith("ERR"), "an option of level 8 in a mixed cluster: %r" % reply)
+            expect(str(reply).startswith("ERR") == (old_level < 8), "an option of level 8 in a mixed cluster: %r" % reply)
         else:
             reply = ask(first, "LPUSH", "list", "a")
             expect("all nodes have run the new version" in str(reply), "LPUSH in a mixed cluster: %r" % reply)
@@ -153,7 +158,7 @@ def upgrade(workspace):
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
     for node in cluster.nodes * 2 * (old_level >= 3):
         check_group(node)
-    expect({row[2][1] for row in ask(third, "CLUSTER", "SLOTS")} <= set(cluster.ports()), "an upgraded cluster names new ports")
+    expect(ports_of_slots(third) <= {port + old_offset for port in cluster.ports()}, "an upgraded cluster names new ports")
     join(cluster)
     share = 15 if convergent else 12
     wait_for(lambda: all(abs(node["ranges_held"] - share) <= share - 12 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
@@ -167,6 +172,8 @@ def upgrade(workspace):
     check_history(load, cluster)
     load.stop()
 
+    if old_level == LEVEL:
+        return
     third.terminate()
     expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of the new level")
     third.start(binary=BINARY).wait_ready()
@@ -183,10 +190,7 @@ def new_cluster(workspace):
 def main():
     runner = Runner(__doc__)
     runner.check("level_of_new_cluster", new_cluster)
-    if RELEASED:
-        runner.check("upgrade", upgrade)
-    else:
-        print("SKIP upgrade: CAIRND_RELEASED is not set")
+    runner.check_with("CAIRND_RELEASED", "upgrade", lambda workspace, _: upgrade(workspace))
     runner.finish()
 
 

@@ -306,8 +306,7 @@ def main():
     seed, rounds = int(time.time()) if full else 1, 8 if full else 2
     print("  seed %d" % seed, flush=True)
     runner.check("users_beside_redis", lambda workspace: beside_redis(workspace, 200000 if full else 4000, seed))
-    if "VALKEY_9" in os.environ:
-        runner.check("users_beside_valkey", lambda workspace: beside_valkey(workspace, os.environ["VALKEY_9"], 50000 if full else 4000, seed))
+    runner.check_with("VALKEY_9", "users_beside_valkey", lambda workspace, valkey: beside_valkey(workspace, valkey, 50000 if full else 4000, seed))
     runner.check("users_paths_in_a_keyspace", lambda workspace: in_keyspaces(workspace, rounds, seed, 5))
     if full:
         runner.check("users_paths_in_default", lambda workspace: in_keyspaces(workspace, rounds, seed, 0))

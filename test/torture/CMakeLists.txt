@@ -1,12 +1,13 @@
 # Random histories of the storage engine with power cuts: a few of them as a test, as many as one likes by cairn-torture.
-if(NOT CAIRN_FUZZ)
-  add_library(cairn_histories STATIC tablet_history.cc reshape_history.cc thread_history.cc log_history.cc)
-  target_link_libraries(cairn_histories PUBLIC cairn_storage)
-  cairn_unity(cairn_histories)
-  add_executable(cairn-torture main.cc)
-  target_link_libraries(cairn-torture PRIVATE cairn_histories)
-  if(Catch2_FOUND)
-    add_executable(test_torture history_test.cc)
-    target_link_libraries(test_torture PRIVATE cairn_histories Catch2::Catch2WithMain)
-  endif()
+add_library(cairn_histories STATIC tablet_history.cc reshape_history.cc thread_history.cc log_history.cc)
+target_link_libraries(cairn_histories PUBLIC cairn_storage)
+cairn_cold(cairn_histories)  # most of its time goes into the engine
+cairn_unity(cairn_histories)
+add_executable(cairn-torture main.cc)
+target_link_libraries(cairn-torture PRIVATE cairn_histories)
+if(Catch2_FOUND)
+  add_executable(test_torture history_test.cc)
+  target_link_libraries(test_torture PRIVATE cairn_histories Catch2::Catch2WithMain)
+  cairn_add_test(test_torture unit 20 QUICK NEEDS test_torture COMMAND $<TARGET_FILE:test_torture>)
 endif()
+add_dependencies(rest_tests cairn-torture)  # No test runs it, but it must compile.

@@ -43,7 +43,7 @@ def parse() -> argparse.Namespace:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sections", nargs="*", metavar="SECTION")
     parser.add_argument("--write", action="store_true", help="write the kept results into the documents; without a section, measure nothing. "
-                        "If `counts` is named, also write the table that scripts/test compares with")
+                        "If `counts` is named, also write the table that `scripts/test all` compares with")
     parser.add_argument("--rounds", type=int, default=5, help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=0.4, help="of a turn on one node; others are multiples of it. Default: %(default)s")
     parser.add_argument("--limit", type=float, default=1200, help="seconds for all measurements; default: %(default)s")

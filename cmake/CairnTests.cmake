@@ -1,0 +1,86 @@
+# How a test is declared to CTest. docs/internals/testing.md lists the labels.
+#
+# The tests run in two queues side by side. Process tests wait for clocks, and two of them run at a time. All others
+# depend on no clock, and get the processor time that the process tests leave.
+include(ProcessorCount)
+ProcessorCount(processors)
+set(CAIRN_TEST_JOBS ${processors} CACHE STRING "How many tests without a clock run at once")
+set(CAIRN_BUILD_JOBS ${processors} CACHE STRING "How many compilers run at once when CTest builds the tests")
+set(CTEST_RESOURCE_SPEC_FILE ${CMAKE_BINARY_DIR}/test_queues.json)
+file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[
+{"version": {"major": 1, "minor": 0},
+ "local": [{"clusters": [{"id": "0", "slots": 2}], "processors": [{"id": "0", "slots": ${CAIRN_TEST_JOBS}}]}]}
+]])
+# The summary of scripts/test reads all that a test has printed.
+file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/CTestCustom.cmake CONTENT [[
+set(CTEST_CUSTOM_MAXIMUM_PASSED_TEST_OUTPUT_SIZE 4000000)
+set(CTEST_CUSTOM_MAXIMUM_FAILED_TEST_OUTPUT_SIZE 4000000)
+]])
+enable_testing()
+
+# cairn_add_test(NAME KIND SECONDS [QUICK|REST] [CLOCKS [ALONE]|PARALLEL] [NEEDS target...] [AFTER fixture] COMMAND word...)
+# KIND is a label. SECONDS is about what the test takes; long tests begin first.
+#   QUICK     `scripts/test quick` runs it too.
+#   REST      Only `scripts/test all` runs it.
+#   CLOCKS    It is a process test. With ALONE, no other one runs beside it.
+#   PARALLEL  It uses all processors by itself.
+#   NEEDS     CTest builds these targets before the test, together with those of the other tests of its tier.
+function(cairn_add_test name kind seconds)
+  cmake_parse_arguments(PARSE_ARGV 3 ARG "QUICK;REST;CLOCKS;ALONE;PARALLEL" "AFTER" "NEEDS;COMMAND")
+  set(tier usual)
+  if(ARG_REST)
+    set(tier rest)
+  endif()
+  set(labels ${kind} ${tier})
+  if(ARG_QUICK)
+    list(APPEND labels quick)
+  endif()
+  if(ARG_NEEDS)
+    add_dependencies(${tier}_tests ${ARG_NEEDS})
+    list(APPEND ARG_AFTER ${tier}_built)
+  endif()
+  if(ARG_CLOCKS)
+    set(queue clusters:1)
+    if(ARG_ALONE)
+      set(queue clusters:2)
+    endif()
+    set(limit 900)
+  else()
+    set(queue processors:1)
+    if(ARG_PARALLEL)
+      set(queue processors:${CAIRN_TEST_JOBS})
+    endif()
+    set(limit 3600)  # It may wait long for the processor, so when_idle also limits its processor time.
+    list(PREPEND ARG_COMMAND ${CMAKE_SOURCE_DIR}/test/support/when_idle)
+  endif()
+  add_test(NAME ${name} COMMAND ${ARG_COMMAND} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+  set_tests_properties(${name} PROPERTIES LABELS "${labels}" COST ${seconds} RESOURCE_GROUPS ${queue} TIMEOUT ${limit}
+    FIXTURES_REQUIRED "${ARG_AFTER}")
+endfunction()
+
+# cairn_add_build(NAME FIXTURE word...)
+# A build that CTest runs before the tests of the fixture, while the process tests have already begun.
+function(cairn_add_build name fixture)
+  add_test(NAME ${name} COMMAND ${CMAKE_SOURCE_DIR}/test/support/when_idle ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+  set_tests_properties(${name} PROPERTIES LABELS build COST 10000 RESOURCE_GROUPS processors:${CAIRN_TEST_JOBS}
+    TIMEOUT 3600 FIXTURES_SETUP ${fixture})
+endfunction()
+
+foreach(tier usual rest)
+  add_custom_target(${tier}_tests)
+  cairn_add_build(build_${tier}_tests ${tier}_built
+    ${CMAKE_COMMAND} --build ${CMAKE_BINARY_DIR} -j ${CAIRN_BUILD_JOBS} --target ${tier}_tests)
+endforeach()
+
+# cairn_test(NAME FOLDER SECONDS library... [UNITS "folder..."...])
+# A program of Catch2 out of every *.cc in and below the folder.
+function(cairn_test name folder seconds)
+  cmake_parse_arguments(ARG "" "" UNITS ${ARGN})
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc)
+  add_executable(${name} ${sources})
+  target_link_libraries(${name} PRIVATE ${ARG_UNPARSED_ARGUMENTS} Catch2::Catch2WithMain)
+  target_compile_definitions(${name} PRIVATE CAIRN_TEST_DATA="${CMAKE_SOURCE_DIR}/test/data")
+  cairn_cold(${name})  # optimizing the assertions takes longer than running them
+  cairn_unity(${name} ${ARG_UNITS})
+  cairn_add_test(${name} unit ${seconds} QUICK NEEDS ${name} COMMAND $<TARGET_FILE:${name}>)
+endfunction()
