@@ -101,8 +101,10 @@ constexpr rlimit kSecondsOfLife{120, 120};
 // One worker process: its share of the seeds, results as lines on `out`.
 void work(const char* name, const Arguments& a, unsigned worker, double deadline, FILE* out,
           sim::crossing::Coverage* crossing) {
+  sim::crossing::Schedule schedule(sim::crossing::space());
   for (uint64_t seed = a.first + worker; seed <= a.last; seed += a.jobs) {
     if (deadline > 0 && now_s() > deadline) break;
+    const auto plan = crossing != nullptr ? std::optional(schedule.plan(seed)) : std::nullopt;
     // A process of its own: an assertion that fails costs this seed only, and the memory of a life goes with it.
     const pid_t child = fork();
     if (child != 0) {
@@ -122,7 +124,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
     }
     setrlimit(RLIMIT_CPU, &kSecondsOfLife);
     const sim::LifeReport report =
-        crossing != nullptr ? sim::crossing::run_life(seed, a.life.verbose, *crossing) : sim::run_life(seed, a.life);
+        plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing) : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);
     if (a.trace_hash) {
       std::fprintf(out, "hash seed=%llu hash=%016llx\n", static_cast<unsigned long long>(seed),
@@ -221,10 +223,11 @@ int main(int argc, char** argv) {
       }
     }
   }
-  const bool covers = a.plant.empty() && totals.seeds >= sim::crossing::kLivesToCoverAll;
-  if (coverage && (covers || a.each_pair) && coverage->print(stdout, a.each_pair) != 0 && covers) {
+  const bool covers = a.plant.empty() && sim::crossing::must_cover_all(a.first, totals.seeds);
+  if (coverage) coverage->print_give_ups(stdout);
+  if (coverage && (covers || a.each_pair) && coverage->print_pairs(stdout, a.each_pair) != 0 && covers) {
     ++totals.violations;
-    std::printf("violation: some pairs of values have not met\n");
+    std::printf("violation: some pairs of values have no verdict\n");
   }
   const double minutes = (now_s() - started) / 60;
   std::printf("seeds=%llu violations=%llu seeds_per_min=%.0f\n", static_cast<unsigned long long>(totals.seeds),

@@ -1,9 +1,8 @@
-// The dimensions of the crossing test, one drawn value of each, and the record of which pairs of values have met.
+// The dimensions of the crossing test, and one chosen value of each.
 #pragma once
 
 #include <array>
 #include <cstdint>
-#include <cstdio>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -32,6 +31,13 @@ enum Dimension : uint8_t {
   kCommand,
   kDimensions
 };
+
+// Calls `fn(one, other)` once for each two dimensions below `end`. `one` is the earlier.
+void for_each_two(Dimension end, const auto& fn) {
+  for (uint8_t one = 0; one < end; ++one) {
+    for (uint8_t other = one + 1; other < end; ++other) fn(Dimension{one}, Dimension{other});
+  }
+}
 
 struct Value {
   std::string_view name;
@@ -76,8 +82,8 @@ class Choices {
  public:
   explicit Choices(const Space& space) : space_(&space) {}
 
-  // Draws the dimensions from `first` up to, but without, `end`. Each value fits those before it.
-  void draw(Dimension first, Dimension end, Random& random);
+  std::vector<size_t> fitting(Dimension dimension) const;  // the values that fit those of the dimensions before it
+  void set_index(Dimension dimension, size_t index) { chosen_.at(dimension) = index; }
   void set(Dimension dimension, std::string_view name) { chosen_.at(dimension) = space_->index(dimension, name); }
   size_t index(Dimension dimension) const { return chosen_.at(dimension); }
   std::string_view name(Dimension dimension) const { return space_->axis(dimension).values[index(dimension)].name; }
@@ -91,27 +97,7 @@ class Choices {
   std::array<size_t, kDimensions> chosen_{};
 };
 
-// Processes that are forked after it was made share it.
-class Coverage {
- public:
-  explicit Coverage(const Space& space);
-  Coverage(const Coverage&) = delete;
-  Coverage& operator=(const Coverage&) = delete;
-  ~Coverage();
-
-  void note(const Choices& choices);
-  // Prints a line for each two dimensions, or with `each_pair` for each two values. Returns how many pairs have
-  // neither run nor are refused.
-  size_t print(FILE* out, bool each_pair) const;
-
- private:
-  struct Tally {
-    size_t ran = 0, refused = 0, missing = 0;
-  };
-  Tally tally(Dimension one, Dimension other, FILE* each_pair, std::string& example) const;
-
-  const Space& space_;
-  uint8_t* ran_;
-};
+inline bool is_in_default(const Choices& life) { return life.is(kPlace, "default") || life.is(kPlace, "database"); }
+inline bool has_databases(const Choices& life) { return life.is(kSharding, "whole") && is_in_default(life); }
 
 }  // namespace cairn::sim::crossing

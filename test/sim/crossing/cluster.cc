@@ -25,6 +25,7 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
     if (zones.size() > 1) machine.after_turn = [this](SimMachine& m) { invariants_.after_turn(m); };
     machine.before_end = [this](SimMachine& m) {
       if (m.died()) death_ = m.address() + " has ended itself: " + to_string(m.error());
+      last_ends_[m.address()] = world_.now();
       invariants_.machine_gone(m);
       for (Observer* observer : observers_) observer->machine_gone(m);
     };
@@ -66,6 +67,11 @@ void Cluster::run_for(Duration time) {
 void Cluster::start(SimMachine& machine) {
   if (!machine.running() && !machine.start())
     throw Violation(machine.address() + " does not start: " + to_string(machine.error()));
+}
+
+bool Cluster::has_ended_since(const SimMachine& machine, Instant since) const {
+  const auto end = last_ends_.find(machine.address());
+  return end != last_ends_.end() && end->second >= since;
 }
 
 server::Replica* Cluster::replica(SimMachine& machine, RangeId range) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -40,6 +41,7 @@ class Cluster {
   bool poll_until(const Condition& done, Duration limit);  // asks every half millisecond
   void run_for(Duration time);
   void start(SimMachine& machine);
+  bool has_ended_since(const SimMachine& machine, Instant since) const;  // A process of that machine has.
 
   // Waits until all nodes run, no order is open, leaders are at home, and all replicas have everything.
   void settle();
@@ -65,6 +67,7 @@ class Cluster {
 
   World world_;
   Network network_{world_};
+  std::map<std::string, Instant> last_ends_;  // of processes, by address
   std::vector<std::unique_ptr<SimMachine>> machines_;
   Invariants invariants_{world_, machines_};
   Operator operator_{world_, machines_, nullptr};

@@ -152,9 +152,14 @@ bool Command::has_random_effect() const {
   return !of_node() && writes() && likeness_of(*spec_, subcommand_) == Likeness::kInShape;
 }
 
+bool Command::is(std::string_view name, std::string_view subcommand) const {
+  return spec_->name == name && subcommand_ != nullptr && subcommand_->name == subcommand;
+}
+
+bool Command::is_comparable() const { return !of_node() && likeness_of(*spec_, subcommand_) != Likeness::kAny; }
+
 bool Command::agree(const Reply& got, const Reply& plain) const {
-  const Likeness likeness = of_node() ? Likeness::kAny : likeness_of(*spec_, subcommand_);
-  return likeness == Likeness::kAny || alike(got, plain, likeness);
+  return !is_comparable() || alike(got, plain, likeness_of(*spec_, subcommand_));
 }
 
 }  // namespace cairn::sim::crossing

@@ -45,6 +45,9 @@ class Command {
   bool of_node() const;      // the node of the connection answers it by itself
   bool on_all_keys() const;  // SCAN, FLUSHDB, SWAPDB and their kin
   bool has_random_effect() const;
+  bool flushes() const { return on_all_keys() && writes(); }
+  bool is(std::string_view name, std::string_view subcommand) const;
+  bool is_comparable() const;  // The reply of the plain node says something about that of the subject.
 
   // Whether `got` says what `plain` says, as far as the command leaves nothing to chance.
   bool agree(const Reply& got, const Reply& plain) const;

@@ -2,58 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "test/sim/crossing/revocation.h"
 #include "test/sim/crossing/trial.h"
 
 namespace cairn::sim::crossing {
 namespace {
-
-void shuffle(Trial::Specs& specs, Random& random) {
-  for (size_t i = specs.size(); i > 1; --i) std::swap(specs[i - 1], specs[random.below(i)]);
-}
-
-// Deals every command of the table once. Commands of a family stay together, so that they meet on the same keys.
-class Deck {
- public:
-  explicit Deck(Random& random) : random_(random) {
-    for (const server::CommandSpec& spec : server::command_table())
-      (Command({std::string(spec.name)}).of_node() ? of_node_ : on_keys_).push_back(&spec);
-    shuffle(of_node_, random);
-    shuffle(on_keys_, random);
-    const uint64_t salt = random.next();
-    std::ranges::stable_sort(on_keys_, {}, [&](const server::CommandSpec* spec) { return hash64(spec->group, salt); });
-    guests_ = on_keys_;
-  }
-
-  bool empty() const { return on_keys_.empty() && of_node_.empty(); }
-  const server::CommandSpec* deal_of_node() {
-    if (of_node_.empty()) return nullptr;
-    const server::CommandSpec* spec = of_node_.back();
-    of_node_.pop_back();
-    return spec;
-  }
-  Trial::Specs deal(bool databases) {
-    Trial::Specs hand;
-    for (uint64_t left = random_.between(3, 7); left > 0 && !on_keys_.empty(); --left) {
-      hand.push_back(on_keys_.back());
-      on_keys_.pop_back();
-    }
-    add(hand, guests_[random_.below(guests_.size())]);
-    if (databases && random_.chance(0.25)) add(hand, server::find_command(random_.chance(0.5) ? "FLUSHDB" : "SWAPDB"));
-    if (random_.chance(0.1)) add(hand, server::find_command("PUBLISH"));
-    return hand;
-  }
-
- private:
-  void add(Trial::Specs& hand, const server::CommandSpec* spec) {
-    hand.insert(hand.begin() + static_cast<ptrdiff_t>(random_.below(hand.size() + 1)), spec);
-  }
-
-  Random& random_;
-  Trial::Specs on_keys_, of_node_, guests_;
-};
 
 // Commands that are under way when their own keyspace is deleted are answered all the same.
 void delete_under_commands(Stage& stage) {
@@ -70,19 +23,18 @@ void delete_under_commands(Stage& stage) {
 }
 }  // namespace
 
-LifeReport run_life(uint64_t seed, bool verbose, Coverage& coverage) {
+LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
   LifeReport report;
-  report.seed = seed;
-  SeededRandom random(seed);
-  Choices choices(space());
-  choices.draw(kPlace, kMeanwhile, random);
-  Stage stage(random.next(), choices, verbose);
+  report.seed = plan.seed;
+  coverage.begin_life(plan.seed);
+  Choices choices = plan.choices;
+  Stage stage(plan.stage_seed, choices, verbose);
   try {
     stage.open();
-    for (Deck deck(random); !deck.empty();) {
-      choices.draw(kMeanwhile, kCommand, random);
+    for (const TrialPlan& planned : plan.trials) {
+      choices = planned.choices;
       if (verbose) fmt::print("trial: {}\n", choices.text());
-      Trial trial(stage, choices, deck.deal(stage.has_databases()), deck.deal_of_node(), coverage);
+      Trial trial(stage, planned, coverage);
       trial.run();
       report.operations += trial.commands();
       ++report.faults[fmt::format("({})", trial.choices().name(kMeanwhile))];

@@ -22,40 +22,68 @@ bool has_parts(const Command& command) {
   return command.writes() && (command.spec().place == server::CommandPlace::kScatter || command.on_all_keys());
 }
 
+bool is_cluster_down(const Reply& reply) { return reply.error() && reply.text.starts_with("CLUSTERDOWN"); }
+
 LogIndex last_index_of(Cluster& cluster, RangeId range) {
   SimMachine* leader = cluster.leader_of(range);
   return leader != nullptr ? cluster.replica(*leader, range)->core().last_index() : LogIndex{};
 }
 }  // namespace
 
-bool Judge::is_refused(const Commands& unit, const Reply& reply, bool atomic) const {
-  return is_documented_refusal({stage_, trial_, unit, atomic}, reply);
+void Judge::load_script(Line& line) {
+  script_loaded_ = stage_.subject().world().now();
+  line.subject->require({"SCRIPT", "LOAD", kScript});
+  line.plain->require({"SCRIPT", "LOAD", kScript});
+}
+
+void Judge::note_script_flush(const Command& command, const Reply& reply) {
+  scripts_flushed_ = scripts_flushed_ || (command.is("SCRIPT", "FLUSH") && !reply.error());
+}
+
+bool Judge::is_refused(const Line& line, const Commands& unit, const Reply& reply, bool atomic) const {
+  const bool script_lost =
+      scripts_flushed_ || stage_.subject().has_ended_since(line.subject->machine(), script_loaded_);
+  return is_documented_refusal({stage_, trial_, unit, atomic, script_lost, kill_follows_}, reply);
 }
 
 bool Judge::is_failure(const Commands& unit, const Reply& reply) {
-  const bool down = reply.error() && reply.text.starts_with("CLUSTERDOWN");
-  if (!down && !reply.in_doubt()) return false;
-  // docs/operating/ranges.md lets a merge break a flush.
-  if (trial_.is(kMeanwhile, "merge") && reply.text.contains("ranges have split or merged")) return failed_ = true;
-  // FLUSHALL also writes to the keyspace that is being deleted.
-  const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };
-  if (trial_.is(kMeanwhile, "keyspace deletion") && !down && std::ranges::any_of(unit, flushes_all))
-    return failed_ = true;
-  // A transaction across ranges knows that it was not applied.
-  if (allowance_.needs_all && allowance_.doubt && reply.text.contains("did not reach its durability"))
-    return failed_ = true;
-  // The next leader waits for the copy of the dead one, which may lead again before it has it.
-  const bool lacks_copies = reply.text.starts_with(server::kShortOfDurability.substr(1)) ||
-                            (allowance_.needs_all && reply.text.contains("before it was confirmed"));
-  if (allowance_.only_if_cut && reply.type != Reply::kLost && !lacks_copies)
-    throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(reply)));
-  const bool overtaken = reply.text.contains("later writes of the connection");  // their outcome is unknown
-  if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
-    throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(reply)));
-  return failed_ = true;
+  if (!is_cluster_down(reply) && !reply.in_doubt()) return false;
+  check_allowed(unit, reply);
+  if (!std::exchange(failed_, true)) give_up(GiveUp::kFailure);
+  return true;
 }
 
-void Judge::compare(const Command& command, const Reply& got, const Reply& plain, bool wrote) const {
+void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
+  const bool down = is_cluster_down(failure);
+  // docs/operating/ranges.md lets a merge break a flush.
+  if (trial_.is(kMeanwhile, "merge") && failure.text.contains("ranges have split or merged") &&
+      std::ranges::any_of(unit, &Command::flushes))
+    return;
+  // FLUSHALL also writes to the keyspace that is being deleted.
+  const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };
+  if (trial_.is(kMeanwhile, "keyspace deletion") && !down && std::ranges::any_of(unit, flushes_all)) return;
+  // A transaction across ranges knows that it was not applied.
+  if (allowance_.needs_all && allowance_.doubt && failure.text.contains("did not reach its durability")) return;
+  // The next leader waits for the copy of the dead one, which may lead again before it has it.
+  const bool lacks_copies = failure.text.starts_with(server::kShortOfDurability.substr(1)) ||
+                            (allowance_.needs_all && failure.text.contains("before it was confirmed"));
+  if (allowance_.only_if_cut && failure.type != Reply::kLost && !lacks_copies)
+    throw Violation(fmt::format("{} gets {} after the death of one other node", text_of(unit), to_text(failure)));
+  const bool overtaken = failure.text.contains("later writes of the connection");  // their outcome is unknown
+  if (down && !overtaken ? !allowance_.downtime : !allowance_.doubt)
+    throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
+}
+
+std::optional<GiveUp> Judge::excuse_for_reply(const Command& command) const {
+  if (allowance_.anything) return allowance_.anything;
+  if (allowance_.stale_reads && !command.writes()) return GiveUp::kStaleRead;
+  // The receivers of a message die with their node.
+  if (allowance_.doubt && command.spec().place == server::CommandPlace::kHome) return GiveUp::kLostReceivers;
+  if (allowance_.other_keys && command.on_all_keys() && !command.writes()) return GiveUp::kOtherKeys;
+  return std::nullopt;
+}
+
+void Judge::compare(const Command& command, const Reply& got, const Reply& plain, bool wrote) {
   const Words keys = command.keys();
   const bool in_range = std::ranges::any_of(
       keys, [&](const std::string& key) { return key != kStranger && stage_.range_of(key) == stage_.range_of(key_); });
@@ -66,10 +94,10 @@ void Judge::compare(const Command& command, const Reply& got, const Reply& plain
     if (copies_ < allowance_.copies)
       throw Violation(fmt::format("{} is answered with {} copies", to_text(command.words()), copies_));
   }
-  const bool message = command.spec().place == server::CommandPlace::kHome;  // its receivers die with their node
-  if (allowance_.anything || (allowance_.stale_reads && !command.writes()) || (allowance_.doubt && message) ||
-      (allowance_.other_keys && command.on_all_keys() && !command.writes()) || command.agree(got, plain))
-    return;
+  if (!command.is_comparable()) return find(command, Verdict::kAnswered);
+  const std::optional<GiveUp> excuse = excuse_for_reply(command);
+  if (command.agree(got, plain)) return find(command, excuse ? Verdict::kAgreed : Verdict::kJudged);
+  if (excuse) return give_up(*excuse);
   throw Violation(
       fmt::format("{} answers {}; on the plain path: {}", to_text(command.words()), to_text(got), to_text(plain)));
 }
@@ -103,55 +131,102 @@ bool Judge::run(Line& line, const Form& form, const Commands& unit, const Manner
   const LogIndex before = allowance_.copies != 0 ? last_index_of(stage_.subject(), stage_.range_of(key_)) : LogIndex{};
   const Outcome got = perform(*line.subject, form, unit, manner);
   if (allowance_.copies != 0) copies_ = copies_beyond(before);
+  kill_follows_ = form.unit == Form::Unit::kPipeline && std::ranges::any_of(unit, [](const Command& command) {
+                    return command.is("SCRIPT", "KILL") || command.is("FUNCTION", "KILL");
+                  });
   return form.unit == Form::Unit::kAtomic ? run_atomic(line, form, unit, manner, got) : run_each(line, form, unit, got);
 }
 
+bool Judge::run(Line& line, const Commands& commands) {
+  const size_t found = findings_.size();
+  const bool goes_on = run(line, form_named("pipelined"), commands, {});
+  findings_.resize(found);
+  return goes_on;
+}
+
 bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const Outcome& got) {
+  bool refused_in_part = false;
   for (size_t i = 0; i < unit.size(); ++i) {
     const Command& command = unit[i];
     const Reply& reply = got.each[i];
-    if (command.of_node() && reply.type != Reply::kLost && !command.writes()) continue;
-    if (is_refused({command}, reply, false)) {
+    if (command.of_node() && reply.type != Reply::kLost && !command.writes()) {
+      note_script_flush(command, reply);
+      find(command, Verdict::kAnswered);
+      continue;
+    }
+    if (is_refused(line, {command}, reply, false)) {
+      find(command, Verdict::kRefused);
       // A refused DEL may have been meant to undo what chance has chosen.
-      if (has_parts(command) && (command.keys().size() > 1 || reply.text.starts_with("MOVED"))) give_up();
+      if (has_parts(command) && (command.keys().size() > 1 || reply.text.starts_with("MOVED"))) {
+        excuse_contents(GiveUp::kRefusedInPart);
+        refused_in_part = true;
+      }
       continue;
     }
     if (is_failure({command}, reply)) {
       if (unit.size() == 1 && !has_parts(command) && !command.has_random_effect()) doubt_ = {&form, unit, {}};
-      if (!doubt_) give_up();
+      if (!doubt_) excuse_contents(GiveUp::kUnknownEffect);
       return false;
     }
     bool wrote = false;
     const Outcome plain = repeat(*line.plain, form_named("alone"), {command}, {}, wrote);
     compare(command, reply, plain.each.front(), wrote);
   }
-  return sure_;
+  if (refused_in_part) give_up(GiveUp::kPartsRefused);
+  return !unsure_;
+}
+
+// The atomic unit has not run, or nobody knows whether it has.
+bool Judge::judge_unit_without_replies(Line& line, const Form& form, const Commands& unit, const Manner& manner,
+                                       const Outcome& got) {
+  const auto is_refusal_of = [&](const Commands& commands) {
+    return std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_refused(line, commands, reply, true); });
+  };
+  if (is_refusal_of(unit)) {
+    // The refusal says nothing about the commands that were only in bad company.
+    size_t refused = 0;
+    for (const Command& command : unit) {
+      if (!is_refusal_of({command})) continue;
+      find(command, Verdict::kRefused);
+      ++refused;
+    }
+    if (refused < unit.size()) give_up(GiveUp::kUnitRefused);
+    return true;
+  }
+  const Reply& last = got.sent.back();
+  if (last.nil() && form.watches && allowance_.lost_watch) {
+    give_up(GiveUp::kLostWatch);
+    return true;
+  }
+  if (std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_failure(unit, reply); })) {
+    // The plain cluster would also run those that the subject refuses one by one.
+    const auto unsure = [](const Command& command) {
+      return command.on_all_keys() || command.has_random_effect() || command.spec().name == "MOVE" ||
+             command.spec().name == "COPY";
+    };
+    std::ranges::any_of(unit, unsure) ? excuse_contents(GiveUp::kUnknownEffect) : void(doubt_ = {&form, unit, manner});
+    return false;
+  }
+  bool wrote = false;
+  const Reply plain = repeat(*line.plain, form, unit, manner, wrote).sent.back();
+  if (plain.type != last.type || plain.text != last.text)
+    throw Violation(fmt::format("{} gets {}; on the plain path: {}", text_of(unit), to_text(last), to_text(plain)));
+  give_up(GiveUp::kUnitFailed);
+  return true;
 }
 
 bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const Manner& manner, const Outcome& got) {
+  if (got.each.empty()) return judge_unit_without_replies(line, form, unit, manner, got);
   const Reply& last = got.sent.back();
   bool wrote = false;
-  if (got.each.empty()) {
-    if (std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_refused(unit, reply, true); })) return true;
-    if (last.nil() && allowance_.lost_watch) return true;
-    if (std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_failure(unit, reply); })) {
-      // The plain cluster would also run those that the subject refuses one by one.
-      const auto unsure = [](const Command& command) {
-        return command.on_all_keys() || command.has_random_effect() || command.spec().name == "MOVE" ||
-               command.spec().name == "COPY";
-      };
-      std::ranges::any_of(unit, unsure) ? give_up() : void(doubt_ = {&form, unit, manner});
-      return false;
-    }
-    const Reply plain = repeat(*line.plain, form, unit, manner, wrote).sent.back();
-    if (plain.type != last.type || plain.text != last.text)
-      throw Violation(fmt::format("{} gets {}; on the plain path: {}", text_of(unit), to_text(last), to_text(plain)));
-    return true;
-  }
   Commands ran;
   std::vector<Reply> replies;
   for (size_t i = 0; i < unit.size(); ++i) {
-    if (is_refused({unit[i]}, got.each[i], true)) continue;
+    if (is_refused(line, {unit[i]}, got.each[i], true)) {
+      find(unit[i], Verdict::kRefused);
+      continue;
+    }
+    note_script_flush(unit[i], got.each[i]);
     ran.push_back(unit[i]);
     replies.push_back(got.each[i]);
   }
@@ -164,8 +239,8 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
   return true;
 }
 
-void Judge::compare_contents(uint32_t selected, bool all_keys) {
-  if (!sure_ || allowance_.anything) return stage_.wipe();
+Verdict Judge::compare_contents(uint32_t selected, bool all_keys) {
+  const std::optional<GiveUp> excuse = allowance_.anything ? allowance_.anything : unsure_;
   const std::set<std::string>* keys = all_keys ? nullptr : &used_;
   std::string difference = difference_of_contents(stage_, selected, keys);
   if (!difference.empty() && doubt_) {
@@ -176,9 +251,12 @@ void Judge::compare_contents(uint32_t selected, bool all_keys) {
     const std::string otherwise = difference_of_contents(stage_, selected, keys);
     difference = otherwise.empty() ? "" : difference + "; or, if the command in doubt has run, " + otherwise;
   }
-  if (!difference.empty()) throw Violation(difference);
+  if (!difference.empty() && !excuse) throw Violation(difference);
   // Not all that a command changes can be read.
-  if (doubt_) stage_.wipe();
+  if (doubt_ || excuse) stage_.wipe();
+  if (difference.empty()) return excuse ? Verdict::kAgreed : Verdict::kJudged;
+  give_up(*excuse);
+  return Verdict::kNone;
 }
 
 }  // namespace cairn::sim::crossing

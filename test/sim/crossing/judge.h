@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "test/sim/crossing/coverage.h"
 #include "test/sim/crossing/forms.h"
 #include "test/sim/crossing/meanwhile.h"
 
@@ -17,34 +18,46 @@ struct Line {
 
 // What a trial may see, by what it demands and by what happens meanwhile.
 struct Allowance {
-  bool doubt = false;        // a write has an unknown outcome
-  bool only_if_cut = false;  // that is so only for a client whose own connection broke
-  bool needs_all = false;    // or for a write that did not get all its copies
-  bool downtime = false;     // CLUSTERDOWN
-  bool stale_reads = false;  // reads show anything
-  bool other_keys = false;   // commands on all keys show more keys than the plain cluster has, or fewer
-  bool lost_watch = false;   // EXEC answers nil without a change
-  bool anything = false;     // writes may be lost, so no reply says anything
-  bool no_ok = false;        // a replica that every write needs is down
-  size_t copies = 0;         // that an answered write has at least; 0: they are not counted
+  bool doubt = false;                   // a write has an unknown outcome
+  bool only_if_cut = false;             // that is so only for a client whose own connection broke
+  bool needs_all = false;               // or for a write that did not get all its copies
+  bool downtime = false;                // CLUSTERDOWN
+  bool stale_reads = false;             // reads show anything
+  bool other_keys = false;              // commands on all keys show more keys than the plain cluster has, or fewer
+  bool lost_watch = false;              // EXEC answers nil without a change
+  std::optional<GiveUp> anything = {};  // why writes may be lost, so that any reply and any data may differ
+  bool no_ok = false;                   // a replica that every write needs is down
+  size_t copies = 0;                    // that an answered write has at least; 0: they are not counted
 };
 
+// The judge always compares. Where it has to excuse a difference it gives up: it counts the reason, and no verdict.
 class Judge {
  public:
-  Judge(Stage& stage, const Choices& trial, std::string key) : stage_(stage), trial_(trial), key_(std::move(key)) {}
+  struct Finding {
+    const server::CommandSpec* spec;
+    Verdict verdict;
+  };
+
+  Judge(Stage& stage, const Choices& trial, std::string key, Coverage& coverage)
+      : stage_(stage), trial_(trial), key_(std::move(key)), coverage_(coverage) {}
 
   void allow(const Allowance& allowance) { allowance_ = allowance; }
-  // Each returns false if the trial cannot go on, because nobody knows what the subject holds.
+  void load_script(Line& line);
+  // Each returns false if the trial cannot go on, because nobody knows what the subject holds. The commands of the
+  // second only prepare those of the trial, and leave no finding.
   bool run(Line& line, const Form& form, const Commands& unit, const Manner& manner);
-  bool run(Line& line, const Commands& commands) { return run(line, form_named("pipelined"), commands, {}); }
-  bool is_refused(const Commands& unit, const Reply& reply, bool atomic) const;
+  bool run(Line& line, const Commands& commands);
+  bool is_refused(const Line& line, const Commands& unit, const Reply& reply, bool atomic) const;
   bool is_failure(const Commands& unit, const Reply& reply);  // it ends the trial; throws if it is not allowed
-  void compare(const Command& command, const Reply& got, const Reply& plain, bool wrote) const;
-  void give_up() { sure_ = false; }
+  void compare(const Command& command, const Reply& got, const Reply& plain, bool wrote);
+  void find(const Command& command, Verdict verdict) { findings_.push_back({&command.spec(), verdict}); }
+  void give_up(GiveUp reason) { coverage_.count(reason); }
+  void excuse_contents(GiveUp reason) { unsure_ = unsure_.value_or(reason); }
 
   bool saw_failure() const { return failed_; }
+  const std::vector<Finding>& findings() const { return findings_; }
   // Requires: the subject is at rest. Afterwards both clusters hold the same.
-  void compare_contents(uint32_t selected, bool all_keys);
+  Verdict compare_contents(uint32_t selected, bool all_keys);
 
  private:
   struct Doubt {
@@ -54,18 +67,28 @@ class Judge {
   };
   bool run_atomic(Line& line, const Form& form, const Commands& unit, const Manner& manner, const Outcome& got);
   bool run_each(Line& line, const Form& form, const Commands& unit, const Outcome& got);
+  bool judge_unit_without_replies(Line& line, const Form& form, const Commands& unit, const Manner& manner,
+                                  const Outcome& got);
+  void check_allowed(const Commands& unit, const Reply& failure) const;
+  std::optional<GiveUp> excuse_for_reply(const Command& command) const;
+  void note_script_flush(const Command& command, const Reply& reply);
   Outcome repeat(Connection& plain, const Form& form, const Commands& unit, Manner manner, bool& wrote);
   size_t copies_beyond(LogIndex index);
 
   Stage& stage_;
   const Choices& trial_;
   const std::string key_;
+  Coverage& coverage_;
   Allowance allowance_;
+  std::vector<Finding> findings_;
   std::set<std::string> used_;
   size_t copies_ = 0;  // of the unit that was answered last
   bool failed_ = false;
-  bool sure_ = true;            // the plain cluster has run exactly what the subject has, but for `doubt_`
-  std::optional<Doubt> doubt_;  // it has run wholly, or not at all
+  bool kill_follows_ = false;  // in the pipeline that is being judged
+  bool scripts_flushed_ = false;
+  Instant script_loaded_ = kNever;
+  std::optional<GiveUp> unsure_;  // why the plain cluster may not have run what the subject has, apart from `doubt_`
+  std::optional<Doubt> doubt_;    // it has run wholly, or not at all
 };
 
 }  // namespace cairn::sim::crossing

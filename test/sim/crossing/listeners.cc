@@ -42,7 +42,7 @@ void Listeners::collect(Connection& connection, Heard& heard) const {
   }
 }
 
-std::string Listeners::difference(const Meanwhile& meanwhile, bool several_ranges) const {
+std::string Listeners::difference(const Latitude& latitude) const {
   if (!subscribes_) {
     for (const auto& [key, nothing] : expected_) {
       if (!got_.contains(key) && !got_.contains("") && !key.empty()) return "a cache is not told of the key " + key;
@@ -54,28 +54,28 @@ std::string Listeners::difference(const Meanwhile& meanwhile, bool several_range
   for (auto& [channel, messages] : expected) {
     Words& came = got[channel];
     // Only the events of one key keep their order, and only under one leader.
-    if (meanwhile.has(Meanwhile::kReshapes) || channel.contains("__keyevent") ||
-        (several_ranges && channel.ends_with(kChannel))) {
+    if (latitude.reshaped || channel.contains("__keyevent") ||
+        (latitude.several_ranges && channel.ends_with(kChannel))) {
       std::ranges::sort(came);
       std::ranges::sort(messages);
     }
-    if (meanwhile.has(Meanwhile::kKills) ? !std::ranges::includes(messages, came) : messages != came)
+    if (latitude.killed ? !std::ranges::includes(messages, came) : messages != came)
       return fmt::format("a subscriber gets as {}: {}; on the plain path: {}", channel, to_text(came),
                          to_text(messages));
   }
   return {};
 }
 
-void Listeners::compare(const Meanwhile& meanwhile, bool several_ranges) {
-  if (subject_->broken()) return;
+std::string Listeners::compare(const Latitude& latitude, Duration patience) {
   stage_.subject().run_for(5 * kMillisecond);
   stage_.plain().run_for(kMillisecond);
   collect(*plain_, expected_);
   const auto agree = [&] {
     collect(*subject_, got_);
-    return difference(meanwhile, several_ranges).empty();
+    return difference(latitude).empty();
   };
-  if (!stage_.subject().poll_until(agree, kSecond)) throw Violation(difference(meanwhile, several_ranges));
+  stage_.subject().poll_until(agree, patience);
+  return difference(latitude);
 }
 
 }  // namespace cairn::sim::crossing

@@ -12,13 +12,19 @@ namespace cairn::sim::crossing {
 class Listeners {
  public:
   Listeners(Stage& stage, bool subscribes);  // otherwise they track all keys
-  // Requires: both clusters have run the same commands, and the subject is at rest.
-  void compare(const Meanwhile& meanwhile, bool several_ranges);
+  struct Latitude {
+    bool reshaped = false;        // Leaders may have changed.
+    bool killed = false;          // Messages may be lost.
+    bool several_ranges = false;  // The commands may have run in different ones.
+  };
+  bool broken() const { return subject_->broken(); }
+  // Empty: both have heard the same within `patience`. Requires: the subject is at rest.
+  std::string compare(const Latitude& latitude, Duration patience);
 
  private:
   using Heard = std::map<std::string, Words>;  // messages by channel, or changed keys; the empty name stands for all
   void collect(Connection& connection, Heard& heard) const;
-  std::string difference(const Meanwhile& meanwhile, bool several_ranges) const;
+  std::string difference(const Latitude& latitude) const;
 
   Stage& stage_;
   const bool subscribes_;

@@ -9,19 +9,19 @@ namespace cairn::sim::crossing {
 namespace {
 std::optional<Happening> nothing_at_all(const Scene& /*scene*/) { return Happening(); }
 
-// Events that few places allow have more weight.
+// Events that few places allow, or that often leave a command without a verdict, have more weight.
 constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
-    {"nothing", &nothing_at_all, 0, 4},
-    {"split", &split_range, Meanwhile::kReshapes, 4},
-    {"merge", &merge_ranges, Meanwhile::kReshapes, 4},
+    {"nothing", &nothing_at_all, 0, 2},
+    {"split", &split_range, Meanwhile::kReshapes, 3},
+    {"merge", &merge_ranges, Meanwhile::kReshapes, 3},
     {"move", &move_replica, Meanwhile::kReshapes},
     {"transfer", &transfer_leadership, Meanwhile::kReshapes, 2},
     {"flush", &flush_memtables},
     {"compaction", &compact_tables},
     {"cut", &take_cut},
-    {"restart", &restart_nodes, Meanwhile::kKills | Meanwhile::kReshapes},
-    {"other node dies", &kill_other_node, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOneLoss, 3},
-    {"replica down", &stop_replica, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kLacksCopy},
+    {"restart", &restart_nodes, Meanwhile::kKills | Meanwhile::kReshapes, 2},
+    {"other node dies", &kill_other_node, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOneLoss, 2},
+    {"replica down", &stop_replica, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kLacksCopy, 2},
     {"clock step", &step_clock, Meanwhile::kAddsKeys},
     {"FLUSHDB", &flush_neighbour},
     {"SWAPDB", &swap_neighbours, 0, 2},

@@ -71,13 +71,25 @@ bool has_whole_command(const Attempt& attempt) { return attempt.atomic && any_co
 bool has_node_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::of_node); }
 bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
 bool keeps_database(const Attempt& attempt) { return attempt.stage.stranger_has_rule() || attempt.stage.indexed(); }
-bool asked_for_map(const Attempt& attempt) {
-  return attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY");
+// Only the keyspace `default` has a slot map, and the shard channels lie there.
+bool is_redirected(const Attempt& attempt) {
+  const Stage& stage = attempt.stage;
+  const auto in_default = [&](const Command& command) {
+    return is_default(stage.keyspace()) || command.spec().name == "SPUBLISH" || command.spec().name == "SSUBSCRIBE";
+  };
+  return (attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY")) && !stage.whole() &&
+         (any_command(attempt, in_default) || (stage.by_rule() && concerns_other_keyspace(attempt)));
 }
 bool is_convergent(const Attempt& attempt) { return attempt.stage.convergent(); }
 bool is_ordered(const Attempt& attempt) { return attempt.stage.ordered(); }
-bool is_pipelined(const Attempt& attempt) { return attempt.trial.is(kForm, "pipelined"); }
-bool always(const Attempt& /*attempt*/) { return true; }
+bool runs_script(const Command& command) { return command.spec().place == server::CommandPlace::kScript; }
+bool is_killed(const Attempt& attempt) { return attempt.kill_follows && any_command(attempt, &runs_script); }
+// docs/using/scripts.md: SCRIPT LOAD reaches all nodes, and each keeps the script in its memory.
+bool names_lost_script(const Attempt& attempt) {
+  return attempt.script_lost && any_command(attempt, [](const Command& command) {
+           return command.spec().form == server::CommandForm::kScriptBySha;
+         });
+}
 
 struct Refusal {
   std::string_view text;  // a part of the error
@@ -97,9 +109,9 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"cannot be part of a transaction", &has_node_command},
     {"DB index is out of range", &lacks_databases},
     {"cannot reach another keyspace", &lacks_databases},
-    {"MOVED ", &asked_for_map},
-    {"Script killed by user", &is_pipelined},  // by a SCRIPT KILL behind it
-    {"NOSCRIPT ", &always},                    // a node forgets its scripts when it restarts
+    {"MOVED ", &is_redirected},
+    {"Script killed by user", &is_killed},
+    {"NOSCRIPT ", &names_lost_script},
 });
 }  // namespace
 

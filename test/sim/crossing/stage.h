@@ -35,7 +35,7 @@ class Stage {
   bool any_slots() const { return life_.is(kKeys, "any slots"); }
   bool is_own(std::string_view key) const { return key.contains(own_mark()); }  // it was drawn as a key
   bool convergent() const { return consensus::is_convergent(keyspace_); }
-  bool has_databases() const { return whole() && in_default(); }
+  bool has_databases() const { return crossing::has_databases(life_); }
   bool stranger_has_rule() const { return stranger_has_rule_; }
   RangeId range_of(const std::string& key);  // for a connection that has selected number()
   RangeId stranger_range();                  // for one that has selected nothing
@@ -55,7 +55,7 @@ class Stage {
 
  private:
   std::string_view own_mark() const { return any_slots() ? "(t)" : "{t}"; }
-  bool in_default() const { return life_.is(kPlace, "default") || life_.is(kPlace, "database"); }
+  bool in_default() const { return is_in_default(life_); }
   server::NodeOptions subject_options();
   CommandDraw::Setting setting() const;
   void open_place();

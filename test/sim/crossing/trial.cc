@@ -32,29 +32,26 @@ void put_on_disk(Cluster& cluster) {
 }
 }  // namespace
 
-Trial::Trial(Stage& stage, const Choices& choices, Specs specs, const server::CommandSpec* last, Coverage& coverage)
+Trial::Trial(Stage& stage, const TrialPlan& plan, Coverage& coverage)
     : stage_(stage),
-      choices_(choices),
-      specs_(std::move(specs)),
-      last_(last),
+      choices_(plan.choices),
+      specs_(plan.specs),
+      last_(plan.last),
       coverage_(coverage),
-      form_(forms()[choices.index(kForm)]),
-      meanwhile_(&meanwhiles()[choices.index(kMeanwhile)]),
+      form_(forms()[choices_.index(kForm)]),
+      meanwhile_(&meanwhiles()[choices_.index(kMeanwhile)]),
       key_(stage.commands().key_for(specs_.front()->group)),
       one_key_(stage.ordered() && !stage.any_slots() && stage.random().chance(0.8)),
       // Through a rule, commands on all keys would concern `default`.
       selected_(stage.by_rule() && !has(&Command::on_all_keys) && !form_.selects ? 0 : stage.number()),
-      protocol_(choices.is(kListener, "tracking") || stage.random().chance(0.5) ? "3" : "2"),
-      judge_(stage, choices_, key_) {}
+      protocol_(choices_.is(kListener, "tracking") || stage.random().chance(0.5) ? "3" : "2"),
+      judge_(stage, choices_, key_, coverage) {}
 
 bool Trial::has(bool (Command::*trait)() const) const {
   return std::ranges::any_of(specs_, [&](const server::CommandSpec* spec) { return (bare(*spec).*trait)(); });
 }
 
-bool Trial::flushes() const {
-  return std::ranges::any_of(
-      specs_, [](const server::CommandSpec* spec) { return bare(*spec).on_all_keys() && bare(*spec).writes(); });
-}
+bool Trial::flushes() const { return has(&Command::flushes); }
 
 bool Trial::may_lose_writes() const {
   return choices_.is(kLevel, "ONE") || is_weak(static_cast<server::Durability>(choices_.index(kDurability)));
@@ -71,6 +68,9 @@ Allowance Trial::allowance() const {
   const bool stranger = choices_.is(kEnding, "foreign key");
   // On the plain node the first command in database 1 writes their map, whatever else it does.
   const bool maps_databases = choices_.is(kPlace, "database") && choices_.is(kRows, "none");
+  std::optional<GiveUp> anything;
+  if (stranger && flushes()) anything = GiveUp::kFlushOfStranger;
+  if (stage_.convergent() && !quorums_meet && other_origin) anything = GiveUp::kWeakQuorums;
   return {
       .doubt = kills || loads,
       .only_if_cut = meanwhile_->has(Meanwhile::kOneLoss) && !loads && !stage_.convergent(),
@@ -82,8 +82,8 @@ Allowance Trial::allowance() const {
                       stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
       .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
                     choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
-      .lost_watch = !choices_.is(kMeanwhile, "nothing") || loads,
-      .anything = (stage_.convergent() && !quorums_meet && other_origin) || (stranger && flushes()),
+      .lost_watch = other_origin,
+      .anything = anything,
       .no_ok = all && meanwhile_->has(Meanwhile::kLacksCopy),
       .copies = stage_.convergent() || other_origin || may_lose_writes() || maps_databases ? 0U
                 : all                                                                      ? 3U
@@ -130,10 +130,7 @@ Manner Trial::manner_for(const Commands& unit) {
 void Trial::prepare_rows(Line& line, const Commands& first) {
   if (form_.name == "function" || std::ranges::count(specs_, "scripting", &server::CommandSpec::group) != 0)
     judge_.run(line, {Command({"FUNCTION", "LOAD", "REPLACE", kLibrary})});
-  if (std::ranges::count(specs_, "scripting", &server::CommandSpec::group) != 0) {
-    line.subject->require({"SCRIPT", "LOAD", kScript});
-    line.plain->require({"SCRIPT", "LOAD", kScript});
-  }
+  if (std::ranges::count(specs_, "scripting", &server::CommandSpec::group) != 0) judge_.load_script(line);
   if (choices_.is(kRows, "none")) return stage_.wipe();
   std::set<std::string> keys;
   for (const Command& command : first) {
@@ -156,6 +153,7 @@ SimMachine* Trial::choose_door() {
     // Any replica of a convergent range may be the origin of a rival's write.
     SimMachine* machine = dispensable_machine({stage_, key_});
     if (machine != nullptr && !(stage_.convergent() && meanwhile_->has(Meanwhile::kAddsKeys))) return machine;
+    judge_.give_up(GiveUp::kNoLoadingNode);
     choices_.set(kDoor, "another node");
   }
   if (choices_.is(kDoor, "leader") || choices_.is(kDoor, "cluster client")) return owner;
@@ -211,7 +209,14 @@ bool Trial::enter(Line& line, uint32_t selected, bool loading) {
 bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   const Commands watch{Command({"WATCH", manner.declared.empty() ? key_ : manner.declared.front()})};
   const Reply watching = line.subject->ask(watch.front().words());
-  if (judge_.is_refused(watch, watching, true) || judge_.is_failure(watch, watching)) return false;
+  if (judge_.is_refused(line, watch, watching, true)) {
+    // A convergent keyspace refuses WATCH whatever the commands are. A redirection depends on the watched key.
+    if (!stage_.convergent()) judge_.give_up(GiveUp::kUnitRefused);
+    for (const Command& command : stage_.convergent() ? unit : Commands()) judge_.find(command, Verdict::kRefused);
+    return false;
+  }
+  if (judge_.is_failure(watch, watching)) return false;
+  if (watching.error()) throw Violation(fmt::format("{} gets {}", to_text(watch.front().words()), to_text(watching)));
   if (meanwhile_->has(Meanwhile::kKills) || stage_.random().chance(0.7)) return true;
   const std::string& key = watch.front().words().back();
   const Command swap({"SWAPDB", std::to_string(stage_.number()), std::to_string(Stage::kSpareDatabase)});
@@ -227,12 +232,6 @@ bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   return false;
 }
 
-void Trial::note(const server::CommandSpec& spec) {
-  choices_.set(kCommand, spec.name);
-  coverage_.note(choices_);
-  ++commands_;
-}
-
 bool Trial::run_round(Line& line, Commands commands, bool first) {
   Commands afterwards;
   if (first && last_ != nullptr) {
@@ -242,15 +241,15 @@ bool Trial::run_round(Line& line, Commands commands, bool first) {
   for (auto next = commands.begin(); next != commands.end();) {
     const Commands unit(next, form_.unit == Form::Unit::kCommand ? next + 1 : commands.end());
     next += std::ssize(unit);
-    for (const Command& command : unit) note(command.spec());
+    commands_ += unit.size();
     const Manner manner = manner_for(unit);
     if (choices_.is(kLevel, "ONE") && choices_.is(kMeanwhile, "nothing"))
       stage_.subject().catch_up(stage_.range_of(key_));
     const bool runs = !form_.watches || watch(line, unit, manner);
     if (judge_.saw_failure() || (runs && !judge_.run(line, form_, unit, manner))) return false;
   }
-  for (const Command& command : afterwards) note(command.spec());
-  return judge_.run(line, afterwards);
+  commands_ += afterwards.size();
+  return judge_.run(line, form_named("pipelined"), afterwards, {});
 }
 
 void Trial::run_rounds(const Commands& first, const Happening& happening, BlockedClients& blocked) {
@@ -284,8 +283,35 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
     cluster.run_for(random.below(1 + round * round * 200) * kMicrosecond);
     goes_on = enter(line, selected_);
   }
-  if (!goes_on && form_.blocks) judge_.give_up();
+  if (!goes_on && form_.blocks) judge_.excuse_contents(GiveUp::kBlockedInDoubt);
   if (!cluster.poll_until(over, 60 * kSecond)) throw Violation("the event does not end");
+}
+
+Verdict Trial::compare_listeners(Listeners& listeners, bool killed) {
+  if (listeners.broken()) {
+    if (!killed) throw Violation("a listener loses its connection though no node has died");
+    judge_.give_up(GiveUp::kListenerLost);
+    return Verdict::kNone;
+  }
+  const bool excused = judge_.saw_failure() || allowance().anything;
+  const std::string difference = listeners.compare(
+      {killed || meanwhile_->has(Meanwhile::kReshapes), killed, several_ranges_}, excused ? 0 : kSecond);
+  if (difference.empty()) return excused ? Verdict::kAgreed : Verdict::kJudged;
+  if (!excused) throw Violation(difference);
+  judge_.give_up(GiveUp::kListenerInDoubt);
+  return Verdict::kNone;
+}
+
+// A command counts only now, and for no more than what is known of the data that it has left.
+void Trial::record(Verdict of_contents, Verdict of_listener) {
+  uint64_t judged = 0;
+  for (const Judge::Finding& finding : judge_.findings()) {
+    const Verdict verdict = std::min(finding.verdict, of_contents);
+    choices_.set(kCommand, finding.spec->name);
+    coverage_.note(choices_, verdict, of_listener);
+    judged += verdict == Verdict::kJudged ? 1 : 0;
+  }
+  coverage_.count_trial(commands_, judged);
 }
 
 void Trial::run() {
@@ -319,12 +345,14 @@ void Trial::run() {
     if (!choices_.is(kListener, "nobody")) listeners.emplace(stage_, choices_.is(kListener, "subscriber"));
     happening = meanwhile_->prepare({stage_, key_, door_, may_lose_writes(), flushes()});
     if (!happening) {
+      judge_.give_up(GiveUp::kNoEvent);
       choices_.set(kMeanwhile, "nothing");
       meanwhile_ = &meanwhiles()[choices_.index(kMeanwhile)];
       happening.emplace();
     }
     judge_.allow(allowance());
     run_rounds(first, *happening, blocked);
+    commands_ += blocked.sent();
   }
   cluster.settle();
   happening->finish();
@@ -335,13 +363,12 @@ void Trial::run() {
     cluster.run_for(2 * kSecond);
   cluster.settle();
   cluster.audit_files();
-  if (listeners && !judge_.saw_failure() && !allowance().anything && !choices_.is(kDoor, "loading node"))
-    listeners->compare(*meanwhile_, several_ranges_);
+  const Verdict of_listener = listeners ? compare_listeners(*listeners, killed) : Verdict::kJudged;
   listeners.reset();
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
-  if (flushes() && meanwhile_->has(Meanwhile::kAddsKeys)) judge_.give_up();
-  judge_.compare_contents(selected_, killed || flushes());
+  if (flushes() && meanwhile_->has(Meanwhile::kAddsKeys)) judge_.excuse_contents(GiveUp::kFlushOfEventKeys);
+  record(judge_.compare_contents(selected_, killed || flushes()), of_listener);
   if (choices_.is(kEnding, "foreign key")) {
     stage_.connect(selected_)->require({"DEL", std::string(kStranger)});
     usual.plain->require({"DEL", std::string(kStranger)});

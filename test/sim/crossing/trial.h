@@ -4,16 +4,14 @@
 #include <vector>
 
 #include "test/sim/crossing/listeners.h"
+#include "test/sim/crossing/schedule.h"
 #include "test/sim/crossing/waiters.h"
 
 namespace cairn::sim::crossing {
 
 class Trial {
  public:
-  using Specs = std::vector<const server::CommandSpec*>;
-  // `last` is a command that the node answers by itself. It may change the connection, so it comes once, at the end of
-  // the first round.
-  Trial(Stage& stage, const Choices& choices, Specs specs, const server::CommandSpec* last, Coverage& coverage);
+  Trial(Stage& stage, const TrialPlan& plan, Coverage& coverage);
 
   void run();  // requires: the subject is at rest. So it is afterwards
   const Choices& choices() const { return choices_; }
@@ -34,7 +32,8 @@ class Trial {
   bool watch(Line& line, const Commands& unit, const Manner& manner);
   bool run_round(Line& line, Commands commands, bool first);
   void run_rounds(const Commands& first, const Happening& happening, BlockedClients& blocked);
-  void note(const server::CommandSpec& spec);
+  Verdict compare_listeners(Listeners& listeners, bool killed);
+  void record(Verdict of_contents, Verdict of_listener);
 
   Stage& stage_;
   Choices choices_;

@@ -8,12 +8,12 @@ void BlockedClients::add(const server::CommandSpec& spec, const std::string& key
   judge_.run(feeder, preparation);
   const Command command = stage_.commands().waiter(spec, key);
   line.subject->send({command.words()});
+  ++sent_;
   stage_.subject().run_for(10 * kMillisecond);
   if (line.subject->has_reply()) {  // its arguments are wrong, or it is refused
     const Reply got = line.subject->receive();
-    if (!judge_.is_refused({command}, got, false))
-      judge_.compare(command, got, line.plain->ask(command.words()), false);
-    return;
+    if (judge_.is_refused(line, {command}, got, false)) return judge_.find(command, Verdict::kRefused);
+    return judge_.compare(command, got, line.plain->ask(command.words()), false);
   }
   line.plain->send({command.words()});
   stage_.plain().run_for(kMillisecond);
@@ -23,7 +23,6 @@ void BlockedClients::add(const server::CommandSpec& spec, const std::string& key
 bool BlockedClients::feed(Line& feeder, bool no_ok) {
   bool goes_on = true;
   for (Waiter& waiter : std::exchange(waiters_, {})) goes_on = goes_on && feed(waiter, feeder, no_ok);
-  if (!goes_on) judge_.give_up();
   return goes_on;
 }
 
@@ -47,7 +46,14 @@ bool BlockedClients::feed(Waiter& waiter, Line& feeder, bool no_ok) {
   if (judge_.is_failure({waiter.command}, got)) return false;
   const Reply plain = waiter.line.plain->receive();
   // A consumer whose stream was flushed meanwhile gets one of two errors.
-  if (!got.error() || !plain.error()) judge_.compare(waiter.command, got, plain, true);
+  const auto lost_stream = [](const Reply& reply) {
+    return reply.error() && (reply.text.starts_with("NOGROUP") || reply.text.starts_with("UNBLOCKED the stream key"));
+  };
+  if (lost_stream(got) && lost_stream(plain) && got.text != plain.text) {
+    judge_.give_up(GiveUp::kLostStream);
+  } else {
+    judge_.compare(waiter.command, got, plain, true);
+  }
   return true;
 }
 

@@ -15,6 +15,7 @@ class BlockedClients {
   void add(const server::CommandSpec& spec, const std::string& key, Line& feeder, Line line);
   // Gives each one an element, and compares their replies. False as in Judge.
   bool feed(Line& feeder, bool no_ok);
+  uint64_t sent() const { return sent_; }
 
  private:
   struct Waiter {
@@ -27,6 +28,7 @@ class BlockedClients {
   Stage& stage_;
   Judge& judge_;
   std::vector<Waiter> waiters_;
+  uint64_t sent_ = 0;  // blocking commands
 };
 
 }  // namespace cairn::sim::crossing
