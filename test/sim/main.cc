@@ -12,6 +12,7 @@
 
 #include "base/plant.h"
 #include "test/sim/crossing/crossing.h"
+#include "test/sim/directed/directed.h"
 #include "test/sim/life.h"
 #include "test/sim/plants.h"
 
@@ -32,8 +33,8 @@ struct Arguments {
 int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
-               "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing] [--pairs] "
-               "[--trace-hash] "
+               "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
+               "|directed] [--pairs] [--trace-hash] "
                "[--verbose]%s\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "");
   return 2;
@@ -123,8 +124,9 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
       continue;
     }
     setrlimit(RLIMIT_CPU, &kSecondsOfLife);
-    const sim::LifeReport report =
-        plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing) : sim::run_life(seed, a.life);
+    const sim::LifeReport report = plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing)
+                                   : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
+                                                               : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);
     if (a.trace_hash) {
       std::fprintf(out, "hash seed=%llu hash=%016llx\n", static_cast<unsigned long long>(seed),
@@ -150,6 +152,8 @@ int main(int argc, char** argv) {
   if (!parse(argc, argv, a)) return usage(argv[0]);
   if (a.plant == "list") {
     for (std::string_view name : sim::plants()) std::printf("%.*s\n", static_cast<int>(name.size()), name.data());
+    for (std::string_view name : sim::rare_plants())
+      std::printf("%.*s (no seeds)\n", static_cast<int>(name.size()), name.data());
     return 0;
   }
   if (!a.plant.empty() && !sim::set_plant(a.plant)) {

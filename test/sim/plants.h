@@ -88,12 +88,15 @@ inline std::vector<std::string_view> plants() {
           "segment-outlives-cut",
           "cut-not-confirmed",
           "late-checkpoint",
-          "users-without-lease"};
+          "users-without-lease",
+          "follower-read-after-split",
+          "clear-drops-intent",
+          "built-before-published"};
 }
 // Planted as well, but not found within the seeds of a test run. commit-old-term and readindex-without-round were found
 // once each in 150 seeds; a torn batch is longer than one block, which few are here; and while members come one at a
 // time the majorities of a joint configuration overlap by themselves. No checker looks at the order within a pipeline,
-// which reroute-without-drain breaks. The last eight need orders of events that these lives hardly have.
+// which reroute-without-drain breaks. The last six need orders of events that these lives hardly have.
 inline std::vector<std::string_view> rare_plants() {
   return {"commit-old-term",
           "joint-one-majority",
@@ -105,9 +108,7 @@ inline std::vector<std::string_view> rare_plants() {
           "actor-reused",
           "flush-takes-other-database",
           "write-passes-read",
-          "start-collects-live-table",
-          "clear-drops-intent",
-          "built-before-published"};
+          "start-collects-live-table"};
 }
 inline bool set_plant(std::string_view name) {
   for (const auto& list : {plants(), rare_plants()}) {
@@ -123,6 +124,7 @@ inline bool set_plant(std::string_view name) {
 #else
 inline constexpr bool kHasPlants = false;
 inline std::vector<std::string_view> plants() { return {}; }
+inline std::vector<std::string_view> rare_plants() { return {}; }
 inline bool set_plant(std::string_view) { return false; }
 #endif
 

@@ -11,6 +11,20 @@
 
 namespace cairn::sim::crossing {
 
+server::NodeOptions Cluster::quiet_options() {
+  server::NodeOptions options;
+  options.data_dir = "data";
+  options.ranges = 2;
+  options.balance = false;
+  options.scrub_interval = 0;
+  options.reserve_bytes = 0;
+  options.log.first_segment_bytes = 64 << 10;
+  options.log.segment_bytes = 1 << 20;
+  options.link.heartbeat = 50 * kMillisecond;  // fewer heartbeats take less time to simulate
+  options.link.short_promise = 150 * kMillisecond;
+  return options;
+}
+
 Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::vector<std::string>& zones, bool verbose)
     : world_(seed) {
   world_.verbose = verbose;

@@ -27,6 +27,8 @@ class Cluster {
     virtual void machine_gone(SimMachine& machine) = 0;
   };
 
+  // The keyspace `default` has two ranges, and nothing moves or is scrubbed unless the test asks for it.
+  static server::NodeOptions quiet_options();
   // Starts a node for each zone.
   Cluster(uint64_t seed, const server::NodeOptions& options, const std::vector<std::string>& zones, bool verbose);
   ~Cluster();

@@ -11,22 +11,8 @@ namespace {
 constexpr uint32_t kOwnNumber = 20;
 constexpr std::string_view kOwnPrefix = "r:";
 
-server::NodeOptions quiet_options() {
-  server::NodeOptions options;
-  options.data_dir = "data";
-  options.ranges = 2;
-  options.balance = false;
-  options.scrub_interval = 0;
-  options.reserve_bytes = 0;
-  options.log.first_segment_bytes = 64 << 10;
-  options.log.segment_bytes = 1 << 20;
-  options.link.heartbeat = 50 * kMillisecond;  // fewer heartbeats take less time to simulate
-  options.link.short_promise = 150 * kMillisecond;
-  return options;
-}
-
 server::NodeOptions plain_options() {
-  server::NodeOptions options = quiet_options();
+  server::NodeOptions options = Cluster::quiet_options();
   options.whole = true;
   options.replication_factor = 1;
   options.replica.work_here_max = server::WorkBudget::kBackground / 1024;
@@ -50,7 +36,7 @@ CommandDraw::Setting Stage::setting() const {
 }
 
 server::NodeOptions Stage::subject_options() {
-  server::NodeOptions options = quiet_options();
+  server::NodeOptions options = Cluster::quiet_options();
   options.whole = whole();
   options.asks_for_users = restricted();
   options.store.block_bytes = 512;

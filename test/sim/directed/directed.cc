@@ -1,0 +1,217 @@
+#include "test/sim/directed/directed.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "server/cluster/router/range_router.h"
+#include "server/replica/evaluation/intents.h"
+#include "server/replica/replica.h"
+#include "sharding/slot.h"
+#include "test/sim/crossing/connection.h"
+
+namespace cairn::sim::directed {
+namespace {
+using crossing::Cluster;
+using crossing::Connection;
+using crossing::Reply;
+using crossing::Violation;
+using crossing::Words;
+
+// A scenario that has missed its situation has tested nothing, so it fails.
+void require_situation(bool reached, std::string_view situation) {
+  if (!reached) throw Violation(fmt::format("the scenario has missed its situation: {}", situation));
+}
+
+// Group 0 and the two ranges of `default` have three different leaders, and a fourth node leads nothing.
+class SpreadCluster {
+ public:
+  struct Range {
+    RangeId id;
+    SimMachine* leader = nullptr;
+    std::string key;  // It lies in the range, and not in its first slot.
+  };
+
+  explicit SpreadCluster(Cluster& cluster) : cluster(cluster) {
+    cluster.settle();
+    system_leader = take(cluster.leader_of(server::kSystemRange));
+    low = spread("b");
+    high = spread("a");
+    require_situation(low.id != high.id && cluster.leader_of(server::kSystemRange) == system_leader,
+                      "three ranges have three leaders");
+    bystander = take_free([](SimMachine& /*machine*/) { return true; });
+  }
+
+  Cluster& cluster;
+  Range low, high;
+  SimMachine* system_leader = nullptr;
+  SimMachine* bystander = nullptr;
+
+ private:
+  SimMachine* take(SimMachine* machine) { return taken_.emplace_back(machine); }
+
+  SimMachine* take_free(const std::function<bool(SimMachine&)>& fits) {
+    const auto found = std::ranges::find_if(cluster.machines(), [&](const auto& machine) {
+      return std::ranges::count(taken_, machine.get()) == 0 && fits(*machine);
+    });
+    require_situation(found != cluster.machines().end(), "a node is free");
+    return take(found->get());
+  }
+
+  Range spread(const std::string& key) {
+    const RangeId id = cluster.directory().range_map().find({KeyspaceId{}, sharding::key_slot(key)}, key);
+    SimMachine* leader = take_free([&](SimMachine& machine) { return cluster.replica(machine, id) != nullptr; });
+    if (cluster.leader_of(id) != leader) {
+      cluster.have_granted(
+          {.kind = server::Request::Kind::kTransfer, .range = id, .node = leader->node()->identity().node});
+    }
+    require_situation(cluster.poll_until([&] { return cluster.leader_of(id) == leader; }, Cluster::kPatience),
+                      "a range has the chosen leader");
+    return {id, leader, key};
+  }
+
+  std::vector<SimMachine*> taken_;
+};
+
+// The machine stands still until `done` holds. What is sent to it meanwhile waits in order.
+bool pause_until(Cluster& cluster, SimMachine& machine, const Cluster::Condition& done) {
+  return cluster.poll_until(
+      [&] {
+        machine.pause(20 * kMillisecond);
+        return done();
+      },
+      Cluster::kPatience);
+}
+
+// A follower takes a read, and learns the leader's index only when the key has gone to a new range. Its replica of the
+// old range no longer has the key then, so it must pass the read on.
+void read_on_follower_behind_split(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  const SpreadCluster::Range& range = nodes.low;
+  SimMachine& follower = cluster.replica(*nodes.bystander, range.id) != nullptr ? *nodes.bystander : *nodes.high.leader;
+  Connection(cluster, *range.leader).require({"SET", range.key, "kept"});
+  cluster.settle();
+  Connection reader(cluster, follower);
+  reader.require({"READONLY"});
+  const server::FollowerReadMetrics& reads = follower.node()->shard(0).range_router().follower_reads().metrics();
+  reader.require({"GET", range.key});
+  require_situation(reads.served.get() == 1, "the follower serves reads");
+
+  const uint16_t slot = sharding::key_slot(range.key);
+  const server::Request split{.kind = server::Request::Kind::kSplit, .range = range.id, .slot = slot};
+  require_situation(cluster.would_grant(split), "the range may split");
+  cluster.ask(split);
+  reader.send({{"GET", range.key}});
+  const auto has_split = [&] { return !cluster.replica(*range.leader, range.id)->shape().holds(slot, range.key); };
+  require_situation(pause_until(cluster, follower, has_split), "the leader splits while the follower stands still");
+
+  if (const Reply got = reader.receive(); got.text != "kept")
+    throw Violation(fmt::format("behind a split a follower answers GET of a key that exists with {}", to_text(got)));
+  require_situation(reads.passed_on.get() == 1, "the follower takes the read, and passes it on");
+}
+
+// FLUSHALL comes when a transaction has its intent in one range, and its anchor has not decided. Each range is emptied
+// at its own moment, but wholly before or after the transaction: a counter is left only if it has begun anew.
+void flush_between_intent_and_decision(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  const std::array ranges{nodes.low, nodes.high};
+  Connection writer(cluster, *nodes.bystander), flusher(cluster, *nodes.system_leader);
+  for (const auto& range : ranges) flusher.require({"SET", range.key, "10"});
+  const std::vector<Words> transaction{{"MULTI"}, {"INCR", nodes.low.key}, {"INCR", nodes.high.key}, {"EXEC"}};
+  const auto count_records = [&](bool decisions) {
+    return std::ranges::count_if(ranges, [&](const SpreadCluster::Range& range) {
+      const server::Intents* intents = cluster.replica(*range.leader, range.id)->applier().intents();
+      return intents != nullptr && std::ranges::any_of(intents->records(), [&](const auto& record) {
+               return record.second.decides == decisions;
+             });
+    });
+  };
+  writer.send(transaction);
+  require_situation(cluster.run_until([&] { return count_records(false) == 1; }, kSecond), "a range has an intent");
+
+  const Instant until = cluster.world().now() + 50 * kMillisecond;
+  flusher.send({{"FLUSHALL"}});
+  pause_until(cluster, *nodes.bystander, [&] { return cluster.world().now() >= until; });
+  require_situation(count_records(true) == 0 && !writer.has_all_replies(), "the anchor has not decided");
+
+  Reply counted;
+  for (size_t i = 0; i < transaction.size(); ++i) counted = writer.receive();
+  if (const Reply flushed = flusher.receive(); flushed.text != "OK" || counted.items.size() != ranges.size())
+    throw Violation(fmt::format("FLUSHALL gets {}, and EXEC beside it {}", to_text(flushed), to_text(counted)));
+  for (size_t i = 0; i < ranges.size(); ++i) {
+    const Reply left = flusher.require({"GET", ranges.at(i).key});
+    if (counted.items[i].number == 1 ? left.text == "1" : counted.items[i].number == 11 && left.nil()) continue;
+    throw Violation(fmt::format("a counter of 10 is {} after FLUSHALL and an INCR that has answered {}", to_text(left),
+                                to_text(counted.items[i])));
+  }
+}
+
+bool is_indexing(Connection& connection, const std::string& index) {
+  const std::vector<Reply> info = connection.require({"FT.INFO", index}).items;
+  const auto name = std::ranges::find(info, "indexing", &Reply::text);
+  if (info.end() - name < 2) throw Violation("FT.INFO does not say whether the index is built");
+  return std::next(name)->number != 0;
+}
+
+// The backfill of a global index passes hashes whose terms cannot be published, because their leader hardly reaches the
+// range of some terms. Queries go by terms as soon as the index counts as built, so it must not count as built yet.
+void query_while_terms_are_unpublished(SpreadCluster& nodes) {
+  constexpr int kHashes = 8;  // Some of their terms lie in each range.
+  Cluster& cluster = nodes.cluster;
+  Connection client(cluster, *nodes.system_leader);
+  const auto key_of = [&](int i) { return fmt::format("{{{}}}{}", nodes.low.key, i); };
+  for (int i = 0; i < kHashes; ++i) client.require({"HSET", key_of(i), "name", fmt::format("term{}", i)});
+  const auto find_all = [&] {
+    for (int i = 0; i < kHashes; ++i) {
+      const Reply hits = client.require({"FT.SEARCH", "names", fmt::format("@name:{{term{}}}", i), "NOCONTENT"});
+      if (hits.items.size() != 2 || hits.items.back().text != key_of(i))
+        throw Violation(fmt::format("a query for the term of {} answers {}", key_of(i), to_text(hits)));
+    }
+  };
+  // The network delays no frame by more than 5 s. Both nodes go on seeing each other, so nothing takes another way.
+  cluster.network().slow(nodes.low.leader->address(), nodes.high.leader->address(), 1'000'000 * kSecond, true);
+  client.require({"FT.CREATE", "names", "SCOPE", "GLOBAL", "SCHEMA", "name", "TAG"});
+  for (int look = 0; look < 10; ++look, cluster.run_for(100 * kMillisecond)) find_all();
+  require_situation(is_indexing(client, "names"), "the backfill waits for its terms");
+
+  cluster.network().heal_all();
+  for (int looks = 0; is_indexing(client, "names"); cluster.run_for(100 * kMillisecond)) {
+    if (++looks == 300) throw Violation("the index is not built after the network has healed");
+  }
+  find_all();
+}
+
+struct DirectedScenario {
+  std::string_view name;
+  void (*play)(SpreadCluster& nodes);
+};
+// test/sim/zoo.txt names the scenarios by their seeds, so a new one goes to the end.
+constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
+    {"a follower's read behind a split", &read_on_follower_behind_split},
+    {"a flush between intent and decision", &flush_between_intent_and_decision},
+    {"a query while terms are unpublished", &query_while_terms_are_unpublished},
+});
+}  // namespace
+
+LifeReport run_life(uint64_t seed, bool verbose) {
+  const DirectedScenario& scenario = kDirectedScenarios.at((seed - 1) % kDirectedScenarios.size());
+  LifeReport report;
+  report.seed = seed;
+  Cluster cluster(seed, Cluster::quiet_options(), {"", "", "", ""}, verbose);
+  try {
+    SpreadCluster nodes(cluster);
+    scenario.play(nodes);
+    cluster.settle();
+    cluster.audit_rows();
+  } catch (const Violation& violation) {
+    report.violations = {violation.what(), std::string(scenario.name)};
+  }
+  ++report.faults[fmt::format("({})", scenario.name)];
+  report.trace_hash = cluster.world().hash();
+  report.simulated = cluster.world().now();
+  report.events = cluster.world().events();
+  return report;
+}
+
+}  // namespace cairn::sim::directed
