@@ -33,7 +33,7 @@ class SpreadCluster {
     std::string key;  // It lies in the range, and not in its first slot.
   };
 
-  explicit SpreadCluster(Cluster& cluster) : cluster(cluster) {
+  explicit SpreadCluster(Cluster& started) : cluster(started) {
     cluster.settle();
     system_leader = take(cluster.leader_of(server::kSystemRange));
     low = spread("b");
