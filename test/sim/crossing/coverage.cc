@@ -14,7 +14,7 @@
 namespace cairn::sim::crossing {
 namespace {
 constexpr auto kVerdictNames =
-    std::to_array<std::string_view>({"missing", "only answered", "only refused", "only agreed", "judged"});
+    std::to_array<std::string_view>({"missing", "only refused", "only answered", "only agreed", "judged"});
 
 std::string_view sentence_of(GiveUp reason) {
   switch (reason) {

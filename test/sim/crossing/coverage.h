@@ -12,8 +12,8 @@ namespace cairn::sim::crossing {
 // What is known of a command, of the data or of a listener when a trial is over. A later value says more.
 enum class Verdict : uint8_t {
   kNone,
-  kAnswered,  // The command got one reply, and the plain node has nothing to compare it with.
   kRefused,   // The command was refused as the documents say.
+  kAnswered,  // The command got one reply, and the plain node has nothing to compare it with.
   kAgreed,    // The subject agreed with the plain node, but a difference would have been excused.
   kJudged,    // The subject agreed with the plain node, and a difference would have been a violation.
 };

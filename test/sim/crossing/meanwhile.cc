@@ -12,8 +12,8 @@ std::optional<Happening> nothing_at_all(const Scene& /*scene*/) { return Happeni
 // Events that few places allow, or that often leave a command without a verdict, have more weight.
 constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"nothing", &nothing_at_all, 0, 2},
-    {"split", &split_range, Meanwhile::kReshapes, 3},
-    {"merge", &merge_ranges, Meanwhile::kReshapes, 3},
+    {"split", &split_range, Meanwhile::kReshapes, 5},
+    {"merge", &merge_ranges, Meanwhile::kReshapes, 5},
     {"move", &move_replica, Meanwhile::kReshapes},
     {"transfer", &transfer_leadership, Meanwhile::kReshapes, 2},
     {"flush", &flush_memtables},

@@ -10,6 +10,7 @@ namespace {
 // The schedule begins anew after so many seeds, so that a high seed need not plan all lives before it.
 constexpr uint64_t kSeedsOfSchedule = 500;
 constexpr int64_t kOneMeeting = 1024;  // in the unit of arrears
+constexpr int64_t kFirstMeetingBonus = kOneMeeting;
 
 void shuffle_specs(Specs& specs, Random& random) {
   for (size_t i = specs.size(); i > 1; --i) std::swap(specs[i - 1], specs[random.below(i)]);
@@ -65,7 +66,7 @@ LifePlan Schedule::plan(uint64_t seed) {
   const uint64_t first = seed == 0 ? 0 : seed - (seed - 1) % kSeedsOfSchedule;
   if (next_seed_ <= first || next_seed_ > seed) {
     next_seed_ = first;
-    arrears_.assign(space_.values() * space_.values(), 0);
+    accounts_.assign(space_.values() * space_.values(), {});
   }
   while (next_seed_ != seed) plan_next();
   return plan_next();
@@ -98,8 +99,8 @@ LifePlan Schedule::plan_next() {
 void Schedule::choose(Choices& choices, Dimension dimension, const std::vector<Partner>& partners, Random& random) {
   const std::vector<Value>& values = space_.axis(dimension).values;
   const std::vector<size_t> fitting = choices.fitting(dimension);
-  const auto arrears = [&](const Partner& partner, size_t value) -> int64_t& {
-    return arrears_[space_.pair(partner.dimension, partner.value, dimension, value)];
+  const auto account = [&](const Partner& partner, size_t value) -> Account& {
+    return accounts_[space_.pair(partner.dimension, partner.value, dimension, value)];
   };
   int64_t weights = 0, most = -1;
   for (const size_t value : fitting) weights += values[value].weight;
@@ -108,7 +109,9 @@ void Schedule::choose(Choices& choices, Dimension dimension, const std::vector<P
     const auto offset = 2 * kOneMeeting + static_cast<int64_t>(random.below(kOneMeeting / 4));
     int64_t urgency = 0;
     for (const Partner& partner : partners) {
-      const int64_t owed = arrears(partner, value) += kOneMeeting * values[value].weight / weights;
+      Account& pair = account(partner, value);
+      pair.arrears += kOneMeeting * values[value].weight / weights;
+      const int64_t owed = pair.arrears + (pair.planned ? 0 : kFirstMeetingBonus);
       const int64_t base = std::clamp<int64_t>(owed + offset, 0, 16 * kOneMeeting);
       urgency += base * base * base * base;
     }
@@ -118,7 +121,10 @@ void Schedule::choose(Choices& choices, Dimension dimension, const std::vector<P
   // The rounded shares add up to a little less than one meeting.
   int64_t earned = 0;
   for (const size_t value : fitting) earned += kOneMeeting * values[value].weight / weights;
-  for (const Partner& partner : partners) arrears(partner, choices.index(dimension)) -= earned;
+  for (const Partner& partner : partners) {
+    Account& pair = account(partner, choices.index(dimension));
+    pair = {pair.arrears - earned, true};
+  }
 }
 
 }  // namespace cairn::sim::crossing

@@ -39,12 +39,16 @@ class Schedule {
     Dimension dimension;
     size_t value;
   };
+  struct Account {
+    int64_t arrears = 0;  // how much more often the pair should have been planned
+    bool planned = false;
+  };
   LifePlan plan_next();
   void choose(Choices& choices, Dimension dimension, const std::vector<Partner>& partners, Random& random);
 
   const Space& space_;
   uint64_t next_seed_ = 0;
-  std::vector<int64_t> arrears_;  // by Space::pair(): how much more often the pair should have been planned
+  std::vector<Account> accounts_;  // by Space::pair()
 };
 
 }  // namespace cairn::sim::crossing

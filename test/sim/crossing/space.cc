@@ -37,7 +37,12 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kUser] = {"user", {{"default", 2}, {"restricted"}}};
   axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
   axes[kLevel] = {"level", values_of(server::kConsistencyNames)};
-  for (Value& level : axes[kLevel].values) level.weight = level.name == "DEFAULT" || level.name == "LOCAL" ? 3 : 1;
+  // Few lives allow TWO, THREE and LOCAL.
+  for (Value& level : axes[kLevel].values) {
+    if (level.name == "TWO" || level.name == "THREE") level.weight = 2;
+    if (level.name == "DEFAULT") level.weight = 3;
+    if (level.name == "LOCAL") level.weight = 4;
+  }
   axes[kForm] = {"form", values_of(forms())};
   axes[kDoor] = {"door", {{"leader", 2}, {"another node", 3}, {"loading node"}, {"cluster client"}, {"READONLY"}}};
   axes[kListener] = {"listener", {{"nobody"}, {"subscriber"}, {"tracking"}}};
