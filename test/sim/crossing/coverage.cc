@@ -23,7 +23,7 @@ std::string_view sentence_of(GiveUp reason) {
     case GiveUp::kFailure: return "an allowed failure ended the trial early";
     case GiveUp::kPartsRefused: return "the refusal of a command with parts ended the trial early";
     case GiveUp::kLostWatch: return "EXEC answered nil where a watch may be lost";
-    case GiveUp::kUnitRefused: return "a transaction or script was refused as a whole";
+    case GiveUp::kUnitRefused: return "a transaction or script was refused for another command or key";
     case GiveUp::kUnitFailed: return "a transaction or script failed on both clusters";
     case GiveUp::kStaleRead: return "a read differed at the level ONE";
     case GiveUp::kLostReceivers: return "a message had other receivers beside the death of a node";

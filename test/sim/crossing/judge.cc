@@ -183,14 +183,8 @@ bool Judge::judge_unit_without_replies(Line& line, const Form& form, const Comma
     return std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_refused(line, commands, reply, true); });
   };
   if (is_refusal_of(unit)) {
-    // The refusal says nothing about the commands that were only in bad company.
-    size_t refused = 0;
-    for (const Command& command : unit) {
-      if (!is_refusal_of({command})) continue;
-      find(command, Verdict::kRefused);
-      ++refused;
-    }
-    if (refused < unit.size()) give_up(GiveUp::kUnitRefused);
+    for (const Command& command : unit)
+      is_refusal_of({command}) ? find(command, Verdict::kRefused) : bystanders_.push_back(command);
     return true;
   }
   const Reply& last = got.sent.back();

@@ -4,6 +4,8 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "test/sim/crossing/coverage.h"
 #include "test/sim/crossing/forms.h"
@@ -54,6 +56,8 @@ class Judge {
   void give_up(GiveUp reason) { coverage_.count(reason); }
   void excuse_contents(GiveUp reason) { unsure_ = unsure_.value_or(reason); }
 
+  // Of a unit that was refused as a whole, the commands that were not the cause.
+  Commands take_bystanders() { return std::exchange(bystanders_, {}); }
   bool saw_failure() const { return failed_; }
   const std::vector<Finding>& findings() const { return findings_; }
   // Requires: the subject is at rest. Afterwards both clusters hold the same.
@@ -81,6 +85,7 @@ class Judge {
   Coverage& coverage_;
   Allowance allowance_;
   std::vector<Finding> findings_;
+  Commands bystanders_;
   std::set<std::string> used_;
   size_t copies_ = 0;  // of the unit that was answered last
   bool failed_ = false;

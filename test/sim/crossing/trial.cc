@@ -232,6 +232,15 @@ bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   return false;
 }
 
+bool Trial::run_unit(Line& line, const Commands& unit) {
+  commands_ += unit.size();
+  const Manner manner = manner_for(unit);
+  if (choices_.is(kLevel, "ONE") && choices_.is(kMeanwhile, "nothing"))
+    stage_.subject().catch_up(stage_.range_of(key_));
+  const bool runs = !form_.watches || watch(line, unit, manner);
+  return !judge_.saw_failure() && (!runs || judge_.run(line, form_, unit, manner));
+}
+
 bool Trial::run_round(Line& line, Commands commands, bool first) {
   Commands afterwards;
   if (first && last_ != nullptr) {
@@ -239,14 +248,13 @@ bool Trial::run_round(Line& line, Commands commands, bool first) {
     (form_.unit == Form::Unit::kAtomic && stays_outside(last) ? afterwards : commands).push_back(last);
   }
   for (auto next = commands.begin(); next != commands.end();) {
-    const Commands unit(next, form_.unit == Form::Unit::kCommand ? next + 1 : commands.end());
+    Commands unit(next, form_.unit == Form::Unit::kCommand ? next + 1 : commands.end());
     next += std::ssize(unit);
-    commands_ += unit.size();
-    const Manner manner = manner_for(unit);
-    if (choices_.is(kLevel, "ONE") && choices_.is(kMeanwhile, "nothing"))
-      stage_.subject().catch_up(stage_.range_of(key_));
-    const bool runs = !form_.watches || watch(line, unit, manner);
-    if (judge_.saw_failure() || (runs && !judge_.run(line, form_, unit, manner))) return false;
+    // A refusal says nothing about the commands beside its cause, so those are sent once more by themselves.
+    for (int attempt = 0; attempt < 2 && !unit.empty(); ++attempt, unit = judge_.take_bystanders()) {
+      if (!run_unit(line, unit)) return false;
+    }
+    if (!unit.empty()) judge_.give_up(GiveUp::kUnitRefused);
   }
   commands_ += afterwards.size();
   return judge_.run(line, form_named("pipelined"), afterwards, {});

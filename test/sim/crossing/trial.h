@@ -30,6 +30,7 @@ class Trial {
   std::vector<Words> greeting(uint32_t selected) const;
   bool enter(Line& line, uint32_t selected, bool loading = false);  // false: a node that restarts has not let it in
   bool watch(Line& line, const Commands& unit, const Manner& manner);
+  bool run_unit(Line& line, const Commands& unit);
   bool run_round(Line& line, Commands commands, bool first);
   void run_rounds(const Commands& first, const Happening& happening, BlockedClients& blocked);
   Verdict compare_listeners(Listeners& listeners, bool killed);
