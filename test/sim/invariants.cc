@@ -60,10 +60,10 @@ void Invariants::after_turn(SimMachine& machine) {
     if (core.role() != consensus::Role::kLeader || replica->convergent()) continue;
     if (replica->blank()) fail(fmt::format("{}: a blank replica leads range {}", machine.address(), id.value));
     if (replica->shape().generation > 1 && world_.now() < seen.since + kSecond) check_slots(machine, *replica);
-    const auto [at, fresh] = leaders_.try_emplace({id, core.term()}, machine.address());
-    if (!fresh && at->second != machine.address()) {
+    const auto [at, fresh] = leaders_.try_emplace({id, core.term()}, machine.name());
+    if (!fresh && at->second != machine.name()) {
       fail(fmt::format("range {} has two leaders in term {}: {} and {}", id.value, core.term().value, at->second,
-                       machine.address()));
+                       machine.name()));
     }
     // Two replicas that would both answer reads without asking anybody, at one true instant.
     if (!core.may_serve(machine.clock().now()) || machine.paused()) continue;

@@ -11,6 +11,7 @@
 #include "server/cluster/wire/peer_frames.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
+#include "test/sim/address_changes.h"
 #include "test/sim/checker_adapter.h"
 #include "test/sim/client.h"
 #include "test/sim/collection_workload.h"
@@ -57,6 +58,7 @@ class Life {
   }
 
   bool with_keyspaces() const { return options_.mode == "keyspaces"; }
+  bool with_addresses() const { return options_.mode == "addresses"; }
   bool with_transactions() const {
     return options_.mode == "transactions" || options_.mode == "one-slot" || options_.mode == "indexes";
   }
@@ -173,6 +175,7 @@ class Life {
     };
     machine.before_end = [this](SimMachine& m) {
       invariants_->machine_gone(m);
+      address_changes_.process_ends(m);
       if (protocol_) protocol_->process_ends(m);
       for (auto& client : clients_) client->machine_gone(m);
     };
@@ -305,17 +308,22 @@ class Life {
         machine->set_background_slowness(10);
       }
     }
-    nemesis_ = choice_
-                   ? std::make_unique<Nemesis>(world_, network_, machines_, choice_->faults, choice_->spared)
-                   : std::make_unique<Nemesis>(world_, network_, machines_, with_keyspaces() ? "mix" : options_.mode);
+    const std::string faults = with_keyspaces() || with_addresses() ? "mix" : options_.mode;
+    nemesis_ = choice_ ? std::make_unique<Nemesis>(world_, network_, machines_, choice_->faults, choice_->spared)
+                       : std::make_unique<Nemesis>(world_, network_, machines_, faults);
     Nemesis& nemesis = *nemesis_;
     nemesis.start();
+    if (with_addresses()) {
+      operator_.keep_members();
+      address_changes_.start();
+    }
     if (world_.random.chance(0.85)) operator_.start(!choice_ || choice_->loses_disks);
-    const Instant end = world_.now() + world_.random.between(30, 40) * kSecond / (choice_ ? 2 : 1);
+    const Instant end = world_.now() + world_.random.between(30, 40) * kSecond / (choice_ || with_addresses() ? 2 : 1);
     run_until(end, [&] { return world_.now() >= end && history_.size() >= 1000 && nemesis.faults() >= 20; });
     nemesis.stop();
     operator_.stop();
     keyspaces_.stop();
+    address_changes_.stop();
     if (protocol_) protocol_->stop();
     for (const auto& [kind, count] : operator_.granted()) report_.faults["(" + kind + ")"] += count;
     flusher_aims_ = false;
@@ -356,10 +364,11 @@ class Life {
         }
         all = all && !m->paused() && m->node()->cluster_ready(nullptr);
       }
-      return all && operator_.unrest().empty();
+      return all && operator_.unrest().empty() && address_changes_.unrest().empty();
     });
     if (!ready) {
       std::string text = "not ready 60 s after healing: " + operator_.unrest() + ";";
+      if (with_addresses()) text += " " + address_changes_.unrest() + ";";
       for (auto& m : machines_) {
         if (m->retired) continue;
         std::string why = "ready";
@@ -474,6 +483,8 @@ class Life {
     for (const std::string& problem : collections_.problems()) violation(problem);
     for (const std::string& problem : scripts_.problems()) violation(problem);
     for (const std::string& problem : keyspaces_.problems()) violation(problem);
+    for (const std::string& problem : address_changes_.problems()) violation(problem);
+    for (const auto& [kind, count] : address_changes_.counts()) report_.faults[kind] += count;
     bool undecided = false;
     for (const std::string& problem : check_history(history_, &undecided)) violation(problem);
     if (undecided) ++report_.faults["(history undecided)"];
@@ -525,6 +536,7 @@ class Life {
   KeyspaceWorkload keyspaces_{world_, machines_, history_};
   Operator operator_{world_, machines_,
                      [this](const std::string& address) -> SimMachine& { return add_joiner(address); }};
+  AddressChanges address_changes_{world_, network_, machines_};
   std::optional<ProtocolChoice> choice_;
   std::unique_ptr<ProtocolWorkload> protocol_;  // null: the history is linearizable
   server::NodeOptions node_options_;            // of those that join later

@@ -11,7 +11,8 @@
 namespace cairn::sim {
 
 struct LifeOptions {
-  // mix, or one of: network, process, clock, disk, power; keyspaces: mix with keyspaces; or one of protocol_choice.h
+  // mix, or one of: network, process, clock, disk, power; keyspaces: mix with keyspaces; addresses: mix with
+  // nodes that get other addresses; or one of protocol_choice.h
   std::string mode = "mix";
   bool verbose = false;
 };

@@ -34,7 +34,7 @@ int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
-               "|directed] [--pairs] [--trace-hash] "
+               "|addresses|directed] [--pairs] [--trace-hash] "
                "[--verbose]%s\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "");
   return 2;

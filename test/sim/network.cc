@@ -20,6 +20,12 @@ bool tolerates_loss(std::string_view frame) {
 }
 }  // namespace
 
+void SimTransport::set_address(NodeId node, const std::string& address) {
+  const std::string before = std::exchange(addresses_[node], address);
+  if (process_->alive && !before.empty() && !address.empty() && before != address)
+    network_.hang_up(*this, node, before);
+}
+
 void SimTransport::send(NodeId to, Channel channel, std::string frame) {
   if (process_->alive) network_.send(*this, to, channel, std::move(frame));
 }
@@ -34,7 +40,10 @@ void SimTransport::call(const std::string& address, std::string request, CallDon
   };
   const auto host = network_.hosts_.find(address);
   if (host == network_.hosts_.end() || !network_.reaches(address_, address)) {
-    network_.world_.after(kReconnect, [answer] { answer(Error{ErrorCode::kUnavailable, "no answer"}); });
+    const bool silent = host == network_.hosts_.end() && network_.silent_.contains(address);
+    network_.world_.after(silent ? 2 * kSecond : kReconnect, [answer] {
+      answer(Error{ErrorCode::kUnavailable, "no answer"});
+    });
     return;
   }
   Network& network = network_;
@@ -74,6 +83,17 @@ void Network::reset(const std::string& a, const std::string& b) {
     if ((key.from == a && key.to == b) || (key.from == b && key.to == a)) broken.push_back(key);
   }
   for (const Key& key : broken) break_connection(key, false);
+}
+
+// The connections of one loop to the former address of a node end.
+void Network::hang_up(const SimTransport& from, NodeId to, const std::string& address) {
+  const auto host = hosts_.find(from.address_);
+  if (host == hosts_.end()) return;
+  for (auto& [key, connection] : connections_) {
+    if (key.from != from.address_ || key.to != address || transport(host->second, key.channel) != &from) continue;
+    connection.to_node = to;
+    break_connection(key, false);
+  }
 }
 
 Duration Network::delay(const std::string& from, const std::string& to, bool link) {
@@ -118,6 +138,7 @@ void Network::send(SimTransport& from, NodeId to, Channel channel, std::string f
   connection.from_node = from.self_.node;
   const auto host = hosts_.find(key.to);
   if (host == hosts_.end()) {
+    if (channel == Channel::kLink && silent_.contains(key.to)) return;
     // Refused: reported, at most once per pause.
     if (connection.stuck_since == 0) {
       connection.stuck_since = world_.now();

@@ -39,7 +39,7 @@ class SimTransport final : public server::Transport {
     cluster_ = cluster;
     self_ = self;
   }
-  void set_address(NodeId node, const std::string& address) override { addresses_[node] = address; }
+  void set_address(NodeId node, const std::string& address) override;
   void send(NodeId to, Channel channel, std::string frame) override;
   void flush() override {}
   uint64_t queued_bytes(NodeId, Channel) const override { return 0; }
@@ -80,6 +80,10 @@ class Network {
   void slow(const std::string& from, const std::string& to, Duration extra, bool data_only = false) {
     (data_only ? slow_data_ : slow_)[{from, to}] = extra;
   }
+  // While no process listens at a silent address, heartbeats and calls to it are lost. Elsewhere they are refused.
+  void set_silent(const std::string& address, bool silent) {
+    silent ? void(silent_.insert(address)) : void(silent_.erase(address));
+  }
   void reset(const std::string& a, const std::string& b);  // all connections between two
   bool reaches(const std::string& from, const std::string& to) const { return cuts_.count({from, to}) == 0; }
   std::map<std::string, uint64_t> fired;  // faults that hit a message, by name
@@ -107,6 +111,7 @@ class Network {
   void send(SimTransport& from, NodeId to, Channel channel, std::string frame);
   void deliver(const Connection& connection, SimTransport* receiver, Channel channel, PeerIdentity from,
                std::string frame, Instant at);
+  void hang_up(const SimTransport& from, NodeId to, const std::string& address);
   void break_connection(const Key& key, bool refused);
   void check_stuck(const Key& key, uint64_t generation);
   bool survives_wire(const std::string& frame);
@@ -119,6 +124,7 @@ class Network {
   std::map<std::string, Host> hosts_;
   std::map<Key, Connection> connections_;
   std::set<std::pair<std::string, std::string>> cuts_;
+  std::set<std::string> silent_;
   std::map<std::pair<std::string, std::string>, Duration> slow_, slow_data_;
   uint64_t next_life_ = 1;
 };

@@ -27,7 +27,7 @@ Operator::Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machi
 void Operator::start(bool may_lose_a_disk) {
   mean_gap_ = world_.random.between(100, 1500) * kMillisecond;
   joins_left_ = static_cast<uint32_t>(world_.random.below(7 - machines_.size()));
-  loses_a_disk_ = world_.random.chance(0.3) && may_lose_a_disk;
+  loses_a_disk_ = world_.random.chance(0.3) && may_lose_a_disk && !keeps_members_;
   next();
 }
 
@@ -94,7 +94,7 @@ void Operator::act(server::Node& node) {
     ask(node, "transfer", {.kind = RequestKind::kTransfer, .range = range.id, .node = member});
   } else if (any.membership != server::Membership::kUp) {
     ask(node, "resume", {.kind = RequestKind::kResume, .node = any.id});
-  } else if (choice < 94) {
+  } else if (choice < 94 || keeps_members_) {
     ask(node, "drain", {.kind = RequestKind::kDrain, .node = any.id});
   } else {
     ask(node, "decommission", {.kind = RequestKind::kDecommission, .node = any.id});

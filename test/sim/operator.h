@@ -19,6 +19,7 @@ class Operator {
   Operator(World& world, std::vector<std::unique_ptr<SimMachine>>& machines,
            std::function<SimMachine&(const std::string& address)> add);
 
+  void keep_members() { keeps_members_ = true; }  // no node leaves or loses its disk; before start()
   void start(bool may_lose_a_disk = true);
   void stop();  // the planner only repairs from then on
   const std::map<std::string, uint64_t>& granted() const { return granted_; }
@@ -39,6 +40,7 @@ class Operator {
   Duration mean_gap_ = kSecond;
   uint32_t joins_left_ = 0;
   bool loses_a_disk_ = false;
+  bool keeps_members_ = false;
   std::map<std::string, uint64_t> granted_;
 };
 

@@ -44,6 +44,7 @@ void SimWriter::write(storage::File& file, uint64_t offset, std::string_view dat
 SimMachine::SimMachine(World& world, Network& network, std::string address, server::NodeOptions options)
     : world_(world),
       network_(network),
+      name_(address),
       address_(std::move(address)),
       options_(std::move(options)),
       clock_(world),
@@ -172,6 +173,11 @@ bool SimMachine::start() {
     life_->link->set_identity(identity.cluster, self);
     life_->link->set_events(life_->node->links());
   };
+  if (moved_) {
+    life.node->open_cluster_port = [address = options.cluster_address](const server::Directory& directory, NodeId) {
+      return directory.cluster()->cluster_ports ? address : std::string();
+    };
+  }
   network_.attach(address_, life.data.get(), life.link.get());
   const auto started = life.node->start();
   if (!started) {
@@ -204,6 +210,12 @@ void SimMachine::kill(bool power, const storage::CrashOptions& crash) {
   if (!life_) return;
   world_.trace(power ? "power" : "kill", hash64(address_));
   bury(power, crash);
+}
+
+void SimMachine::move_to(std::string address) {
+  CAIRN_ASSERT(!life_);
+  address_ = std::move(address);
+  moved_ = true;
 }
 
 void SimMachine::stop_balancing() {

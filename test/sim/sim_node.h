@@ -79,7 +79,11 @@ class SimMachine {
     if (life_) life_->loop->post(std::move(task));
   }
   server::Node* node() { return life_ ? life_->node.get() : nullptr; }
+  const std::string& name() const { return name_; }  // its first address
   const std::string& address() const { return address_; }
+  // Both change the configuration of a machine that is off.
+  void move_to(std::string address);
+  void set_join(std::vector<std::string> addresses) { options_.join = std::move(addresses); }
   SimClock& clock() { return clock_; }
   const Error& error() const { return error_; }
   storage::MemoryFileSystem& disk() { return fs_; }
@@ -114,7 +118,9 @@ class SimMachine {
 
   World& world_;
   Network& network_;
-  const std::string address_;
+  const std::string name_;
+  std::string address_;
+  bool moved_ = false;
   server::NodeOptions options_;
   SimClock clock_;
   storage::MemoryFileSystem fs_;
