@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <charconv>
 
-#include "server/cluster/duties/link_driver.h"
 #include "server/cluster/duties/planner_driver.h"
 #include "server/cluster/membership/restore.h"
 #include "server/cluster/planner/advice.h"
@@ -136,6 +135,7 @@ void Joining::announce() {
   if (!taking_part_) return;
   note_lives();
   tell_life();
+  check_addresses();
   claim_copy();
   announce_addresses();
   record_level();
@@ -250,7 +250,6 @@ void Joining::announce_addresses() {
     if (answer->status == JoinReplyFrame::Status::kAskOther) announce_to_ = answer->detail;
     if (answer->status == JoinReplyFrame::Status::kAccepted) addresses_accepted_ = true;
     learn(*answer);
-    meet(to, *answer);
   };
   env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
 }
@@ -260,47 +259,6 @@ bool Joining::hears_the_cluster() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
   return shards_.leads_system() ||
          (shards_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
-}
-
-// Members of a restored copy find each other through any that they know: they remember no addresses, and their records,
-// if they have them yet, hold void ones.
-void Joining::learn(const JoinReplyFrame& answer) {
-  if (answer.cluster != state_.identity.cluster) return;
-  bool news = false;
-  for (const auto& [id, address] : answer.peers) {
-    if (id == state_.identity.node || address.empty() || recorded(id) || !hint(id).address.empty()) continue;
-    hint(id).address = address;
-    news = true;
-  }
-  if (news) found_peers();
-}
-
-// After all addresses have changed, the member of --join may have read no rows, and then cannot tell who has called.
-// It names itself last. This node calls it there from now on, and tell_life() gives it the way back.
-void Joining::meet(const std::string& address, const JoinReplyFrame& answer) {
-  if (answer.cluster != state_.identity.cluster || answer.status != JoinReplyFrame::Status::kAskOther ||
-      answer.peers.empty() || shards_.hears_system_leader()) {
-    return;
-  }
-  const auto& [id, own] = answer.peers.back();
-  if (own != address || state_.reaches(id) || state_.given_up(id) || hint(id).address == address) return;
-  if (recorded(id)) {
-    const NodeAddresses& old = state_.directory.nodes().at(id).addresses;
-    announced_[id] = {old.peer, old};
-    announced_[id].addresses.peer = address;
-  }
-  hint(id).address = address;
-  found_peers();
-}
-
-bool Joining::recorded(NodeId node) const {
-  const auto record = state_.directory.nodes().find(node);
-  return record != state_.directory.nodes().end() && !record->second.addresses.peer.empty();
-}
-
-void Joining::found_peers() {
-  save_hints();
-  update_peers();
 }
 
 void Joining::claim_copy() {
@@ -325,52 +283,6 @@ void Joining::claim_copy() {
   planner_.write(std::move(step));
 }
 
-PeerHint& Joining::hint(NodeId node) {
-  const auto at = std::ranges::lower_bound(peers_, node, {}, &PeerHint::node);
-  if (at != peers_.end() && at->node == node) return *at;
-  PeerHint fresh;
-  fresh.node = node;
-  return *peers_.insert(at, std::move(fresh));
-}
-
-void Joining::save_hints() {
-  if (const auto saved = save_peers(*env_.fs, state_.options.data_dir, peers_); !saved) {
-    loop_.note(LogLevel::kWarn, "PEERS could not be written: " + to_string(saved.error()));  // a hint only
-  }
-}
-
-void Joining::update_peers() {
-  state_.directory.set_own_cluster(state_.identity.cluster);
-  if (!taking_part_) return;
-  const auto& records = state_.directory.nodes();
-  std::erase_if(announced_, [&](const auto& entry) {
-    const auto record = records.find(entry.first);
-    return record == records.end() || record->second.addresses.peer != entry.second.recorded;
-  });
-  std::map<NodeId, std::string> addresses;
-  for (const PeerHint& peer : peers_) addresses[peer.node] = peer.address;
-  for (const auto& [id, record] : records) {
-    if (!record.addresses.peer.empty()) addresses[id] = record.addresses.peer;
-  }
-  for (const auto& [id, change] : announced_) addresses[id] = change.addresses.peer;
-  addresses.erase(state_.identity.node);
-  std::erase_if(addresses, [](const auto& entry) { return entry.second.empty(); });
-  for (const auto& [id, record] : state_.directory.all_nodes()) {
-    const bool forgotten = state_.given_up(id) || record.membership == Membership::kLost ||
-                           (record.membership == Membership::kGone && !state_.peer(id).reachable);
-    if (forgotten && addresses.contains(id)) addresses[id].clear();
-  }
-  bool changed = false;
-  for (const auto& [id, address] : addresses) {
-    env_.data->set_address(id, address);
-    std::string& known = hint(id).address;
-    changed = changed || known != address;
-    known = address;
-  }
-  if (links_) links_->set_peers({addresses.begin(), addresses.end()});
-  if (changed) save_hints();
-}
-
 void Joining::serve(std::string_view request, Transport::CallDone done) {
   if (const auto life = LifeFrame::decode(request)) return serve_life(*life, std::move(done));
   if (const auto join = JoinFrame::decode(request)) return serve_join(*join, std::move(done));
@@ -386,6 +298,7 @@ void Joining::serve_join(const JoinFrame& frame, Transport::CallDone done) {
     return done(refusal_frame(state_.identity.cluster, removed_text(id)));
   }
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
+  if (known != nullptr) look_for(known->id, frame.addresses.peer, NamedBy::kItself);
   const std::string old = known == nullptr ? std::string() : known->addresses.peer;
   if (known == nullptr || old.empty() || known->id == state_.identity.node || old == frame.addresses.peer) {
     return answer_join(frame, std::move(done));
@@ -460,9 +373,9 @@ std::string Joining::ask_other() const {
 
 void Joining::answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back) {
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
-  // A member that has moved is reached at its new address at once: it may be needed to write the record.
+  // A member that has moved, or moved back, may be needed to write its record. So what it says counts before that.
   if (known != nullptr && known->id != state_.identity.node && frame.cluster == state_.identity.cluster &&
-      known->addresses.peer != frame.addresses.peer) {
+      (known->addresses.peer != frame.addresses.peer || announced_.contains(known->id))) {
     announced_[known->id] = {known->addresses.peer, frame.addresses};
     update_peers();
   }

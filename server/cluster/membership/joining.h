@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/result.h"
@@ -52,6 +53,7 @@ class Joining : NodePart {
 
  private:
   struct Inquiry;
+  enum class NamedBy : uint8_t { kItself, kOthers };  // who has named the address of a peer
   // Where a member says that it is, while its record has another address or none.
   struct Announced {
     std::string recorded;  // void once the record is another one
@@ -70,10 +72,6 @@ class Joining : NodePart {
   void record_level();
   void settle_copy();
   void note_unanswered(const std::string& address);
-  void learn(const JoinReplyFrame& answer);
-  void meet(const std::string& address, const JoinReplyFrame& answer);
-  bool recorded(NodeId node) const;  // there is an address of it in the system range
-  void found_peers();
   void claim_copy();  // as the leader of group 0 of a restored copy: its rows get the new cluster and addresses
   void serve_join(const JoinFrame& frame, Transport::CallDone done);
   void serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
@@ -82,6 +80,14 @@ class Joining : NodePart {
   // The answer to a node at whose address `there`, another one, has answered.
   Result<std::string> address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const;
   std::string ask_other() const;
+
+  // joining_addresses.cc
+  void learn(const JoinReplyFrame& answer);
+  void check_addresses();  // of the records, where they are not those in use
+  void look_for(NodeId node, const std::string& address, NamedBy named_by);
+  void follow(NodeId node, const std::string& address);  // the node is called there from now on
+  bool recorded(NodeId node) const;                      // there is an address of it in the system range
+  void found_peers();
   void save_hints();
   PeerHint& hint(NodeId node);
 
@@ -92,6 +98,7 @@ class Joining : NodePart {
   void decide(const Inquiry& inquiry);
   void refuse_start(const Error& why, Incarnation outlived);
   void serve_life(const LifeFrame& frame, Transport::CallDone done);
+  bool note_life(const LifeFrame& frame);
   void tell_life();
   void note_lives();
 
@@ -99,8 +106,11 @@ class Joining : NodePart {
   PlannerDriver& planner_;
   const std::unique_ptr<LinkDriver>& links_;
   const std::function<Result<void>()> adopt_identity_;
-  uint64_t life_ = 0;            // of this process
-  std::vector<PeerHint> peers_;  // as PEERS has them, by node
+  uint64_t life_ = 0;                                 // of this process
+  std::vector<PeerHint> peers_;                       // as PEERS has them, by node; their addresses are those in use
+  bool move_unsaved_ = false;                         // PEERS still has the former address of a peer
+  std::set<std::pair<NodeId, std::string>> looking_;  // peers, and where they are asked for just now
+  Instant check_addresses_at_ = 0;
   std::map<NodeId, Announced> announced_;
   Instant announce_at_ = 0;                         // not again before
   uint64_t announcements_ = 0;                      // chooses whom to tell
@@ -108,7 +118,7 @@ class Joining : NodePart {
   std::string wrong_address_;                       // what the log has said of the own address
   bool addresses_accepted_ = false;                 // a member has answered that they are recorded
   std::string announce_to_;                         // whom the last answer named; empty: none
-  std::set<NodeId> told_;                           // know this life
+  std::set<NodeId> told_;                           // know this life and its address
   Instant tell_at_ = 0;
   bool names_level_ = false, names_cluster_port_ = false;  // in requests to join
   bool names_tls_port_ = true;                             // until an older build has not understood that

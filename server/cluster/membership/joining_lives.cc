@@ -117,17 +117,27 @@ void Joining::serve_life(const LifeFrame& frame, Transport::CallDone done) {
                  fmt::format("node {} was started from an older copy of its directory: life {} after life {}. It is "
                              "refused",
                              frame.node.value, frame.incarnation.value, reply.newer.value));
-    } else if (frame.takes_part && frame.life != known.life) {
-      known.incarnation = frame.incarnation;
-      known.life = frame.life;
-      if (!recorded(frame.node)) known.address = frame.address;
-      found_peers();
+    } else if (frame.takes_part && !note_life(frame)) {
+      reply.node = {};  // so it tells its life again
     }
   }
   done(reply.encode());
 }
 
-// Every peer is told once, when it can be reached.
+// False: PEERS does not have the address of this life yet.
+bool Joining::note_life(const LifeFrame& frame) {
+  if (PeerHint& known = hint(frame.node); frame.life != known.life) {
+    known.incarnation = frame.incarnation;
+    known.life = frame.life;
+    if (known.address.empty() && !recorded(frame.node)) known.address = frame.address;
+    found_peers();
+  }
+  look_for(frame.node, frame.address, NamedBy::kItself);
+  const std::string& address = hint(frame.node).address;
+  return address.empty() || (address == frame.address && !move_unsaved_);
+}
+
+// Every peer is told until it has answered that it knows this life and its address.
 void Joining::tell_life() {
   if (loop_.now() < tell_at_) return;
   tell_at_ = loop_.now() + kTellPause;
