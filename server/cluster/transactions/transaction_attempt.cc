@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/commands/index/catalog.h"
@@ -44,8 +45,22 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, Settlement& settlement,
       owner_(std::move(owner)),
       renew_at_(loop.now() + kLockRenewal) {}
 
+GroupEvaluation& TransactionAttempt::evaluation() {
+  CAIRN_ASSERT_MSG(!lent_, "a background thread may be using the evaluation");
+  return *evaluation_;
+}
+
+// A run may add keys, but it changes no name of one that is there.
+KeyNames TransactionAttempt::asked_keys() const {
+  KeyNames names;
+  for (const RangeShare& share : shares_) {
+    for (const std::string_view key : share.keys) names.emplace(key);
+  }
+  return names;
+}
+
 void TransactionAttempt::start(const KeyNames& keys) {
-  for (const std::string& key : keys) evaluation_->want(key);
+  for (const std::string& key : keys) evaluation().want(key);
   gather();
 }
 
@@ -69,13 +84,14 @@ void TransactionAttempt::gather() {
 
 // False: the attempt has ended.
 bool TransactionAttempt::place_missed_keys() {
-  GatheredRows& rows = evaluation_->rows();
+  GatheredRows& rows = evaluation().rows();
   if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
     end(End::kFailed, kTooManyKeys);
   } else if (rows.bytes() > kFetchedBytesMax) {
     end(End::kFailed, kReadsTooMuch);
   }
-  for (Key* key : over_ ? std::vector<Key*>() : rows.take_missed()) {
+  if (over_) return false;
+  for (Key* key : rows.take_missed()) {
     if (key->share == GatheredRows::kNoShare) {
       const RangeId range = sender_.range_of(key->name);
       const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
@@ -85,8 +101,8 @@ bool TransactionAttempt::place_missed_keys() {
     }
     shares_[key->share].lacking.push_back(key);
   }
-  evaluation_->parts().resize(shares_.size());
-  return !over_;
+  evaluation().parts().resize(shares_.size());
+  return true;
 }
 
 void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec) {
@@ -126,10 +142,10 @@ void TransactionAttempt::take_rows(size_t share, const RowRequest& request, std:
     key->versions = answer->version_counter;
     key->moment = answer->moment;
   }
-  evaluation_->parts()[share].version_counter = answer->version_counter;
+  evaluation().parts()[share].version_counter = answer->version_counter;
   if (evaluations_ < kEvaluationsInMovingTime) now_ms_ = std::max(now_ms_, answer->now_ms);
-  if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation_->note_changed_watch();
-  evaluation_->rows().take(request, *answer);
+  if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation().note_changed_watch();
+  evaluation().rows().take(request, *answer);
   std::erase_if(asked.lacking, [](const Key* key) { return !key->lacks_something(); });
 }
 
@@ -138,32 +154,35 @@ void TransactionAttempt::take_rows(size_t share, const RowRequest& request, std:
 void TransactionAttempt::evaluate() {
   ++evaluations_;
   const uint64_t now_ms = now_ms_ != 0 ? now_ms_ : loop_.wall_ms();
-  const Evaluated here = script_began_ == kNever ? evaluation_->run(now_ms, &loop_) : Evaluated::kTooLong;
+  const Evaluated here = script_began_ == kNever ? evaluation().run(now_ms, &loop_) : Evaluated::kTooLong;
   if (here != Evaluated::kTooLong) return evaluated(here);
   if (plan_.is_group && plan_.runs_scripts) return end(End::kApart);
   if (shares_.empty()) return take_any_range();
   run_began_ = loop_.now();
   if (std::exchange(script_began_, std::min(script_began_, run_began_)) == kNever && plan_.runs_scripts) renew();
+  if (over_) return;
+  lent_ = true;
   const auto result = std::make_shared<Evaluated>();
   const auto run = plan_.runs_scripts ? &Loop::run_long_script : &Loop::run_long_command;
   (loop_.*run)([evaluation = evaluation_, result, now_ms] { *result = evaluation->run(now_ms, nullptr); },
                [self = shared_from_this(), result] {
                  self->run_began_ = kNever;
-                 if (!self->over_) self->evaluated(*result);
+                 self->lent_ = false;
+                 self->over_ ? self->free_rows() : self->evaluated(*result);
                });
 }
 
 // Messages and SCRIPT KILL pass through a leader. No client has this key.
 void TransactionAttempt::take_any_range() {
-  evaluation_->rows().want(plan_.id);
+  evaluation().rows().want(plan_.id);
   gather();
 }
 
 void TransactionAttempt::evaluated(Evaluated result) {
   if (result == Evaluated::kNeedsRows) return gather();
   if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
-  std::vector<GroupEvaluation::Part>& parts = evaluation_->parts();
-  const std::string& messages = evaluation_->messages();
+  std::vector<GroupEvaluation::Part>& parts = evaluation().parts();
+  const std::string& messages = evaluation().messages();
   if (parts.empty() && !messages.empty()) return take_any_range();
   const auto size = [](const GroupEvaluation::Part& part) { return part.effects.bytes().size() + part.notices.size(); };
   const auto largest = std::ranges::max_element(parts, {}, size);
@@ -209,7 +228,7 @@ void TransactionAttempt::decide() {
 
 void TransactionAttempt::send_share(size_t share, ReplyDone done) {
   const RangeShare& sent = shares_[share];
-  const GroupEvaluation::Part part = std::exchange(evaluation_->parts()[share], {});
+  const GroupEvaluation::Part part = std::exchange(evaluation().parts()[share], {});
   const bool decides = share == anchor_;
   std::string keys, other_keys;
   append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
@@ -219,7 +238,7 @@ void TransactionAttempt::send_share(size_t share, ReplyDone done) {
   const std::string body =
       Share{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}.encode();
   std::string version;
-  if (const indexing::Catalog* indexes = evaluation_->indexes()) put_varint(version, indexes->version);
+  if (const indexing::Catalog* indexes = evaluation().indexes()) put_varint(version, indexes->version);
   const std::string_view word = version;
   sender_.send(plan_.takes_room ? kShareStep : kShareDeletingStep, sent.keys.front(),
                {plan_.id, sent.token, body, Argv(&word, word.empty() ? 0 : 1)}, std::move(done));
@@ -278,9 +297,14 @@ void TransactionAttempt::end(End how, std::string_view error) {
   if (!deciding_) let_go();
   if (const Owner owner = std::exchange(owner_, {}); owner.ended)
     owner.ended(how == End::kFailed && plan_.is_group ? End::kApart : how);
-  // It may have millions of rows to free.
-  if (run_began_ == kNever && unanswered_ == 0 && evaluation_->rows().bytes() > kFreedOnLoopMax)
-    loop_.run_long_command([evaluation = evaluation_] { evaluation->rows().drop_rows(); }, [] {});
+  free_rows();
+}
+
+// It may have millions of rows to free. The evaluation does not come back from that.
+void TransactionAttempt::free_rows() {
+  if (lent_ || unanswered_ > 0 || evaluation().rows().bytes() <= kFreedOnLoopMax) return;
+  lent_ = true;
+  loop_.run_long_command([evaluation = evaluation_] { evaluation->rows().drop_rows(); }, [] {});
 }
 
 // ---- rounds of steps ----

@@ -44,7 +44,10 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void tick();
   void abandon() { owner_ = {}; }  // the node stops
 
-  GroupEvaluation& evaluation() { return *evaluation_; }
+  // Requires that no background thread has it. That holds while the owner is told of kDone. After any other end a
+  // cancelled run may go on.
+  GroupEvaluation& evaluation();
+  KeyNames asked_keys() const;                         // those that it has locked, or tried to
   const std::string& error() const { return error_; }  // a whole reply
   bool wrote() const { return deciding_; }             // or may have
 
@@ -83,12 +86,14 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void note_trouble(std::string_view reply);
   void let_go();
   void end(End how, std::string_view error = {});
+  void free_rows();
 
   const Loop& loop_;
   Settlement& settlement_;
   const StepSender sender_;
   const Plan plan_;
   std::shared_ptr<GroupEvaluation> evaluation_;
+  bool lent_ = false;  // to a background thread: only cancel() and time_passed() may bypass evaluation()
   Owner owner_;
   std::vector<RangeShare> shares_;
   size_t anchor_ = 0;

@@ -314,7 +314,7 @@ void Transactions::ended(uint64_t number, End how) {
 
 void Transactions::try_again(Group& group, End how) {
   counters_.transactions.retries.add_owned();
-  for (const auto& [prefix, key] : group.attempt->evaluation().rows().keys()) group.keys.insert(key.name);
+  group.keys.merge(group.attempt->asked_keys());
   group.attempt.reset();
   group.writes = group.writes || how == End::kWrites;
   group.collisions += how == End::kCollision ? 1 : 0;

@@ -52,6 +52,27 @@ TEST_CASE_METHOD(SeveralRanges, "a script that leaves its slot keeps the consist
   CHECK_THAT(replies(session, 2, 60 * kSecond)[0], Catch::Contains("durability"));
 }
 
+// An attempt asserts that nobody on the loop looks at an evaluation which a background thread has.
+TEST_CASE_METHOD(SeveralRanges, "a script that loses its locks begins again while its cancelled run is not over") {
+  test::HarnessNode& origin = leader_of("b");
+  test::HarnessNode& lost = leader_of("a");
+  REQUIRE(&origin != &lost);
+  const auto& retries = origin.node->shard(0).counters().transactions.retries;
+  Session& session = client(origin);
+  h.background_hangs = true;
+  send(session, {{"EVAL", "for i = 1, 4e5 do end redis.call('INCR', 'found') return redis.call('INCR', KEYS[1])", "2",
+                  "a", "b"}});
+  h.run_for(kSecond);
+  REQUIRE_FALSE(h.machine.background.idle());
+  REQUIRE(retries.get() == 0);
+  cut_off(lost);
+  REQUIRE(h.run_until([&] { return retries.get() > 0; }));
+  h.cut.clear();
+  h.background_hangs = false;
+  CHECK(replies(session, 1)[0] == ":1\r\n");
+  CHECK(last_reply(session, {{"MGET", "a", "found"}}) == "*2\r\n" + bulk("1") + bulk("1"));
+}
+
 TEST_CASE_METHOD(SeveralRanges, "the transactions of one pipeline run in their order, and each has its own reply") {
   Session& session = any_client();
   Commands commands{{"MSET", "a", "0", "b", "0"}};
