@@ -1,5 +1,9 @@
 #!/usr/bin/env python3
-"""How many durable writes of the log an acknowledged write costs: by the node's metrics, and by strace beside them."""
+"""The metrics count acknowledged writes and durable writes of the log, and strace agrees with them.
+
+How many writes share a durable write depends on the speed of the machine, so it is only printed here.
+test/unit/server/cluster/shard/group_commit_test.cc asserts it in virtual time.
+"""
 import os
 import re
 import signal
@@ -7,7 +11,7 @@ import subprocess
 
 from cluster import Cluster, Runner, expect, metrics, wait_for
 
-LIMIT = 0.1
+CLIENTS = 64
 
 
 def totals(cluster):
@@ -16,8 +20,8 @@ def totals(cluster):
 
 
 def load(cluster, requests, *extra):
-    done = subprocess.run(["redis-benchmark", "-p", str(cluster.nodes[0].client), "-t", "set", "-n", str(requests), "-c", "64", "-d", "64",
-                           "-r", "100000", "--csv", *extra], capture_output=True, text=True, timeout=120)
+    done = subprocess.run(["redis-benchmark", "-p", str(cluster.nodes[0].client), "-t", "set", "-n", str(requests), "-c", str(CLIENTS),
+                           "-d", "64", "-r", "100000", "--csv", *extra], capture_output=True, text=True, timeout=120)
     expect(done.returncode == 0, "redis-benchmark: %s" % (done.stdout + done.stderr)[-300:])
 
 
@@ -31,10 +35,13 @@ def per_write(workspace, requests):
         syncs2, acked2 = totals(cluster)
         writes = acked2 - acked
         ratios = [(b - a) / writes for a, b in zip(syncs, syncs2)]
-        print("  64 clients, %s: %d acknowledged; durable writes per acknowledged write and replica: %s" %
-              (name, writes, " ".join("%.4f" % r for r in ratios)), flush=True)
+        print("  %d clients, %s: %d acknowledged; durable writes per acknowledged write and replica: %s" %
+              (CLIENTS, name, writes, " ".join("%.4f" % r for r in ratios)), flush=True)
         expect(writes >= requests, "%d requests, but %d acknowledged by the metric" % (requests, writes))
-        expect(max(ratios) < LIMIT, "%.4f durable writes per acknowledged write, through %s" % (max(ratios), name))
+        # A client waits for two durable copies before it writes again, so one durable write cannot count twice for it.
+        least = 2 * requests // CLIENTS
+        made = sum(syncs2) - sum(syncs)
+        expect(made >= least, "%d durable writes through %s, but two copies need %d" % (made, name, least))
 
 
 def strace_agrees(workspace, requests):
