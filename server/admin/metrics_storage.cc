@@ -24,7 +24,7 @@ void add_amplification(MetricsText& page, const storage::Amplification& a) {
   page.gauge("cairn_lsm_space_amplification", "Bytes of SSTables per live byte.", a.space());
 }
 
-void add_counts(MetricsText& page, const ShardFacts& shard) {
+void write_counts(MetricsText& page, const ShardFacts& shard) {
   const auto& store = shard.store;
   page.counter("cairn_lsm_flushes_total", "Memtables flushed.", store.flushes);
   page.counter("cairn_lsm_compactions_total", "Compactions done.", store.compactions);
@@ -179,7 +179,7 @@ void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footpri
 }
 
 void add_store_metrics(MetricsText& page, const ShardFacts& shard, storage::StrategyKind strategy) {
-  add_counts(page, shard);
+  write_counts(page, shard);
   add_tree(page, shard.gauges);
   add_cache(page, shard.gauges);
   add_compactions(page, shard, strategy);

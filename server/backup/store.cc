@@ -29,7 +29,7 @@ Result<std::string> without_digest(std::string_view name, std::string bytes) {
   return bytes;
 }
 
-Result<std::vector<std::string>> read_keys(const std::string& path) {
+Result<std::vector<std::string>> read_key_file(const std::string& path) {
   std::vector<std::string> keys;
   if (path.empty()) return keys;
   CAIRN_TRY(std::string text, read_small_file(path));
@@ -63,7 +63,7 @@ Result<Store> Store::open(const config::NamedStore& named, const config::BackupS
   store.name_ = named.name;
   store.go_on_ = std::move(go_on);
   const auto unlock = [&]() -> Result<void> {
-    CAIRN_TRY(const std::vector<std::string> keys, read_keys(settings.key_file));
+    CAIRN_TRY(const std::vector<std::string> keys, read_key_file(settings.key_file));
     CAIRN_TRY(store.objects_,
               named.is_directory() ? open_directory(named.place) : open_bucket(named, settings, clock, store.go_on_));
     const Result<void> read = store.read_label(keys, writer);

@@ -22,7 +22,7 @@ struct Arguments {
   uint64_t memtable_rows = 128;
 };
 
-bool parse(int argc, char** argv, Arguments& arguments) {
+bool parse_tablet_arguments(int argc, char** argv, Arguments& arguments) {
   for (int i = 0; i < argc; ++i) {
     const std::string text = argv[i];
     const size_t equals = text.find('=');
@@ -91,7 +91,7 @@ void series(const Arguments& arguments) {
 
 int run_compaction(int argc, char** argv) {
   Arguments arguments;
-  if (!parse(argc, argv, arguments)) return kUsage;
+  if (!parse_tablet_arguments(argc, argv, arguments)) return kUsage;
   if (arguments.workload == "series" || arguments.strategy == "gorilla") {
     series(arguments);
     return 0;

@@ -26,7 +26,7 @@ struct SwitchOptions {
   std::string dir = "cairn-bench.switch";
 };
 
-bool parse(int argc, char** argv, SwitchOptions& options) {
+bool parse_switch_options(int argc, char** argv, SwitchOptions& options) {
   for (int i = 0; i < argc; ++i) {
     const std::string text = argv[i];
     const size_t equals = text.find('=');
@@ -129,7 +129,7 @@ void print_line(std::string_view from, std::string_view to, const Latencies& put
 
 int run_switch(int argc, char** argv) {
   SwitchOptions options;
-  if (!parse(argc, argv, options)) return kUsage;
+  if (!parse_switch_options(argc, argv, options)) return kUsage;
   std::filesystem::remove_all(options.dir);
   std::filesystem::create_directories(options.dir);
   constexpr Duration kGaps = 15 * kSecond;

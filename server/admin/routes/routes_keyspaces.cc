@@ -20,7 +20,7 @@ using nlohmann::json;
 // The leader of group 0 searches to the end. This search only brings the refusal of a rule early.
 constexpr Duration kFirstSearchMax = 3 * kSecond;
 
-json facts_json(std::string_view name, const KeyspaceFacts& facts) {
+json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts) {
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
   json active = json::array(), pending = json::array();
   for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
@@ -54,9 +54,9 @@ json facts_json(std::string_view name, const KeyspaceFacts& facts) {
 }
 
 AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsigned status = 200) {
-  if (name == "system") return json_reply(facts_json(name, node.system_keyspace()));
+  if (name == "system") return json_reply(keyspace_facts_json(name, node.system_keyspace()));
   const auto id = node.directory().keyspace_named(name);
-  return id ? json_reply(facts_json(name, node.keyspace(*id)), status) : no_keyspace("name").reply();
+  return id ? json_reply(keyspace_facts_json(name, node.keyspace(*id)), status) : no_keyspace("name").reply();
 }
 
 AdminReply conflict(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
@@ -330,7 +330,8 @@ json keyspaces_json(const NodeAdmin& node) {
   std::ranges::sort(ids, {}, [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); });
   json list = json::array();
   for (const KeyspaceId id : ids)
-    list.push_back(facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name, node.keyspace(id)));
+    list.push_back(
+        keyspace_facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name, node.keyspace(id)));
   return list;
 }
 
@@ -350,7 +351,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
                                 "The users' keyspaces and the system's own"}},
                    .run = [&s](const CallPointer&, const AdminDone& done) {
                      json list = keyspaces_json(*s.node);
-                     list.push_back(facts_json("system", s.node->system_keyspace()));
+                     list.push_back(keyspace_facts_json("system", s.node->system_keyspace()));
                      done(json_reply(list));
                    }});
   table.push_back({.method = "POST",

@@ -244,7 +244,7 @@ Invocation find_full(std::string_view name) {
   return {subcommand != nullptr ? spec : nullptr, subcommand, {}};
 }
 
-void answer_info(Argv names, RespWriter& reply) {
+void answer_command_info(Argv names, RespWriter& reply) {
   std::vector<Invocation> rows = names.empty() ? find_named({}) : std::vector<Invocation>();
   for (const std::string_view name : names) rows.push_back(find_full(name));
   reply.array(rows.size());
@@ -393,9 +393,9 @@ std::string odd_arguments(std::string_view container, std::string_view subcomman
 }
 
 void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply) {
-  if (subcommand.empty()) return answer_info({}, reply);
+  if (subcommand.empty()) return answer_command_info({}, reply);
   if (subcommand == "COUNT") return reply.integer(static_cast<int64_t>(command_table().size()));
-  if (subcommand == "INFO") return answer_info(argv.subspan(2), reply);
+  if (subcommand == "INFO") return answer_command_info(argv.subspan(2), reply);
   if (subcommand == "DOCS") return answer_docs(argv.subspan(2), reply);
   if (subcommand == "LIST") return answer_list(argv, reply);
   answer_getkeys(argv.subspan(2), subcommand == "GETKEYSANDFLAGS", reply);

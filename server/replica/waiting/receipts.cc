@@ -2,7 +2,7 @@
 
 namespace cairn::server {
 namespace {
-size_t memory_of(const Receipt& receipt) { return 2 * sizeof(Receipt) + receipt.reply.size(); }
+size_t memory_of_receipt(const Receipt& receipt) { return 2 * sizeof(Receipt) + receipt.reply.size(); }
 }  // namespace
 
 const Receipt* Receipts::find(const ClientId& client) const {
@@ -34,7 +34,7 @@ void Receipts::applied(LogIndex index, uint64_t time_ms, std::string_view receip
         pending != pending_.end() && pending->second.command == receipt.command)
       pending_.erase(pending);
     if (const auto earlier = by_client_.find(client); earlier != by_client_.end()) forget(earlier->second);
-    bytes_ += memory_of(receipt);
+    bytes_ += memory_of_receipt(receipt);
     by_client_[client] = applied_.insert(applied_.end(), std::move(receipt));
   }
   while (!applied_.empty() && (bytes_ > kBytesMax || applied_.front().time_ms + kKeptMs < time_ms)) {
@@ -44,7 +44,7 @@ void Receipts::applied(LogIndex index, uint64_t time_ms, std::string_view receip
 }
 
 void Receipts::forget(std::list<Receipt>::iterator receipt) {
-  bytes_ -= memory_of(*receipt);
+  bytes_ -= memory_of_receipt(*receipt);
   by_client_.erase(receipt->client);
   applied_.erase(receipt);
 }
