@@ -116,6 +116,7 @@ class NodeHarness {
   }
 
   std::set<std::pair<std::string, std::string>> cut;  // addresses: what the first one sends to the second one is lost
+  Duration call_delay = 0;                            // Each call takes so long to arrive.
   std::string only_heartbeats_to;                     // an address: all other frames to it are lost
   bool background_hangs = false;                      // flushes, fetches and whatever else runs there make no progress
 
@@ -171,11 +172,13 @@ inline void HarnessTransport::send(NodeId to, server::Channel channel, std::stri
 }
 
 inline void HarnessTransport::call(const std::string& address, std::string request, CallDone done) {
-  nodes_.machine.loop.post([&nodes = nodes_, address, request = std::move(request), done = std::move(done)]() mutable {
+  auto arrive = [&nodes = nodes_, address, request = std::move(request), done = std::move(done)]() mutable {
     const auto there = nodes.nodes.find(address);
     if (there == nodes.nodes.end()) return done(Error{ErrorCode::kUnavailable, address + ": nobody listens"});
     static_cast<server::TransportEvents&>(there->second.node->shard(0)).on_call(std::move(request), std::move(done));
-  });
+  };
+  if (nodes_.call_delay == 0) return nodes_.machine.loop.post(std::move(arrive));
+  nodes_.machine.loop.run_after(nodes_.call_delay, std::move(arrive));
 }
 
 }  // namespace cairn::test

@@ -48,7 +48,9 @@ class Joining : NodePart {
   void update_peers();  // what the links and the transport know of addresses
   void serve(std::string_view request, Transport::CallDone done);
   // Who answers at an address? nullopt: nobody in time, or nobody who understands the question.
-  void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done);
+  static constexpr Duration kAnswerLimit = kSecond;  // This is the patience where silence is no hindrance.
+  void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
+                 Duration patience = kAnswerLimit);
   void add_address_facts(AdviceFacts& facts) const;
 
  private:

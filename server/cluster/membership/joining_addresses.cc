@@ -13,6 +13,8 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kCheckAddressesPause = kSecond;
+// The transport gives up on a call before this, so a peer is found on every link that can carry a connection.
+constexpr Duration kSlowLinkPatience = 10 * kSecond;
 }  // namespace
 
 // Members of a restored copy find each other through any that they know: they remember no addresses, and their records,
@@ -43,19 +45,21 @@ void Joining::look_for(NodeId node, const std::string& address, NamedBy named_by
       known->address == address || !looking_.emplace(node, address).second) {
     return;
   }
-  who_is_at(address, [this, before = *known, address, named_by](const std::optional<LifeReplyFrame>& there) {
+  const auto at_new = [this, before = *known, address, named_by,
+                       began = loop_.now()](const std::optional<LifeReplyFrame>& there) {
     if (!there || there->cluster != state_.identity.cluster || there->node != before.node)
       return void(looking_.erase({before.node, address}));
-    who_is_at(before.address,
-              [this, before, address, named_by, now = *there](const std::optional<LifeReplyFrame>& old) {
-                looking_.erase({before.node, address});
-                if (hint(before.node) != before) return;  // the answers may be those of an earlier life
-                const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
-                // One process may have two addresses, and chooses between them itself. A second process is a copy.
-                if (!still_there || (old->life == now.life && named_by == NamedBy::kItself))
-                  follow(before.node, address);
-              });
-  });
+    const auto at_old = [this, before, address, named_by, now = *there](const std::optional<LifeReplyFrame>& old) {
+      looking_.erase({before.node, address});
+      if (hint(before.node) != before) return;  // the answers may be those of an earlier life
+      const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
+      // One process may have two addresses, and chooses between them itself. A second process is a copy.
+      if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) follow(before.node, address);
+    };
+    // The way to the old address may be as slow as that to the new one.
+    who_is_at(before.address, at_old, kAnswerLimit + 2 * (loop_.now() - began));
+  };
+  who_is_at(address, at_new, kSlowLinkPatience);
 }
 
 void Joining::follow(NodeId node, const std::string& address) {

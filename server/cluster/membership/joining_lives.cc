@@ -13,7 +13,6 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kAnswerLimit = kSecond;  // silence is no hindrance
 constexpr Duration kTellPause = kSecond;
 }  // namespace
 
@@ -167,12 +166,13 @@ void Joining::note_lives() {
   if (changed) save_hints();
 }
 
-void Joining::who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done) {
+void Joining::who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
+                        Duration patience) {
   const auto answer = [open = std::make_shared<bool>(true),
                        done = std::move(done)](const std::optional<LifeReplyFrame>& reply) {
     if (std::exchange(*open, false)) done(reply);
   };
-  loop_.run_after(kAnswerLimit, [answer] { answer(std::nullopt); });
+  loop_.run_after(patience, [answer] { answer(std::nullopt); });
   env_.data->call(address, own_life(false).encode(), loop_.unless_stopped([answer](const Result<std::string>& reply) {
     answer(reply ? LifeReplyFrame::decode(*reply) : std::nullopt);
   }));

@@ -66,6 +66,16 @@ TEST_CASE_METHOD(MovingNodes,
   CHECK(all_know_each_other());
 }
 
+TEST_CASE_METHOD(MovingNodes, "a node that moves behind a slow link is called at its new address") {
+  h.stop("three:7379");
+  h.call_delay = 1500 * kMillisecond;
+  start("three", "moved");
+  h.run_for(20 * kSecond);
+  CHECK_THAT(peers_file("one"), Catch::Contains("moved:7379"));
+  CHECK_THAT(peers_file("two"), Catch::Contains("moved:7379"));
+  CHECK(all_know_each_other());
+}
+
 TEST_CASE_METHOD(MovingNodes, "an older row does not take the place of the address at which a peer answers") {
   h.stop("two:7379");
   h.stop("three:7379");
