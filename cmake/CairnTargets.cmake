@@ -62,7 +62,7 @@ elseif(CAIRN_PROFILE STREQUAL "use")
 endif()
 if(CAIRN_PROFILE)
   # The release build judges the warnings. With a profile GCC finds others, which are false.
-  target_compile_options(cairn_flags INTERFACE "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_COLD>>>:${tuning};-Wno-error>")
+  target_compile_options(cairn_flags INTERFACE -Wno-error "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_COLD>>>:${tuning}>")
 endif()
 
 # The compiler reads the standard headers and fmt once, for all targets.

@@ -329,11 +329,11 @@ def s3_with_faults(workspace):
     site.run("job wait " + site.get("backup-jobs")[0]["id"], says="complete")
 
 
-def minio(workspace):
+def minio(workspace, program):
     port, key = free_base(), Path(workspace.path, "key")
     variables = {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": s3_mock.KEY_ID, "MINIO_ROOT_PASSWORD": SECRET,
                  "MINIO_SITE_REGION": s3_mock.REGION, "HOME": workspace.path, "PATH": os.defpath}
-    with subprocess.Popen([os.environ["MINIO"], "server", "--quiet", "--address", "127.0.0.1:%d" % port, workspace.sub("minio")], env=variables,
+    with subprocess.Popen([program, "server", "--quiet", "--address", "127.0.0.1:%d" % port, workspace.sub("minio")], env=variables,
                           stdout=subprocess.DEVNULL) as server, contextlib.ExitStack() as end:
         end.callback(server.kill)
         wait_for(lambda: http_request(port, "GET", "/minio/health/cluster")[0] == 200, "MinIO", 60)
@@ -446,9 +446,11 @@ def main():
     checks = [everything_comes_back, databases_and_logins, conflicts_with_the_cluster, damage_and_keys, schedules_and_routes, s3_with_faults,
               moments_under_kills, an_old_backup]
     if RUNNER.arguments.full:
-        checks += [too_little_room] + [minio] * ("MINIO" in os.environ)
+        checks += [too_little_room]
     for check in checks:
         RUNNER.check("backups_" + check.__name__, check)
+    if RUNNER.arguments.full:
+        RUNNER.check_with("MINIO", "backups_minio", minio)
     RUNNER.finish()
 
 
