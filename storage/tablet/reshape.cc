@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "storage/tablet/install.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
@@ -263,9 +264,16 @@ void StoreImpl::run_reshape(std::shared_ptr<ReshapeJob> job, std::vector<std::sh
       for (size_t i = 0; i < quiet; ++i) parents[i]->thaw();
       return answer_later(*env_.loop, std::move(done), *error);
     }
-    next.freeze([this, store = alive(), job = std::move(job), parents, quiet,
+    // The tablet keeps this callback, which therefore must not keep the tablet. The store keeps every parent meanwhile.
+    const std::vector<std::weak_ptr<TabletImpl>> waiting(parents.begin(), parents.end());
+    next.freeze([this, store = alive(), job = std::move(job), waiting, quiet,
                  done = std::move(done)](Result<void> result) mutable {
       if (store.expired()) return;
+      std::vector<std::shared_ptr<TabletImpl>> parents;
+      for (const auto& parent : waiting) {
+        parents.push_back(parent.lock());
+        CAIRN_ASSERT_MSG(parents.back() != nullptr, "no range is dropped while it is reshaped");
+      }
       if (result) return run_reshape(std::move(job), std::move(parents), quiet + 1, std::move(done));
       for (size_t i = 0; i <= quiet; ++i) parents[i]->thaw();  // those behind may be frozen by others
       done(std::move(result));
