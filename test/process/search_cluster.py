@@ -168,14 +168,16 @@ class Keyspace:
             self.settle(index)
 
     def settle(self, index):
-        """Until the index is built, and lacks no write. Returns its FT.INFO."""
-        with self.connect() as client:
-            def settled():
-                info = client.info(index)
-                if int(info["indexing"]) or int(info["lag_ms"]):
-                    raise ValueError("percent_indexed %(percent_indexed)s, lag_ms %(lag_ms)s" % info)
-                return info
-            return wait_for(settled, "the index %s is in step" % index, 120, 0.03)
+        """Until the index is built, and lacks no write. Each node learns that by itself. Returns its FT.INFO."""
+        def settled():
+            info = client.info(index)
+            if int(info["indexing"]) or int(info["lag_ms"]):
+                raise ValueError("percent_indexed %(percent_indexed)s, lag_ms %(lag_ms)s" % info)
+            return info
+        for _ in answering(self.cluster):
+            with self.connect() as client:
+                info = wait_for(settled, "the index %s is in step" % index, 120, 0.03)
+        return info
 
     def ranges(self):
         return sorted(get(self.cluster, "/v1/ranges?keyspace=" + self.name), key=lambda one: one["slots"])
