@@ -8,6 +8,10 @@ target_link_libraries(cairn-torture PRIVATE cairn_histories)
 if(Catch2_FOUND)
   add_executable(test_torture history_test.cc)
   target_link_libraries(test_torture PRIVATE cairn_histories Catch2::Catch2WithMain)
-  cairn_add_test(test_torture unit 20 QUICK NEEDS test_torture COMMAND $<TARGET_FILE:test_torture>)
+  set(cases)
+  if(CAIRN_SANITIZE STREQUAL "thread")
+    set(cases "*real threads")  # The other cases have one thread.
+  endif()
+  cairn_add_test(test_torture unit 20 QUICK NEEDS test_torture COMMAND $<TARGET_FILE:test_torture> ${cases})
 endif()
 add_dependencies(rest_tests cairn-torture)  # No test runs it, but it must compile.

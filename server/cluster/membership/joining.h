@@ -85,7 +85,7 @@ class Joining : NodePart {
 
   // joining_addresses.cc
   void learn(const JoinReplyFrame& answer);
-  void check_addresses();  // of the records, where they are not those in use
+  void check_addresses();  // It looks at each recorded address that is not the one in use.
   void look_for(NodeId node, const std::string& address, NamedBy named_by);
   void follow(NodeId node, const std::string& address);  // the node is called there from now on
   bool recorded(NodeId node) const;                      // there is an address of it in the system range

@@ -47,7 +47,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // Requires that no background thread has it. That holds while the owner is told of kDone. After any other end a
   // cancelled run may go on.
   GroupEvaluation& evaluation();
-  KeyNames asked_keys() const;                         // those that it has locked, or tried to
+  KeyNames asked_keys() const;                         // the keys that it has locked, or tried to
   const std::string& error() const { return error_; }  // a whole reply
   bool wrote() const { return deciding_; }             // or may have
 
