@@ -22,7 +22,7 @@ enable_testing()
 # KIND is a label. SECONDS is about what the test takes; long tests begin first.
 #   QUICK     `scripts/test quick` runs it too.
 #   REST      Only `scripts/test all` runs it.
-#   CLOCKS    It is a process test. With ALONE, no other one runs beside it.
+#   CLOCKS    It depends on real clocks, as a process test does. With ALONE, no other one runs beside it.
 #   PARALLEL  It uses all processors by itself.
 #   NEEDS     CTest builds these targets before the test, together with those of the other tests of its tier.
 function(cairn_add_test name kind seconds)
@@ -72,15 +72,19 @@ foreach(tier usual rest)
     ${CMAKE_COMMAND} --build ${CMAKE_BINARY_DIR} -j ${CAIRN_BUILD_JOBS} --target ${tier}_tests)
 endforeach()
 
-# cairn_test(NAME FOLDER SECONDS library... [UNITS "folder..."...])
+# cairn_test(NAME FOLDER SECONDS library... [CLOCKS] [UNITS "folder..."...])
 # A program of Catch2 out of every *.cc in and below the folder.
 function(cairn_test name folder seconds)
-  cmake_parse_arguments(ARG "" "" UNITS ${ARGN})
+  cmake_parse_arguments(ARG CLOCKS "" UNITS ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc)
   add_executable(${name} ${sources})
   target_link_libraries(${name} PRIVATE ${ARG_UNPARSED_ARGUMENTS} Catch2::Catch2WithMain)
   target_compile_definitions(${name} PRIVATE CAIRN_TEST_DATA="${CMAKE_SOURCE_DIR}/test/data")
   cairn_cold(${name})  # optimizing the assertions takes longer than running them
   cairn_unity(${name} ${ARG_UNITS})
-  cairn_add_test(${name} unit ${seconds} QUICK NEEDS ${name} COMMAND $<TARGET_FILE:${name}>)
+  set(options QUICK)
+  if(ARG_CLOCKS)
+    list(APPEND options CLOCKS)
+  endif()
+  cairn_add_test(${name} unit ${seconds} ${options} NEEDS ${name} COMMAND $<TARGET_FILE:${name}>)
 endfunction()
