@@ -17,6 +17,7 @@ inline constexpr uint32_t kTogetherLevel = 10;    // transactions across ranges
 inline constexpr uint32_t kIndexesLevel = 11;     // secondary indexes; the sharding compound
 inline constexpr uint32_t kUsersLevel = 12;       // stored users; the TLS ports of nodes
 inline constexpr uint32_t kTransferLevel = 13;    // imports that go on, cuts and backups
-inline constexpr uint32_t kBuildLevel = kTransferLevel;
+inline constexpr uint32_t kSafetyLevel = 14;      // the formats that docs/operating/upgrading.md lists for it
+inline constexpr uint32_t kBuildLevel = kSafetyLevel;
 
 }  // namespace cairn::server
