@@ -150,9 +150,9 @@ std::string end_inner_command(RowView& rows, RowView::Effects start) {
     return fmt::format("more than {} bytes or {} rows", most.bytes, most.count);
   };
   if (rows.held_bytes() > kHeldBytesMax) return fmt::format("more than {} bytes of memory", kHeldBytesMax);
-  if (rows.writes_bulk()) return rows.leaves_at_most(kOwnEntryMax) ? "" : beyond(kOwnEntryMax);
-  const bool fits = rows.written().since(start).within(kSharedEntryMax);
-  return fits || !rows.work.expect(WorkBudget::kBackground) ? "" : beyond(kSharedEntryMax);
+  if (rows.writes_bulk()) return rows.leaves_at_most(own_entry_max(rows)) ? "" : beyond(own_entry_max(rows));
+  const bool fits = rows.written().since(start).within(shared_entry_max(rows));
+  return fits || !rows.work.expect(WorkBudget::kBackground) ? "" : beyond(shared_entry_max(rows));
 }
 
 std::string WatchMark::encode() const {

@@ -1,6 +1,7 @@
 // WATCH and EXEC as they travel to the leader of their range (docs/internals/decisions/transactions.md).
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,6 +16,14 @@ namespace cairn::server {
 inline constexpr RowView::Effects kSharedEntryMax{40u << 20, 500'000};
 inline constexpr RowView::Effects kOwnEntryMax{64u << 20, 1'000'000};
 inline constexpr size_t kHeldBytesMax = size_t{1} << 30;  // of elements, and of rows
+
+// The limits of an entry that hold for `rows`.
+inline RowView::Effects shared_entry_max(const RowView& rows) {
+  return {kSharedEntryMax.bytes, std::min<size_t>(kSharedEntryMax.count, rows.entry_rows_max)};
+}
+inline RowView::Effects own_entry_max(const RowView& rows) {
+  return {kOwnEntryMax.bytes, std::min<size_t>(kOwnEntryMax.count, size_t{2} * rows.entry_rows_max)};
+}
 
 // Ends a command of a transaction or script that began at `start`. Returns the limit that their effects exceed, such as
 // "more than 1073741824 bytes", or nothing. Where the background has more room, the work budget ends instead.

@@ -44,6 +44,7 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
       shared_rows_(shared_rows),
       transactions_(transactions),
       hub_(hub),
+      hints_(ranges, node_.options.replica.hinted_members_min),
       large_commands_(node_.options.large_commands_bytes, [this](uint64_t session, size_t bytes) {
         Session* found = hub_.find(session);
         if (found == nullptr) return;

@@ -98,8 +98,8 @@ class CommandRouter final : ShardPart, public CommandSink {
   CopyWaits copy_waits_{loop_, range_router_};
   IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
   SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};
+  RowHints hints_;
   LargeCommands large_commands_;
-  RowHints hints_{ranges_};
 };
 
 }  // namespace cairn::server

@@ -9,7 +9,6 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kHintedBytesMax = 256;  // of a key and of a member: a longer one takes more time to copy than to fetch
-constexpr uint64_t kHintedMembersMin = 4096;  // The rows of fewer stay in the caches of the processor.
 }  // namespace
 
 storage::Tablet* RowHints::tablet_at(KeyPlace place, bool on_followers) const {
@@ -36,7 +35,7 @@ void RowHints::expect_members(KeyPlace place, std::string_view key, Argv members
   sharding::append_meta_key(meta_key_, place.keyspace, place.slot, key);
   const storage::Lookup found = tablet->get(meta_key_);
   MetaRow meta;
-  if (!decode_meta_row(found.value, meta) || !meta.is_collection() || meta.count < kHintedMembersMin) return;
+  if (!decode_meta_row(found.value, meta) || !meta.is_collection() || meta.count < members_min_) return;
   if (row_keys_.size() < members.size()) row_keys_.resize(members.size());
   size_t rows = 0;
   for (const std::string_view member : members) {

@@ -20,7 +20,7 @@ class Ranges;
 // See CommandSink::expect(). A wrong hint costs time, and changes no reply. Thread safety: on the range loop.
 class RowHints {
  public:
-  explicit RowHints(const Ranges& ranges) : ranges_(ranges) {}
+  RowHints(const Ranges& ranges, uint64_t members_min) : ranges_(ranges), members_min_(members_min) {}
 
   void expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
@@ -29,6 +29,7 @@ class RowHints {
   storage::Tablet* tablet_at(KeyPlace place, bool on_followers) const;  // null: the command runs elsewhere
 
   const Ranges& ranges_;
+  const uint64_t members_min_;  // Smaller collections get no hints for their members.
   // These are scratch.
   std::vector<std::pair<const storage::Tablet*, uint64_t>> hashes_;
   std::string meta_key_;

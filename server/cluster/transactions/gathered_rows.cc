@@ -32,12 +32,6 @@ bool has_none(const Key& key, std::string_view row_key) {
   return !version.empty() && (!key.has_more_rows || get_big_u64(&version[key.prefix.size() + 1]) > key.versions);
 }
 
-storage::RowPage bounded(storage::RowPage page) {
-  page.rows_max = std::min(page.rows_max, kPageRows);
-  page.bytes_max = std::min(page.bytes_max, kPageBytes);
-  return page;
-}
-
 RowResult result_of(const std::optional<std::string>& row) {
   return row ? RowResult{RowState::kFound, *row} : RowResult{};
 }
@@ -68,6 +62,19 @@ void scan(const PageRows& rows, const storage::RowPage& page, See see) {
 }
 
 }  // namespace
+
+GatheredRows::GatheredRows(KeyspaceId keyspace, uint32_t rows_max)
+    : keyspace_(keyspace),
+      rows_at_once_(std::min<uint64_t>(kRowsAtOnce, rows_max)),
+      pages_at_once_(std::min<uint64_t>(kPagesAtOnce, rows_max)),
+      page_rows_(std::min<uint64_t>(kPageRows, rows_max)),
+      read_ahead_from_(std::min(kReadAheadFrom, kBytesOfLook * rows_max)) {}
+
+storage::RowPage GatheredRows::bounded(storage::RowPage page) const {
+  page.rows_max = std::min(page.rows_max, page_rows_);
+  page.bytes_max = std::min(page.bytes_max, kPageBytes);
+  return page;
+}
 
 bool Key::lacks_something() const {
   if (!has_meta) return true;
@@ -163,23 +170,24 @@ std::vector<Key*> GatheredRows::take_missed() {
   for (Key* key : missed_) {
     key->listed = false;
     const bool came_back = !key->rows.empty() || !key->pages.empty();
-    if (came_back && key->seen_bytes >= kReadAheadFrom && bytes_ < kReadAheadMax)
+    if (came_back && key->seen_bytes >= read_ahead_from_ && bytes_ < kReadAheadMax)
       key->wanted_bytes = key->all_bytes + 2 * key->seen_bytes;
   }
   std::ranges::sort(missed_, {}, &Key::prefix);
   return std::exchange(missed_, {});
 }
 
-void GatheredRows::ask_for(std::span<Key* const> keys, RowRequest& request) {
+void GatheredRows::ask_for(std::span<Key* const> keys, RowRequest& request) const {
   for (const Key* key : keys) {
-    if (!key->has_meta && request.rows.size() < kRowsAtOnce) request.rows.push_back(std::string(key->prefix) + kMeta);
+    if (!key->has_meta && request.rows.size() < rows_at_once_) request.rows.push_back(std::string(key->prefix) + kMeta);
     if (key->all.end.complete) continue;
-    for (auto row = key->wanted_rows.begin(); row != key->wanted_rows.end() && request.rows.size() < kRowsAtOnce; ++row)
+    for (auto row = key->wanted_rows.begin(); row != key->wanted_rows.end() && request.rows.size() < rows_at_once_;
+         ++row)
       request.rows.push_back(*row);
-    for (auto page = key->wanted_pages.begin(); page != key->wanted_pages.end() && request.pages.size() < kPagesAtOnce;
-         ++page)
+    for (auto page = key->wanted_pages.begin();
+         page != key->wanted_pages.end() && request.pages.size() < pages_at_once_; ++page)
       request.pages.push_back(bounded(page->second));
-    if (key->all_bytes >= key->wanted_bytes || request.pages.size() >= kPagesAtOnce) continue;
+    if (key->all_bytes >= key->wanted_bytes || request.pages.size() >= pages_at_once_) continue;
     request.pages.push_back(bounded({.prefix = std::string(key->prefix),
                                      .start_after = key->all.end.reached,
                                      .bytes_max = key->wanted_bytes - key->all_bytes}));
@@ -231,7 +239,7 @@ void GatheredRows::take_page(const storage::RowPage& asked, RowAnswer::Page page
   const storage::RowPage& whole = wanted.mapped();
   const bool unbounded = whole.rows_max == kUnbounded && whole.bytes_max == kUnbounded;
   const bool cut_short = !page.end.complete && !whole.full(page.rows.size(), bytes) &&
-                         (unbounded || 2 * page.rows.size() >= kPageRows || 2 * bytes >= kPageBytes);
+                         (unbounded || 2 * page.rows.size() >= page_rows_ || 2 * bytes >= kPageBytes);
   if (cut_short) {
     key.wanted_bytes = kUnbounded;
   } else {

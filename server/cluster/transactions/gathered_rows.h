@@ -38,7 +38,7 @@ class GatheredRows {
   };
   using Keys = std::map<std::string, Key, std::less<>>;  // by prefix, which is the order of the ranges
 
-  explicit GatheredRows(KeyspaceId keyspace) : keyspace_(keyspace) {}
+  GatheredRows(KeyspaceId keyspace, uint32_t rows_max);  // `rows_max` is ReplicaOptions::origin_rows_max.
 
   const Keys& keys() const { return keys_; }
   size_t name_bytes() const { return name_bytes_; }
@@ -54,16 +54,18 @@ class GatheredRows {
   std::vector<Key*> take_missed();  // in the order of their rows
 
   // A request may leave some of what these keys lack to the next one.
-  static void ask_for(std::span<Key* const> keys, RowRequest& request);
+  void ask_for(std::span<Key* const> keys, RowRequest& request) const;
   void take(const RowRequest& request, RowAnswer& answer);
   void drop_rows();  // the names of the keys stay
 
  private:
   Key* find(std::string_view row_key);
   void miss(Key& key);
+  storage::RowPage bounded(storage::RowPage page) const;
   void take_page(const storage::RowPage& asked, RowAnswer::Page page);
 
   const KeyspaceId keyspace_;
+  const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
   Keys keys_;
   std::vector<Key*> missed_;
   size_t name_bytes_ = 0;

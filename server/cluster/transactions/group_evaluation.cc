@@ -30,7 +30,7 @@ std::string_view key_of_event(const Notice& event) {
 GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts)
     : commands_(std::move(commands)),
       facts_(std::move(facts)),
-      rows_(facts_.keyspace.keyspace_id),
+      rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
       refused_(commands_.size()) {
   range = &facts_.keyspace;
@@ -39,12 +39,15 @@ GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts
   audience = facts_.audience.get();
   block_samples_min = facts_.options.block_samples_min;
   first_page_rows = facts_.options.first_page_rows;
+  entry_rows_max = facts_.options.entry_rows_max;
   set_retention(facts_.retention);
   catalog = facts_.indexes.get();
   if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) upkeep_.emplace(static_cast<RowView&>(*this));
 }
 
 // The published terms of a document come with its lock.
+RowView::Effects GroupEvaluation::part_max() const { return shared_entry_max(*this); }
+
 void GroupEvaluation::want(std::string_view key) {
   const std::string_view prefix = rows_.want(key).prefix;
   const auto writes = [](const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; };

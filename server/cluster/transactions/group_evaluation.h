@@ -42,6 +42,7 @@ class GroupEvaluation final : private ReplicaView {
   GatheredRows& rows() { return rows_; }
   void want(std::string_view key);  // before the first run
   const indexing::Catalog* indexes() const { return catalog; }
+  Effects part_max() const;                      // What the transaction may write in one range.
   std::vector<Part>& parts() { return parts_; }  // by share
   void note_changed_watch() { watch_changed_ = true; }
 

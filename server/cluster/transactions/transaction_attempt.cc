@@ -116,7 +116,7 @@ void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec) {
     if (const auto mark = plan_.marks.find(key->name); mark != plan_.marks.end())
       append_words(request.marks, std::array<std::string_view, 2>{mark->first, mark->second});
   }
-  GatheredRows::ask_for(asked.lacking, request);
+  evaluation().rows().ask_for(asked.lacking, request);
   const std::string body = request.encode(), token = asked.token;
   if (token.empty()) asked.asked = loop_.now();
   ++unanswered_;
@@ -190,7 +190,7 @@ void TransactionAttempt::evaluated(Evaluated result) {
   if (largest == parts.end() || size(*largest) == 0) return confirm();
   if (plan_.mode == LockMode::kShared) return end(End::kWrites);
   const auto fits = [&](const GroupEvaluation::Part& part) {
-    return RowView::Effects{size(part), part.effects.count()}.within(kSharedEntryMax);
+    return RowView::Effects{size(part), part.effects.count()}.within(evaluation().part_max());
   };
   if (!std::ranges::all_of(parts, fits)) return end(End::kFailed, kWritesTooMuch);
   if (!owner_.is_wanted || !owner_.is_wanted()) return end(End::kAgain);

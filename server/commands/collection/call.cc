@@ -35,7 +35,7 @@ bool Call::take(Answered answered) {
 
 void Call::wrote_row() {
   if (!spend(WorkBudget::kRow)) return;
-  if (ctx.rows.written().since(effects_start_).within(kSharedEntryMax)) return;
+  if (ctx.rows.written().since(effects_start_).within(shared_entry_max(ctx.rows))) return;
   if (ctx.rows.writes_bulk()) {
     if (ctx.rows.held_bytes() > kHeldBytesMax) refuse(kHoldsTooMuch);
   } else if (expect(WorkBudget::kBackground)) {

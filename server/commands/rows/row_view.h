@@ -193,6 +193,7 @@ class RowView {
   uint32_t block_samples_min = 240;               // Without a retention, it needs so many samples for that.
 
   uint64_t first_page_rows = ~uint64_t{0};  // see ReplicaOptions
+  uint32_t entry_rows_max = UINT32_MAX;     // see ReplicaOptions
 
   const Audience* audience = nullptr;  // null: nobody listens
   uint32_t events = 0;                 // see notify()

@@ -73,6 +73,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
   catalog = facts_.indexes.get();
   set_retention(facts_.retention);
   block_samples_min = options.block_samples_min;
+  entry_rows_max = options.entry_rows_max;
   audience = facts_.audience.get();
   events = audience->events();
 }
@@ -109,8 +110,8 @@ void DetachedCommand::evaluate() {
 bool DetachedCommand::stopped() const { return cancelled_ || pinned_->error(); }
 
 bool DetachedCommand::outgrows_entry(std::string_view prefix) {
-  constexpr Effects kShare{kSharedEntryMax.bytes / kShareWorthMoving, kSharedEntryMax.count / kShareWorthMoving};
-  return !own_->written_under(prefix).within(kShare) && !own_->leaves_at_most(kSharedEntryMax);
+  const Effects most = shared_entry_max(*this), share{most.bytes / kShareWorthMoving, most.count / kShareWorthMoving};
+  return !own_->written_under(prefix).within(share) && !own_->leaves_at_most(most);
 }
 
 RowResult DetachedCommand::get(std::string_view row_key) {

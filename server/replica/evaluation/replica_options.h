@@ -23,6 +23,10 @@ struct ReplicaOptions {
   uint64_t applied_at_once_max = 512;       // bytes: larger entries are applied behind their turn
   uint64_t applied_whole_max = 2u << 20;    // bytes: larger entries are applied in parts
   size_t operations_at_once = 4096;         // of such an entry; then others have their turn
+  uint64_t hinted_members_min = 4096;       // The rows of a smaller collection stay in the caches of the processor.
+  // Tests lower these two, to reach the limits of the product with little data.
+  uint32_t entry_rows_max = UINT32_MAX;   // It caps the rows of kSharedEntryMax; twice as many cap kOwnEntryMax.
+  uint32_t origin_rows_max = UINT32_MAX;  // It caps the rows and pages in one request of a transaction's origin.
 };
 
 }  // namespace cairn::server
