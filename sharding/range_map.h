@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -30,9 +31,11 @@ class RangeMap {
   explicit RangeMap(const std::map<RangeId, RangeDescriptor>& ranges,
                     std::span<const RangeDescriptor* const> others = {});
 
-  // 0: none yet. Range 0, which holds the records of the cluster, is in no map.
-  RangeId find(KeyPlace place, std::string_view key = {}) const;  // `key`: in an ordered keyspace
-  bool covers(KeyspaceId keyspace) const;                         // each of its keys belongs to a range
+  // `key` counts in an ordered keyspace. Range 0, which holds the records of the cluster, is in no map.
+  std::optional<RangeId> locate(KeyPlace place, std::string_view key = {}) const;
+  // The same with 0 for none, which a caller can mistake for that range. Released programs use it; the server does not.
+  RangeId find(KeyPlace place, std::string_view key = {}) const;
+  bool covers(KeyspaceId keyspace) const;  // each of its keys belongs to a range
   bool has(RangeId range) const;
   std::span<const Span> spans(KeyspaceId keyspace) const;         // in the order of their rows
   const Span* span_at(KeyspaceId keyspace, uint32_t slot) const;  // null: none

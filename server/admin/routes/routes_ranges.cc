@@ -252,9 +252,9 @@ void ranges(const AdminSources& s, const CallPointer& call, const AdminDone& don
   const std::string* key = call->text("key");
   if (key == nullptr) return range_list(s, call, done);
   const KeyspaceId holder = s.node->keyspace_of(named.value_or(KeyspaceId{}), *key);
-  const RangeId id = s.node->directory().range_map().find({holder, sharding::key_slot(*key)}, *key);
-  if (id.value == 0) return done(Problem{.status = 503, .detail = "the ranges are not created yet"}.reply());
-  one_range(s, id, done);
+  const std::optional<RangeId> id = s.node->directory().range_map().locate({holder, sharding::key_slot(*key)}, *key);
+  if (!id) return done(Problem{.status = 503, .detail = "the ranges are not created yet"}.reply());
+  one_range(s, *id, done);
 }
 
 }  // namespace

@@ -62,7 +62,8 @@ Replica* Ranges::find(RangeId range) const {
 
 Replica* Ranges::at(KeyPlace place, std::string_view key) const {
   if (!is_ordered(place.keyspace)) return at(place);
-  Replica* replica = find(map_.find(place, key));
+  const std::optional<RangeId> range = map_.locate(place, key);
+  Replica* replica = range ? find(*range) : nullptr;
   return replica != nullptr && !replica->blank() ? replica : nullptr;
 }
 

@@ -70,9 +70,9 @@ void Messaging::send(RangeId range, NodeId client_node, Notices notices) {
 }
 
 void Messaging::send_message(RangeId range, Notice message) {
-  const RangeId home = ranges_.map().find({{}, home_slot(message)});
+  const RangeId home = ranges_.map().locate({{}, home_slot(message)}).value_or(range);
   const bool was_sent_here = message.sender != 0;  // to the range that had the slot when it ran
-  if (home != range && home.value != 0 && !was_sent_here) {
+  if (home != range && !was_sent_here) {
     if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return counters_.messages_dropped.add_owned();
     stamp(message, 0);
     std::string& pending = homeward_[home_slot(message)].pending;
@@ -92,13 +92,13 @@ void Messaging::send_homewards() {
   std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
   for (auto& [slot, way] : homeward_) {
     if (way.under_way || way.pending.empty()) continue;
-    const RangeId home = ranges_.map().find({{}, slot});
-    if (home.value == 0) continue;
+    const std::optional<RangeId> home = ranges_.map().locate({{}, slot});
+    if (!home) continue;
     way.under_way = true;
     const std::string messages = std::exchange(way.pending, {});
     homeward_bytes_ -= messages.size();
     const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
-    range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, home,
+    range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, *home,
                       [this, &under_way = way.under_way](std::string_view reply) {
                         under_way = false;
                         if (reply.starts_with('-')) counters_.messages_dropped.add_owned();

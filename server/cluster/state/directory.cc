@@ -326,7 +326,9 @@ NodeId Directory::owner(RangeId range) const {
 }
 
 const NodeRecord* Directory::other_owner(KeyPlace place, NodeId self) const {
-  const NodeId node = owner(range_map().find(place));
+  const std::optional<RangeId> range = range_map().locate(place);
+  if (!range) return nullptr;
+  const NodeId node = owner(*range);
   const auto record = node == self ? nodes_.end() : nodes_.find(node);
   return record == nodes_.end() || record->second.addresses.any_client().empty() ? nullptr : &record->second;
 }
