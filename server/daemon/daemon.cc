@@ -51,6 +51,8 @@ constexpr Duration kFlushLimit = 1500 * kMillisecond;
 constexpr Duration kLoadingPatience = 500 * kMillisecond;
 constexpr Duration kLeaveLimit = 500 * kMillisecond;
 constexpr Duration kFinishLimit = kSecond;  // for clients to take their last replies
+// Commands that have begun may run for so long after the signal. With kLeaveLimit that keeps the promised 5 s.
+constexpr Duration kCommandsLimit = 4 * kSecond;
 
 int exit_code(const Error& error) {
   if (error.code == ErrorCode::kInUse) return kExitInUse;
@@ -498,16 +500,18 @@ class Daemon {
     notify_manager("STOPPING=1");
     log_line(LogLevel::kInfo, "stopping: handing over leadership");
     clients_.stop_accepting();
-    node_.drain(kDrainLimit, [this] {
-      node_.flush_all(kFlushLimit, [this] {
-        clients_.finish(kFinishLimit, [this] {
-          node_.leave(kLeaveLimit, [this] {
-            node_.stop();
-            clients_.close_all();
-            loop_.stop();
-          });
-        });
+    // The node leaves when both its flushes and its clients are done.
+    const auto leave = [this, open = std::make_shared<int>(2)] {
+      if (--*open > 0) return;
+      node_.leave(kLeaveLimit, [this] {
+        node_.stop();
+        clients_.close_all();
+        loop_.stop();
       });
+    };
+    node_.drain(kDrainLimit, [this, leave, commands_until = shard_.router().now() + kCommandsLimit] {
+      node_.flush_all(kFlushLimit, leave);
+      clients_.finish(kFinishLimit, leave, commands_until);
     });
     signals_.stop.async_wait([](const boost::system::error_code& error, int) {
       if (!error) ::_exit(kExitRunTime);  // asked twice: at once

@@ -451,9 +451,10 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
 
 // ---- the end ----
 
-void ClientServer::finish(Duration limit, Task done) {
+void ClientServer::finish(Duration limit, Task done, Instant commands_until) {
   stop_accepting();
   finishing_ = true;
+  commands_until_ = commands_until;
   for (const auto& [id, connection] : connections_) {
     connection->session.stop_blocking();
     mark(connection);
@@ -491,6 +492,9 @@ void ClientServer::watch_end(Instant deadline, Task done) {
   const bool over = std::ranges::all_of(connections_, [&](const auto& entry) {
     return entry.second->ending && now >= entry.second->silent_since + kEndGrace;
   });
+  const auto runs_commands = [](const auto& entry) { return entry.second->session.outstanding_commands() > 0; };
+  if (std::ranges::any_of(connections_, runs_commands))
+    deadline = std::max(deadline, std::min(now + 2 * kEndGrace, commands_until_));
   if (over || now >= deadline) return done();
   loop_.run_after(kEndTick, [this, alive = std::weak_ptr(alive_), deadline, done = std::move(done)]() mutable {
     if (!alive.expired()) watch_end(deadline, std::move(done));

@@ -45,8 +45,9 @@ class ClientServer {
   void set_options(const Options& options);
   void stop_accepting();
   // Reads nothing more. Whatever was read is answered, and every client sees the end of the connection behind its last
-  // reply. `done` when all have gone or `limit` has passed; close_all() has to follow.
-  void finish(Duration limit, Task done);
+  // reply. `done` when all have gone or `limit` has passed; close_all() has to follow. While commands have no
+  // replies yet it waits longer, up to `commands_until`.
+  void finish(Duration limit, Task done, Instant commands_until = 0);
   void close_all();
 
   // The session has new output: its connection is written at the end of the turn.
@@ -114,6 +115,7 @@ class ClientServer {
   Instant turn_began_ = 0;      // the first client was served in this turn; 0: none was
   ClientNetMetrics metrics_;
   bool finishing_ = false;
+  Instant commands_until_ = 0;  // See finish().
   bool closed_ = false;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // a task that comes too late finds it gone
 };

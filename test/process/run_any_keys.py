@@ -5,6 +5,7 @@
   woken     So do clients that wait at several keys.
   faults    Lists and a bank show no anomaly while nodes are killed and paused, and ranges change. With --full: for 10 minutes.
   locks     Within 3 s of the death or pause of the node that coordinates transactions, their keys can be written.
+  stops     A node that gets SIGTERM finishes the transactions that it has read, also one that takes longer than a second.
   shown     The admin API, the metrics, INFO, the command line and SLOWLOG show transactions, waits and the hottest locks.
   stay      They show intents for as long as the range that decides them does not answer.
 
@@ -23,7 +24,7 @@ from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGra
 from any_keys_load import Load
 from cluster import BINARY, Cluster, Runner, expect, info, metrics, wait_for
 from operations import call, contend, create_keyspace, get, order, reshape_at_random
-from resp import Client, Error
+from resp import Client, Error, encode
 from run_admin import ask, check_against
 
 SIZES = (4, 40, 4, 600, 40, 7000)  # the last only with --full
@@ -130,13 +131,16 @@ class Coordinated(threading.Thread):
         script = "for _, key in ipairs(ARGV) do redis.call('INCR', key) end return {}"
         self.commands = [[["MULTI"], *(["INCR", key] for key in self.keys), ["EXEC"]], [["EVAL", script, 4, *self.keys, *self.keys]],
                          [["EVAL", script, 0, *self.keys], ["MGET", *self.keys]]][number % 3]
+        self.errors = []
         self.start()
 
     def run(self):
         try:
             with Client(self.port, 30) as client:
                 while not self.ending:
-                    self.answered += isinstance(client.pipeline(self.commands * 10)[-1], list)
+                    replies = client.pipeline(self.commands * 10)
+                    self.errors += [reply for reply in replies if isinstance(reply, Error)]
+                    self.answered += isinstance(replies[-1], list)
         except OSError:
             pass
 
@@ -174,6 +178,32 @@ def locks(workspace, sharding, rounds):
                 values = reader("MGET", *client.keys)
                 expect(values == values[:1] * len(client.keys), "%s are %s" % (client.keys, values))
     print("  all keys written after %s s" % " ".join("%.2f" % wait for wait in waits), flush=True)
+
+
+def stops(workspace, rounds):
+    slow = """local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
+              local start = now() while now() < start + 2 do for i = 1, 1e5 do end end return redis.call('INCR', KEYS[1])"""
+    cluster = start(workspace, "hash")
+    for number in range(rounds):
+        victim = cluster.nodes[number % 3]
+        clients = [Coordinated(node.client, i + 6 * n) for n, node in enumerate(cluster.nodes) for i in range(6)]
+        wait_for(lambda: all(client.answered > 1 for client in clients), "transactions of every client")
+        busy = next(key for key in ("busy%d" % i for i in itertools.count()) if cluster.leader_of(key) is not victim)
+        with cluster.leader_of(busy).client_connection() as holder, victim.client_connection() as patient:
+            holder.send("EVAL", slow, 1, busy)
+            patient("GET", "{%s}other" % busy)  # The leader has the script by now.
+            patient.socket.sendall(encode("PING") + encode("MSET", busy, 0, "quiet", 0))
+            patient.read()
+            victim.terminate()
+            reply = patient.read()
+        for client in clients:
+            client.ending = True
+        for client in clients:
+            client.join()
+        errors = [error for client in clients for error in client.errors]
+        expect(reply == b"OK" and not errors, "the long transaction got %r; %d errors: %s" % (reply, len(errors), errors[:3]))
+        victim.start()
+        cluster.wait_ready().wait_caught_up()
 
 
 def transactions_text(node, *options):
@@ -274,6 +304,7 @@ def main():
         seconds = 600 if long and not runner.arguments.rounds else 0
         runner.check("any_keys_%s_faults" % sharding, lambda w: faults(w, sharding, runner.rounds(2, 6), seconds))
         runner.check("any_keys_%s_locks" % sharding, lambda w: locks(w, sharding, runner.rounds(2, 12)))
+    runner.check("any_keys_hash_stops", lambda w: stops(w, runner.rounds(1, 9)))
     runner.check("any_keys_hash_shown", shown)
     runner.check("any_keys_hash_stay", stay)
     runner.finish()
