@@ -33,6 +33,7 @@ struct KeyspaceChoices {
   struct Published {
     KeyspaceId keyspace;
     std::vector<std::string> prefixes, fields = {};
+    bool unique = false;  // One of the fields is UNIQUE.
   };
   std::vector<Published> published;
   std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;  // by the name of an index

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "base/result.h"
@@ -31,6 +32,28 @@ inline Outcome outcome_of(std::string_view reply) {
 
 inline bool is_indeterminate(Outcome outcome) {
   return outcome == Outcome::kUnknown || outcome == Outcome::kShortOfCopies;
+}
+
+// ---- commands that run in several parts ----
+
+// Of two errors of parts, `next` tells the client more than `first`: only it says that the data may have changed.
+inline bool outweighs(std::string_view next, std::string_view first) {
+  return is_indeterminate(outcome_of(next)) && !is_indeterminate(outcome_of(first));
+}
+
+// Returns the reply of a command of which a part has failed with `error`. `changed`: another part has changed data, or
+// may have. The reply then is INDETERMINATE, because every other error promises that nothing was applied.
+inline std::string error_of_parts(std::string_view error, bool changed) {
+  // Clients do not know that ranges change. They hear of it only if their node has not learned the new ones in time.
+  if (outcome_of(error) == Outcome::kRangeChanged)
+    error =
+        "-CLUSTERDOWN ranges have split or merged, and this node does not know the new ones yet; the command was not "
+        "applied\r\n";
+  if (!changed || is_indeterminate(outcome_of(error))) return std::string(error);
+  // What follows the semicolon of an error says that nothing was applied.
+  const std::string_view cause = error.substr(1, error.find_first_of(";\r") - 1);
+  return "-INDETERMINATE the command may have been applied in part, because a part has failed: " + std::string(cause) +
+         "\r\n";
 }
 
 // ---- how a node reads the replies to its own calls ----

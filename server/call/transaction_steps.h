@@ -85,7 +85,9 @@ extern const CommandSpec kTryStep;   // the same, but it never waits for a key. 
 extern const CommandSpec kRowsStep;  // what these two become in the leader once they have their locks
 // Releases the locks. +OK says that they were held until now, and that the rows that were read are committed.
 extern const CommandSpec kReleaseStep;
-extern const CommandSpec kRenewStep;  // a body says that a long script runs
+// A body says that a long script runs. With the token kAwaitsLocks it keeps the place of a kLockStep in its queue.
+extern const CommandSpec kRenewStep;
+inline constexpr std::string_view kAwaitsLocks = "awaits";
 // Body: a Share. The anchor applies it and records the decision. Any other range keeps it as an intent. If the origin
 // knows of indexes, the version of its catalog follows in the place of the keys.
 extern const CommandSpec kShareStep;

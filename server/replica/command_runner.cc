@@ -29,6 +29,7 @@ constexpr size_t kPageFetchesMax = 16;
 // Of waiting commands that can go on; then others have their turn.
 constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
+constexpr Duration kReassureEvery = kSecond;
 constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the command
 }  // namespace
 
@@ -81,6 +82,14 @@ std::string CommandRunner::waiting_text() const {
   return fmt::format("batch {} done {} rounds {} (asked {}, done {}) rows {} (fetching {})", evaluator_.batch_number(),
                      batches_.done(), gate.rounds(), replica_.last_round, gate.done_round(), queues_.all().size(),
                      std::ranges::count_if(queues_.all(), fetches));
+}
+
+void CommandRunner::reassure_peers() {
+  const Instant now = replica_.loop.now();
+  if (queues_.all().empty() || now < reassured_at_ + kReassureEvery || CAIRN_PLANTED("deadline-counts-queueing"))
+    return;
+  reassured_at_ = now;
+  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery)) replica_.host.still_queued(target);
 }
 
 void CommandRunner::go_on() {

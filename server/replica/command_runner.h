@@ -32,7 +32,8 @@ class CommandRunner {
   Replica::Backlog backlog() const;
   std::string waiting_text() const;
 
-  void go_on();  // with what has waited for the end of the turn
+  void reassure_peers();  // It tells other nodes that their commands still wait here, once a second.
+  void go_on();           // with what has waited for the end of the turn
   void go_on_later();
   void end(ReplyGate::Leftovers& left);  // adds the commands that have had no effect
   bool ended() const { return life_.over(); }
@@ -103,6 +104,7 @@ class CommandRunner {
   std::array<uint64_t, 3> tended_{};            // index_state() when the host was last told
   const WaitingCommand* evaluating_ = nullptr;  // null also for a command that has not had to wait
   std::map<uint64_t, OwnedCommand> counting_;   // those that wait for the number of keys, by their order
+  Instant reassured_at_ = 0;
   bool running_ready_ = false;
   bool later_ = false;                                                     // ready commands go on in a later turn
   size_t page_fetches_ = 0;                                                // under way

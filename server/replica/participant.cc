@@ -15,7 +15,8 @@
 namespace cairn::server {
 namespace {
 
-constexpr Duration kLockWaitMax = kSecond;  // so that a lock is given with half of its lease left
+// A step leaves its queue when its origin has been silent for so long. So a lock is given with half of its lease left.
+constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kSettleAgainAfter = kSecond;
 constexpr Duration kBellTime = 4 * kSecond;
 // A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
@@ -181,8 +182,12 @@ void Participant::tick() {
   bells_.expire(now);
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
   std::vector<uint64_t> late;
+  std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
+  std::vector<std::string_view> argv;
   for (const auto& [id, waiting] : queues_.all()) {
-    if (waiting.command.spec() == &kLockStep && now >= waiting.arrived + kLockWaitMax) late.push_back(id);
+    if (waiting.command.spec() != &kLockStep || now < waiting.arrived + kLockWaitMax) continue;
+    const CommandCall call = waiting.command.call(argv);
+    if (!is_lock_step(call) || !awaiting_.contains(TransactionStep::of(call.argv).id)) late.push_back(id);
   }
   for (const uint64_t id : late) {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, kKeysTaken);
@@ -254,7 +259,8 @@ bool Participant::lock(const CommandCall& call, RespWriter& reply, const Waiting
   const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
   if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) return say(reply, kKeysTaken);
   if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
-  holder->lease_end = std::max(holder->lease_end, (waiting != nullptr ? waiting->arrived : now) + kLockLease);
+  holder->lease_end =
+      std::max(holder->lease_end, (waiting != nullptr ? last_wanted(step.id, waiting->arrived) : now) + kLockLease);
   for (const std::string_view key : step.keys) locks_.take(*holder, key);
 
   // From here on it stands in no line: those in front of it there may be waiting for its locks.
@@ -263,6 +269,12 @@ bool Participant::lock(const CommandCall& call, RespWriter& reply, const Waiting
   words[0] = kRowsStep.name;
   words[3] = token;
   return read({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
+}
+
+// The origin of the transaction has last shown at this time that it is there.
+Instant Participant::last_wanted(std::string_view id, Instant arrived) const {
+  const auto renewed = awaiting_.find(id);
+  return renewed == awaiting_.end() ? arrived : std::max(arrived, renewed->second);
 }
 
 // A step that has waited in line is the first one there, and has found its keys free.
@@ -348,6 +360,11 @@ bool Participant::listen(const CommandCall& call, RespWriter& reply) {
 
 std::string_view Participant::renew(const TransactionStep& step) {
   Holder* holder = locks_.find(step.id);
+  // A transaction that has locks here keeps no place: it would wait behind commands that wait for it.
+  if (holder == nullptr && step.token == kAwaitsLocks && !CAIRN_PLANTED("waiter-loses-its-place")) {
+    awaiting_.insert_or_assign(std::string(step.id), replica_.loop.now());
+    return kStepDone;
+  }
   if (holder == nullptr) return kLocksLost;
   holder->lease_end = replica_.loop.now() + kLockLease;
   holder->runs_script = !step.body.empty();

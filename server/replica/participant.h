@@ -69,6 +69,7 @@ class Participant {
   bool whole_is_wanted_before(const WaitingCommand* waiting);
 
   bool lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  Instant last_wanted(std::string_view id, Instant arrived) const;
   bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
   bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
@@ -95,6 +96,8 @@ class Participant {
   LockTable locks_;
   Bells bells_;
   std::map<std::string, Decision, std::less<>> decisions_;  // by id
+  // Transactions without locks here, by id, and when their origins have last said that they still wait for them.
+  std::map<std::string, Instant, std::less<>> awaiting_;
   uint64_t tokens_ = 0;
   uint64_t whole_waiter_ = 0;  // the waiting command that wants the whole range; later ones wait behind it
   bool begun_ = false;

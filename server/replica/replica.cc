@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/plant.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/leadership.h"
 #include "sharding/slot.h"
@@ -41,7 +42,20 @@ LogIndex Replica::applied() const { return state_.tablet.applied().index; }
 
 bool Replica::writable() const { return state_.tablet.writable(); }
 
-bool Replica::execute(const CommandCall& call, RespWriter& reply) { return leadership_->runner().execute(call, reply); }
+bool is_within_bounds(const Replica& replica, const CommandCall& call) {
+  if (!goes_by_slot(*call.spec) || CAIRN_PLANTED("no-bounds-check")) return true;
+  // Group 0 has only the records of the cluster, which nodes write by commands of their own.
+  if (replica.range().value == 0)
+    return is_internal(call.spec->name) && call.target.kind != ReplyTarget::Kind::kSession;
+  return call.place.keyspace == replica.shape().keyspace_id &&
+         replica.shape().holds(call.place.slot, ordering_key(call));
+}
+
+bool Replica::execute(const CommandCall& call, RespWriter& reply) {
+  if (is_within_bounds(*this, call) || convergent()) return leadership_->runner().execute(call, reply);
+  reply.raw(kReshaped);
+  return true;
+}
 
 bool Replica::read_at_once(const CommandCall& call, RespWriter& reply) {
   return leadership_->runner().read_at_once(call, reply);

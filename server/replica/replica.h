@@ -146,4 +146,7 @@ class Replica final : private LogDriverOwner {
   bool abandoned_ = false;
 };
 
+// The keys of the call lie within the bounds of the replica. Replica::execute() refuses any other call with kReshaped.
+bool is_within_bounds(const Replica& replica, const CommandCall& call);
+
 }  // namespace cairn::server

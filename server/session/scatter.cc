@@ -90,7 +90,7 @@ void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) 
   ++parts;
   const bool samples = (spec.flags & kTakesSamples) != 0;
   now_ = samples ? std::to_string(sink_.wall_us() / 1000) : "";
-  parent_ = replies_.open_scatter(part_of_key_, parts, bytes_of(argv), samples);
+  parent_ = replies_.open_scatter(part_of_key_, parts, bytes_of(argv), samples, (spec.flags & kWrite) != 0);
   accounts_.time_reply(spec, places_.empty() ? sender_.places().selection().keyspace : places_.front().keyspace,
                        parent_);
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(parent_));

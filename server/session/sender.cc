@@ -118,6 +118,9 @@ void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t seq
 void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence,
                               const Account& account) {
   if (spec.flags & kWrite) note_written(place);
+  // A later command on another key could otherwise free or take the value before this one has asked for it.
+  if (places_.may_claim_unique(spec, argv, place) && barrier_.kind < Barrier::Kind::kHeld)
+    barrier_.kind = Barrier::Kind::kAlone;
   if (hub_.listeners.tracking.connections() != 0) track_reads(spec, argv, sequence);
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();

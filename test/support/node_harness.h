@@ -117,6 +117,7 @@ class NodeHarness {
 
   std::set<std::pair<std::string, std::string>> cut;  // addresses: what the first one sends to the second one is lost
   Duration call_delay = 0;                            // Each call takes so long to arrive.
+  Duration frame_delay = 0;                           // Each frame takes so long to arrive.
   std::string only_heartbeats_to;                     // an address: all other frames to it are lost
   bool background_hangs = false;                      // flushes, fetches and whatever else runs there make no progress
 
@@ -161,14 +162,15 @@ inline void HarnessTransport::send(NodeId to, server::Channel channel, std::stri
   const server::PeerIdentity from{identity.node, identity.incarnation};
   if (nodes_.cut.contains({address_, address->second})) return;
   if (channel != server::Channel::kLink && address->second == nodes_.only_heartbeats_to) return;
-  nodes_.machine.loop.post(
-      [&nodes = nodes_, to, target = address->second, from, channel, frame = std::move(frame)]() mutable {
-        const auto there = nodes.nodes.find(target);
-        if (there == nodes.nodes.end() || there->second.node->identity().node != to) return;
-        server::TransportEvents* events = &there->second.node->shard(0);
-        if (channel == server::Channel::kLink) events = there->second.node->links();
-        if (events != nullptr) events->on_frame(from, channel, SharedBytes{std::move(frame)});
-      });
+  auto arrive = [&nodes = nodes_, to, target = address->second, from, channel, frame = std::move(frame)]() mutable {
+    const auto there = nodes.nodes.find(target);
+    if (there == nodes.nodes.end() || there->second.node->identity().node != to) return;
+    server::TransportEvents* events = &there->second.node->shard(0);
+    if (channel == server::Channel::kLink) events = there->second.node->links();
+    if (events != nullptr) events->on_frame(from, channel, SharedBytes{std::move(frame)});
+  };
+  if (nodes_.frame_delay == 0) return nodes_.machine.loop.post(std::move(arrive));
+  nodes_.machine.loop.run_after(nodes_.frame_delay, std::move(arrive));
 }
 
 inline void HarnessTransport::call(const std::string& address, std::string request, CallDone done) {

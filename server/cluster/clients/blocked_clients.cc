@@ -47,8 +47,8 @@ LogIndex BlockedClients::committed(RangeId range) const {
 
 // `blocked` may be gone afterwards.
 void BlockedClients::send(Blocked& blocked) {
-  if (const RangeId now = range_router_.range_at(blocked.call.place, blocked.key);
-      now != blocked.range && now.value != 0 && blocked.under_way == 0) {
+  if (const RangeId now = range_router_.range_at(blocked.call.place, blocked.key).value_or(blocked.range);
+      now != blocked.range && blocked.under_way == 0) {
     blocked.range = now;  // it has no receipts of the range that it came from
     blocked.ticket.unserved_to = blocked.unsure ? 0 : committed(now).value;
   }

@@ -102,39 +102,57 @@ bool CommandRouter::leads_here(KeyPlace place) const {
   return replica != nullptr && replica->leads() && !replica->convergent();
 }
 
+CommandRouter::Admission CommandRouter::admit(CommandCall& call, Way way, RespWriter& reply) {
+  const KeyspaceId keyspace = call.place.keyspace;
+  const auto refuse = [&reply](std::string_view error) {
+    reply.error(error);
+    return Admission::kRefused;
+  };
+  if (call.target.consistency != Consistency::kDefault) {
+    const std::string_view refusal = consistency_refusal(consensus::protocol_of(keyspace), call.target.consistency);
+    if (!refusal.empty()) return refuse(refusal);
+  }
+  if (is_vacant(keyspace)) return Admission::kGoesOn;
+  if (!is_default(keyspace) && range_router_.deleted(keyspace)) {
+    reply.raw(kKeyspaceDeleted);
+    return Admission::kRefused;
+  }
+  if (way == Way::kConvergent) {
+    if (const std::string refusal = range_router_.admit_convergent(call); !refusal.empty()) return refuse(refusal);
+  }
+  // A transaction begins when all earlier commands are answered, and its steps wait for their ranges by themselves.
+  bool queues = way != Way::kAcrossRanges && range_router_.forwarding().unrouted(call.target.id);
+  if (way == Way::kAllRanges) queues = queues || !range_router_.ranges_known(keyspace);
+  if (way == Way::kBlocking || way == Way::kConvergent) queues = queues || !range_router_.range_at(call);
+  // Only the RangeRouter can tell that a command leaves the followers of other ranges good for the session's reads.
+  if (queues || (way != Way::kOneRange && way != Way::kConvergent))
+    range_router_.follower_reads().passed_by(call.target.id);
+  if (!queues) return Admission::kGoesOn;
+  range_router_.forwarding().add_unrouted(call.target.id, call);
+  return Admission::kQueued;
+}
+
 bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                             RespWriter& reply) {
-  const CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
-                         where.served_at};
+  CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
+                   where.served_at};
   counters_.commands.add_owned();
-  if (where.consistency != Consistency::kDefault) {
-    const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);
-    if (!refusal.empty()) {
-      reply.error(refusal);
-      return true;
-    }
-  }
+  const bool waits = (spec.flags & kBlocking) != 0 && wait_of(spec, argv);
+  const Way way = place.slot == kAcrossRanges                ? Way::kAcrossRanges
+                  : consensus::is_convergent(place.keyspace) ? Way::kConvergent
+                  : waits                                    ? Way::kBlocking
+                                                             : Way::kOneRange;
+  if (const Admission admission = admit(call, way, reply); admission != Admission::kGoesOn)
+    return admission == Admission::kRefused;
   if (is_vacant(place.keyspace)) {
     read_empty_database(call, loop_, level(), reply);
     return true;
   }
-  if (place.slot == kAcrossRanges) {
-    const auto wait = wait_of(spec, argv);
-    if (wait) blocked_across_.add(call, *wait);
-    return !wait && transactions_.execute(call, reply);
-  }
-  if (consensus::is_convergent(place.keyspace)) return range_router_.execute_convergent(call, reply);
-  if (range_router_.forwarding().unrouted(where.session)) {
-    range_router_.follower_reads().passed_by(where.session, {});
-    range_router_.forwarding().add_unrouted(where.session, call);
-    return false;
-  }
-  if ((spec.flags & kBlocking) != 0 && range_router_.range_at(call).value != 0 &&
-      block(call, range_router_.range_at(call))) {
-    range_router_.follower_reads().passed_by(where.session, {});
-    return false;
-  }
-  return range_router_.execute(call, reply);
+  if (way == Way::kOneRange) return range_router_.execute(call, reply);
+  if (way == Way::kConvergent) return range_router_.execute_convergent(call, reply);
+  if (!waits) return transactions_.execute(call, reply);
+  block(call);
+  return false;
 }
 
 bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
@@ -148,19 +166,25 @@ bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
     run_everywhere(call, deadline);
     return true;
   }
-  const RangeId range = range_router_.range_at(call);
-  if (range.value == 0) return false;
-  if (consensus::is_convergent(call.place.keyspace) || !block(call, range))
-    range_router_.route(call.target.id, range, call, deadline);
+  const std::optional<RangeId> range = range_router_.range_at(call);
+  if (!range) return false;
+  if (consensus::is_convergent(call.place.keyspace) || !block(call))
+    range_router_.route(call.target.id, *range, call, deadline);
   return true;
 }
 
 // ---- commands that wait: for an element, or for copies of their writes ----
 
-bool CommandRouter::block(const CommandCall& call, RangeId range) {
+bool CommandRouter::block(const CommandCall& call) {
   const auto wait = wait_of(*call.spec, call.argv);
-  if (wait) blocked_.add({node_.identity.node, node_.identity.incarnation.value, call.target.id}, call, *wait, range);
-  return wait.has_value();
+  if (!wait) return false;
+  if (call.place.slot == kAcrossRanges) {
+    blocked_across_.add(call, *wait);
+  } else {
+    blocked_.add({node_.identity.node, node_.identity.incarnation.value, call.target.id}, call, *wait,
+                 range_router_.range_at(call).value_or(kAnyRange));
+  }
+  return true;
 }
 
 bool CommandRouter::unblock(uint64_t session, Unblock reason) {

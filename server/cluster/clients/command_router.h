@@ -72,11 +72,21 @@ class CommandRouter final : ShardPart, public CommandSink {
   std::string_view requirepass() const override;
 
  private:
+  enum class Way : uint8_t { kOneRange, kBlocking, kConvergent, kAcrossRanges, kAllRanges };
+  enum class Admission : uint8_t {
+    kGoesOn,
+    kRefused,  // The reply has the error.
+    kQueued,   // It waits until this node knows its ranges, and then comes to resume().
+  };
+  // Every command of a client passes this function, whichever way it takes afterwards. A duty that concerns the order
+  // or the consistency of a connection belongs here.
+  Admission admit(CommandCall& call, Way way, RespWriter& reply);
+
   static ReplyTarget target_of(ReplySlot where) {
     return {{ReplyAddress::Kind::kSession, {}, where.session, where.sequence}, where.consistency};
   }
   bool answers_early(const WrittenSlots& written) const;
-  bool block(const CommandCall& call, RangeId range);  // false: it is no command that waits
+  bool block(const CommandCall& call);  // false: it is no command that waits
 
   // command_router_everywhere.cc
   void run_everywhere(const CommandCall& call, Instant deadline);

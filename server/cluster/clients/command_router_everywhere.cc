@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/clients/command_router.h"
 #include "server/cluster/clients/empty_database.h"
@@ -32,22 +33,17 @@ KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
 }  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
-  const CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
-  const std::string_view refusal = consistency_refusal(consensus::protocol_of(place.keyspace), where.consistency);
-  if (!refusal.empty())
-    return loop_.run_later(
-        [this, target = call.target, refusal] { range_router_.deliver(target, "-" + std::string(refusal) + "\r\n"); });
-  if (is_vacant(place.keyspace)) {
-    if (is_series_search(spec)) return series_.execute(call);
-    if ((spec.flags & kOfIndexes) != 0) return indexes_.execute(call);
-    return loop_.run_later([this, target = call.target, reply = reply_without_keys(spec, proto)] {
-      range_router_.deliver(target, reply);
-    });
+  CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
+  std::string bytes;
+  RespWriter reply(bytes, proto);
+  const Admission admission = admit(call, Way::kAllRanges, reply);
+  if (admission == Admission::kQueued) return;
+  if (admission == Admission::kGoesOn) {
+    if (!is_vacant(place.keyspace) || is_series_search(spec) || (spec.flags & kOfIndexes) != 0)
+      return run_everywhere(call, kNever);
+    bytes = reply_without_keys(spec, proto);
   }
-  range_router_.follower_reads().passed_by(where.session, {});
-  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(where.session))
-    return range_router_.forwarding().add_unrouted(where.session, call);
-  run_everywhere(call, kNever);
+  loop_.run_later([this, target = call.target, bytes = std::move(bytes)] { range_router_.deliver(target, bytes); });
 }
 
 // Of a SCAN nearly always: the cursor lies in a range that is led here, and one page of it is in memory.
@@ -76,11 +72,9 @@ void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
   const auto ask = [this, client = call.target](const CommandCall& page, ReplyDone next) {
     loop_.run_later([this, client, command = OwnedCommand(page), next = std::move(next)] {
       std::vector<std::string_view> argv;
-      const RangeId range = range_router_.range_at(command.place(), command.key());
-      range_router_.ask(command.call(argv), range.value != 0 ? range : kAnyRange,
-                        [this, client, next](std::string_view reply) {
-                          if (range_router_.awaited(client)) next(reply);
-                        });
+      range_router_.ask(command.call(argv), [this, client, next](std::string_view reply) {
+        if (range_router_.awaited(client)) next(reply);
+      });
     });
   };
   if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval)
@@ -107,19 +101,20 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   ask_keyspaces({call.spec, {}, call.place, call.proto, call.target}, std::move(keyspaces), deadline, false);
 }
 
-// DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys are gone already.
+// DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys or indexes are
+// gone already.
 void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
   // A flush takes the indexes first: a global one would lose postings of keys that are written meanwhile.
   if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
     return indexes_.drop_named(keyspace, [=, this](std::string_view error) {
-      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, flushed);
-      range_router_.deliver(call.target, flushed ? kFlushedInPart : error);
+      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true);
+      range_router_.deliver(call.target, error_of_parts(error, flushed));
     });
   }
   keyspaces.pop_back();
-  AskAll all{call, std::min(deadline, now() + node_.options.wait_for_leader), {}, {}};
+  AskAll all{call, deadline, {}, {}};
   // The other keyspaces of a FLUSHALL may not know the consistency.
   Consistency& consistency = all.call.target.consistency;
   if (consistency == Consistency::kSession ||
@@ -127,20 +122,21 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
     consistency = Consistency::kDefault;
   all.part_for = [=, this](const sharding::RangeMap::Span& span) -> AskAll::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
-    if (share && node_.directory.owner(node_.directory.range_map().find(first)) != node_.identity.node) return {};
+    const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
+    if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};
     if (span.generation > 1)
       return {counts ? &kCountGenerationCommand : &kFlushGenerationCommand, {std::to_string(span.generation)}};
     if (!counts) return {call.spec};
     return {is_default(keyspace) && has_databases(*this) ? &kCountDatabaseCommand : &kCountKeysCommand};
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
-    const bool some = flushed || (!counts && !replies.empty());
+    const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
     if (!counts && call.place.database == 0 && indexes_.has_named(keyspace))
       indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});  // they were made meanwhile
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return ask_keyspaces(call, keyspaces, kNever, some);
-    if (some && outcome_of(error) == Outcome::kRangeChanged) error = kFlushedInPart;
-    if (!error.empty()) return range_router_.deliver(call.target, error);
+    if (!error.empty())
+      return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
     int64_t sum = 0;
     for (std::string_view reply : replies) sum += take_head(reply).number;
     range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");

@@ -20,7 +20,8 @@ void CopyWaits::add(const ReplyTarget& target, const CopyRequest& request, const
   const auto waiting = waiting_[target.id] =
       std::make_shared<Waiting>(Waiting{target, request, deadline_in(request.timeout_ms, loop_.now()), {}});
   for (const auto& [place, key] : ranges)
-    waiting->ranges.push_back({place, key, range_router_.range_at(place, key), {}, request.certain, !request.early});
+    waiting->ranges.push_back(
+        {place, key, range_router_.range_at(place, key).value_or(kAnyRange), {}, request.certain, !request.early});
   after(0, waiting);
 }
 
@@ -53,9 +54,9 @@ void CopyWaits::poll(const std::shared_ptr<Waiting>& waiting) {
 
 void CopyWaits::heard(Waiting& waiting, size_t number, std::string_view reply) {
   Range& known = waiting.ranges[number];
-  if (const RangeId merged = range_router_.range_at(known.place, known.key);
-      outcome_of(reply) == Outcome::kRangeChanged && merged.value != 0) {
-    known.id = merged;
+  if (const std::optional<RangeId> merged = range_router_.range_at(known.place, known.key);
+      outcome_of(reply) == Outcome::kRangeChanged && merged) {
+    known.id = *merged;
     known.wanted = {};
   }
   if (const auto status = decode_bulk<RangeStatus>(reply)) {

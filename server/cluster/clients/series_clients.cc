@@ -53,7 +53,7 @@ class SeriesClients::Searching : public std::enable_shared_from_this<Searching> 
 
   void ask_next_keyspace() {
     const KeyspaceId keyspace = call_.place.keyspace = keyspaces_.extract(keyspaces_.begin()).value();
-    AskAll all{call_, owner_.loop_.now() + owner_.node_.options.wait_for_leader, {}, {}};
+    AskAll all{call_, kNever, {}, {}};
     all.part_for = [this, keyspace](const sharding::RangeMap::Span& span) {
       auto [from, to] = bounds_of(keyspace, span);
       return next_part(std::make_shared<Cursor>(Cursor{{std::move(from), std::move(to)}}));
@@ -163,15 +163,11 @@ class SeriesClients::Storing : public std::enable_shared_from_this<Storing> {
 
   void send(KeyspaceId keyspace, Slice slice) {
     if (is_ordered(keyspace)) std::ranges::sort(slice, {}, &series::Parcel::key);
-    AskAll all{{&series::kDeliveryCommand, {}, {keyspace, 0}, 2, kOwnCall},
-               owner_.loop_.now() + owner_.node_.options.wait_for_leader,
-               {},
-               {},
-               true};
+    AskAll all{{&series::kDeliveryCommand, {}, {keyspace, 0}, 2, kOwnCall}, kNever, {}, {}, true};
     all.part_for = [keyspace, slice = std::move(slice)](const auto& span) { return part_of(slice, keyspace, span); };
     all.done = [this, self = shared_from_this()](const std::vector<std::string>& replies, std::string_view error) {
       --open_;
-      if (!error.empty() && !error_) error_ = error_in(error);
+      if (!error.empty() && !error_) error_ = error_in(error_of_parts(error, parcels_->size() > 1));
       for (const std::string& reply : replies) {
         const auto refusals = decode_bulk<series::Refusals>(reply);
         if (refusals) refusals_.add(refusals->samples, refusals->why);
@@ -281,8 +277,7 @@ void SeriesClients::plot(KeyspaceId keyspace, const std::string& key, uint64_t f
   const std::string from = std::to_string(from_ms), to = std::to_string(to_ms), columns = std::to_string(width);
   const std::string_view argv[] = {series::kPlotCommand.name, key, from, to, columns};
   const CommandCall call{&series::kPlotCommand, argv, place, 2, kOwnCall};
-  const RangeId range = range_router_.range_at(call);
-  range_router_.ask(call, range.value != 0 ? range : kAnyRange, [done = std::move(done)](std::string_view reply) {
+  range_router_.ask(call, [done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(error_in(reply));
     done(decode_bulk<series::Plot>(reply));
   });

@@ -6,6 +6,7 @@
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
+#include "server/commands/leaving.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/reply_limit.h"
@@ -45,6 +46,11 @@ constexpr std::string_view kPassedBy =
     "-CLUSTERDOWN the leader of the range was lost, and later writes of the connection may have been applied; the "
     "command was not applied\r\n";
 
+// Leaders that each hold a command for a while and then go must not keep it for ever.
+constexpr uint8_t kCreditsMax = 4;
+// A receipt carries the reply through the log. A longer reply costs more there than a round trip does.
+constexpr size_t kReadReceiptBytesMax = 16U << 10U;
+
 constexpr size_t kSpareStreamsMax = 1024;
 constexpr size_t kArgumentsKept = 1024;
 
@@ -82,8 +88,7 @@ void Forwarding::end_stream(Streams::iterator at) {
   Streams::node_type ended = streams_.extract(at);
   Stream& stream = ended.mapped();
   if (spare_streams_.size() == kSpareStreamsMax || !stream.items.empty()) return;
-  stream.sent = stream.heard = 0;
-  stream.pumping = stream.refused = stream.reads = false;
+  static_cast<StreamState&>(stream) = {};
   spare_streams_.push_back(std::move(ended));
 }
 
@@ -94,7 +99,8 @@ Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, In
     return other->request == 0 && target.kind == ReplyTarget::Kind::kSession && target.kind == call.target.kind &&
            target.sequence > call.target.sequence;
   };
-  auto made = std::make_unique<Item>(call, std::min(deadline, loop_.now() + wait_for_leader_));
+  const Instant now = loop_.now();
+  auto made = std::make_unique<Item>(call, now, std::min(deadline, now + wait_for_leader_));
   Items& items = stream.items;
   if (items.empty() || !is_later(items.back())) return *items.emplace_back(std::move(made));
   return **items.insert(std::find_if_not(items.rbegin(), items.rend(), is_later).base(), std::move(made));
@@ -132,6 +138,18 @@ bool Forwarding::has_outdated(uint64_t session) const {
   return false;
 }
 
+bool Forwarding::has_script(uint64_t session) const {
+  const auto script = scripts_.lower_bound({session, 0});
+  return script != scripts_.end() && script->first == session;
+}
+
+void Forwarding::script_answered(uint64_t session) {
+  for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session; ++at)
+    at->second.patient_until = loop_.now() + wait_for_leader_;
+  unrouted_.postpone(session, loop_.now() + wait_for_leader_);
+  pump_later(0);
+}
+
 void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
   for (const auto& [key, stream] : streams_) {
     if (std::ranges::binary_search(ranges, key.second)) outdated_.insert(key);
@@ -141,8 +159,10 @@ void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
 void Forwarding::route_all() {
   std::erase_if(outdated_,
                 [&](const Key& key) { return !streams_.contains(key) && !host_.reads_beside(key.first, key.second); });
-  unrouted_.offer([this](uint64_t session) { return has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain"); },
-                  [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
+  const auto is_held = [this](uint64_t session) {
+    return has_script(session) || (has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain"));
+  };
+  unrouted_.offer(is_held, [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
 }
 
 void Forwarding::pump(const Key& key) {
@@ -153,15 +173,14 @@ void Forwarding::pump(const Key& key) {
 void Forwarding::pump(Streams::iterator at) {
   const Key key = at->first;
   Stream& stream = at->second;
-  if (stream.pumping) return;
-  if (stream.refused) {
-    if (stream.sent > 0) return;
-    if (closed(key.first)) return withdraw(key);
-    stream.refused = false;
-    stream.epoch = ++last_epoch_;
+  if (stream.pumping || (stream.refused && stream.sent > 0)) return;
+  if (stream.sent == 0) {
+    if (stream.lacks_leader && !stream.sent_back && closed(key.first)) return withdraw(key);
+    stream.lacks_leader = stream.sent_back = false;
+    if (std::exchange(stream.refused, false)) stream.epoch = ++last_epoch_;
   }
   stream.pumping = true;
-  while (!stream.refused && stream.sent < stream.items.size()) {
+  while (!stream.refused && stream.sent < std::min(stream.items.size(), stream.window)) {
     Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
     if (follows_script(next)) break;
     const auto [kind, range] = host_.destination(next.command, key.second);
@@ -170,7 +189,10 @@ void Forwarding::pump(Streams::iterator at) {
     const bool gone = kind != Destination::Kind::kRange || passed_by;
     const bool here = gone || host_.leads(range);
     if (here ? stream.sent > 0 : !may_send(range, stream, next)) break;  // earlier ones are still away
-    if (follows_read(stream, next) && !CAIRN_PLANTED("write-passes-read")) break;
+    if (follows_read(stream, next) && !CAIRN_PLANTED("write-passes-read")) {
+      stream.read_receipts = !CAIRN_PLANTED("deadline-counts-queueing");
+      break;
+    }
     if (std::string frame = here ? std::string() : encode(key.first, stream, next); !frame.empty()) {
       send_next(at, next, std::move(frame));
       continue;
@@ -198,8 +220,10 @@ void Forwarding::pump(Streams::iterator at) {
   if (stream.items.empty()) {
     end_stream(at);
     if (outdated_.contains(key)) pump_later(0);
-  } else if (stream.sent == 0 && closed(key.first)) {
-    withdraw(key);
+  } else if (stream.sent == 0 && !follows_script(*stream.items.front())) {
+    stream.lacks_leader = true;
+    note_leader_search(stream.items.front()->command.target());
+    if (closed(key.first)) withdraw(key);
   }
 }
 
@@ -220,14 +244,14 @@ bool Forwarding::follows_script(const Item& item) const {
   return script != scripts_.end() && script->first == target.id && script->second < target.sequence;
 }
 
-// True: `next` is a write, and a read of one of its keys has no answer yet.
+// True: `next` is a write, and a read of one of its keys has no answer yet and leaves no receipt.
 bool Forwarding::follows_read(Stream& stream, Item& next) {
   if (stream.sent == 0) stream.reads = false;
   if (!stream.reads || !is_write(next.command)) return false;
   stream.reads = false;
   for (size_t at = stream.sent; at-- > 0;) {
     Item& earlier = *stream.items[at];
-    if (is_write(earlier.command)) continue;
+    if (is_write(earlier.command) || earlier.log) continue;
     stream.reads = true;
     if (earlier.prints().may_share(next.prints())) return true;
   }
@@ -250,7 +274,11 @@ bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   item.range = range;
   item.peer = leader;
   item.hop = hop;
-  item.log = may_be_doubted(*item.command.spec()) ? host_.known_log(range) : std::nullopt;
+  const CommandSpec& spec = *item.command.spec();
+  const bool read_receipt = stream.read_receipts && !stream.long_reads && !is_write(item.command) &&
+                            item.command.target().kind == ReplyTarget::Kind::kSession &&
+                            spec.place != CommandPlace::kHome;
+  item.log = may_be_doubted(spec) || read_receipt ? host_.known_log(range) : std::nullopt;
   return true;
 }
 
@@ -280,7 +308,7 @@ void Forwarding::send_next(Streams::iterator at, Item& item, std::string frame) 
   ++stream.sent;
   item.request = next_request_++;
   item.sent = loop_.now();
-  stream.reads = stream.reads || !is_write(item.command);
+  stream.reads = stream.reads || !(is_write(item.command) || item.log);
   requests_[item.request] = {at, &item};
   --waiting_;
   metrics_.forwarded.add_owned();
@@ -298,15 +326,35 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   if (frame.status == ForwardReplyFrame::Status::kReply) {
     if (!item->log || outcome_of(frame.reply) != Outcome::kUnknown) return answered(request, frame.reply);
     if (item->asking) return;
+    credit_time_at_leader(stream, *item);
     item->deadline = std::max(item->deadline, loop_.now() + wait_for_leader_ / 2);  // it may have been running for long
     return inquire(stream, *item, {item->log->term, item->log->commit, item->request});
   }
   metrics_.refused.add_owned();
+  credit_time_at_leader(stream, *item);
+  const bool lacked_leader = stream.lacks_leader;
   take_back(stream, *item);
+  // A prompt refusal that names the leader only corrects what this node has known of the range.
+  const Duration age = loop_.now() - item->arrived;
+  if (frame.leader.value != 0 && age < kClosedClientGrace) stream.lacks_leader = lacked_leader;
   host_.learn_leader(item->range, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
-  if (closed(key.first)) return pump(key);
-  pump_later(loop_.now() + wait_for_leader_ < item->deadline + kEarly ? kEarlyRetry : kRetry);
+  if (closed(key.first) && stream.lacks_leader) return pump(key);
+  pump_later(age < kEarly || stream.sent_back ? kEarlyRetry : kRetry);
+}
+
+// A leader has answered, so the commands behind that answer have not been without one.
+void Forwarding::note_progress(const Key& key, Stream& stream) {
+  stream.patient_until = stream.heard + wait_for_leader_;
+  stream.credits = 0;
+  if (unrouted_.size() > 0) unrouted_.postpone(key.first, stream.patient_until);
+}
+
+// A node that does not lead refuses at once. So a command that comes back late has been in the queue of a leader.
+void Forwarding::credit_time_at_leader(Stream& stream, const Item& item) {
+  if (stream.refused || loop_.now() <= item.sent + wait_for_leader_ / 4 || stream.credits == kCreditsMax) return;
+  ++stream.credits;
+  stream.patient_until = loop_.now() + wait_for_leader_;
 }
 
 // It was not applied, and waits to be sent again.
@@ -314,7 +362,8 @@ void Forwarding::take_back(Stream& stream, Item& item) {
   requests_.erase(std::exchange(item.request, 0));
   --stream.sent;
   ++waiting_;
-  stream.refused = true;
+  stream.refused = stream.lacks_leader = true;
+  note_leader_search(item.command.target());
   item.peer = item.hop = {};
   item.pieces = {};
   item.asking = false;
@@ -323,6 +372,7 @@ void Forwarding::take_back(Stream& stream, Item& item) {
 // Its first reply may still come, and counts as well.
 void Forwarding::inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply) {
   metrics_.doubted.add_owned();
+  note_leader_search(item.command.target());
   stream.refused = item.asking = item.doubted = true;
   item.sent = loop_.now();
   auto done = [this, request = item.request, kept = std::move(kept_reply)](Finding finding, std::string_view reply) {
@@ -330,7 +380,7 @@ void Forwarding::inquire(Stream& stream, Item& item, const Doubt& doubt, std::st
     settle(request, finding, reply.empty() ? kept : reply);
   };
   const Consistency level = is_write(item.command) ? item.command.target().consistency : Consistency::kQuorum;
-  host_.inquire({item.range, doubt, level, item.deadline, std::move(done)});
+  host_.inquire({item.range, doubt, level, std::max(item.deadline, stream.patient_until), std::move(done)});
 }
 
 void Forwarding::settle(uint64_t request, Finding finding, std::string_view reply) {
@@ -338,7 +388,8 @@ void Forwarding::settle(uint64_t request, Finding finding, std::string_view repl
   if (found == requests_.end()) return;
   const Request asked = found->second;
   if (finding == Finding::kApplied) return answered(asked, reply);
-  if (finding == Finding::kNotApplied) {
+  // A forwarded read may run again whatever became of it, unless a later write has overtaken it.
+  if (finding == Finding::kNotApplied || (asked.item->log && !is_write(asked.item->command))) {
     take_back(asked.stream->second, *asked.item);
     return pump_later(0);
   }
@@ -384,6 +435,10 @@ void Forwarding::answered(Request request, std::string_view reply) {
   --stream.sent;
   target.replied_at = stream.heard = loop_.now();
   if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
+  if (outcome_of(reply) == Outcome::kDone) note_progress(key, stream);
+  if (!is_write(item.command)) stream.long_reads = reply.size() > kReadReceiptBytesMax;
+  stream.sent_back = stream.sent_back || leaves_slot(reply);
+  stream.window = leaves_slot(reply) ? 1 : stream.window + 1;
   if (stream.items.front().get() == &item) {
     stream.items.pop_front();
   } else {
@@ -428,6 +483,7 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
         continue;
       }
       const bool too_often = sent && ++item->lost == kLostMax;
+      if (sent) credit_time_at_leader(stream, *item);
       if (sent && item->log && !too_often) {
         item->deadline = loop_.now() + wait_for_leader_;  // it may have been running for long
         inquire(stream, *item, {item->log->term, item->log->commit, item->request});
@@ -436,7 +492,7 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
       }
       take_back(stream, *item);
       const bool may_have_run = sent && is_write(item->command);
-      if (!may_have_run && !too_often && loop_.now() < item->deadline) {
+      if (!may_have_run && !too_often && loop_.now() < std::max(item->deadline, stream.patient_until)) {
         ++at;
         continue;
       }
@@ -474,10 +530,7 @@ void Forwarding::client_closed(uint64_t session) {
     }
   }
   for (const ForwardWay& way : ways) relay_.send(way, WithdrawFrame{session, false}.encode());
-  for (const Key& key : keys) {
-    const auto found = streams_.find(key);
-    if (found != streams_.end() && found->second.sent == 0 && !found->second.pumping) withdraw(key);
-  }
+  for (const Key& key : keys) pump(key);
 }
 
 void Forwarding::session_closed(uint64_t session) {
@@ -508,7 +561,8 @@ void Forwarding::session_closed(uint64_t session) {
 }
 
 void Forwarding::pump_all() {
-  for (const ReplyTarget& target : unrouted_.take_expired(loop_.now())) {
+  const auto is_behind_others = [this](uint64_t session) { return has_script(session) || has_outdated(session); };
+  for (const ReplyTarget& target : unrouted_.take_expired(loop_.now(), is_behind_others)) {
     metrics_.expired.add_owned();
     host_.deliver(target, kNoRange);
   }
@@ -525,10 +579,8 @@ void Forwarding::pump_all() {
 
 void Forwarding::raise_floor() {
   floor_ = next_request_;
-  for (const auto& [key, stream] : streams_) {
-    for (const Item& item : each_of(stream.items)) {
-      if (item.log && item.request != 0) floor_ = std::min(floor_, item.request);
-    }
+  for (const auto& [number, request] : requests_) {
+    if (request.item->log) floor_ = std::min(floor_, number);
   }
 }
 
@@ -554,6 +606,12 @@ Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
   return std::max(due, std::max(item.sent, others) + longer);
 }
 
+// True: the item is not sent because of commands before it, and these have their own time limits.
+bool Forwarding::waits_behind_work(const Stream& stream, const Item& item) const {
+  if (CAIRN_PLANTED("deadline-counts-queueing")) return false;
+  return loop_.now() < stream.patient_until || (stream.sent > 0 && !stream.refused) || follows_script(item);
+}
+
 void Forwarding::expire(const Key& key) {
   const auto found = streams_.find(key);
   if (found == streams_.end() || found->second.pumping) return;
@@ -563,7 +621,9 @@ void Forwarding::expire(const Key& key) {
   for (auto at = stream.items.begin(); at != stream.items.end();) {
     Item* const item = at->get();
     const bool sent = item->request != 0;
-    if (now < (sent ? answer_due(stream, *item) : item->deadline)) {
+    const bool spared = !sent && waits_behind_work(stream, *item);
+    if (spared && !stream.refused) break;  // So are all behind it.
+    if (spared || now < (sent ? answer_due(stream, *item) : item->deadline)) {
       ++at;
       continue;
     }

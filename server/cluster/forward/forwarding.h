@@ -1,7 +1,12 @@
 // Commands of this node's connections that cannot run here at once: forwarded to the leader, or waiting for one, or for
-// this node to know their range. First-in first-out per (connection, range), retries included. A read that is
-// lost is sent again, so a write of its key waits for its answer. A write that is lost is in doubt: its stream waits
-// until a leader has said what became of it.
+// this node to know their range. First-in first-out per (connection, range), retries included.
+//
+// A write that is lost is in doubt: its stream waits until a leader has said what became of it. A read that is lost is
+// sent again, so a write of its key waits for its answer. Once a write has had to wait so, the reads of its stream ask
+// for receipts as writes do, and no write waits for those.
+//
+// A command is given up when its stream has had no leader for cluster.wait_for_leader. The time behind earlier
+// commands that a leader works on does not count, and neither does the time in a leader's queue.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -35,6 +40,9 @@ struct ForwardingMetrics {
   Counter lost;       // nobody could tell the outcome
   Counter withdrawn;  // had to wait, and its client had closed the connection
 };
+
+// For so long a command of a client that has closed its side may look for its leader. It has not waited by then.
+inline constexpr Duration kClosedClientGrace = 250 * kMillisecond;
 
 inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
 
@@ -103,7 +111,12 @@ class Forwarding {
   // A script has come back, to run as a transaction. Later commands of its connection wait here until it is answered.
   void hold_behind(const ReplyAddress& script) { scripts_.emplace(script.id, script.sequence); }
   void go_on_behind(const ReplyAddress& answered) {
-    if (!scripts_.empty() && scripts_.erase({answered.id, answered.sequence}) != 0) pump_later(0);
+    if (!scripts_.empty() && scripts_.erase({answered.id, answered.sequence}) != 0) script_answered(answered.id);
+  }
+  // A call of the node's own, such as a step of a transaction, has last had to look for a leader at this time.
+  Instant last_leader_search() const { return last_leader_search_; }
+  void note_leader_search(const ReplyTarget& target) {
+    if (target.kind == ReplyTarget::Kind::kCallback) last_leader_search_ = loop_.now();
   }
 
   void on_reply(NodeId from, const ForwardReplyFrame& frame);
@@ -130,8 +143,9 @@ class Forwarding {
 
  private:
   struct Item {
-    Item(const CommandCall& call, Instant until) : command(call), deadline(until) {}
+    Item(const CommandCall& call, Instant now, Instant until) : command(call), arrived(now), deadline(until) {}
     OwnedCommand command;
+    Instant arrived = 0;
     Instant deadline = 0;
     uint64_t request = 0;  // 0 = waiting; otherwise sent to `peer`
     RangeId range;
@@ -141,7 +155,7 @@ class Forwarding {
     uint32_t lost = 0;              // times that it was sent in vain
     std::string pieces;             // of its reply, as far as they have come
     std::optional<KeyPrints> keys;  // made when they are first compared
-    std::optional<KnownLog> log;    // of a write that has asked for a receipt
+    std::optional<KnownLog> log;    // The command has asked for a receipt.
     bool asking = false;            // it is in doubt, and counts as sent
     bool doubted = false;           // now or before
     bool overtaken = false;         // a later write of one of its keys may have been applied
@@ -150,14 +164,24 @@ class Forwarding {
     ForwardWay way() const { return {peer, hop, large()}; }
   };
   using Items = LazyQueue<std::unique_ptr<Item>, 16>;
-  struct Stream {
+  struct StreamState {
     uint64_t epoch = 0;
     size_t sent = 0;
+    // So many items may be away. A leader refuses all that follow a command which it sends back, so that shrinks it.
+    size_t window = SIZE_MAX / 2;
     bool pumping =
         false;  // a reply that pump() delivers may bring the next command of the stream: the outer call takes it
-    bool refused = false;  // some item came back: everything sent has to come back before anything is sent again
-    bool reads = false;    // some item that is away may be a read
-    Instant heard = 0;     // when the last answer, or a piece of one, has come
+    bool refused = false;        // some item came back: everything sent has to come back before anything is sent again
+    bool reads = false;          // some item that is away may be a read without a receipt
+    bool read_receipts = false;  // A write has waited for a read, so reads ask for receipts.
+    bool long_reads = false;     // The last reply to a read was too long to be worth a receipt.
+    bool lacks_leader = false;   // What waits here waits for a leader.
+    bool sent_back = false;      // A leader has sent a command back (leaving.h), which explains its refusals.
+    uint8_t credits = 0;         // Leaders have held commands so often since the last answer, and not run them.
+    Instant heard = 0;           // when the last answer, or a piece of one, has come
+    Instant patient_until = 0;   // No item that waits is given up before this time.
+  };
+  struct Stream : StreamState {
     Items items;
   };
   using Key = std::pair<uint64_t, RangeId>;
@@ -172,6 +196,9 @@ class Forwarding {
   void answered(Request request, std::string_view reply);
   Item& insert(Stream& stream, const CommandCall& call, Instant deadline);
   void take_back(Stream& stream, Item& item);
+  void note_progress(const Key& key, Stream& stream);
+  void credit_time_at_leader(Stream& stream, const Item& item);
+  void script_answered(uint64_t session);
   void inquire(Stream& stream, Item& item, const Doubt& doubt, std::string kept_reply = {});
   void settle(uint64_t request, Finding finding, std::string_view reply);
   static void note_overtaking(Stream& stream, Item& item);
@@ -180,9 +207,11 @@ class Forwarding {
   void pump(const Key& key);
   void pump(Streams::iterator at);
   bool has_outdated(uint64_t session) const;
+  bool has_script(uint64_t session) const;
   void withdraw(const Key& key);
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
+  bool waits_behind_work(const Stream& stream, const Item& item) const;
   bool follows_script(const Item& item) const;
   static bool follows_read(Stream& stream, Item& next);
   bool may_send(RangeId range, Stream& stream, Item& item);
@@ -194,6 +223,7 @@ class Forwarding {
   Relay& relay_;
   const Duration& wait_for_leader_;  // an option that may change
   Instant pump_at_ = kNever;
+  Instant last_leader_search_ = 0;
   Streams streams_;
   std::vector<Streams::node_type> spare_streams_;  // A pipeline over many ranges begins one for nearly each command.
   uint64_t streams_ended_ = 0;                     // While it stays the same, so do the iterators.

@@ -105,7 +105,12 @@ void IndexClients::drop(const CommandCall& call, const Index& index) {
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words)};
   plan.deletes = true;
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), [this, dropped, deliver = delivery(call)](auto reply) {
-    reply.starts_with('-') ? deliver(reply) : request(dropped, deliver);
+    if (reply.starts_with('-')) return deliver(reply);
+    request(dropped, [deliver](std::string_view second) {
+      // Another client may have dropped the index first. Any other error leaves it without its documents.
+      const bool failed = outcome_of(second) != Outcome::kDone;
+      deliver(failed ? error_of_parts(second, true) : second);
+    });
   })->start();
 }
 

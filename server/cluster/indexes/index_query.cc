@@ -64,8 +64,8 @@ void IndexQuery::ask_next_term() {
   terms_.pop_back();
   const std::array<std::string_view, 3> argv{indexing::kTermOwnersCommand.name, key, id};
   const CommandCall call{&indexing::kTermOwnersCommand, argv, {call_.place.keyspace, sharding::key_slot(key)}, 2, {}};
-  const RangeId range = asked_for_terms_.emplace_back(asker_.router.range_at(call));
-  asker_.router.ask(call, range.value != 0 ? range : kAnyRange, [self = shared_from_this()](std::string_view reply) {
+  if (const std::optional<RangeId> range = asker_.router.range_at(call)) asked_for_terms_.push_back(*range);
+  asker_.router.ask(call, [self = shared_from_this()](std::string_view reply) {
     if (reply.starts_with('-'))
       return self->asker_.loop.run_later([self, error = std::string(reply)] { self->end(error); });
     if (take_head(reply).type != '*') return self->ask_next_term();
@@ -99,7 +99,7 @@ void IndexQuery::ask_ranges() {
 }
 
 void IndexQuery::ask(const CommandSpec& spec, std::function<AskAll::Part(const sharding::RangeMap::Span&)> part_for) {
-  AskAll all = question_for(asker_, spec, call_);
+  AskAll all = question_for(spec, call_);
   all.part_for = std::move(part_for);
   all.done = [self = shared_from_this()](const std::vector<std::string>& /*replies*/, std::string_view error) {
     error.empty() ? self->make_reply() : self->end(error);
@@ -193,7 +193,8 @@ std::string IndexQuery::with_profile(const std::string& reply) const {
 void IndexQuery::end(std::string_view reply) {
   const auto self = shared_from_this();
   if (timeout_ != 0) asker_.loop.cancel(std::exchange(timeout_, 0));
-  if (const ReplyDone done = std::exchange(done_, {})) done(reply);
+  const ReplyDone done = std::exchange(done_, {});
+  if (done) done(plan_.deletes && reply == kQueryTimedOut ? error_of_parts(reply, true) : reply);
 }
 
 }  // namespace cairn::server

@@ -1,7 +1,6 @@
 #include "server/cluster/indexes/index_status.h"
 
 #include "server/call/outcome.h"
-#include "server/cluster/router/range_walk.h"
 #include "server/commands/index/index_rows.h"
 
 namespace cairn::server {
@@ -33,8 +32,8 @@ AskAll::Part page_of_span(const sharding::RangeMap::Span& span,
   return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
 }
 
-AskAll question_for(const IndexAsker& asker, const CommandSpec& page, const CommandCall& call) {
-  AskAll all{{&page, {}, call.place, 2, call.target}, asker.loop.now() + kRangesChangeMax, {}, {}, true};
+AskAll question_for(const CommandSpec& page, const CommandCall& call) {
+  AskAll all{{&page, {}, call.place, 2, call.target}, kNever, {}, {}, true};
   if (all.call.target.consistency == Consistency::kSession) all.call.target.consistency = Consistency::kDefault;
   return all;
 }
@@ -42,7 +41,7 @@ AskAll question_for(const IndexAsker& asker, const CommandSpec& page, const Comm
 void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t index, bool counts,
                       IndexStatusDone done) {
   const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index), counts};
-  AskAll all = question_for(asker, indexing::kIndexStatusCommand, call);
+  AskAll all = question_for(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
     return page_of_span(span, [&](const std::string& from, const std::string& to) { return chain.part(from, to); });
   };

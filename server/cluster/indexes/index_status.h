@@ -24,6 +24,6 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, uint32_t
 // A chain of pages goes through the slots of each range. `page` makes the part that begins at a position.
 AskAll::Part page_of_span(const sharding::RangeMap::Span& span,
                           const std::function<AskAll::Part(std::string from, std::string to)>& page);
-AskAll question_for(const IndexAsker& asker, const CommandSpec& page, const CommandCall& call);
+AskAll question_for(const CommandSpec& page, const CommandCall& call);
 
 }  // namespace cairn::server

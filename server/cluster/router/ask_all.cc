@@ -1,7 +1,9 @@
 #include "server/cluster/router/ask_all.h"
 
+#include <algorithm>
 #include <deque>
 
+#include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_walk.h"
@@ -11,6 +13,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kPagesInFlight = 16;  // of one question
 constexpr std::string_view kAbandoned = "-ERR the connection is closed\r\n";
+constexpr std::string_view kFlushedInPart =
+    "-INDETERMINATE ranges have split or merged meanwhile, and only some keys are deleted; repeat the command\r\n";
 
 // A write has run on these rows, and must not run on them a second time.
 class WrittenRows {
@@ -51,6 +55,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     }
     open_ = 1;
     for (const sharding::RangeMap::Span& span : spans) send(span, question_.part_for(span));
+    deadline_ = kNever;
     loop_.run_later([self = shared_from_this()] { self->end_one(); });
   }
 
@@ -78,8 +83,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     const CommandCall call =
         call_of(part, argv, [self = shared_from_this(), span](std::string_view reply) { self->take(span, reply); });
     const bool of_client = question_.call.target.kind == ReplyTarget::Kind::kSession;
-    range_router_.route(stream_of(of_client ? question_.call.target : call.target), span.range, call,
-                        question_.deadline);
+    range_router_.route(stream_of(of_client ? question_.call.target : call.target), span.range, call, deadline_);
   }
 
   void queue(ChainPointer chain) {
@@ -107,9 +111,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     const CommandCall call = call_of(chain->part, argv, [self = shared_from_this(), chain](std::string_view reply) {
       self->take_page(chain, reply);
     });
-    const RangeId range = range_router_.range_at(call);
     ++pages_open_;
-    range_router_.route(stream_of(call.target), range.value != 0 ? range : kAnyRange, call);
+    range_router_.route(stream_of(call.target), range_router_.range_at(call).value_or(kAnyRange), call);
   }
 
   void take_page(const ChainPointer& chain, std::string_view reply) {
@@ -119,7 +122,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     chain->ask_until = changed ? std::min(chain->ask_until, loop_.now() + kRangesChangeMax) : kNever;
     if (changed && loop_.now() < chain->ask_until)
       return void(loop_.run_after(kRangesChangePause, [self = shared_from_this(), chain] { self->queue(chain); }));
-    if (error_.empty() && reply.starts_with('-')) error_ = reply;
+    note(reply);
     if (error_.empty()) {
       chain->part = chain->part.next(reply);
       error_ = chain->part.error;
@@ -129,21 +132,40 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   }
 
   void take(const sharding::RangeMap::Span& span, std::string_view reply) {
+    note(reply);
     if (!reply.starts_with('-')) {
       replies_.emplace_back(reply);
       if (writes_) written_.add(keyspace_, span);
-    } else if (error_.empty() || outcome_of(error_) == Outcome::kRangeChanged) {
-      error_ = reply;
     }
     end_one();
   }
 
+  void note(std::string_view reply) {
+    if (!reply.starts_with('-')) {
+      changed_data_ = changed_data_ || (question_.call.spec->flags & kWrite) != 0;
+    } else if (error_.empty() || outcome_of(error_) == Outcome::kRangeChanged || outweighs(reply, error_)) {
+      error_ = reply;
+    }
+  }
+
+  // Ranges may change for any time. The question ends only if this node has not learned of any change for long.
+  bool learns_of_changes() {
+    const auto spans = ranges_.map().spans(keyspace_);
+    if (ask_until_ == kNever || !std::ranges::equal(spans, known_spans_)) {
+      known_spans_.assign(spans.begin(), spans.end());
+      ask_until_ = loop_.now() + kRangesChangeMax;
+    }
+    return loop_.now() < ask_until_;
+  }
+
   void end_one() {
     if (--open_ > 0) return;
-    if (!error_.empty() && range_router_.deleted(keyspace_)) error_ = kKeyspaceDeleted;  // nothing is left in doubt
-    if (paged_ || outcome_of(error_) != Outcome::kRangeChanged || loop_.now() >= question_.deadline ||
+    if (error_.empty()) return question_.done(replies_, {});
+    if (range_router_.deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);  // nothing is in doubt
+    if (paged_ || outcome_of(error_) != Outcome::kRangeChanged || !learns_of_changes() ||
         !range_router_.awaited(question_.call.target))
-      return question_.done(replies_, error_);
+      return question_.done(replies_,
+                            error_of_parts(error_, changed_data_ && !CAIRN_PLANTED("partial-flush-says-not-applied")));
     loop_.run_after(kRangesChangePause, [self = shared_from_this()] { self->begin(); });
   }
 
@@ -153,6 +175,10 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   const AskAll question_;
   const KeyspaceId keyspace_ = question_.call.place.keyspace;
   const bool writes_ = (question_.call.spec->flags & kWrite) != 0 && !question_.repeatable;
+  Instant deadline_ = question_.deadline;
+  Instant ask_until_ = kNever;  // After this time a change of the ranges ends the question.
+  std::vector<sharding::RangeMap::Span> known_spans_;
+  bool changed_data_ = false;
   size_t open_ = 0;  // answers and chains of this round
   std::vector<std::string> replies_;
   std::string error_;

@@ -10,9 +10,6 @@
 
 namespace cairn::server {
 
-inline constexpr std::string_view kFlushedInPart =
-    "-INDETERMINATE ranges have split or merged meanwhile, and only some keys are deleted; repeat the command\r\n";
-
 // If a range answers that it has changed, the ranges are asked again as they are then: all of them for a read, and
 // those that have not answered for a write. A command notices a split by the generation of its span, as an argument.
 //
@@ -28,10 +25,11 @@ struct AskAll {
     std::function<Part(std::string_view reply)> next = {};
     std::string error = {};  // A part with an error reply ends the question.
   };
-  CommandCall call;  // without arguments; its parts run behind the earlier commands of its connection
-  Instant deadline = kNever;
+  CommandCall call;           // without arguments; its parts run behind the earlier commands of its connection
+  Instant deadline = kNever;  // The first parts look for their leaders no longer, if the command has waited before.
   std::function<Part(const sharding::RangeMap::Span& span)> part_for;
-  // It runs in a later turn, with the replies but pages as they have come, and with the first error if there was one.
+  // It runs in a later turn, with the replies but pages as they have come, and with the error of the whole question
+  // (error_of_parts()) if a part has failed.
   std::function<void(const std::vector<std::string>& replies, std::string_view error)> done;
   bool repeatable = false;  // The write may run twice, so it is asked again like a read.
 };

@@ -254,14 +254,14 @@ void FollowerReads::finish(const Key& key) {
   }
 }
 
-void FollowerReads::forget_seen(uint64_t session, RangeId range) {
+void FollowerReads::forget_seen(uint64_t session, std::optional<RangeId> range) {
   if (CAIRN_PLANTED("session-forgets-writes")) return;
-  if (range.value != 0) return void(seen_.erase({session, range}));
+  if (range) return void(seen_.erase({session, *range}));
   seen_.erase(seen_.lower_bound({session, RangeId{0}}), seen_.lower_bound({session + 1, RangeId{0}}));
 }
 
 void FollowerReads::session_closed(uint64_t session) {
-  passed_by(session, {});
+  passed_by(session);
   const auto first = streams_.lower_bound({session, RangeId{0}}), end = streams_.lower_bound({session + 1, RangeId{0}});
   if (first == end) return;
   streams_.erase(first, end);

@@ -54,8 +54,8 @@ class FollowerReads : ShardPart {
   // A command of a connection of this node, whose range is led elsewhere, or for which the connection is busy().
   Taken offer(const CommandCall& call, Execution execution, RangeId range, RespWriter& reply);
 
-  // A command of the connection runs elsewhere, so it may see more than the replica here has. Range 0: in any.
-  void passed_by(uint64_t session, RangeId range) {
+  // A command of the connection runs elsewhere, so it may see more than the replica here has. Without a range: in any.
+  void passed_by(uint64_t session, std::optional<RangeId> range = std::nullopt) {
     if (!seen_.empty()) forget_seen(session, range);
   }
 
@@ -92,7 +92,7 @@ class FollowerReads : ShardPart {
                                      const FetchedRows* fetched, RespWriter& reply, storage::FetchRequest& missing);
   void fetch(const std::shared_ptr<Read>& read, Replica& replica, storage::FetchRequest missing);
   void pass_on(Read& read);
-  void forget_seen(uint64_t session, RangeId range);
+  void forget_seen(uint64_t session, std::optional<RangeId> range);
   void finish(const Key& key);
 
   RangeRouter& router_;

@@ -114,6 +114,11 @@ void PeerCommands::answer(const ReplyTarget& target, std::string_view reply) {
   send_reply(target.node, frame.encode());
 }
 
+// An empty piece of the reply gives the command more time, also on nodes of earlier versions.
+void PeerCommands::still_queued(const ReplyTarget& target) {
+  if (relay_.takes_pieces(target.node)) send_reply(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
+}
+
 // What the connections have room for now, and the rest as they take it.
 void PeerCommands::send_long_replies() {
   long_replies_.send_next([this](NodeId to) { return sender_.queued(relay_.hop_back(to), Channel::kLarge); },

@@ -23,6 +23,7 @@ class PeerCommands : ShardPart {
   void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
   void connection_lost(NodeId peer, Channel channel);
   void answer(const ReplyTarget& target, std::string_view reply);
+  void still_queued(const ReplyTarget& target);  // See ReplicaHost::still_queued().
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
   void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }  // its stream
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/convergent/convergent.h"
 #include "server/cluster/ranges/ranges.h"
@@ -49,9 +48,7 @@ RangeRouter::RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& conv
 bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
   const uint64_t session = call.target.id;
   const KeyPlace place = call.place;
-  const bool may_block = (call.spec->flags & kBlocking) != 0;
   Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, ordering_key(call)) : ranges_.at(place);
-  if (may_block && range_at(call).value == 0) replica = nullptr;  // it would answer as if the time was over
   const bool reading = replica != nullptr && follower_reads_.busy(session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(session, replica->range())) {
     counters_.commands_local.add_owned();
@@ -62,28 +59,20 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
     const auto taken = follower_reads_.offer(call, execution_of(call), replica->range(), reply);
     if (taken != FollowerReads::Taken::kNo) return taken == FollowerReads::Taken::kReplied;
   }
-  const RangeId range = range_at(call);
+  const std::optional<RangeId> range = range_at(call);
   follower_reads_.passed_by(session, range);
-  if (range.value != 0) return route(session, range, call, reply);
-  if (deleted(place.keyspace)) {
-    reply.raw(kKeyspaceDeleted);
-    return true;
-  }
+  if (range) return route(session, *range, call, reply);
   forwarding_.add_unrouted(session, call);
   return false;
 }
 
-bool RangeRouter::execute_convergent(CommandCall call, RespWriter& reply) {
+std::string RangeRouter::admit_convergent(CommandCall& call) {
+  return convergent_.admit(call, range_at(call).value_or(kAnyRange));
+}
+
+bool RangeRouter::execute_convergent(const CommandCall& call, RespWriter& reply) {
   const uint64_t session = call.target.id;
-  const RangeId range = range_at(call);
-  if (const std::string refusal = convergent_.admit(call, range); !refusal.empty()) {
-    reply.error(refusal);
-    return true;
-  }
-  if (range.value == 0 || forwarding_.unrouted(session)) {
-    forwarding_.add_unrouted(session, call);
-    return false;
-  }
+  const RangeId range = range_at(call).value_or(kAnyRange);
   if (!forwarding_.busy(session, range) && !leads(range) && convergent_.is_behind(call) &&
       convergent_.execute(call, range))
     return false;
@@ -135,6 +124,7 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand) return;  // whoever leads next finds these keys
   if (target.kind == Kind::kPeer) return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   if (target.kind == Kind::kStep) return deliver(target, kCallbackLost);
+  forwarding_.note_leader_search(target);
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
 }
 
@@ -162,9 +152,7 @@ Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
   if (replica != nullptr && replica->convergent())
     return (call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.coordinates(range) : leads(range)) ? replica
                                                                                                           : nullptr;
-  if (replica == nullptr || !replica->leads()) return nullptr;
-  if (CAIRN_PLANTED("no-bounds-check")) return replica;
-  return replica->shape().holds(call.place.slot, ordering_key(call)) || !goes_by_slot(*call.spec) ? replica : nullptr;
+  return replica != nullptr && replica->leads() && is_within_bounds(*replica, call) ? replica : nullptr;
 }
 
 bool RangeRouter::leads(RangeId range) {
@@ -233,10 +221,11 @@ void RangeRouter::learn_leader(RangeId range, NodeId leader) {
   }
 }
 
-RangeId RangeRouter::range_at(KeyPlace place, std::string_view key) const {
+std::optional<RangeId> RangeRouter::range_at(KeyPlace place, std::string_view key) const {
   const Replica* replica = ranges_.at(place);
-  return replica != nullptr ? replica->range() : ranges_.map().find(place, key);
+  return replica != nullptr ? replica->range() : ranges_.map().locate(place, key);
 }
+
 bool RangeRouter::ranges_known(KeyspaceId keyspace) const {
   return node_.directory_loaded && ranges_.map().covers(keyspace);
 }
@@ -252,11 +241,11 @@ Destination RangeRouter::destination(const OwnedCommand& command, RangeId range)
     const bool gone = ranges_known() && !ranges_.map().has(range);
     return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
   }
-  const RangeId now = range_at(command.place(), command.key());
-  if (now.value == 0) return {Destination::Kind::kUnknown};
+  const std::optional<RangeId> now = range_at(command.place(), command.key());
+  if (!now) return {Destination::Kind::kUnknown};
   // The ticket of an attempt names a term and an index of its range.
   const bool bound = now != range && command.spec() == &kAttemptCommand;
-  return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, now};
+  return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, *now};
 }
 
 // ---- the way back ----

@@ -23,15 +23,19 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   RangeRouter(const ShardPart& part, Ranges& ranges, Convergent& convergent, Relay& relay, SessionHub& hub,
               Resume resume);
 
-  // These two take the commands of this node's clients, as CommandSink::execute() does.
+  // These two take the commands of this node's clients that CommandRouter has admitted, as CommandSink::execute() does.
   bool execute(const CommandCall& call, RespWriter& reply);
-  bool execute_convergent(CommandCall call, RespWriter& reply);
+  bool execute_convergent(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
+  // Returns why a convergent keyspace refuses the command, or nothing. It may choose the consistency of the call.
+  std::string admit_convergent(CommandCall& call);
   // The call runs here or is forwarded, behind the earlier ones of `stream`. Its reply is delivered.
   void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
   // The call of a peer runs here, or is refused.
   void serve(RangeId range, const CommandCall& call, bool behind_refusal);
   // `done` gets the reply of whoever leads the range, once: never inside this call unless that is here.
   void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
+  // The same for a call that finds its range by its place.
+  void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
   void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   void redispatch(const CommandCall& call, RangeId range);  // it has had no effect here
   void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply);  // see ReplicaHost
@@ -47,8 +51,9 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   void withdraw_closed();
   void session_closed(uint64_t session);
 
-  RangeId range_at(KeyPlace place, std::string_view key) const;  // see ordering_key(); 0: not known yet
-  RangeId range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
+  // None: this node does not know the range yet, or its keyspace is deleted. For `key` see ordering_key().
+  std::optional<RangeId> range_at(KeyPlace place, std::string_view key) const;
+  std::optional<RangeId> range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
   bool ranges_known(KeyspaceId keyspace = {}) const;
   bool deleted(KeyspaceId keyspace) const;
   // The node has last heard of this leader. 0: of none.

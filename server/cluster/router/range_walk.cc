@@ -32,7 +32,7 @@ void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
     const bool changed = outcome_of(reply) == Outcome::kRangeChanged;  // and this node does not know yet
     ask_until_ = changed ? std::min(ask_until_, loop_.now() + kRangesChangeMax) : kNever;
     if (changed && loop_.now() < ask_until_) return void(loop_.run_after(kRangesChangePause, [self] { self->ask(); }));
-    reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(reply) : next(reply);
+    reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(error_of_parts(reply, false)) : next(reply);
   });
 }
 

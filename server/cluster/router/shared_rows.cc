@@ -50,6 +50,7 @@ void SharedRows::follow_directory() {
       KeyspaceChoices::Published& published = choices.published.emplace_back(id, index.prefixes);
       for (const search::Field& field : index.fields) {
         if (!field.no_index && field.type != search::FieldType::kGeo) published.fields.push_back(field.name);
+        published.unique = published.unique || field.unique;
       }
     }
   }

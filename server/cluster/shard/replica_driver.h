@@ -61,6 +61,7 @@ class ReplicaDriver final : ShardPart, public ReplicaHost {
   bool takes_messages() const override { return !messaging_.congested(); }
   void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
   void deliver(const ReplyTarget& target, std::string_view reply) override { range_router_.deliver(target, reply); }
+  void still_queued(const ReplyTarget& target) override { range_router_.peer_commands().still_queued(target); }
   void redispatch(const CommandCall& call, RangeId range) override { range_router_.redispatch(call, range); }
   void hold_behind(const ReplyTarget& script, RangeId range) override { range_router_.hold_behind(script, range); }
   void doubt(const CommandCall& call, RangeId range, const Doubt& doubt, std::string reply) override {

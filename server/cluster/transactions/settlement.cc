@@ -31,7 +31,7 @@ void Settlement::forget(const StepSender& sender, const std::string& id, const s
       }
     });
   }
-  followed_.try_emplace(sender.range_of(anchor), sender, anchor).first->second.ids.push_back(id);
+  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender, anchor).first->second.ids.push_back(id);
 }
 
 void Settlement::tick() {

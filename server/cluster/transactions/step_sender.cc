@@ -11,7 +11,7 @@ StepSender::StepSender(RangeRouter& router, KeyspaceId keyspace, const AckGate& 
       of_shares_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
       of_others_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum) {}
 
-RangeId StepSender::range_of(std::string_view key) const {
+std::optional<RangeId> StepSender::range_of(std::string_view key) const {
   return router_->range_at({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
 }
 
@@ -22,10 +22,9 @@ void StepSender::send(const CommandSpec& spec, std::string_view key, const Trans
   argv = {spec.name, key, step.id, step.token, step.body};
   argv.insert(argv.end(), step.keys.begin(), step.keys.end());
   const bool is_share = &spec == &kShareStep || &spec == &kShareDeletingStep;
-  const RangeId range = range_of(key);
   if (!done) done = [](std::string_view /*reply*/) {};
   router_->ask({&spec, argv, {keyspace_, sharding::key_slot(key)}, 2, {{}, is_share ? of_shares_ : of_others_}},
-               range.value != 0 ? range : kAnyRange, std::move(done), deadline);
+               range_of(key).value_or(kAnyRange), std::move(done), deadline);
 }
 
 void StepSender::resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,

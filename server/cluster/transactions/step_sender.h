@@ -13,7 +13,7 @@ class StepSender {
   StepSender(RangeRouter& router, KeyspaceId keyspace, const AckGate& gate, Consistency level = Consistency::kDefault);
 
   KeyspaceId keyspace() const { return keyspace_; }
-  RangeId range_of(std::string_view key) const;  // 0: not known
+  std::optional<RangeId> range_of(std::string_view key) const;
 
   // It goes to the range of `key`. `done` may run inside this call.
   void send(const CommandSpec& spec, std::string_view key, const TransactionStep& step, ReplyDone done = {},

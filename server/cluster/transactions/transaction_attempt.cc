@@ -43,7 +43,8 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, Settlement& settlement,
       plan_(std::move(plan)),
       evaluation_(std::move(evaluation)),
       owner_(std::move(owner)),
-      renew_at_(loop.now() + kLockRenewal) {}
+      began_(loop.now()),
+      renew_at_(began_ + kLockRenewal) {}
 
 GroupEvaluation& TransactionAttempt::evaluation() {
   CAIRN_ASSERT_MSG(!lent_, "a background thread may be using the evaluation");
@@ -93,7 +94,7 @@ bool TransactionAttempt::place_missed_keys() {
   if (over_) return false;
   for (Key* key : rows.take_missed()) {
     if (key->share == GatheredRows::kNoShare) {
-      const RangeId range = sender_.range_of(key->name);
+      const std::optional<RangeId> range = sender_.range_of(key->name);
       const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
       key->share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
       if (key->share == shares_.size()) shares_.push_back({range});
@@ -354,22 +355,27 @@ void TransactionAttempt::tick() {
       shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
   const Duration silence = now - std::min(now, asked);
   if (silence >= kSilenceMax && plan_.is_group) return end(End::kApart);
-  if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax)) {
-    if (std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); }))
-      note_trouble(kLocksLost);
+  if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax) &&
+      std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); })) {
+    note_trouble(kLocksLost);
     return let_go();
   }
   if (now >= renew_at_) renew();
 }
 
+// It renews its locks, and its place in the queue where it waits for further ones.
 void TransactionAttempt::renew() {
   renew_at_ = loop_.now() + kLockRenewal;
+  const bool may_wait = !trouble_ && loop_.now() < began_ + kAttemptsFor;
   const std::string_view body = plan_.runs_scripts && script_began_ != kNever && !preparing_ ? "script" : "";
   for (size_t share = 0; share < shares_.size() && !over_; ++share) {
-    if (shares_[share].token.empty() || std::exchange(shares_[share].renewing, true)) continue;
-    sender_.send(kRenewStep, shares_[share].keys.front(), {plan_.id, {}, body, {}},
+    const bool awaits = may_wait && shares_[share].asked != kNever;
+    if ((shares_[share].token.empty() && !awaits) || std::exchange(shares_[share].renewing, true)) continue;
+    sender_.send(kRenewStep, shares_[share].keys.front(), {plan_.id, awaits ? kAwaitsLocks : "", body, {}},
                  [self = shared_from_this(), share](std::string_view reply) {
-                   self->shares_[share].renewing = false;
+                   RangeShare& renewed = self->shares_[share];
+                   renewed.renewing = false;
+                   if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
                    if (reply == kScriptKilled && !self->preparing_) self->end(End::kFailed, reply);
                    if (reply == kLocksLost && self->run_began_ != kNever) self->end(End::kAgain);
                  });

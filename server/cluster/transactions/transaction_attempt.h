@@ -9,6 +9,9 @@ namespace cairn::server {
 
 inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax = 16U << 20;
 
+// A transaction begins no further attempt after this time, and an attempt gives up its place in a queue.
+inline constexpr Duration kAttemptsFor = 120 * kSecond;
+
 // Its callbacks keep it alive. Thread safety: on the range loop.
 class TransactionAttempt : public std::enable_shared_from_this<TransactionAttempt> {
  public:
@@ -55,11 +58,12 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   using Key = GatheredRows::Key;
   using Next = void (TransactionAttempt::*)();
   struct RangeShare {
-    RangeId range;
+    std::optional<RangeId> range;
     std::vector<std::string_view> keys = {};
     std::vector<Key*> lacking = {};
     std::string token = {};
-    Instant asked = kNever;  // for its first answer, which has not come
+    // While its first answer has not come: when it was asked, or when its leader has last answered a renewal.
+    Instant asked = kNever;
     bool renewing = false;
   };
 
@@ -99,6 +103,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   size_t anchor_ = 0;
   uint64_t now_ms_ = 0;
   uint32_t evaluations_ = 0, rounds_ = 0;
+  const Instant began_;
   Instant renew_at_ = 0, script_began_ = kNever, run_began_ = kNever;  // the last two in the background
   size_t unanswered_ = 0;
   Next next_ = nullptr;

@@ -26,8 +26,6 @@ constexpr size_t kClaimsMax = 32;                     // of one command
 constexpr Duration kFollowsFor = 100 * kMillisecond;  // then the leaders keep the order
 constexpr uint32_t kCollisionsMax = 8;                // then it locks whole ranges
 constexpr Duration kPauseMax = 20 * kMillisecond;
-constexpr Duration kAttemptsFor = 120 * kSecond;
-constexpr Duration kAtOnce = 250 * kMillisecond;  // for a client that has closed its side
 
 constexpr std::string_view kNeverLocked =
     "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
@@ -62,7 +60,6 @@ bool fits_into_group(const Transactions::Member& member) {
 }  // namespace
 
 bool Transactions::execute(const CommandCall& call, RespWriter& reply) {
-  router_.follower_reads().passed_by(call.target.id, {});
   const bool only_reads = (call.spec->flags & kWrite) == 0;
   if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
       read_at_once(call, reply))
@@ -195,8 +192,11 @@ void Transactions::release_followers(Group& group) {
 
 bool Transactions::is_wanted(const Member& member) const {
   const ReplyTarget& target = member.command.target();
-  return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) &&
-         !(router_.forwarding().closed(target.id) && loop_.now() > member.began + kAtOnce);
+  // A client that has closed its side does not wait for a leader. It does wait for keys, and for distant nodes.
+  const Forwarding& forwarding = router_.forwarding();
+  const bool given_up = forwarding.closed(target.id) && loop_.now() > member.began + kClosedClientGrace &&
+                        forwarding.last_leader_search() >= member.began;
+  return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) && !given_up;
 }
 
 void Transactions::start_later(const Group& group, Duration delay) {

@@ -110,7 +110,9 @@ bool Batches::settle_read(const CommandCall& call, RespWriter& reply, size_t rep
 uint64_t Batches::note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
   const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
   if (std::ranges::none_of(notices, is_message)) {
-    replica_.write_receipts.add_idle(call.target.node, call.target.id, reply, has_open());
+    // The origin of a read asks for a receipt only where it expects a short reply, and then counts on it.
+    const size_t reply_max = (call.spec->flags & kWrite) != 0 ? WriteReceipts::kIdleReplyMax : WriteReceipts::kReplyMax;
+    replica_.write_receipts.add_idle(call.target.node, call.target.id, reply, has_open(), reply_max);
     return 0;
   }
   replica_.write_receipts.add(call.target.node, call.target.id, reply);

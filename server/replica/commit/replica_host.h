@@ -70,6 +70,8 @@ class ReplicaHost {
   virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                     const consensus::Message& message) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
+  // The forwarded command stands in a queue that moves, so its node shall go on waiting. It calls no replica.
+  virtual void still_queued(const ReplyTarget& target) = 0;
   // A command that certainly had no effect here: to whoever leads now. Called in order of arrival.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // In the same order: a command of this node that gets `reply` if the entry in doubt commits, and else runs again.

@@ -46,6 +46,7 @@ void CommandQueues::remove(WaitingCommand& waiting) {
   keys_.remove(id, next);
   ready_.insert(ready_.end(), next.begin(), next.end());
   commands_.erase(id);
+  moved_ = true;
 }
 
 CommandQueues::Commands CommandQueues::take_all() {
@@ -78,6 +79,21 @@ WaitingCommand* CommandQueues::release(WaitsFor reason) {
 
 void CommandQueues::rotate_held(size_t count) {
   if (count < for_memory_.size()) std::ranges::rotate(for_memory_, for_memory_.begin() + static_cast<ptrdiff_t>(count));
+}
+
+std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by) {
+  bool moves = std::exchange(moved_, false);
+  std::set<std::pair<NodeId, uint64_t>> connections;
+  std::vector<ReplyTarget> targets;
+  for (const auto& [id, waiting] : commands_) {
+    moves = moves || waiting.detached || waiting.waits_for == WaitsFor::kLock;
+    const ReplyTarget& target = waiting.command.target();
+    if (target.kind == ReplyTarget::Kind::kPeer && waiting.arrived <= arrived_by &&
+        connections.emplace(target.node, target.session()).second)
+      targets.push_back(target);
+  }
+  if (!moves) targets.clear();
+  return targets;
 }
 
 std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) const {

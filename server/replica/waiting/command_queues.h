@@ -90,6 +90,10 @@ class CommandQueues {
   // Moves the first `count` writes that wait for memory behind the others.
   void rotate_held(size_t count);
 
+  // Returns one command of each connection of another node that has waited since `arrived_by`. Returns none if the
+  // queues have stood still since the last call: no command has left, works in the background or awaits a lock.
+  std::vector<ReplyTarget> moving_for_peers(Instant arrived_by);
+
   // The commands that must not run because their clients have closed, in the order of arrival. If the client only
   // closed its side, these are the held commands and those behind one. If it is gone, all that have written nothing.
   std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
@@ -105,6 +109,7 @@ class CommandQueues {
   uint64_t bytes_ = 0;
   uint64_t& shard_bytes_;
   uint64_t next_id_ = 1;
+  bool moved_ = false;  // A command has left since moving_for_peers() was last called.
   Commands commands_;
   KeyQueues keys_;
   LazyQueue<uint64_t> ready_, for_memory_, for_log_, for_lock_;

@@ -8,7 +8,6 @@ namespace {
 constexpr std::string_view kPlainOk = "+OK\r\n";  // takes no bytes
 constexpr std::string_view kReplyNotKept =
     "-INDETERMINATE the command was applied, but its reply of more than 1048576 bytes was lost with its leader\r\n";
-constexpr size_t kIdleReplyMax = 1024;
 constexpr size_t kIdleBytesMax = 64U << 10U;
 constexpr size_t kGroupOverhead = 64;
 
@@ -60,9 +59,10 @@ void WriteReceipts::add(NodeId origin, uint64_t request, std::string_view reply)
   open_bytes_ += out.size() - before;
 }
 
-void WriteReceipts::add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows) {
+void WriteReceipts::add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
+                             size_t reply_max) {
   if (!entry_follows && open_bytes_ > kIdleBytesMax) drop_open();
-  if (reply.size() <= kIdleReplyMax && open_bytes_ <= kReplyMax) add(origin, request, reply);
+  if (reply.size() <= reply_max && open_bytes_ <= kReplyMax) add(origin, request, reply);
 }
 
 std::string WriteReceipts::take_open(Term term) {

@@ -17,6 +17,7 @@ class WriteReceipts {
   static constexpr uint64_t kKeptMs = 60'000;  // if the origin does not confirm sooner that it has the replies
   static constexpr size_t kBytesMax = 16U << 20U;
   static constexpr size_t kReplyMax = 1U << 20U;  // of a longer reply the receipt says only that there was one
+  static constexpr size_t kIdleReplyMax = 1024;  // A write that has changed nothing gets no receipt for a longer reply.
   static constexpr size_t kTermsMax = 16;
 
   struct Answer {
@@ -29,8 +30,10 @@ class WriteReceipts {
   // On the leader. `floor`: the origin has the replies of all lower requests. False: the request is behind a fence.
   bool admit(NodeId origin, uint64_t request, uint64_t floor);
   void add(NodeId origin, uint64_t request, std::string_view reply);
-  // Of a write that has changed nothing. It forces no entry, so it may be dropped unless `entry_follows`.
-  void add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows);
+  // The command has changed nothing. Its receipt forces no entry, so it may be dropped unless `entry_follows`. A reply
+  // above `reply_max` gets none.
+  void add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
+                size_t reply_max = kIdleReplyMax);
   size_t open_bytes() const { return open_bytes_; }
   std::string take_open(Term term);  // for the next entry
   void proposed(LogIndex index, std::string receipts);

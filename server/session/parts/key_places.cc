@@ -1,6 +1,7 @@
 #include "server/session/parts/key_places.h"
 
 #include <algorithm>
+#include <array>
 
 #include "consensus/protocol.h"
 #include "server/commands/generic/ordered_page.h"
@@ -12,6 +13,21 @@ constexpr std::string_view kSeveralSlots = "CROSSSLOT Keys in request don't hash
 constexpr std::string_view kSeveralKeyspaces = "CROSSSLOT the keys are in different keyspaces";
 constexpr std::string_view kKeysApart =
     "CROSSSLOT the keys are in different keyspaces, or they are several keys of an ordered keyspace";
+
+bool covers(const KeyspaceChoices::Published& index, KeyspaceId keyspace, std::string_view key) {
+  const auto begins = [key](const std::string& prefix) { return key.starts_with(prefix); };
+  return index.keyspace == keyspace && (index.prefixes.empty() || std::ranges::any_of(index.prefixes, begins));
+}
+
+// Returns the arguments that name the fields which the command sets, as every second one.
+Argv fields_set_by(const CommandSpec& spec, Argv argv) {
+  static constexpr std::array<std::string_view, 5> kPlain{"HSET", "HMSET", "HSETNX", "HINCRBY", "HINCRBYFLOAT"};
+  if (std::ranges::find(kPlain, spec.name) != kPlain.end()) return argv.subspan(2);
+  if (spec.name != "HSETEX") return {};
+  const auto fields =
+      std::find_if(argv.begin() + 2, argv.end(), [](auto word) { return equals_ignoring_case(word, "FIELDS"); });
+  return argv.end() - fields > 2 ? Argv(fields + 2, argv.end()) : Argv();
+}
 }  // namespace
 
 std::optional<KeyPlace> KeyPlaces::of_any_keys(const CommandSpec& spec, Argv argv) const {
@@ -43,16 +59,29 @@ std::optional<KeyPlace> KeyPlaces::of_any_keys(const CommandSpec& spec, Argv arg
 
 // The leader would most likely send it back. As transactions from the start, those of a pipeline run as one group.
 bool KeyPlaces::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
-  if (spec.name != "HSET" && spec.name != "HMSET") return false;
-  return std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
-    const auto covers = [&](const std::string& prefix) { return argv[1].starts_with(prefix); };
-    if (index.keyspace != keyspace || !(index.prefixes.empty() || std::ranges::any_of(index.prefixes, covers)))
-      return false;
-    for (size_t i = 2; i < argv.size(); i += 2) {
-      if (std::ranges::find(index.fields, argv[i]) != index.fields.end()) return true;
+  const Argv fields = fields_set_by(spec, argv);
+  return !fields.empty() && std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
+    if (!covers(index, keyspace, argv[1])) return false;
+    for (size_t i = 0; i < fields.size(); i += 2) {
+      if (std::ranges::find(index.fields, fields[i]) != index.fields.end()) return true;
     }
     return false;
   });
+}
+
+// These commands make hashes whose fields their arguments do not show.
+bool KeyPlaces::makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const {
+  static constexpr std::array<std::string_view, 4> kMakers{"RESTORE", "RENAME", "RENAMENX", "COPY"};
+  if ((spec.flags & kWrite) == 0 || place.slot == kAcrossRanges) return false;
+  if (!is_exec(spec) && (spec.flags & kRunsScripts) == 0 && std::ranges::find(kMakers, spec.name) == kMakers.end())
+    return false;
+  bool found = false;
+  for_each_key(spec, argv, [&](std::string_view key) {
+    found = found || std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
+              return index.unique && covers(index, place.keyspace, key);
+            });
+  });
+  return found;
 }
 
 // The start chooses. If it is open, the end may name a tag of a compound keyspace.

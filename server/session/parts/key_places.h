@@ -23,6 +23,10 @@ class KeyPlaces {
         spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
     return one_key && argv.size() > 1 && choices_.published.empty() ? of(argv[1]) : of_any_keys(spec, argv);
   }
+  // The leader may send this write back for a UNIQUE field. Its outcome then depends on other keys than its own.
+  bool may_claim_unique(const CommandSpec& spec, Argv argv, KeyPlace place) const {
+    return !choices_.published.empty() && makes_unique_hash(spec, argv, place);
+  }
   KeyspaceId of_bounds(std::string_view start, std::string_view end) const;  // of CAIRN.RANGE
   bool joins_ranges(KeyspaceId keyspace) const;                              // by transactions
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
@@ -36,6 +40,7 @@ class KeyPlaces {
 
  private:
   std::optional<KeyPlace> of_any_keys(const CommandSpec& spec, Argv argv) const;
+  bool makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const;
   bool sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
   bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/call/outcome.h"
 #include "server/resp/reply_limit.h"
 #include "server/resp/reply_parser.h"
 #include "server/resp/writer.h"
@@ -163,7 +164,7 @@ void ReplyQueue::trim() {
 }
 
 uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes,
-                                  bool answers_each) {
+                                  bool answers_each, bool writes) {
   std::unique_ptr<Gathering> scatter;
   if (spare_scatters_.empty()) {
     scatter = std::make_unique<Gathering>();
@@ -176,6 +177,7 @@ uint64_t ReplyQueue::open_scatter(std::vector<uint32_t>& part_of_key, uint32_t p
   scatter->parts_left = parts;
   scatter->bytes = 0;
   scatter->answers_each = answers_each;
+  scatter->writes = writes;
   const uint64_t parent = open(request_bytes);
   at(parent).scatter = std::move(scatter);
   for (uint32_t i = 0; i < parts; ++i) at(open(0)).parent = parent;
@@ -201,29 +203,36 @@ void ReplyQueue::spread_errors(uint64_t parent) {
   }
 }
 
-// The first error by the order of keys wins. Otherwise arrays (MGET) are put together in the order of the
-// keys and counts are added up.
+// Returns the reply of a scattered command of which a part has failed, or nothing. The first error by the order of the
+// keys is the cause.
+std::string ReplyQueue::failure_of_parts(uint64_t parent) const {
+  const Gathering& scatter = *at(parent).scatter;
+  std::string_view error;
+  bool changed = false;
+  for (const uint32_t part : scatter.part_of_key) {
+    const std::string& bytes = at(parent + 1 + part).bytes;
+    if (!bytes.starts_with('-') && !bytes.starts_with('!')) {
+      changed = changed || (scatter.writes && bytes != ":0\r\n");
+    } else if (error.empty() || outweighs(bytes, error)) {
+      error = bytes;
+    }
+  }
+  return error.empty() ? std::string() : error_of_parts(error, changed);
+}
+
+// Arrays (MGET) are put together in the order of the keys, and counts are added up.
 void ReplyQueue::merge(uint64_t parent, Instant when) {
   Slot& slot = at(parent);
   Gathering& scatter = *slot.scatter;
   if (scatter.answers_each) spread_errors(parent);
   const bool too_long = scatter.bytes > kReplyBytesMax;
-  const auto bad = [&](uint32_t part) {
-    const std::string& bytes = at(parent + 1 + part).bytes;
-    return bytes.empty() || bytes[0] == '-' || bytes[0] == '!';
-  };
-  bool all_good = !too_long;
-  for (uint32_t part = 0; part < scatter.parts && all_good; ++part) all_good = !bad(part);
-  const std::string* failed = nullptr;
-  if (!all_good && !too_long) {
-    failed = &at(parent + 1 + *std::find_if(scatter.part_of_key.begin(), scatter.part_of_key.end(), bad)).bytes;
-  }
+  const std::string failure = too_long ? std::string() : failure_of_parts(parent);
   RespWriter reply(slot.bytes, 2);  // what is written here looks the same in both protocols
   bool good = true;
   if (too_long) {
     reply.error(kReplyTooLong);
-  } else if (failed != nullptr) {
-    reply.raw(*failed);
+  } else if (!failure.empty()) {
+    reply.raw(failure);
   } else if (at(parent + 1).bytes[0] == '*') {
     std::vector<std::string_view>& rests = scatter.rests;
     rests.assign(scatter.parts, {});

@@ -19,6 +19,7 @@ struct Gathering {
   uint32_t parts = 0;
   uint32_t parts_left = 0;
   bool answers_each = false;            // The error of a part stands for each of its keys, and not for all.
+  bool writes = false;                  // A part without an error may have changed data.
   size_t bytes = 0;                     // of the replies that came
   std::vector<std::string_view> rests;  // scratch of the merge: what of each part was not used yet
 };
@@ -93,7 +94,7 @@ class ReplyQueue {
   // A scattered command: a parent slot followed by `parts` part slots (parent + 1 ...). The parent's reply is
   // merged when the last part has come.
   uint64_t open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes,
-                        bool answers_each = false);
+                        bool answers_each = false, bool writes = false);
 
   // Gives its memory back. Requires: empty().
   void trim();
@@ -124,6 +125,7 @@ class ReplyQueue {
   void drain();
   void take_part(Gathering& scatter, std::string& bytes, uint64_t parent);
   void spread_errors(uint64_t parent);
+  std::string failure_of_parts(uint64_t parent) const;
   void merge(uint64_t parent, Instant when);
   void tell(Slot& slot, std::string_view reply, Instant when);
 

@@ -401,9 +401,13 @@ TEST_CASE("a read whose answer takes the connection along every time is given up
   CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN"});
   CHECK(forwarding.waiting() == 0);
 
+  // The time with a leader does not count, but only four times.
   add(forwarding, "b", 2);
-  host.clock += 5 * kSecond;
-  forwarding.peer_lost({2});
+  for (int lost = 0; lost < 5; ++lost) {
+    CHECK(host.delivered.size() == 1);
+    host.clock += 5 * kSecond;
+    forwarding.peer_lost({2});
+  }
   CHECK(host.delivered.size() == 2);
 }
 

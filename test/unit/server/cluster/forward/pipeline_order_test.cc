@@ -38,5 +38,30 @@ TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a f
   CHECK(replies(session, 4) == Words{"$-1\r\n", "+OK\r\n", test::bulk("v"), "+OK\r\n"});
 }
 
+TEST_CASE_METHOD(test::QuietRange, "reads and writes of one key take no round trip each, and survive their leader") {
+  constexpr int kPairs = 200;
+  const int lost_after_ms = GENERATE(0, 15, 20, 25, 30, 35);  // With 0 the leader stays.
+  test::HarnessNode& first = leader();
+  Session& session = client(follower());
+  REQUIRE(ask(session, {"SET", "k", "0"}) == "+OK\r\n");
+  Commands commands;
+  Words expected;
+  for (int i = 0; i < kPairs; ++i) {
+    commands.insert(commands.end(), {{"GET", "k"}, {"INCR", "k"}});
+    expected.insert(expected.end(), {test::bulk(std::to_string(i)), ":" + std::to_string(i + 1) + "\r\n"});
+  }
+  h.frame_delay = kMillisecond;
+  h.events_a_turn = 100;
+  const Instant began = h.machine.clock.now();
+  send(session, commands);
+  if (lost_after_ms != 0) {
+    h.run_for(lost_after_ms * kMillisecond);
+    cut_off(first);
+  }
+  CAPTURE(lost_after_ms);
+  CHECK(replies(session, commands.size()) == expected);
+  if (lost_after_ms == 0) CHECK(h.machine.clock.now() - began < kPairs * kMillisecond / 2);
+}
+
 }  // namespace
 }  // namespace cairn::server
