@@ -181,19 +181,43 @@ void Participant::tick() {
   release_if([&](const Holder& holder) { return now >= holder.lease_end; });
   bells_.expire(now);
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
-  std::vector<uint64_t> late;
-  std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
-  std::vector<std::string_view> argv;
-  for (const auto& [id, waiting] : queues_.all()) {
-    if (waiting.command.spec() != &kLockStep || now < waiting.arrived + kLockWaitMax) continue;
-    const CommandCall call = waiting.command.call(argv);
-    if (!is_lock_step(call) || !awaiting_.contains(TransactionStep::of(call.argv).id)) late.push_back(id);
-  }
-  for (const uint64_t id : late) {
-    if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, kKeysTaken);
-  }
+  look_after_lock_steps(now);
   released_ = released_ || queues_.held(WaitsFor::kLock) > 0;
   if (released_ || bells_.any_rung()) replica_.touch();
+}
+
+// A step whose origin is silent leaves its queue. So does one whose transaction has locks here already, because those
+// before it may wait for these locks. Such a step was sent twice, or two ranges of the transaction have merged.
+void Participant::look_after_lock_steps(Instant now) {
+  std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
+  std::vector<std::pair<uint64_t, bool>> leaving;  // True: it only tries its keys.
+  std::vector<std::string_view> argv;
+  for (const auto& [id, waiting] : queues_.all()) {
+    if (waiting.command.spec() != &kLockStep) continue;
+    const CommandCall call = waiting.command.call(argv);
+    const std::string_view transaction = is_lock_step(call) ? TransactionStep::of(call.argv).id : "";
+    const bool has_locks = locks_.find(transaction) != nullptr;
+    if (has_locks || now >= last_wanted(transaction, waiting.arrived) + kLockWaitMax)
+      leaving.emplace_back(id, has_locks);
+  }
+  for (const auto& [id, tries] : leaving) {
+    WaitingCommand* waiting = queues_.find(id);
+    if (waiting != nullptr) tries&& runner_.leads() ? try_at_once(*waiting) : runner_.answer(*waiting, kKeysTaken);
+  }
+}
+
+void Participant::try_at_once(WaitingCommand& waiting) {
+  const uint64_t id = waiting.id;
+  const OwnedCommand step = waiting.command;
+  std::vector<std::string_view> argv;
+  CommandCall call = step.call(argv);
+  if (locks_.find(TransactionStep::of(call.argv).id) == nullptr) return;  // They were released a moment ago.
+  call.spec = &kTryStep;
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  runner_.begin_turn();
+  const bool replied = lock(call, reply, nullptr);
+  if (WaitingCommand* left = queues_.find(id)) replied ? runner_.answer(*left, bytes) : runner_.finish(*left);
 }
 
 bool Participant::drain() {
@@ -282,6 +306,7 @@ bool Participant::may_take(const CommandCall& call, LockMode mode, const Holder*
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
   if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
+    if (holder != nullptr && locks_.has(*holder, key)) return true;
     return queues_.may_use(nullptr, key) && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
   });
 }
@@ -360,7 +385,6 @@ bool Participant::listen(const CommandCall& call, RespWriter& reply) {
 
 std::string_view Participant::renew(const TransactionStep& step) {
   Holder* holder = locks_.find(step.id);
-  // A transaction that has locks here keeps no place: it would wait behind commands that wait for it.
   if (holder == nullptr && step.token == kAwaitsLocks && !CAIRN_PLANTED("waiter-loses-its-place")) {
     awaiting_.insert_or_assign(std::string(step.id), replica_.loop.now());
     return kStepDone;

@@ -69,6 +69,8 @@ class Participant {
   bool whole_is_wanted_before(const WaitingCommand* waiting);
 
   bool lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  void look_after_lock_steps(Instant now);
+  void try_at_once(WaitingCommand& waiting);
   Instant last_wanted(std::string_view id, Instant arrived) const;
   bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
   bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);

@@ -182,14 +182,16 @@ def locks(workspace, sharding, rounds):
 
 def stops(workspace, rounds):
     slow = """local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
-              local start = now() while now() < start + 2 do for i = 1, 1e5 do end end return redis.call('INCR', KEYS[1])"""
+              local start = now() while now() < start + 3 do for i = 1, 1e5 do end end return redis.call('INCR', KEYS[1])"""
     cluster = start(workspace, "hash")
+    owned = {cluster.leader_of("busy%d" % i).number: "busy%d" % i for i in range(30)}
     for number in range(rounds):
-        victim = cluster.nodes[number % 3]
+        victim, owner = cluster.nodes[number % 3], cluster.nodes[(number + 1) % 3]
+        busy = owned[owner.number]  # A range that goes back to its owner would let the script begin again.
+        wait_for(lambda: cluster.leader_of(busy) is owner, "the owner's lead")
         clients = [Coordinated(node.client, i + 6 * n) for n, node in enumerate(cluster.nodes) for i in range(6)]
         wait_for(lambda: all(client.answered > 1 for client in clients), "transactions of every client")
-        busy = next(key for key in ("busy%d" % i for i in itertools.count()) if cluster.leader_of(key) is not victim)
-        with cluster.leader_of(busy).client_connection() as holder, victim.client_connection() as patient:
+        with owner.client_connection() as holder, victim.client_connection() as patient:
             holder.send("EVAL", slow, 1, busy)
             patient("GET", "{%s}other" % busy)  # The leader has the script by now.
             patient.socket.sendall(encode("PING") + encode("MSET", busy, 0, "quiet", 0))

@@ -19,6 +19,11 @@ const LockTable::Holder* LockTable::in_the_way(std::string_view key, bool reads,
   return nullptr;
 }
 
+bool LockTable::has(const Holder& holder, std::string_view key) const {
+  const auto found = by_key_.find(key);
+  return found != by_key_.end() && std::ranges::find(found->second, &holder) != found->second.end();
+}
+
 LockTable::Holder& LockTable::add(Holder holder) {
   std::string id = holder.id;
   Holder& added = holders_.emplace(std::move(id), std::move(holder)).first->second;

@@ -36,6 +36,7 @@ class LockTable {
 
   // Another holder that keeps `asking` from the key. Null: there is none. `reads`: shared locks do not.
   const Holder* in_the_way(std::string_view key, bool reads, const Holder* asking = nullptr) const;
+  bool has(const Holder& holder, std::string_view key) const;
 
   Holder& add(Holder holder);                       // it has no keys yet, and its id is new
   void take(Holder& holder, std::string_view key);  // requires that nobody is in the way

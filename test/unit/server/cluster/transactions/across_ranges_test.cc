@@ -154,5 +154,22 @@ TEST_CASE_METHOD(SeveralRanges, "a lock on a whole range holds all its keys, unt
   CHECK(replies(session, 1, releases ? 100 * kMillisecond : kLockLease)[0] == "+OK\r\n");
 }
 
+TEST_CASE_METHOD(SeveralRanges, "a lock step that was sent twice does not wait for its own lock") {
+  const StepSender sender(nodes[0]->node->shard(0).range_router(), {}, AckGate());
+  const std::string request = RowRequest{LockMode::kExclusive}.encode();
+  const std::array<std::string_view, 1> keys{"a"};
+  std::vector<std::string> tokens;
+  for (int copy = 0; copy < 2; ++copy) {
+    sender.send(kLockStep, "a", {"\x01twice", {}, request, keys}, [&](std::string_view reply) {
+      tokens.push_back(RowAnswer::decode(reply).value_or(RowAnswer()).token);
+    });
+    send(client(leader_of("a")), {{"SET", "a", "1"}});
+    h.run_for(300 * kMillisecond);
+  }
+  REQUIRE(tokens.size() == 2);
+  CHECK_FALSE(tokens[0].empty());
+  CHECK(tokens[1] == tokens[0]);
+}
+
 }  // namespace
 }  // namespace cairn::server
