@@ -8,8 +8,9 @@
 
 namespace cairn::server {
 
-// Goes on from the newest stamp at the pace of the monotonic clock: where some node's wall clock was ahead for a while,
-// time does not stand still until the others have caught up. Pure.
+// The time is that of the wall clock, unless the range is ahead of it because a clock was ahead or has stepped back.
+// Then the time goes on from the newest stamp at four fifths of the pace of the monotonic clock. So it neither stands
+// still nor stays ahead: it meets the wall clock after five times the difference. Pure.
 class RangeClock {
  public:
   static constexpr uint64_t kFarAheadMs = 5000;
@@ -42,12 +43,14 @@ class RangeClock {
   }
 
  private:
+  static constexpr Duration kSlowMillisecond = kMillisecond * 5 / 4;
+
   void restart(uint64_t stamp_ms, Instant now) {
     from_ms_ = stamp_ms;
     from_ = now;
   }
   uint64_t goes_on(Instant now) const {
-    return from_ms_ == 0 || now < from_ ? from_ms_ : from_ms_ + (now - from_) / kMillisecond;
+    return from_ms_ == 0 || now < from_ ? from_ms_ : from_ms_ + (now - from_) / kSlowMillisecond;
   }
 
   uint64_t newest_ms_ = 0;

@@ -10,11 +10,11 @@ TEST_CASE("time in a range goes on while wall clocks catch up with one that was 
   CHECK(clock.time_ms(5000, 0) == 5000);
   clock.led(35'000, kSecond);  // by a clock that was 30 s ahead, and is right again
   CHECK(clock.time_ms(5000, kSecond) == 35'000);
-  CHECK(clock.time_ms(9000, 5 * kSecond) == 39'000);
+  CHECK(clock.time_ms(9000, 5 * kSecond) == 38'200);
   // The same for who follows, and leads later.
   RangeClock follower;
   follower.followed(35'000, kSecond);
-  CHECK(follower.time_ms(9000, 5 * kSecond) == 39'000);
+  CHECK(follower.time_ms(9000, 5 * kSecond) == 38'200);
   follower.followed(36'000, 5 * kSecond);  // newer, and late
   CHECK(follower.time_ms(9000, 5 * kSecond) == 36'000);
   CHECK(follower.time_ms(90'000, 6 * kSecond) == 90'000);
@@ -29,16 +29,29 @@ TEST_CASE("a leader that stamps an entry every half a millisecond loses no time"
     now += kMillisecond / 2;
     clock.led(stamp, now);  // applied when the next one is under way
   }
-  CHECK(clock.time_ms(1000, now) == 110'000);
+  CHECK(clock.time_ms(1000, now) == 108'000);
 }
 
 TEST_CASE("time in a range does not go back for a stamp that is a little older") {
   RangeClock clock;
   clock.followed(1000, 10 * kSecond);
   clock.followed(900, 11 * kSecond);
-  CHECK(clock.time_ms(0, 11 * kSecond) == 2000);
+  CHECK(clock.time_ms(0, 11 * kSecond) == 1800);
   clock.led(5000, 12 * kSecond);
   clock.led(4000, 13 * kSecond);
-  CHECK(clock.time_ms(0, 13 * kSecond) == 6000);
+  CHECK(clock.time_ms(0, 13 * kSecond) == 5800);
   CHECK(clock.time_ms(0, 5 * kSecond) == 5000);  // a clock that is asked for the past
+}
+
+TEST_CASE("time in a range that is ahead runs slower until it meets the wall clock") {
+  RangeClock clock;
+  clock.led(104'000, 0);
+  uint64_t before = 104'000;
+  for (uint64_t second = 1; second <= 30; ++second) {
+    const uint64_t wall_ms = 100'000 + 1000 * second;
+    const uint64_t stamp = clock.time_ms(wall_ms, second * kSecond);
+    CHECK(stamp - before == (second <= 20 ? 800 : 1000));
+    CHECK((stamp == wall_ms) == (second >= 20));
+    clock.led(before = stamp, second * kSecond);
+  }
 }
