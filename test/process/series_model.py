@@ -97,6 +97,9 @@ class Rule:
     destination: "Series"
     since: int
 
+    def seen(self, bound):
+        return max(self.since, self.buckets.bounds(bound)[0])
+
 
 @dataclass(eq=False)
 class Series:
@@ -118,8 +121,23 @@ class Series:
         return sorted(sample for sample in self.samples.items() if sample[0] >= time)
 
     def forget_hidden(self, bound):
-        if self.bound() < bound:
-            self.samples = dict(self.since(bound))
+        if self.bound() >= bound:
+            return
+        if self.samples and self.newest() >= bound:
+            bound = min([bound] + [rule.seen(bound) for rule in self.rules])
+            for rule in self.rules:
+                if rule.seen(bound) < bound:
+                    rule.since = rule.buckets.bounds(bound)[1]
+        self.samples = dict(self.since(bound))
+
+    def protect_lost_buckets(self, late):
+        for rule in self.rules:
+            seen, (start, end) = rule.seen(self.bound()), rule.buckets.bounds(late)
+            if late < seen or (oldest := self.since(seen)[0][0]) < end:
+                continue
+            complete = rule.buckets.bounds(oldest)[0]
+            if any(max(start, rule.destination.bound()) <= time < complete for time in rule.destination.samples):
+                rule.since = complete
 
     def remove(self, low, high):
         bound = self.bound()
@@ -131,12 +149,12 @@ class Series:
 
     def computed(self, rule, bound, first, last):
         """The buckets that have the times from `first` to `last`."""
-        seen = self.since(max(rule.since, rule.buckets.bounds(bound)[0]))
+        seen = self.since(rule.seen(bound))
         return [bucket for bucket in rule.buckets.of(seen, 0, END) if rule.buckets.bounds(first)[0] <= bucket[0] <= last]
 
     def follow_rules(self, bound, first, last, closes=False, reopens=False):
         for rule in self.rules:
-            seen = max(rule.since, rule.buckets.bounds(bound)[0])
+            seen = rule.seen(bound)
             low, high = max(first, seen), last
             if last < seen:
                 continue
@@ -148,7 +166,8 @@ class Series:
                 continue
             high = high if reopens else min(high, opened - 1)
             results = self.computed(rule, bound, low, min(high, opened - 1)) if low < opened else []
-            starts = [rule.buckets.bounds(low)[0] - 1] + [time for time, _ in results] + [rule.buckets.bounds(high)[0] + 1]
+            begin, end = rule.buckets.bounds(max(first, seen))[0], rule.buckets.bounds(min(last, high))[0]
+            starts = [begin - 1] + [time for time, _ in results if begin <= time <= end] + [end + 1]
             for before, behind in zip(starts, starts[1:]):
                 rule.destination.remove(before + 1, behind - 1)
             for time, value in results:
@@ -167,6 +186,8 @@ class Series:
             if policy == "BLOCK" or (policy in ("MIN", "MAX", "SUM") and (math.isnan(old) or math.isnan(value))):
                 raise Refused("Error at upsert")
             value = {"FIRST": old, "LAST": value, "MIN": min(old, value), "MAX": max(old, value), "SUM": old + value}[policy]
+        if newest is not None and time < newest:
+            self.protect_lost_buckets(time)
         self.samples[time] = value
         if newest is not None:
             self.follow_rules(bound, min(time, newest), min(time, newest), closes=time > newest)

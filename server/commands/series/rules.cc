@@ -34,9 +34,48 @@ class Partner {
   bool linked_ = false;
 };
 
-// A rule sees the whole bucket in which RETENTION ends, so a short retention cuts no bucket.
-uint64_t seen_from_ms(const Rule& rule, uint64_t retained_from_ms) {
-  return std::max(rule.since_ms, rule.bucket(retained_from_ms).start_ms);
+// The time of the stored sample of an interval that lies next to one of its ends.
+std::optional<uint64_t> nearest_time(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
+  std::optional<uint64_t> found;
+  series.scan(from_ms, to_ms, from, [&](std::span<const Sample> piece) {
+    found = from == End::kLow ? piece.front().ms : piece.back().ms;
+    return false;
+  });
+  return found;
+}
+
+// A source may have lost its oldest samples to a retention that was lifted since, or it was restored without them. The
+// destination then has the only copy of their buckets. A late sample at `late_ms` brings that to light if it comes
+// before all buckets of the source, and the destination has a bucket from there on that the source cannot account for.
+// Returns the time from which the source is complete then. Requires: the bucket of `late_ms` is closed.
+std::optional<uint64_t> find_complete_from(Series& source, const Rule& rule, uint64_t late_ms) {
+  const uint64_t seen_ms = rule.seen_from_ms(source.retained_from_ms());
+  const Bucket late = rule.bucket(late_ms);
+  if (late_ms < seen_ms || nearest_time(source, seen_ms, late.end_ms - 1, End::kHigh)) return std::nullopt;
+  const std::optional<uint64_t> oldest_ms = nearest_time(source, late.end_ms, kTimeMax, End::kLow);
+  Partner partner(source, rule.destination, Partner::Role::kDestination);
+  Series* const destination = partner.get();
+  if (!oldest_ms || destination == nullptr) return std::nullopt;
+  const uint64_t complete_ms = rule.bucket(*oldest_ms).start_ms;
+  const uint64_t from_ms = std::max(late.start_ms, destination->visible_from_ms());
+  return nearest_time(*destination, from_ms, complete_ms - 1, End::kLow) ? std::optional(complete_ms) : std::nullopt;
+}
+
+// Runs before a late sample is added. No rule computes a bucket again whose samples are lost.
+void protect_lost_buckets(Series& source, uint64_t late_ms, uint64_t newest_ms) {
+  for (size_t i = 0; i < source.settings().rules.size(); ++i) {
+    const Rule& rule = source.settings().rules[i];
+    if (rule.bucket(late_ms).end_ms > newest_ms) continue;
+    if (const auto complete_ms = find_complete_from(source, rule, late_ms))
+      source.change_settings().rules[i].since_ms = *complete_ms;
+  }
+}
+
+// Runs before the bound of RETENTION may fall. A rule whose destination has gone must not keep hidden samples.
+void drop_ended_rules(Series& source) {
+  if (!source.head().has_rules || source.retained_from_ms() == 0) return;
+  std::vector<Rule> rules = living_rules(source);
+  if (rules.size() != source.settings().rules.size()) source.change_settings().rules = std::move(rules);
 }
 
 // Computes the buckets that have the times from `first_ms` to `last_ms`.
@@ -56,12 +95,12 @@ Samples compute_buckets(Series& source, const Rule& rule, uint64_t seen_ms, uint
   return results;
 }
 
-// The results replace what the destination has from `from_ms` to `to_ms`.
+// Writes the results, and deletes all else that the destination has from `from_ms` to `to_ms`.
 void replace_buckets(Series& destination, uint64_t from_ms, uint64_t to_ms, const Samples& results) {
   bool changed = false;
   for (const Sample& result : results) {
-    if (result.ms > from_ms) changed |= destination.remove(from_ms, result.ms - 1).count > 0;
-    from_ms = result.ms + 1;
+    if (result.ms > from_ms) changed |= destination.remove(from_ms, std::min(result.ms - 1, to_ms)).count > 0;
+    from_ms = std::max(from_ms, result.ms + 1);
   }
   if (from_ms <= to_ms) changed |= destination.remove(from_ms, to_ms).count > 0;
   for (const Sample& result : results) {
@@ -82,11 +121,13 @@ struct Change {
 
 // False: the rule has lost its destination.
 bool follow_rule(Series& source, const Rule& rule, Change change) {
-  const uint64_t seen_ms = seen_from_ms(rule, change.retained_from_ms);
+  const uint64_t seen_ms = rule.seen_from_ms(change.retained_from_ms);
   if (change.last_ms < seen_ms) return true;
   const std::optional<Sample>& newest = source.head().newest;
   const uint64_t open_ms = newest ? rule.bucket(newest->ms).start_ms : 0;
   change.first_ms = std::max(change.first_ms, seen_ms);
+  // Only a bucket whose own samples have changed can have become empty.
+  const uint64_t emptied_from_ms = rule.bucket(change.first_ms).start_ms, emptied_to_ms = change.last_ms;
   if (rule.aggregator == Aggregator::kTwa && !change.closes) {  // the line changes up to both neighbours
     const auto before =
         change.first_ms > 0 ? nearest_number(source, seen_ms, change.first_ms - 1, End::kHigh) : std::nullopt;
@@ -104,8 +145,8 @@ bool follow_rule(Series& source, const Rule& rule, Change change) {
   Samples results;
   if (change.first_ms < open_ms)
     results = compute_buckets(source, rule, seen_ms, change.first_ms, std::min(change.last_ms, open_ms - 1));
-  if (source.call().ok())
-    replace_buckets(*destination, rule.bucket(change.first_ms).start_ms, rule.bucket(change.last_ms).start_ms, results);
+  const uint64_t to_ms = rule.bucket(std::min(emptied_to_ms, change.last_ms)).start_ms;
+  if (source.call().ok()) replace_buckets(*destination, emptied_from_ms, to_ms, results);
   return true;
 }
 
@@ -126,6 +167,8 @@ std::string_view add_sample(Series& series, Sample sample, Policy policy) {
   const std::optional<Sample> before = series.head().newest;
   const uint64_t retained_ms = series.retained_from_ms();
   std::string_view error = series.refusal_of(sample.ms);
+  if (error.empty() && series.head().has_rules && before && sample.ms < before->ms)
+    protect_lost_buckets(series, sample.ms, before->ms);
   if (error.empty()) error = series.put(sample, policy);
   if (!error.empty() || !series.head().has_rules) return error;
   if (!before) {
@@ -139,7 +182,13 @@ std::string_view add_sample(Series& series, Sample sample, Policy policy) {
   return {};
 }
 
+void change_options(Series& series, const Options& options) {
+  if (options.retention_ms != series.head().options.retention_ms) drop_ended_rules(series);
+  series.set_options(options);
+}
+
 uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
+  if (to_ms >= series.head().newest.value_or(Sample()).ms) drop_ended_rules(series);
   const uint64_t retained_ms = series.retained_from_ms();
   const Series::Removed removed = series.remove(from_ms, to_ms);
   if (removed.count == 0 || !series.head().has_rules) return removed.count;
@@ -165,7 +214,7 @@ std::optional<Sample> open_bucket_of(Series& destination) {
   if (!newest) return std::nullopt;
   const Rule& rule = *std::ranges::find(source->settings().rules, destination.key(), &Rule::destination);
   const Samples results =
-      compute_buckets(*source, rule, seen_from_ms(rule, source->retained_from_ms()), newest->ms, newest->ms);
+      compute_buckets(*source, rule, rule.seen_from_ms(source->retained_from_ms()), newest->ms, newest->ms);
   const std::optional<Sample>& stored = destination.head().newest;
   if (results.empty() || (stored && stored->ms >= results.front().ms)) return std::nullopt;
   return results.front().ms >= destination.visible_from_ms() ? std::optional(results.front()) : std::nullopt;

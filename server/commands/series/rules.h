@@ -11,6 +11,7 @@ namespace cairn::server::series {
 // These change a series and the destinations of its rules. The caller saves the series.
 std::string_view add_sample(Series& series, Sample sample, Policy policy);  // returns the error; empty: none
 uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms);
+void change_options(Series& series, const Options& options);
 
 // LATEST shows the open bucket of the rule that writes to this series.
 std::optional<Sample> open_bucket_of(Series& destination);

@@ -339,9 +339,20 @@ Series::Removed Series::remove(uint64_t from_ms, uint64_t to_ms) {
   return removed;
 }
 
-// Hidden samples never show again.
+// When the bound of RETENTION has fallen, hidden samples are deleted so that they do not show again. Those that a rule
+// still sees stay, or its bucket would be cut. They go too if no visible sample is left.
 void Series::forget_hidden(uint64_t retained_before_ms) {
-  if (retained_from_ms() < retained_before_ms) erase(0, retained_before_ms - 1);
+  if (retained_from_ms() >= retained_before_ms) return;
+  uint64_t complete_ms = retained_before_ms;
+  if (head_.has_rules && head_.newest && head_.newest->ms >= retained_before_ms) {
+    for (const Rule& rule : settings().rules)
+      complete_ms = std::min(complete_ms, rule.seen_from_ms(retained_before_ms));
+    // The first sample that stays for one rule may lie within an older bucket of another rule.
+    for (Rule& rule : change_settings().rules) {
+      if (rule.is_cut_at(complete_ms)) rule.since_ms = rule.bucket(complete_ms).end_ms;
+    }
+  }
+  if (complete_ms > 0) erase(0, complete_ms - 1);
 }
 
 Series::Removed Series::erase(uint64_t from_ms, uint64_t to_ms) {

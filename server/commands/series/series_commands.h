@@ -48,7 +48,7 @@ inline constexpr auto kSeriesCommands = std::to_array<CommandSpec>({
      .arguments = "key:key timestamp value:double [ON_DUPLICATE on-duplicate=" CAIRN_POLICIES "]"
                   CAIRN_SERIES_ENCODING CAIRN_SERIES_OPTIONS,
      .summary = "Adds a sample, and makes the series if it is missing", .since = "1.0.0"},
-    {.name = "TS.ALTER", .arity = -2, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
+    {.name = "TS.ALTER", .arity = -2, .flags = kWrite | kDenyOom | kFollowsRules, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclWrite | kAclTimeSeries | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<series::run_alter>, .key_flags = "RW update", .arguments = "key:key" CAIRN_SERIES_OPTIONS,
      .summary = "Changes the options or labels of a series", .since = "1.0.0"},

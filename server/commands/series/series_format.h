@@ -1,6 +1,7 @@
 // The meta row of a series and its row of settings (docs/internals/formats/series_rows.md). Pure.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -57,9 +58,17 @@ struct Rule {
   Aggregator aggregator = Aggregator::kAvg;
   uint64_t bucket_ms = 1;
   uint64_t align_ms = 0;
-  uint64_t since_ms = 0;  // It sees no older samples.
+  // The rule sees no older samples, and computes no earlier bucket. It rises when the source turns out to be complete
+  // only from a later time on.
+  uint64_t since_ms = 0;
 
   Bucket bucket(uint64_t ms) const { return bucket_of(ms, bucket_ms, align_ms); }
+  // A rule sees the whole bucket in which RETENTION ends, so a short retention cuts no bucket.
+  uint64_t seen_from_ms(uint64_t retained_from_ms) const {
+    return std::max(since_ms, bucket(retained_from_ms).start_ms);
+  }
+  // Whether the rule would compute a bucket from a part of its samples, if those before `ms` were lost.
+  bool is_cut_at(uint64_t ms) const { return seen_from_ms(ms) < ms; }
 };
 
 inline constexpr size_t kRulesMax = 64;  // of one source

@@ -219,7 +219,7 @@ void run_alter(Call& call) {
   OptionWords words(call, OptionWords::Of::kAlter);
   words.options = series.head().options;
   if (!call.ok() || !words.parse(2) || !series.usable()) return;
-  series.set_options(words.options);
+  change_options(series, words.options);
   if (words.names_settings()) words.apply(series.change_settings());
   series.save();
   notify(call.ctx, kModuleEvent, "ts.alter", call.argv[1]);
@@ -283,6 +283,9 @@ void run_createrule(Call& call) {
   const std::optional<Sample>& newest = source.head().newest;
   const uint64_t next_ms = newest ? newest->ms + 1 : 0;
   rule.since_ms = call.argv.size() > 7 ? std::min(rule.since_ms, next_ms) : next_ms;
+  // The source may have lost the samples that RETENTION hides, as after a restore. A closed bucket is left alone then.
+  const uint64_t retained_ms = source.retained_from_ms(), cut_end_ms = rule.bucket(retained_ms).end_ms;
+  if (rule.is_cut_at(retained_ms) && cut_end_ms < next_ms) rule.since_ms = cut_end_ms;
   rules.push_back(std::move(rule));
   source.change_settings().rules = std::move(rules);
   source.change_settings().source.reset();

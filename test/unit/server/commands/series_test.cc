@@ -209,6 +209,54 @@ TEST_CASE("series: RETENTION frees blocks, and a time far ahead can be taken bac
   CHECK(run("TS.RANGE s - +") == "2000 1");
 }
 
+TEST_CASE("series: a late sample changes no bucket whose samples the source has lost", "[series]") {
+  const std::string aggregation = std::string(" AGGREGATION ") + GENERATE("twa", "count") + " 10";
+  SeriesClient run(2, GENERATE(false, true));
+  run("TS.CREATE s RETENTION 35");
+  run("TS.CREATE d");
+  run("TS.CREATERULE s d" + aggregation);
+  run.fill("s", 0, 300);
+  const std::string lost = run("TS.RANGE d 0 259");
+  SECTION("its RETENTION is lifted") {}
+  SECTION("it is restored, and gets its rule again") {
+    REQUIRE(run.h({"RESTORE", "s", "0", run.dump("s"), "REPLACE"}) == "+OK\r\n");
+    REQUIRE(run("TS.CREATERULE s d" + aggregation + " 0 SINCE 0") == "OK");
+    const std::string cut = run("TS.RANGE d 260 269");
+    run("TS.ADD s 268 100 ON_DUPLICATE LAST");
+    CHECK(run("TS.RANGE d 260 269") == cut);
+  }
+  run("TS.ALTER s RETENTION 0");
+  for (const std::string ms : {"31", "5", "255", "32"}) REQUIRE(run("TS.ADD s " + ms + " 100") == ms);
+  CHECK(run("TS.DEL s 0 259") == "4");
+  CHECK(run("TS.RANGE d 0 259") == lost);
+  run("TS.DEL s 285 286");
+  CHECK(run("TS.RANGE d 280 289") == run("TS.RANGE s 280 290 COUNT 1" + aggregation));
+}
+
+TEST_CASE("series: history that is loaded late reaches the destination if nothing was lost", "[series]") {
+  SeriesClient run(2);
+  for (const char* line : {"TS.CREATE s RETENTION 35", "TS.CREATE d", "TS.CREATERULE s d AGGREGATION count 10"})
+    run(line);
+  run.fill("s", 100, 111);
+  run("TS.ALTER s RETENTION 0");
+  run.fill("s", 5, 20);
+  CHECK(run("TS.RANGE d - +") == "0 5 10 10 100 10");
+}
+
+TEST_CASE("series: a bound of RETENTION that falls cuts no bucket", "[series]") {
+  SeriesClient run(2);
+  for (const char* line : {"TS.CREATE s RETENTION 10", "TS.CREATE d", "TS.CREATE e",
+                           "TS.CREATERULE s d AGGREGATION count 100", "TS.CREATERULE s e AGGREGATION count 30"})
+    run(line);
+  run.fill("s", 0, 175);
+  run(GENERATE("TS.ALTER s RETENTION 1000", "TS.DEL s 174 174"));
+  run.fill("s", 174, 201);
+  run("TS.ADD s 101 1 ON_DUPLICATE LAST");
+  CHECK(run("TS.RANGE s 0 99").empty());
+  CHECK(run("TS.RANGE d - +") == "0 100 100 100");
+  CHECK(run("TS.RANGE e 90 +") == "90 30 120 30 150 30");
+}
+
 TEST_CASE("series: the retention of a keyspace goes by the clock", "[series]") {
   SeriesClient run;
   run.rows.retention_ms = 1600;
