@@ -12,16 +12,17 @@ Expiries::Expiries(const Versioned& state) {
     const bool timed = part.written_ms != 0;
     const bool of_set = timed && part.dot.is_twin();
     for (Expiry& older : expiries_) {
-      if (part.written_ms >= older.deadline_ms) continue;
+      if (part.written_ms >= older.deadline_ms || !older.concerns(part.expires)) continue;
       older.holds_for_others = false;
       older.holds_for_texts = older.holds_for_texts && of_set;
     }
     const bool holds = part.number != 0;
-    expiries_.push_back({part.dot, part.number, timed, of_set, holds, holds});
+    expiries_.push_back({part.dot, part.number, timed, of_set, holds, holds, part.expires});
   }
 }
 
 bool Expiries::Expiry::takes(const Part& value) const {
+  if (!concerns(value.type())) return false;
   if (CAIRN_PLANTED("purge-takes-new-counter") && value.is_count()) return holds_for_others;
   if (value.kind != Part::Kind::kText) return holds_for_others && (value.dot < dot || value.written_ms < deadline_ms);
   return holds_for_texts && (!timed || (of_set ? value.dot.twin() == dot : value.dot < dot));
@@ -57,9 +58,11 @@ void Expiries::settle(Versioned& state, uint64_t now_ms, bool closes) const {
     const bool due = expiry.deadline_ms <= now_ms;
     if (expiry.deadline_ms != 0 && (due || !expiry.holds_for_texts)) over.push_back(expiry.dot);
     if (!closes || !due) continue;
-    if (expiry.holds_for_texts && !expiry.of_set) state.deleted = std::max(state.deleted, expiry.dot);
-    if (expiry.holds_for_others)
-      state.expired = std::max({state.expired, expiry.dot, Stamp{Stamp::time_at(expiry.deadline_ms), 0}});
+    if (expiry.holds_for_texts && !expiry.of_set && expiry.concerns(KeyType::kString))
+      state.deleted = std::max(state.deleted, expiry.dot);
+    if (!expiry.holds_for_others) continue;
+    Stamp& expired = expiry.type ? state.expired_by_type.at(static_cast<size_t>(*expiry.type)) : state.expired;
+    expired = std::max({expired, expiry.dot, Stamp{Stamp::time_at(expiry.deadline_ms), 0}});
   }
   if (over.empty()) return;
   std::erase_if(state.parts, [&](const Part& part) {

@@ -7,8 +7,11 @@
 //   3. But a SET brings its own expiry. So no expiry takes a newer text, and that of a SET takes no other text.
 //   4. Whoever writes to a key settles it first. From then on the state itself voids what an expiry has taken, also
 //      parts that arrive later.
+//   5. An expiry belongs to the type that it was set for. It takes no value of another type, and lifts no expiry of
+//      another type.
 //
-// An expiry without Part::written_ms takes every text, and every other value without one.
+// An expiry without Part::written_ms takes every text, and every other value without one. One without Part::expires
+// belongs to every type.
 #pragma once
 
 #include <cstdint>
@@ -38,6 +41,8 @@ class Expiries {
     bool timed = false;
     bool of_set = false;
     bool holds_for_texts = true, holds_for_others = true;  // it is not lifted
+    std::optional<KeyType> type;
+    bool concerns(std::optional<KeyType> other) const { return !type || !other || type == other; }
     bool takes(const Part& value) const;
   };
   std::vector<Expiry> expiries_;  // oldest first

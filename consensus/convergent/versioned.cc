@@ -8,7 +8,7 @@
 
 namespace cairn::consensus {
 namespace {
-constexpr uint8_t kAnyState = 0, kReplacedText = 1, kExpiredState = 2;
+constexpr uint8_t kAnyState = 0, kReplacedText = 1, kExpiredState = 2, kExpiredByTypeState = 3;
 constexpr uint8_t kTimedPart = 0x80;  // in its kind
 
 void put_stamp(std::string& out, Stamp stamp) {
@@ -29,10 +29,13 @@ void note_seen(std::vector<Stamp>& seen, Stamp stamp) {
 Versioned get_stamps(Decoder& in) {
   Versioned state;
   const uint8_t form = in.u8();
-  if (form != kAnyState && form != kExpiredState) in.fail();
+  if (form == kReplacedText || form > kExpiredByTypeState) in.fail();
   state.replaced = get_stamp(in);
   state.deleted = get_stamp(in);
-  if (form == kExpiredState) state.expired = get_stamp(in);
+  if (form >= kExpiredState) state.expired = get_stamp(in);
+  if (form == kExpiredByTypeState) {
+    for (Stamp& stamp : state.expired_by_type) stamp = get_stamp(in);
+  }
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const Stamp stamp = get_stamp(in);
     if (stamp <= state.replaced || (!state.seen.empty() && stamp.actor <= state.seen.back().actor)) in.fail();
@@ -48,6 +51,12 @@ Part get_part(Decoder& in, const Versioned& state) {
   part.dot = actor < state.seen.size() ? Stamp{in.u64(), state.seen[actor].actor} : state.replaced;
   part.name = in.bytes();
   part.value = in.bytes();
+  if (!part.is_value() && !part.value.empty()) {
+    const auto type = static_cast<uint8_t>(part.value.front());
+    if (part.value.size() > 1 || type >= kKeyTypes) in.fail();
+    part.expires = static_cast<KeyType>(type);
+    part.value.clear();
+  }
   if (part.is_count() || part.kind == Part::Kind::kExpiry) part.number = in.u64();
   if (part.is_count()) part.increments = in.varint();
   if ((kind & kTimedPart) != 0) {
@@ -62,10 +71,18 @@ Part get_part(Decoder& in, const Versioned& state) {
 }
 }  // namespace
 
+std::optional<KeyType> Part::type() const {
+  if (!is_value()) return expires;
+  if (kind == Kind::kMember) return KeyType::kSet;
+  return kind == Kind::kText || kind == Kind::kCount ? KeyType::kString : KeyType::kHash;
+}
+
 // A deletion leaves the elements that it has not seen. So it leaves their expiry too.
 bool Versioned::voids(const Part& part) const {
   if (part.kind == Part::Kind::kText) return part.dot <= deleted;
-  return part.is_value() ? part.dot <= expired : part.written_ms == 0 && part.dot <= deleted;
+  if (!part.is_value()) return part.written_ms == 0 && part.dot <= deleted;
+  const auto type = static_cast<size_t>(part.type().value_or(KeyType::kString));
+  return part.dot <= expired || part.dot <= expired_by_type.at(type);
 }
 
 bool Versioned::has_seen(const Part& part) const {
@@ -75,7 +92,7 @@ bool Versioned::has_seen(const Part& part) const {
 }
 
 uint64_t Versioned::newest() const {
-  uint64_t time = std::max({replaced.time, deleted.time, expired.time});
+  uint64_t time = std::max({replaced.time, deleted.time, expired.time, std::ranges::max(expired_by_type).time});
   for (const Stamp& stamp : seen) time = std::max(time, stamp.time);
   return time;
 }
@@ -102,10 +119,10 @@ void Versioned::count(Stamp stamp, Part::Kind kind, std::string_view name, uint6
   ++own->increments;
 }
 
-void Versioned::expire_with_text(uint64_t deadline_ms, uint64_t written_ms) {
+void Versioned::expire_with_text(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires) {
   const Stamp text = parts.back().dot;
   const Stamp dot = CAIRN_PLANTED("set-keeps-other-expiry") ? Stamp{text.time + 1, text.actor} : text.twin();
-  add({.dot = dot, .kind = Part::Kind::kExpiry, .number = deadline_ms, .written_ms = written_ms});
+  add({.dot = dot, .kind = Part::Kind::kExpiry, .number = deadline_ms, .written_ms = written_ms, .expires = expires});
 }
 
 Versioned merge(const Versioned& a, const Versioned& b) {
@@ -115,6 +132,10 @@ Versioned merge(const Versioned& a, const Versioned& b) {
   std::erase_if(out.seen, [&](Stamp stamp) { return stamp <= out.replaced; });
   if (out.deleted <= out.replaced) out.deleted = {};
   if (out.expired <= out.replaced) out.expired = {};
+  for (size_t type = 0; type < kKeyTypes; ++type) {
+    const Stamp later = std::max(a.expired_by_type.at(type), b.expired_by_type.at(type));
+    if (later > out.replaced) out.expired_by_type.at(type) = later;
+  }
   out.parts.reserve(std::max(a.parts.size(), b.parts.size()) + 1);
   const auto keep_unseen = [&](const Part& part, const Versioned& other) {
     const bool kept = CAIRN_PLANTED("removal-forgotten") && part.kind == Part::Kind::kMember && part.dot > out.replaced;
@@ -150,14 +171,19 @@ bool Versioned::decode_replaced(std::string_view bytes, Stamp& stamp, std::strin
 }
 
 void Versioned::encode(std::string& out) const {
-  const bool has_expired = expired != Stamp();
+  const bool by_type = std::ranges::max(expired_by_type) != Stamp();
+  const bool has_expired = by_type || expired != Stamp();
   if (seen.empty() && deleted == Stamp() && !has_expired && parts.size() == 1 &&
       parts.front().kind == Part::Kind::kText)
     return encode_replaced(out, replaced, parts.front().value);
-  put_u8(out, has_expired ? kExpiredState : kAnyState);
+  const uint8_t expired_form = by_type ? kExpiredByTypeState : kExpiredState;
+  put_u8(out, has_expired ? expired_form : kAnyState);
   put_stamp(out, replaced);
   put_stamp(out, deleted);
   if (has_expired) put_stamp(out, expired);
+  if (by_type) {
+    for (const Stamp& stamp : expired_by_type) put_stamp(out, stamp);
+  }
   put_varint(out, seen.size());
   for (const Stamp& stamp : seen) put_stamp(out, stamp);
   for (const Part& part : parts) {
@@ -166,7 +192,7 @@ void Versioned::encode(std::string& out) const {
     put_varint(out, part.dot == replaced ? seen.size() : static_cast<size_t>(actor - seen.begin()));
     if (part.dot != replaced) put_u64(out, part.dot.time);
     put_bytes(out, part.name);
-    put_bytes(out, part.value);
+    part.expires ? put_bytes(out, std::string(1, static_cast<char>(*part.expires))) : put_bytes(out, part.value);
     if (part.is_count() || part.kind == Part::Kind::kExpiry) put_u64(out, part.number);
     if (part.is_count()) put_varint(out, part.increments);
     if (part.written_ms != 0) put_varint(out, Stamp::ms_of(part.dot.time) - part.written_ms);

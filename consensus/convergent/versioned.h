@@ -6,6 +6,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -39,6 +40,10 @@ class StampClock {
   uint64_t last_ = 0;
 };
 
+// The type of key that a value belongs to. The numbers are stored.
+enum class KeyType : uint8_t { kString, kHash, kSet };
+inline constexpr size_t kKeyTypes = 3;
+
 struct Part {
   enum class Kind : uint8_t { kText, kCount, kField, kFieldCount, kMember, kExpiry };
   Stamp dot;
@@ -50,6 +55,10 @@ struct Part {
   uint64_t increments = 0;  // of a count: the copy with more of them is the newer one
   // By the clock of its writer, which its stamp may be ahead of. 0: a text, or a part from below level 6.
   uint64_t written_ms = 0;
+  // Of an expiry: the only type whose values it takes. None: it is from below level 14, and takes all types.
+  std::optional<KeyType> expires = {};
+
+  std::optional<KeyType> type() const;  // of a value, or that an expiry was set for
   bool is_value() const { return kind != Kind::kExpiry; }
   bool is_count() const { return kind == Kind::kCount || kind == Kind::kFieldCount; }
   friend bool operator==(const Part&, const Part&) = default;
@@ -61,15 +70,17 @@ struct Versioned {
   std::vector<Stamp> seen;  // the newest dot of each actor, if it lies behind `replaced`; sorted by actor
   std::vector<Part> parts;  // sorted by dot
   Stamp expired = {};       // values before it are void, but for texts (expiry.h)
+  std::array<Stamp, kKeyTypes> expired_by_type = {};  // as `expired`, for the values of one KeyType each
 
-  bool voids(const Part& part) const;  // by `deleted` or `expired`
+  bool voids(const Part& part) const;  // by `deleted`, `expired` or `expired_by_type`
   bool has_seen(const Part& part) const;
   uint64_t newest() const;  // time
   // These require a stamp behind newest().
   void add(Part part);
   void replace(Stamp stamp, std::string text);
   void count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms = 0);
-  void expire_with_text(uint64_t deadline_ms, uint64_t written_ms);  // requires: the last part is a new text
+  // Requires: the last part is a new text. `expires`: see Part.
+  void expire_with_text(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires);
 
   void encode(std::string& out) const;  // equal states have equal bytes
   static std::optional<Versioned> decode(std::string_view bytes);

@@ -6,6 +6,7 @@
 #include <array>
 #include <charconv>
 #include <map>
+#include <ranges>
 #include <set>
 #include <vector>
 
@@ -139,6 +140,14 @@ class KeyCommand {
  private:
   Stamp stamp() { return {clock_.next(context_.now_ms), context_.actor}; }
 
+  // The type of the newest value, which a new expiry is set for. Older builds let an expiry take every type, and all
+  // replicas must read a state alike.
+  std::optional<consensus::KeyType> type_for_expiry() const {
+    const auto parts = std::views::reverse(state_.parts);
+    const auto newest = std::ranges::find_if(parts, &Part::is_value);
+    return context_.level >= kSafetyLevel && newest != parts.end() ? newest->type() : std::nullopt;
+  }
+
   void evaluate(const CommandSpec& spec, Argv argv, RespWriter& reply) {
     EvalContext ctx{rows_, reply, {}, sharding::key_slot(key_)};
     (void)spec.evaluate(ctx, argv);
@@ -198,7 +207,7 @@ class KeyCommand {
     } else {
       state_.replace(stamp(), std::string(meta.payload));
     }
-    if (meta.expire_ms != 0) state_.expire_with_text(meta.expire_ms, written_ms_);
+    if (meta.expire_ms != 0) state_.expire_with_text(meta.expire_ms, written_ms_, type_for_expiry());
     return true;
   }
 
@@ -213,7 +222,11 @@ class KeyCommand {
     const auto has_it = [&](const Part& part) { return !part.is_value() || expiries_.deadline_of(part) == expire_ms; };
     if (std::ranges::all_of(state_.parts, has_it)) return false;
     std::erase_if(state_.parts, [](const Part& part) { return part.kind == Part::Kind::kExpiry; });
-    state_.add({.dot = stamp(), .kind = Part::Kind::kExpiry, .number = expire_ms, .written_ms = written_ms_});
+    state_.add({.dot = stamp(),
+                .kind = Part::Kind::kExpiry,
+                .number = expire_ms,
+                .written_ms = written_ms_,
+                .expires = type_for_expiry()});
     return true;
   }
 
@@ -304,7 +317,7 @@ class KeyCommand {
       return named.contains(part.dot) || (part.written_ms != 0 && named.contains({part.dot.time, part.dot.actor - 1}));
     });
     state_.add({.dot = stamp(), .value = resolved.value()});
-    if (deadline != 0 && written_ms_ != 0) state_.expire_with_text(deadline, written_ms_);
+    if (deadline != 0 && written_ms_ != 0) state_.expire_with_text(deadline, written_ms_, type_for_expiry());
     reply_.ok();
     return &state_;
   }

@@ -72,7 +72,7 @@ std::vector<std::string> draw_key_command(SeededRandom& random) {
   return commands[random.below(commands.size())];
 }
 
-TEST_CASE("merging rows commutes, associates and repeats, with expiry, purge and both levels among the steps") {
+TEST_CASE("merging rows commutes, associates and repeats, with expiry, purge and all levels among the steps") {
   SeededRandom random(13);
   for (int history = 0; history < 300; ++history) {
     KeyReplicas key{.ahead_ms = {0, random.below(8), random.below(2) * 1000}, .siblings = history % 2 == 1};
@@ -80,6 +80,7 @@ TEST_CASE("merging rows commutes, associates and repeats, with expiry, purge and
     for (int step = 0; step < 50; ++step) {
       key.now_ms += random.below(3);
       key.level = step < history % 25 ? kProtocolsLevel : kCrossingsLevel;
+      if (step > 2 * (history % 25)) key.level = kSafetyLevel;
       const size_t at = random.below(3);
       const uint64_t dice = random.below(10);
       if (dice < 6) key.run(at, draw_key_command(random));
@@ -190,6 +191,48 @@ TEST_CASE("of two SETs in one millisecond, one wins with its value and its expir
   key.meet();
   CHECK(key.run(0, {"GET", "k"}) == test::bulk(temporary == 2 ? "temp" : "kept"));
   CHECK(key.run(0, {"PTTL", "k"}) == (temporary == 2 ? ":1000\r\n" : ":-1\r\n"));
+}
+
+TEST_CASE("an expiry takes no value of another type, whenever the replicas meet") {
+  using Commands = std::vector<std::vector<std::string>>;
+  const Commands temporary =
+      GENERATE(Commands{{"PSETEX", "k", "100", "v"}}, Commands{{"INCR", "k"}, {"PEXPIRE", "k", "100"}},
+               Commands{{"HSET", "k", "f", "v"}, {"PEXPIRE", "k", "100"}});
+  const bool meet_early = GENERATE(false, true);
+  KeyReplicas key{.siblings = GENERATE(false, true)};
+  for (const auto& words : temporary) key.run(0, words);
+  key.now_ms += 10;
+  key.run(1, {"SADD", "k", "kept"});
+  if (meet_early) key.meet();
+  CHECK(key.run(1, {"PTTL", "k"}) == ":-1\r\n");
+  key.now_ms += 200;
+  key.run(0, {"SADD", "k", "later"});  // This write settles the expiry, perhaps before the other member has come.
+  key.meet();
+  key.purge(7);
+  CHECK(key.run(2, {"SCARD", "k"}) == ":2\r\n");
+  CHECK(dead_since_ms(key.rows[2]) == 0);
+}
+
+TEST_CASE("an expiry is not lifted by one that was set for another type") {
+  KeyReplicas key;
+  key.run(0, {"HSET", "k", "f", "v"});
+  key.now_ms += 1;
+  key.run(1, {"SADD", "k", "m"});
+  key.run(1, {"PEXPIRE", "k", "100"});
+  key.now_ms += 1;
+  key.run(0, {"PEXPIRE", "k", "50"});
+  key.meet();
+  CHECK(key.run(2, {"PTTL", "k"}) == ":99\r\n");
+}
+
+TEST_CASE("below level 14 an expiry has no type, because older builds would read the state otherwise") {
+  KeyReplicas key{.level = kTransferLevel};
+  key.run(0, {"PSETEX", "k", "100", "v"});
+  key.now_ms += 10;
+  key.run(1, {"SADD", "k", "m"});
+  key.meet();
+  key.level = kSafetyLevel;
+  CHECK(key.run(2, {"PTTL", "k"}) == ":90\r\n");
 }
 
 TEST_CASE("each sibling has the expiry of its own SET") {
