@@ -23,6 +23,7 @@ class DirectoryObjects final : public Objects {
     for (const std::string& dir : {folder, storage::parent_dir(draft)}) CAIRN_TRY_VOID(fs_->create_dirs(dir));
     Result<void> done = write(draft, bytes);
     if (done) done = replace ? fs_->rename(draft, path) : fs_->link(draft, path);
+    if (!done && done.error().code == ErrorCode::kUnsupported) done = storage::rename_without_replacing(draft, path);
     if (!done || !replace) (void)fs_->remove(draft);
     if (!done && (replace || !fs_->exists(path).value_or(false))) return done;
     return fs_->sync_dir(folder);

@@ -271,8 +271,13 @@ class RealFileSystem final : public FileSystem {
   }
 
   Result<void> link(const std::string& from, const std::string& to) override {
-    if (::link(from.c_str(), to.c_str()) != 0) return errno_error(errno, "link to " + to, from);
-    return {};
+    if (::link(from.c_str(), to.c_str()) == 0) return {};
+    const int code = errno;
+    Error error = errno_error(code, "link to " + to, from);
+    // File systems differ in how they say that they make no such link.
+    if (code == EPERM || code == EOPNOTSUPP || code == ENOSYS || code == EMLINK || code == EXDEV)
+      error.code = ErrorCode::kUnsupported;
+    return error;
   }
 
   Result<void> remove(const std::string& path) override {
@@ -314,5 +319,14 @@ class RealFileSystem final : public FileSystem {
 }  // namespace
 
 std::unique_ptr<FileSystem> make_real_file_system() { return std::make_unique<RealFileSystem>(); }
+
+Result<void> rename_without_replacing(const std::string& from, const std::string& to) {
+  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) return {};
+  if (errno != EINVAL && errno != ENOSYS) return errno_error(errno, "rename to " + to, from);
+  RealFileSystem fs;
+  CAIRN_TRY(const bool taken, fs.exists(to));
+  if (taken) return errno_error(EEXIST, "rename to " + to, from);
+  return fs.rename(from, to);
+}
 
 }  // namespace cairn::storage

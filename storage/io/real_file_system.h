@@ -11,4 +11,7 @@ namespace cairn::storage {
 // alone.
 std::unique_ptr<FileSystem> make_real_file_system();
 
+// kAlreadyExists: `to` exists. Where the file system cannot check that in the same step, it is checked just before.
+Result<void> rename_without_replacing(const std::string& from, const std::string& to);
+
 }  // namespace cairn::storage

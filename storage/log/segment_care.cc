@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "base/assert.h"
+#include "storage/io/link_or_copy.h"
 #include "storage/log/segment_sizes.h"
 #include "storage/log/shared_log_impl.h"
 
@@ -36,7 +37,7 @@ Result<void> SharedLogImpl::start(LogRecovery& recovery) {
   return create_first(options_.first_segment_bytes);
 }
 
-// Links, so that it needs no space. The old names go when nothing needs them any more.
+// It makes links where it can, which need no space. The old names go when nothing needs them any more.
 Result<void> SharedLogImpl::set_aside() {
   const std::string aside = join_path(dir_, kDamagedSegments);
   CAIRN_TRY_VOID(env_.fs->create_dirs(aside));
@@ -44,7 +45,13 @@ Result<void> SharedLogImpl::set_aside() {
   for (const std::string& name : names) {
     if (!parse_segment_name(name)) continue;
     CAIRN_TRY(const bool there, env_.fs->exists(join_path(aside, name)));  // the last start did not get to its end
-    if (!there) CAIRN_TRY_VOID(env_.fs->link(join_path(dir_, name), join_path(aside, name)));
+    if (there) continue;
+    // A copy gets its name only when it is whole.
+    const std::string draft = join_path(aside, name + ".tmp");
+    CAIRN_TRY(const bool stale, env_.fs->exists(draft));
+    if (stale) CAIRN_TRY_VOID(env_.fs->remove(draft));
+    CAIRN_TRY_VOID(link_or_copy(*env_.fs, join_path(dir_, name), draft));
+    CAIRN_TRY_VOID(env_.fs->rename(draft, join_path(aside, name)));
   }
   CAIRN_TRY_VOID(env_.fs->sync_dir(aside));
   return env_.fs->sync_dir(dir_);

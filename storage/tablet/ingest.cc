@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "storage/io/link_or_copy.h"
 #include "storage/tablet/tablet_impl.h"
 
 namespace cairn::storage {
@@ -98,7 +99,7 @@ Result<void> IngestJob::link() {
   info.min_time_ms = info.max_time_ms = position_.time_ms;
   info.ingested = true;
   const std::string path = sstable_path(shared_->sst_dir, info.id);
-  CAIRN_TRY_VOID(fs.link(paths_[next_], path));
+  CAIRN_TRY_VOID(link_or_copy(fs, paths_[next_], path));
   auto opened = open_table(fs, path, info);
   if (!opened) {
     (void)fs.remove(path);  // garbage collection finds it otherwise

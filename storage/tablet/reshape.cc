@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "storage/io/link_or_copy.h"
 #include "storage/tablet/install.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
@@ -162,7 +163,7 @@ Result<void> ReshapeJob::add_right(const SstableInfo& info, const Sstable& table
   right.largest = std::max(right.largest, right.smallest);  // all that is left are deleted prefixes
   right.trimmed = right.smallest > table.info().smallest;
   const std::string path = sstable_path(shared_->sst_dir, right.id);
-  CAIRN_TRY_VOID(shared_->fs->link(table.path(), path));
+  CAIRN_TRY_VOID(link_or_copy(*shared_->fs, table.path(), path));
   auto opened = open_table(*shared_->fs, path, right);
   if (!opened) {
     (void)shared_->fs->remove(path);  // garbage collection finds it otherwise

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "base/checksum.h"
+#include "storage/io/link_or_copy.h"
 #include "storage/sstable/table_scrub.h"
 #include "storage/tablet/install.h"
 #include "storage/tablet/snapshot_check.h"
@@ -58,7 +59,7 @@ class CheckpointJob {
         linked_.info = info;
         linked_.file.name = table->path().substr(table->path().rfind('/') + 1);
         const std::string path = join_path(checkpoint_.dir, linked_.file.name);
-        CAIRN_TRY_VOID(fs.link(table->path(), path));
+        CAIRN_TRY_VOID(link_or_copy(fs, table->path(), path));
         CAIRN_TRY(auto file, fs.open(path, OpenMode::kRead));
         CAIRN_TRY(linked_.file.bytes, file->size());
         hash_.emplace(std::move(file));
@@ -261,7 +262,7 @@ Result<void> InstallJob::verify_and_link(const SnapshotTable& table) {
   SstableInfo info = table.info;
   info.id = shared_->new_number();
   const std::string target = sstable_path(shared_->sst_dir, info.id);
-  CAIRN_TRY_VOID(fs.link(path, target));
+  CAIRN_TRY_VOID(link_or_copy(fs, path, target));
   auto opened = open_table(fs, target, info);
   if (!opened) {
     (void)fs.remove(target);

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """What three real nodes say of their cluster: any of them, for all ranges, with names. Before a node fails, after it, with two
-down, with copies that were never made, and with a clock that is wrong.
+down, with copies that were never made, and with a clock that is wrong. One node runs without hard links.
 """
 import json
 import os
@@ -9,6 +9,10 @@ import subprocess
 from cluster import Cluster, Node, Runner, expect, free_base, http_get, http_request, metrics, wait_for
 from resp import Client
 
+NO_LINKS = """
+#include <errno.h>
+int link(const char* from, const char* to) { return errno = EPERM, -1; }
+"""
 CLOCK = r"""
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -136,9 +140,31 @@ def wrong_clock(workspace):
         wait_for(lambda: client("GET", key) is None, "the key to expire", 4)
 
 
+def without_hard_links(workspace):
+    """A split, a backup and a restore work on a file system that has no hard links."""
+    source, library = (os.path.join(workspace.path, name) for name in ("links.c", "links.so"))
+    with open(source, "w") as f:
+        f.write(NO_LINKS)
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True, timeout=30)
+    cluster = Cluster(workspace.sub("nodes"), 1, {"cluster.ranges": 1, "backup.stores": "main=" + workspace.sub("store")})
+    node = cluster.nodes[0].start(prefix=["env", "LD_PRELOAD=" + library])
+    cluster.wait_ready()
+    keys = ["k%d" % i for i in range(200)]
+    with Client(node.client) as client:
+        client.pipeline([("SET", key, key) for key in keys])
+        for line in ("range split 1", "backup create", "backup restore --keyspace default --as copy"):
+            done = subprocess.run([node.binary, *line.split(), "--address", "127.0.0.1:%d" % node.admin],
+                                  capture_output=True, text=True, timeout=60)
+            expect(done.returncode == 0, "cairnd %s: %s" % (line, done.stdout + done.stderr))
+        expect(len(cluster.ranges()) == 2, "the range has not split")
+        for number in (0, json.loads(http_get(node.admin, "/v1/keyspaces/copy"))["number"]):
+            client("SELECT", number)
+            expect(client("MGET", *keys) == [key.encode() for key in keys], "the keys of keyspace %d" % number)
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (one_after_another, joined_later, wrong_clock):
+    for check in (one_after_another, joined_later, wrong_clock, without_hard_links):
         runner.check(check.__name__, check)
     runner.finish()
 

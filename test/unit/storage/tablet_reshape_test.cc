@@ -87,6 +87,33 @@ struct Reshaped : TabletFixture {
 
 }  // namespace
 
+TEST_CASE("without hard links, splits, checkpoints and installations copy their files") {
+  Reshaped f;
+  bool full = false;
+  f.faulty.set_policy({.fail = [&](FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op == FileOp::kLink) return Error{ErrorCode::kUnsupported, path};
+    if (op == FileOp::kWrite && full && path.ends_with(".sst")) return Error{ErrorCode::kNoSpace, path};
+    return std::nullopt;
+  }});
+  f.fill(0, 100);
+  const auto files = f.fs.list("/data/sst");
+  full = true;
+  CHECK(f.split(1, key(50), 1, 2).error().code == ErrorCode::kNoSpace);
+  CHECK(f.fs.list("/data/sst") == files);
+  full = false;
+  REQUIRE(f.split(1, key(50), 1, 2));
+
+  std::optional<Result<Checkpoint>> made;
+  f.tablet(2)->checkpoint([&](Result<Checkpoint> result) { made = std::move(result); });
+  f.machine.settle();
+  REQUIRE((made && *made));
+  REQUIRE(f.store->install_now({3}, (*made)->dir, (*made)->manifest, (*made)->position));
+  REQUIRE(f.open());
+  f.check(1, f.between("", key(50)));
+  f.check(2, f.between(key(50), ""));
+  f.check(3, f.between(key(50), ""));
+}
+
 TEST_CASE("a split writes no row anew, and every child shows its side of the key alone") {
   Reshaped f;
   f.fill(0, 100);
