@@ -76,7 +76,7 @@ bool Health::nothing_happened(Instant now) const {
     return std::ranges::all_of(part.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
   };
   return now < surveyed_at_ + shards_.replicas().size() * kIdleSurveyEach && !changed() && logged() == surveyed_log_ &&
-         marks_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, whole);
+         marks_.empty() && pauses_.empty() && own_.unwell.empty() && std::ranges::all_of(own_.led, whole);
 }
 
 uint64_t Health::logged() const {
@@ -104,6 +104,7 @@ void Health::look_on(Instant now) {
 void Health::look_at(const Replica& replica, Instant now) {
   const RangeId range = replica.range();
   const consensus::ReplicatedLog& core = replica.core();
+  if (look_at_pause(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
   if (core.suspect() || core.damaged()) {
     survey_->unwell[CopyState::kDamaged].push_back(range);
   } else if (!replica.writable()) {
@@ -126,6 +127,17 @@ void Health::look_at(const Replica& replica, Instant now) {
     copies.push_back({voter.node, state});
   }
   survey_->led[std::move(copies)].push_back(range);
+}
+
+// It asks what the router asks before it hands a command to the replica, so it sees every cause.
+bool Health::look_at_pause(const Replica& replica, Instant now) {
+  if (replica.core().role() != consensus::Role::kLeader || replica.leads()) return false;
+  Pause pause{replica.shape().generation, replica.shape().serial, now};
+  const auto known = pauses_.find(replica.range());
+  if (known != pauses_.end() && known->second.generation == pause.generation && known->second.serial == pause.serial)
+    pause = known->second;
+  survey_->pauses[replica.range()] = pause;
+  return now >= pause.since + kReportGood;
 }
 
 // Some entries are always on their way. A copy lags if it still lacks one that was the newest some seconds ago.
@@ -153,6 +165,7 @@ void Health::send(Instant now) {
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
   marks_ = std::move(survey_->marks);
+  pauses_ = std::move(survey_->pauses);
   survey_.reset();
   own_ = std::move(report);
   tell(now);

@@ -50,6 +50,11 @@ class Health : NodePart {
     Instant since = 0;
   };
   using Marks = std::map<std::pair<RangeId, NodeId>, Mark>;
+  struct Pause {                          // An elected replica takes no commands, as during a split or a merge.
+    uint64_t generation = 0, serial = 0;  // of the range's shape; another shape begins another pause
+    Instant since = 0;
+  };
+  using Pauses = std::map<RangeId, Pause>;
   // A look at all replicas, some in each tick.
   struct Survey {
     RangeId next;
@@ -57,6 +62,7 @@ class Health : NodePart {
     std::map<NodeId, HealthReport::Lag> lags;
     std::map<CopyState, std::vector<RangeId>> unwell;
     Marks marks;
+    Pauses pauses;
   };
 
   const Peer* fresh(NodeId node) const;  // null: its last report no longer holds
@@ -69,6 +75,7 @@ class Health : NodePart {
   void begin_survey(Instant now);
   void look_on(Instant now);
   void look_at(const Replica& replica, Instant now);
+  bool look_at_pause(const Replica& replica, Instant now);  // true: the replica has paused for too long
   CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
   void send(Instant now);  // ends the survey
   void tell(Instant now);
@@ -95,6 +102,7 @@ class Health : NodePart {
   Instant surveyed_at_ = 0;
   uint64_t surveyed_log_ = 0;
   Marks marks_;
+  Pauses pauses_;
   RangeId newest_range_;
   Instant settled_at_ = 0;
   std::map<RangeId, Instant> away_at_;  // leaderships that were to be handed away, and when to try again

@@ -95,7 +95,15 @@ class Summary {
     return nullptr;
   }
 
+  bool is_halted(RangeId range, const ViewedNode& node) const {
+    return reports(node) && std::ranges::any_of(node.report->unwell, [&](const HealthReport::Unwell& part) {
+             return part.state == CopyState::kHalted && std::ranges::binary_search(part.ranges, range);
+           });
+  }
+
   bool is_led(const HealthView::Range& range, const Claim& claim) const {
+    const bool has_one_leader = !consensus::is_convergent(range.replication.protocol);
+    if (has_one_leader && claim.leader != nullptr && is_halted(range.id, *claim.leader)) return false;
     if (claim.leader != nullptr || view_.now < view_.settled_at) return true;
     if (range.leader.value != 0 && reachable(range.leader)) return true;
     // It may lead behind a cut link. Those who hear it know, and they pass commands on.
@@ -164,6 +172,7 @@ class Summary {
       if (fit == Fitness::kWhole) whole.push_back(copy.node);
       weak += fit == Fitness::kWeak ? 1 : 0;
       heard += fit != Fitness::kAway ? 1 : 0;
+      if (const ViewedNode* node = find(copy.node); node != nullptr && is_halted(range.id, *node)) ++halted_[copy.node];
     }
     Needed needed = needed_of(range.replication, copies.size());
     const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
@@ -255,6 +264,7 @@ class Summary {
     std::string hint;
     if (!silent.empty()) hint = "Start " + names_of(silent) + " again, or look at the network.";
     if (!silent.empty() && stranded_ > 0) hint += " " + recovery_hint();
+    if (hint.empty() && !halted_.empty()) hint = "`replica_halted` names the nodes whose logs say why.";
     if (view_.nodes.empty()) hint = "Start a majority of the nodes.";  // it has not read its rows
     if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
     if (out_.leaderless > 0) {
@@ -290,7 +300,14 @@ class Summary {
         tell("disk_full", name_of(node) + " has no disk space left: it takes no writes",
              "Make room on the file system of its data_dir; it takes its part again by itself.");
       }
+      if (const auto halted = halted_.find(node.id); halted != halted_.end()) {
+        tell("replica_halted",
+             fmt::format("{} is elected for {}, but has taken no commands there for seconds", name_of(node),
+                         ranges_text(halted->second)),
+             "A split or a merge may not come to its end. `cairnd job list` and the log of that node say why.");
+      }
       for (const auto& part : node.report->unwell) {
+        if (part.state == CopyState::kHalted) continue;
         const bool damaged = part.state == CopyState::kDamaged;
         tell(damaged ? "replica_damaged" : "replica_read_only",
              fmt::format("the copies of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
@@ -388,7 +405,8 @@ class Summary {
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
   size_t stranded_ = 0;        // ranges of which too few copies answer for a change of their nodes
   bool system_leaderless_ = false;
-  size_t most_copies_ = 0;  // that a range of the users has and keeps
+  std::map<NodeId, size_t> halted_;  // the number of halted copies on each node that has any
+  size_t most_copies_ = 0;           // that a range of the users has and keeps
   HealthSummary out_;
 };
 

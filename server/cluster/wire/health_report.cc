@@ -54,7 +54,10 @@ std::vector<RangeId> get_ranges(Decoder& in, uint64_t& left) {
   return ranges;
 }
 
-CopyState get_state(Decoder& in) { return static_cast<CopyState>(std::min(in.u8(), uint8_t{7})); }
+CopyState get_state(Decoder& in) {
+  const auto state = static_cast<CopyState>(in.u8());
+  return state > CopyState::kHalted ? CopyState::kOther : state;
+}
 
 void put_transactions(std::string& out, const TransactionFacts& facts) {
   for (const uint64_t number : {facts.committed, facts.read, facts.failed, facts.commits, facts.retries, facts.settled,

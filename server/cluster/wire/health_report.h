@@ -24,6 +24,7 @@ enum class CopyState : uint8_t {
   kFull = 5,      // its node has no disk space
   kReadOnly = 6,  // what its memory holds cannot be written to its disk
   kOther = 7,     // lost in a way that only a later version knows
+  kHalted = 8,    // it is elected, but has taken no commands for some seconds
 };
 
 struct TlsFacts {

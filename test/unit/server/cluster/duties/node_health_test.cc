@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "server/cluster/node_admin.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
 #include "test/support/unwell_nodes.h"
@@ -59,6 +60,30 @@ TEST_CASE("every node says how the copies are: all whole, one node down, nobody 
   std::string why;
   CHECK_FALSE(c.nodes[0]->ready(&why));
   CHECK(why == "7 of the 7 ranges here know no leader; no answer comes from node 2 (n2:6379), node 3 (n3:6379)");
+}
+
+TEST_CASE("a range whose split cannot end makes the cluster fail, and ends it without hard links") {
+  UnwellNodes c;
+  const auto answer_links_with = [&](ErrorCode code) {
+    const auto fail = [code](storage::FileOp op, const std::string& path) {
+      return op == storage::FileOp::kLink ? std::optional(Error{code, path}) : std::nullopt;
+    };
+    for (UnwellNode& node : c.nodes) node.disk->set_policy({.fail = fail});
+  };
+  for (int i = 0; i < 100; ++i) REQUIRE(c.ask(c.nodes[0], {"SET", "k" + std::to_string(i), "v"}) == "+OK\r\n");
+  answer_links_with(ErrorCode::kIoError);
+  c.nodes[0]->admin().request({.kind = Request::Kind::kSplit, .range = c.range_of("k0")}, false, [](const auto&) {});
+  c.h.run_for(7 * kSecond);
+  for (const UnwellNode& node : c.nodes) {
+    CHECK(node->health().summary().failing());
+    CHECK(node->health().summary().leaderless == 1);
+    CHECK(says(node, "replica_halted"));
+  }
+  answer_links_with(ErrorCode::kUnsupported);
+  c.h.run_for(7 * kSecond);
+  CHECK(c.ask(c.nodes[1], {"DBSIZE"}) == ":100\r\n");
+  CHECK(c.nodes[1]->health().summary().ranges == 8);
+  for (const UnwellNode& node : c.nodes) CHECK(node->health().summary().messages.empty());
 }
 
 TEST_CASE("after one node was bootstrapped and two have joined, no node claims that any may fail") {
