@@ -161,6 +161,8 @@ class MemoryRows final : public server::RowView {
   }
   void clear_all() override { remove_prefix({}); }
   uint64_t next_version(std::string_view) override { return ++version_; }
+  void skip_versions(std::string_view /*key_prefix*/, uint64_t last) override { version_ = std::max(version_, last); }
+  void set_version_counter(uint64_t last) { version_ = last; }
   uint64_t next_owner(std::string_view) override { return next_version({}); }
   uint64_t now_ms() const override { return now; }
   uint64_t random() override { return random_.next(); }

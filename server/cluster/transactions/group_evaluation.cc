@@ -179,6 +179,10 @@ uint64_t GroupEvaluation::next_version(std::string_view key_prefix) {
   return part != nullptr ? ++part->last_version : ++guesses_;
 }
 
+void GroupEvaluation::skip_versions(std::string_view key_prefix, uint64_t last) {
+  if (Part* part = part_of(key_prefix)) part->last_version = std::max(part->last_version, last);
+}
+
 void GroupEvaluation::end_command() {
   drop_kept();
   own_->release_overwritten();

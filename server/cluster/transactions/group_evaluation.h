@@ -76,6 +76,7 @@ class GroupEvaluation final : private ReplicaView {
                              std::string_view tail) override;
   uint64_t next_owner(std::string_view key_prefix) override { return next_version(key_prefix); }
   uint64_t next_version(std::string_view key_prefix) override;
+  void skip_versions(std::string_view key_prefix, uint64_t last) override;
   Effects written() const override { return own_->written(); }
   size_t held_bytes() const override { return own_->held_bytes(); }
   void end_command() override;

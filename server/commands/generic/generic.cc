@@ -12,6 +12,7 @@
 #include "server/commands/generic/generic_commands.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/row_order.h"
+#include "server/commands/rows/chunk_versions.h"
 #include "server/commands/series/rules.h"
 #include "server/commands/session_commands.h"
 #include "sharding/key_encoding.h"
@@ -131,6 +132,7 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
       copy_rows(call, sharding::version_prefix(source, kind, from.version),
                 sharding::version_prefix(to.key_prefix(), kind, version));
     };
+    if (from.long_values && !skip_chunk_versions(ctx.rows, source, from.version, to.key_prefix())) call.rows_missing();
     if (from.long_values) copy(sharding::RowKind::kChunk);  // before the rows that name them
     if (from.is_exploded()) copy(sharding::RowKind::kElement);
     if (from.is_collection() || from.first_due.ms != 0) copy(sharding::RowKind::kCollection);

@@ -51,6 +51,8 @@ struct ChunksWritten {
 };
 // A version that no rows have: they are still to be written, and the evaluation is run again then.
 inline constexpr uint64_t kChunksToCome = 0;
+// A range whose versions begin here has mark rows (RowView::has_marks()).
+inline constexpr uint64_t kMarkedVersions = uint64_t{1} << 56;
 
 using DatabaseSet = uint16_t;  // a bit for each number
 constexpr DatabaseSet only_database(uint8_t number) { return static_cast<DatabaseSet>(1U << number); }
@@ -159,6 +161,9 @@ class RowView {
   // A fresh version for a collection, larger than any given before in the range of its key. Part of the
   // replicated state.
   virtual uint64_t next_version(std::string_view key_prefix) = 0;
+  // The range of the key gives out only versions above `last` from now on.
+  // Requires: has_marks(), or `last` lies below kMarkedVersions.
+  virtual void skip_versions(std::string_view /*key_prefix*/, uint64_t /*last*/) {}
   // Milliseconds since 1970 by the leader, never before the newest applied entry. Expiry is judged and
   // stamped by it.
   virtual uint64_t now_ms() const = 0;

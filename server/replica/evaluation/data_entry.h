@@ -8,12 +8,11 @@
 #include <string_view>
 
 #include "base/codec.h"
+#include "server/commands/rows/row_view.h"
 
 namespace cairn::server {
 
 inline constexpr size_t kBatchHeader = sizeof(uint64_t);
-// A range whose versions begin here has mark rows (RowView::has_marks()).
-inline constexpr uint64_t kMarkedVersions = uint64_t{1} << 56;
 constexpr bool has_given_versions(uint64_t counter) { return counter % kMarkedVersions != 0; }
 
 struct DataEntry {

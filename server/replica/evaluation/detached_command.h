@@ -128,6 +128,9 @@ class DetachedCommand final : private ReplicaView {
   // An EXEC has checked its watched keys on the loop, and has held them since.
   bool changed_since(std::string_view, const Moment&) override { return false; }
   uint64_t next_version(std::string_view) override { return ++last_version_; }
+  void skip_versions(std::string_view /*key_prefix*/, uint64_t last) override {
+    last_version_ = std::max(last_version_, last);
+  }
   uint64_t now_ms() const override { return facts_.now_ms; }
   uint64_t random() override { return random_.next(); }
   bool use_key(std::string_view key) override {

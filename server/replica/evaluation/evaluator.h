@@ -157,6 +157,7 @@ class Evaluator final : private ReplicaView {
     return epochs_.changed_since(only_database(database), moment.number);
   }
   uint64_t next_version(std::string_view) override { return ++version_counter_; }
+  void skip_versions(std::string_view /*key_prefix*/, uint64_t last) override { reserve_versions(last); }
   uint64_t now_ms() const override { return now_ms_; }
   uint64_t random() override;
   bool use_key(std::string_view key) override;
