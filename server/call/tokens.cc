@@ -38,8 +38,7 @@ uint64_t add_fingerprint(uint64_t sum, const CommandSpec& spec, Argv argv) {
 }  // namespace
 
 std::string token_objection(std::string_view token, const Invocation& command, bool in_transaction) {
-  if (token.empty() || token.size() > kTokenBytesMax)
-    return fmt::format("ERR a token has 1 to {} bytes", kTokenBytesMax);
+  if (std::string error = token_name_objection(token); !error.empty()) return error;
   const CommandSpec& spec = *command.spec;
   if (spec.session == SessionCommand::kExec) return {};
   if (in_transaction) return "ERR in a transaction CAIRN.ONCE stands only before EXEC";

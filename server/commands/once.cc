@@ -12,6 +12,10 @@
 namespace cairn::server {
 namespace {
 
+// CAIRN.SETTLE stores this reply under this fingerprint for a token whose command has not run.
+constexpr std::string_view kAbortedReply = "-ABORTED the command of this token has not run, and will not run\r\n";
+constexpr uint64_t kAbortedFingerprint = 0;
+
 EvalStatus refuse_misplaced(EvalContext& ctx, Argv /*argv*/) {
   return fail(ctx, "ERR internal error: a token stands before the commands of a transaction");
 }
@@ -23,6 +27,31 @@ Answered find_row_key(EvalContext& ctx, const Token& token, std::string& row_key
   sharding::append_key_prefix(prefix, ctx.keyspace, sharding::key_slot(token.key), token.key);
   row_key = sharding::token_row_key(prefix, token.name);
   return admit_write(ctx, token.key);
+}
+
+// Goes on with the row of the token, or with none if it is absent or has expired.
+Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, std::optional<TokenRow>& row) {
+  if (const Answered answered = find_row_key(ctx, token, row_key)) return answered;
+  const RowResult stored = ctx.rows.get(row_key);
+  if (stored.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+  if (stored.state == RowState::kAbsent) return std::nullopt;
+  row = TokenRow::decode(stored.value);
+  if (!row) return fail(ctx, "ERR the stored row of this token is of an unknown format");
+  if (row->expire_ms <= ctx.rows.now_ms()) row.reset();
+  return std::nullopt;
+}
+
+// The row is written each time, so the reply waits for the durability that is asked now. The first try may have missed
+// that durability.
+EvalStatus answer_from_row(EvalContext& ctx, std::string_view row_key, const TokenRow& row) {
+  // The protocols differ in the shape of some replies, which the bytes do not tell.
+  if (row.proto != ctx.reply.proto() && row.fingerprint != kAbortedFingerprint) {
+    return fail(ctx, fmt::format("ERR the command of this token has run; repeat it after HELLO {} to get its reply",
+                                 row.proto));
+  }
+  ctx.reply.raw(row.reply);
+  ctx.rows.put(row_key, row.encode());
+  return EvalStatus::kDone;
 }
 
 }  // namespace
@@ -47,26 +76,30 @@ std::optional<Token> Token::decode(std::string_view command) {
   return in.ok() && details.ok() ? std::optional(token) : std::nullopt;
 }
 
+std::string token_name_objection(std::string_view name) {
+  if (!name.empty() && name.size() <= kTokenBytesMax) return {};
+  return fmt::format("ERR a token has 1 to {} bytes", kTokenBytesMax);
+}
+
+std::optional<Token> token_of_exec(Argv argv) { return argv.size() > 3 ? Token::decode(argv[2]) : std::nullopt; }
+
 Answered recall(EvalContext ctx, const Token& token) {
   std::string row_key;
-  if (const Answered answered = find_row_key(ctx, token, row_key)) return answered;
-  const RowResult stored = ctx.rows.get(row_key);
-  if (stored.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-  if (stored.state == RowState::kAbsent) return std::nullopt;
-  const std::optional<TokenRow> row = TokenRow::decode(stored.value);
-  if (!row) return fail(ctx, "ERR the stored row of this token is of an unknown format");
-  if (row->expire_ms <= ctx.rows.now_ms()) return std::nullopt;
-  if (row->fingerprint != token.fingerprint)
+  std::optional<TokenRow> row;
+  if (const Answered answered = load_token(ctx, token, row_key, row)) return answered;
+  if (!row) return std::nullopt;
+  if (row->fingerprint != token.fingerprint && row->fingerprint != kAbortedFingerprint)
     return fail(ctx, "ERR the token has been used for another command; nothing was changed");
-  // The protocols differ in the shape of some replies, which the bytes do not tell.
-  if (row->proto != ctx.reply.proto()) {
-    return fail(ctx, fmt::format("ERR the command of this token has run; repeat it after HELLO {} to get its reply",
-                                 row->proto));
-  }
-  ctx.reply.raw(row->reply);
-  // So this reply waits for the durability that is asked now, which the first try may have missed.
-  ctx.rows.put(row_key, row->encode());
-  return EvalStatus::kDone;
+  return answer_from_row(ctx, row_key, *row);
+}
+
+EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
+  if (const std::string error = token_name_objection(argv[2]); !error.empty()) return fail(ctx, error);
+  std::string row_key;
+  std::optional<TokenRow> row;
+  if (const Answered answered = load_token(ctx, {argv[1], argv[2]}, row_key, row)) return *answered;
+  const TokenRow aborted{ctx.rows.now_ms() + kTokenLifeMs, kAbortedFingerprint, 2, kAbortedReply};
+  return answer_from_row(ctx, row_key, row.value_or(aborted));
 }
 
 EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {

@@ -15,7 +15,17 @@ inline constexpr size_t kTokenBytesMax = 128;
 inline constexpr size_t kTokenReplyBytesMax = 1U << 20;
 inline constexpr uint64_t kTokenLifeMs = uint64_t{10} * 60 * 1000;
 
+// CAIRN.SETTLE key token: answers the stored reply. If there is none, it stores a refusal, which every later try gets.
+EvalStatus evaluate_settle(EvalContext& ctx, Argv argv);
+
 // clang-format off
+inline constexpr auto kSettleCommands = std::to_array<CommandSpec>({
+    {.name = "CAIRN.SETTLE", .arity = 3, .flags = kWrite | kDenyOom | kNoScript, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclWrite | kAclKeyspace | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_settle,
+     .key_flags = "RW access update", .arguments = "key:key token",
+     .summary = "Returns the reply of a token, or makes sure that its command never runs", .since = "7.0.0",
+     .differs = "Not in Redis. [Settling a token](consistency.md#settling-a-token)"},
+});
 inline constexpr auto kOnceCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.ONCE", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
      .arguments = "token command [arg]...", .summary = "Runs a command or EXEC once, however often it is sent", .since = "7.0.0",
@@ -39,6 +49,12 @@ struct Token {
   std::string encode() const;  // as a command of EXEC
   static std::optional<Token> decode(std::string_view command);
 };
+
+// The error for a name that no token can have. Empty: the name is fine.
+std::string token_name_objection(std::string_view name);
+
+// The token among the arguments of an EXEC as it travels, if it has one.
+std::optional<Token> token_of_exec(Argv argv);
 
 // Before the commands run. It answers if they have run before, or if others have under this token.
 std::optional<EvalStatus> recall(EvalContext ctx, const Token& token);

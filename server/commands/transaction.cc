@@ -134,7 +134,7 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
   if (argv.size() < 2) return fail(ctx, kMalformed);
   if (const auto step = argv.size() == 4 ? ImportStep::decode(argv[2]) : std::nullopt)
     return run_imported(ctx, *step, argv.subspan(3));
-  const std::optional<Token> token = argv.size() > 3 ? Token::decode(argv[2]) : std::nullopt;
+  const std::optional<Token> token = token_of_exec(argv);
   if (!token) return run_commands(ctx, argv[1], argv.subspan(2), false);
   if (const Answered answered = recall(ctx, *token)) return *answered;
   const size_t start = ctx.reply.size();

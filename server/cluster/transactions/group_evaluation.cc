@@ -4,6 +4,7 @@
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
 #include "server/commands/messages/audience.h"
+#include "server/commands/once.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/long_strings.h"
@@ -32,7 +33,7 @@ GroupEvaluation::GroupEvaluation(std::vector<OwnedCommand> commands, Facts facts
       facts_(std::move(facts)),
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
-      refused_(commands_.size()) {
+      refusals_(commands_.size()) {
   range = &facts_.keyspace;
   across_ranges = true;
   level = facts_.level;
@@ -65,8 +66,8 @@ GroupEvaluation::Result GroupEvaluation::run(uint64_t now_ms, const Loop* loop) 
   const uint64_t budget = facts_.options.work_here_max * std::min(commands_.size(), kBudgetsOfGroup);
   work = loop != nullptr ? WorkBudget(budget) : WorkBudget();
   Result result = Result::kDone;
-  for (ptrdiff_t refusals = -1; result == Result::kDone && refusals != std::ranges::count(refused_, true);) {
-    refusals = std::ranges::count(refused_, true);
+  for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
+    running = std::ranges::count(refusals_, Refusal::kNone);
     result = run_commands();
   }
   if (result == Result::kDone) share_out();
@@ -85,7 +86,8 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
   for (Part& part : parts_) part.last_version = part.version_counter;
   std::vector<std::string_view> argv;
   for (size_t i = 0; i < commands_.size(); ++i) {
-    if (refused_[i]) continue;
+    if (refusals_[i] == Refusal::kByIndex) remember_refusal(i);
+    if (refusals_[i] != Refusal::kNone) continue;
     const CommandCall call = commands_[i].call(argv);
     if (loop_ != nullptr && argv.size() > facts_.options.arguments_here_max) return Result::kTooLong;
     script_until_ = kNever;
@@ -93,15 +95,29 @@ GroupEvaluation::Result GroupEvaluation::run_commands() {
     RespWriter reply(replies_[i], call.proto);
     const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
     EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
     if (upkeep_ && status == EvalStatus::kDone) status = upkeep_->finish_across_ranges(reply, 0);
     if (upkeep_) upkeep_->forget();
     end_command();
     if (rows_.misses() > 0) continue;  // the later ones name their keys too
     if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
-    refused_[i] = status == EvalStatus::kRefused;
-    if (refused_[i]) break;
+    if (status != EvalStatus::kRefused) continue;
+    refusals_[i] = refusal;
+    break;
   }
   return rows_.misses() > 0 ? Result::kNeedsRows : Result::kDone;
+}
+
+// A unique value may become free, so a token keeps the refusal like any other reply. Its row is the only effect.
+void GroupEvaluation::remember_refusal(size_t command) {
+  std::vector<std::string_view> argv;
+  const CommandCall call = commands_[command].call(argv);
+  const std::optional<Token> token = is_exec(*call.spec) ? token_of_exec(call.argv) : std::nullopt;
+  if (!token) return;
+  std::string refusal = replies_[command];
+  RespWriter reply(refusal, call.proto);
+  // The run that was refused has read and written the same row, so nothing is missing.
+  (void)remember({*this, reply, call.place.keyspace, sharding::key_slot(token->key)}, *token, 0);
 }
 
 // An event leaves from the range of its key, in order with the other events of that key.

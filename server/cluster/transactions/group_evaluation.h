@@ -58,7 +58,11 @@ class GroupEvaluation final : private ReplicaView {
   const std::vector<std::string>& script_calls() const { return script_calls_; }
 
  private:
+  // The reply of a refused command stands, and its effects are left out.
+  enum class Refusal : uint8_t { kNone, kByCommand, kByIndex };
+
   Result run_commands();
+  void remember_refusal(size_t command);
   void share_out();
   Part* part_of(std::string_view row_key);  // null: its key is not locked yet
   bool guesses_too_long() const;
@@ -93,7 +97,7 @@ class GroupEvaluation final : private ReplicaView {
   std::vector<Part> parts_;
   bool watch_changed_ = false;
   std::vector<std::string> replies_;
-  std::vector<bool> refused_;  // its reply stands, and its effects are left out
+  std::vector<Refusal> refusals_;  // by command
   std::string messages_;
   KeyLookups lookups_;
   std::vector<std::string> script_calls_;

@@ -55,6 +55,7 @@ constexpr auto kFamilies = std::to_array<CommandFamily>({
     {"generic", kOrderedCommands, kOrdersLevel},
     {"connection", kConsistencyCommands, kProtocolsLevel},
     {"connection", kOnceCommands, kTogetherLevel},
+    {"generic", kSettleCommands, kSafetyLevel},
     {"server", kImportCommands, kTransferLevel},
     {"string", kSiblingCommands, kProtocolsLevel},
     {"timeseries", kSeriesCommands, kSeriesLevel},

@@ -1,11 +1,16 @@
 // Clients that move money between accounts, under WATCH, by scripts and by EXEC, and that add the accounts up.
 // All accounts begin at 0 and may go below it, so the sum of a group is always 0. A transfer that ran twice or not at
 // all would keep that sum, so each transfer also counts itself.
+// Some transfers under WATCH have a token. Another connection settles that while the EXEC is on its way, before it is
+// sent, or after its reply was lost. The EXEC and CAIRN.SETTLE must tell the same outcome, and the count must follow
+// it.
 #include <fmt/ranges.h>
 
 #include <array>
 #include <charconv>
+#include <deque>
 #include <numeric>
+#include <optional>
 
 #include "server/call/outcome.h"
 #include "test/sim/transactions/activity.h"
@@ -47,6 +52,10 @@ class Bank final : public Activity {
 
   void act(SimClient& client) override {
     if (!client.idle() || !has_connection(client)) return;
+    if (!unsettled_.empty()) {
+      settle(client, unsettled_.front());
+      return unsettled_.pop_front();
+    }
     Random& random = tools_.random;
     Ledger& ledger = ledgers_.at(random.below(ledgers_.size()));
     const Words accounts = shuffled(ledger.accounts, random);
@@ -85,6 +94,12 @@ class Bank final : public Activity {
     std::string from, to;
     int64_t amount = 0;
   };
+  struct TokenTransfer {
+    Transfer transfer;
+    std::string token;
+    std::optional<bool> applied = {};  // by the first reply that tells
+  };
+  using SharedTransfer = std::shared_ptr<TokenTransfer>;
 
   void watch(SimClient& client, const Transfer& transfer) {
     const auto watching = std::make_shared<bool>(false);
@@ -98,22 +113,54 @@ class Bank final : public Activity {
   }
 
   void write_watched(SimClient& client, const Transfer& transfer, const std::vector<int64_t>& before) {
-    tools_.requests.send_exec(client,
-                              {{"SET", transfer.from, std::to_string(before.at(0) - transfer.amount)},
-                               {"SET", transfer.to, std::to_string(before.at(1) + transfer.amount)},
-                               {"INCR", transfer.ledger->counter}},
-                              Kind::kWatchedWrite, book(transfer));
+    const std::vector<Words> commands{{"SET", transfer.from, std::to_string(before.at(0) - transfer.amount)},
+                                      {"SET", transfer.to, std::to_string(before.at(1) + transfer.amount)},
+                                      {"INCR", transfer.ledger->counter}};
+    if (tools_.random.chance(0.5)) return write_with_token(client, transfer, commands);
+    tools_.requests.send_exec(client, commands, Kind::kWatchedWrite, book(transfer));
+  }
+
+  void write_with_token(SimClient& client, const Transfer& transfer, const std::vector<Words>& commands) {
+    const auto sent = std::make_shared<TokenTransfer>(transfer, fmt::format("transfer-{}", ++tokens_));
+    ++transfer.ledger->possible;
+    const uint64_t dice = tools_.random.below(10);
+    const bool never_arrives = dice == 0, arrives_late = dice == 1;
+    if (!arrives_late && dice < 5) unsettled_.push_back(sent);
+    if (never_arrives) return void(client.ask({"UNWATCH"}, [](std::string_view) {}));
+    if (arrives_late) settle(client, sent);
+    const auto done = [this, sent](Outcome outcome, std::string_view) {
+      outcome == Outcome::kUnknown ? unsettled_.push_back(sent) : learn(*sent, outcome == Outcome::kOk);
+    };
+    tools_.requests.send_exec(client, commands, Kind::kWatchedWrite, done, sent->token);
+  }
+
+  void settle(SimClient& client, const SharedTransfer& sent) {
+    const auto done = [this, sent](Outcome outcome, std::string_view reply) {
+      const bool aborted = reply.starts_with("-ABORTED");
+      if (aborted && tools_.world.clock_has_leapt) return;
+      const bool tells = aborted || reply.starts_with('*');
+      tells ? learn(*sent, outcome == Outcome::kOk) : unsettled_.push_back(sent);
+    };
+    tools_.requests.send(client, {"CAIRN.SETTLE", sent->transfer.from, sent->token}, Kind::kWatchedWrite, done);
+  }
+
+  void learn(TokenTransfer& sent, bool applied) {
+    const std::optional<bool> known = std::exchange(sent.applied, applied);
+    if (!known) return count(sent.transfer, applied ? Outcome::kOk : Outcome::kNotApplied);
+    if (*known != applied) tools_.requests.complain("the token " + sent.token + " has had two outcomes", {sent.token});
   }
 
   Requests::Done book(const Transfer& transfer) {
     ++transfer.ledger->possible;
-    return [this, transfer](Outcome outcome, std::string_view) {
-      Ledger& ledger = *transfer.ledger;
-      if (outcome == Outcome::kNotApplied) --ledger.possible;
-      if (outcome != Outcome::kOk) return;
-      ++ledger.acknowledged;
-      for (const std::string& key : {transfer.from, transfer.to, ledger.counter}) tools_.keys.note_lasting(key);
-    };
+    return [this, transfer](Outcome outcome, std::string_view) { count(transfer, outcome); };
+  }
+
+  void count(const Transfer& transfer, Outcome outcome) {
+    Ledger& ledger = *transfer.ledger;
+    if (outcome == Outcome::kNotApplied) --ledger.possible;
+    if (outcome != Outcome::kOk) return;
+    ++ledger.acknowledged;
+    for (const std::string& key : {transfer.from, transfer.to, ledger.counter}) tools_.keys.note_lasting(key);
   }
 
   void audit(SimClient& client, const Ledger& ledger) {
@@ -138,6 +185,8 @@ class Bank final : public Activity {
 
   Tools tools_;
   std::array<Ledger, 2> ledgers_;
+  std::deque<SharedTransfer> unsettled_;  // The next idle client settles the first of them.
+  uint64_t tokens_ = 0;
 };
 }  // namespace
 

@@ -16,7 +16,7 @@ constexpr size_t kProblemsMax = 6, kRequestsShown = 14, kWordShown = 28, kReplyS
 // Clients do not know what the others have done.
 constexpr auto kErrorsOfRaces =
     std::to_array<std::string_view>({"ERR no such key", "Index already exists", "Unknown index name",
-                                     "Unknown Index name", "ERR unique index global: the value of u "});
+                                     "Unknown Index name", "ABORTED ", "ERR unique index global: the value of u "});
 // What a fault may cause. Any other error is a violation, as CROSSSLOT is, or one that tells of a conflict.
 constexpr auto kErrorsOfFaults =
     std::to_array<std::string_view>({"INDETERMINATE ", "CLUSTERDOWN ", "BUSY ", "MISCONF ",
@@ -67,7 +67,8 @@ void Requests::send(SimClient& client, const Words& command, Kind kind, Done don
   send_noted(client, command, command, kind, std::move(done));
 }
 
-void Requests::send_exec(SimClient& client, const std::vector<Words>& commands, Kind kind, Done done) {
+void Requests::send_exec(SimClient& client, const std::vector<Words>& commands, Kind kind, Done done,
+                         const std::string& token) {
   const size_t request = journal_.size();
   const auto queued = [this, request](std::string_view reply) { check_errors(request, reply); };
   Words noted{"MULTI;"};
@@ -77,8 +78,8 @@ void Requests::send_exec(SimClient& client, const std::vector<Words>& commands, 
     noted = joined(std::move(noted), command);
     noted.emplace_back(";");
   }
-  noted.emplace_back("EXEC");
-  send_noted(client, {"EXEC"}, std::move(noted), kind,
+  const Words exec = token.empty() ? Words{"EXEC"} : Words{"CAIRN.ONCE", token, "EXEC"};
+  send_noted(client, exec, joined(std::move(noted), exec), kind,
              [this, request, done = std::move(done)](Outcome outcome, std::string_view reply) {
                if (outcome != Outcome::kOk || !reply.starts_with("*-1")) return done(outcome, reply);
                complain("an EXEC without WATCH answers nil\n    " + describe(request));

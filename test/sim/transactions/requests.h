@@ -29,7 +29,9 @@ class Requests {
 
   // The client must be connected. It does not wait for earlier replies.
   void send(SimClient& client, const Words& command, Kind kind, Done done);
-  void send_exec(SimClient& client, const std::vector<Words>& commands, Kind kind, Done done);
+  // With a `token`, CAIRN.ONCE stands before the EXEC.
+  void send_exec(SimClient& client, const std::vector<Words>& commands, Kind kind, Done done,
+                 const std::string& token = {});
   // From now on every request must succeed.
   void expect_health() { healthy_ = true; }
 

@@ -110,6 +110,40 @@ TEST_CASE("CAIRN.ONCE stands before EXEC") {
   CHECK(h({"EXEC"}).starts_with("-EXECABORT"));
 }
 
+TEST_CASE("CAIRN.SETTLE gives the reply of an EXEC that has run, and keeps any other from running") {
+  const std::string aborted = "-ABORTED the command of this token has not run, and will not run\r\n";
+  const std::vector<Words> commands{{"SET", "k", "90"}, {"SET", "{k}other", "10"}};
+  SessionHarness h;
+  h.sink.rows.cold = GENERATE(false, true);
+  h({"SET", "k", "100"});
+  h({"WATCH", "k"});
+  SECTION("its reply was lost") {
+    const std::string reply = exec_once(h, "t", commands);
+    CHECK(reply == "*2\r\n+OK\r\n+OK\r\n");
+    CHECK(h({"CAIRN.SETTLE", "k", "t"}) == reply);
+    CHECK(exec_once(h, "t", commands) == reply);
+    h({"HELLO", "3"});
+    CHECK(h({"CAIRN.SETTLE", "k", "t"}).starts_with("-ERR the command of this token has run"));
+  }
+  SECTION("its watched key had changed") {
+    h({"INCR", "k"});
+    CHECK(exec_once(h, "t", commands) == "*-1\r\n");
+    CHECK(h({"CAIRN.SETTLE", "k", "t"}) == "*-1\r\n");
+  }
+  SECTION("it has not arrived, and arrives late") {
+    CHECK(h({"CAIRN.SETTLE", "k", "t"}) == aborted);
+    CHECK(exec_once(h, "t", commands) == aborted);
+    h({"HELLO", "3"});
+    CHECK(h({"CAIRN.SETTLE", "k", "t"}) == aborted);
+    CHECK(once(h, "t", {"INCR", "k"}) == aborted);
+    CHECK(h({"GET", "k"}) == bulk("100"));
+  }
+  SECTION("the token is none") {
+    CHECK(h({"CAIRN.SETTLE", "k", ""}) == "-ERR a token has 1 to 128 bytes\r\n");
+    CHECK(h({"CAIRN.SETTLE", "k", std::string(kTokenBytesMax + 1, 't')}) == "-ERR a token has 1 to 128 bytes\r\n");
+  }
+}
+
 TEST_CASE("CAIRN.ONCE takes EVAL and EVALSHA for the same command") {
   SessionHarness h;
   const std::string script = "return redis.call('INCR', KEYS[1])", sha = lua::sha1_hex(script);

@@ -75,6 +75,22 @@ TEST_CASE_METHOD(Indexed, "a taken unique value undoes the whole command, script
   CHECK(last_reply(session, {{"DEL", "d4"}, {"HSET", "d5", "u", "b"}}) == ":1\r\n");
 }
 
+TEST_CASE_METHOD(Indexed, "a token remembers that a unique value was taken") {
+  Session& session = client(*nodes[0]);
+  create(session, {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"});
+  pipeline(session, {{"HSET", "d1", "u", "a"}});
+  const std::string taken = "-ERR unique index i: the value of u belongs to another key\r\n";
+  const Commands alone{{"CAIRN.ONCE", "t", "HSET", "d2", "u", "a"}};
+  const Commands across{{"MULTI"}, {"SET", "x", "1"}, {"HSET", "d3", "u", "a"}, {"CAIRN.ONCE", "t", "EXEC"}};
+  for (const char* deleted : {":1\r\n", ":0\r\n"}) {
+    CHECK(last_reply(session, alone) == taken);
+    CHECK(last_reply(session, across) == taken);
+    CHECK(last_reply(session, {{"DEL", "d1"}}) == deleted);
+  }
+  CHECK(last_reply(session, {{"CAIRN.SETTLE", "x", "t"}}) == taken);
+  CHECK(last_reply(session, {{"EXISTS", "d2", "d3", "x"}}) == ":0\r\n");
+}
+
 TEST_CASE_METHOD(Indexed, "a dropped index leaves no rows, and neither do deleted documents") {
   Session& session = client(*nodes[0]);
   const auto fill = [&] {
