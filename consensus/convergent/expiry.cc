@@ -53,11 +53,16 @@ bool Expiries::has_taken(const Part& value, uint64_t now_ms) const {
 }
 
 void Expiries::settle(Versioned& state, uint64_t now_ms, bool closes) const {
+  if (expiries_.empty()) return;
   std::vector<Stamp> over;
+  const uint64_t key_deadline_ms = deadline_of(state.parts);
   for (const Expiry& expiry : expiries_) {
     const bool due = expiry.deadline_ms <= now_ms;
     if (expiry.deadline_ms != 0 && (due || !expiry.holds_for_texts)) over.push_back(expiry.dot);
-    if (!closes || !due) continue;
+    // The expiry of a type without values may outlast the key. A purge may have removed it from other replicas by then,
+    // so it must not void what they have taken since.
+    const bool outlasts_key = expiry.type && key_deadline_ms != 0 && key_deadline_ms < expiry.deadline_ms;
+    if (!closes || !due || outlasts_key) continue;
     if (expiry.holds_for_texts && !expiry.of_set && expiry.concerns(KeyType::kString))
       state.deleted = std::max(state.deleted, expiry.dot);
     if (!expiry.holds_for_others) continue;

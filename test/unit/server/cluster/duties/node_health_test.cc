@@ -63,7 +63,7 @@ TEST_CASE("every node says how the copies are: all whole, one node down, nobody 
 }
 
 TEST_CASE("a range whose split cannot end makes the cluster fail, and ends it without hard links") {
-  UnwellNodes c;
+  UnwellNodes c(3, 3, [](NodeOptions& options) { options.balance = false; });
   const auto answer_links_with = [&](ErrorCode code) {
     const auto fail = [code](storage::FileOp op, const std::string& path) {
       return op == storage::FileOp::kLink ? std::optional(Error{code, path}) : std::nullopt;
