@@ -47,7 +47,10 @@ void RangeFlush::delete_page(const KeyRows& rows, std::string next) {
     if (dead_since_ms(row) == kDeletedAtMs) continue;
     all->begin();
     coordinator_.start({&spec, std::array<std::string_view, 2>{spec.name, key}, {}, 2, command_.target()}, range_,
-                       [all](std::string_view reply) { all->end(!reply.starts_with('-')); });
+                       [all, self = shared_from_this()](std::string_view reply) {
+                         if (reply == ":1\r\n") self->deadline_ = self->loop_.now() + self->patience_;
+                         all->end(!reply.starts_with('-'));
+                       });
   }
   all->end(true);
 }

@@ -24,7 +24,8 @@ class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
         anti_entropy_(anti_entropy),
         range_(range),
         command_(call),
-        deadline_(deadline) {}
+        deadline_(deadline),
+        patience_(deadline - loop_.now()) {}
   void start();
 
  private:
@@ -39,7 +40,8 @@ class RangeFlush : ShardPart, public std::enable_shared_from_this<RangeFlush> {
   AntiEntropy& anti_entropy_;
   const RangeId range_;
   const OwnedCommand command_;
-  const Instant deadline_;
+  Instant deadline_;  // Each key that is deleted moves it, so only time without progress counts.
+  const Duration patience_;
 };
 
 }  // namespace cairn::server
