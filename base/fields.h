@@ -15,6 +15,7 @@ class FieldWriter {
  public:
   std::string out;
   void operator()(const auto&... values) { (put(values), ...); }
+  void added_later(const auto&... values) { (put(values), ...); }
 
  private:
   void put(const std::string& text) { put_bytes(out, text); }
@@ -51,6 +52,10 @@ class FieldReader {
  public:
   Decoder in;
   void operator()(auto&... values) { (take(values), ...); }
+  // For the last fields of the outermost struct. They keep their defaults if an earlier version has written the bytes.
+  void added_later(auto&... values) {
+    if (!in.at_end()) (take(values), ...);
+  }
 
  private:
   void take(std::string& text) { text = in.bytes(); }

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/fields.h"
+#include "server/cluster/state/directory.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -15,10 +16,12 @@ constexpr size_t kIdTimeBytes = 16, kIdBytesMax = 36;  // 20260131-235959-SERIAL
 struct StoredManifest {
   std::string id, cut;
   std::vector<SavedRange> ranges;
+  std::vector<std::optional<SavedCensus>> censuses = {};  // one for each range, or none
 };
 template <class Io>
 void fields(Io& io, StoredManifest& m) {
   io(m.id, m.cut, m.ranges);
+  io.added_later(m.censuses);
 }
 
 bool is_ours(std::string_view name) { return name.find_first_not_of("0123456789abcdef-") == std::string_view::npos; }
@@ -31,6 +34,10 @@ bool is_sound(const SavedFile& file) {
 
 Summary summary_of(const Manifest& manifest) {
   Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.bytes()};
+  summary.lacking = manifest.census();
+  const auto is_counted = [](const SavedRange& saved) { return saved.counted || saved.range == kSystemRange; };
+  if (std::ranges::all_of(manifest.ranges, is_counted)) summary.keys = summary.lacking.keys();
+  summary.lacking.tallies.clear();
   for (const CutPart& part : std::span(manifest.cut.parts).subspan(1)) {
     if (part.range.keyspace_id == kCursorKeyspace) continue;
     ++summary.ranges;
@@ -51,6 +58,10 @@ template <class Io>
 void fields(Io& io, SavedRange& r) {
   io(r.range, r.tablet, r.files);
 }
+template <class Io>
+void fields(Io& io, SavedCensus& c) {
+  io(c.at_ms, c.census);
+}
 
 uint64_t Manifest::bytes() const {
   uint64_t sum = 0;
@@ -64,8 +75,22 @@ uint64_t Manifest::bytes_of(RangeId range) const {
   return sum;
 }
 
+Census Manifest::census() const {
+  const auto size_of = [](const Census& census) { return std::pair(census.unreadable, census.keys()); };
+  std::map<RangeId, Census> chosen;
+  for (const SavedRange& saved : ranges) {
+    Census& best = chosen[saved.range];
+    if (saved.counted && size_of(saved.counted->census) > size_of(best)) best = saved.counted->census;
+  }
+  Census sum;
+  for (const auto& [range, census] : chosen) sum.add(census);
+  return sum;
+}
+
 Result<void> Manifest::write(const Store& store, const std::string& name) const {
-  return store.put(name, encode_fields(kManifestFormat, StoredManifest{id, cut.encode(), ranges}));
+  StoredManifest stored{id, cut.encode(), ranges};
+  for (const SavedRange& saved : ranges) stored.censuses.push_back(saved.counted);
+  return store.put(name, encode_fields(kManifestFormat, stored));
 }
 
 Result<Manifest> Manifest::read(const Store& store, const std::string& name) {
@@ -75,6 +100,8 @@ Result<Manifest> Manifest::read(const Store& store, const std::string& name) {
   const auto has_sound_files = [](const SavedRange& saved) { return std::ranges::all_of(saved.files, is_sound); };
   if (!stored || !cut || cut->parts.empty() || !std::ranges::all_of(stored->ranges, has_sound_files))
     return Error{ErrorCode::kUnsupported, name + " is malformed, or of a later version of Cairn"};
+  for (size_t at = 0; at < std::min(stored->ranges.size(), stored->censuses.size()); ++at)
+    stored->ranges[at].counted = std::move(stored->censuses[at]);
   return Manifest{std::move(stored->id), std::move(*cut), std::move(stored->ranges)};
 }
 

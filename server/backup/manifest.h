@@ -13,6 +13,8 @@ struct Manifest {
 
   uint64_t bytes() const;
   uint64_t bytes_of(RangeId range) const;
+  // Of all ranges that were counted. The copy with the most keys stands for a convergent range.
+  Census census() const;
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> read(const Store& store, const std::string& name);
   static Result<Manifest> find(const Store& store, const std::string& id);  // empty: the newest
@@ -24,6 +26,8 @@ struct Summary {
   std::string damage = {};  // of its manifest; then only the id is known
   uint64_t wall_ms = 0, bytes = 0, ranges = 0;
   std::vector<std::string> keyspaces = {}, convergent = {};
+  std::optional<uint64_t> keys = {};  // none: an earlier version has made the backup
+  Census lacking = {};                // only the keys that were unreadable
 };
 Result<std::vector<Summary>> list_backups(const Store& store);  // the newest first
 bool is_backup_id(std::string_view text);

@@ -23,19 +23,28 @@ class KeyCount final : public transfer::Sink {
   const GoOn& go_on_;
 };
 
+Result<std::string> verdict_on(const Manifest& manifest, const Census& census, const std::string& done) {
+  if (census.unreadable == 0) return fmt::format("backup {} is sound: {}", manifest.id, done);
+  return Error{ErrorCode::kCorruption,
+               fmt::format("backup {} lacks {}. All else is sound: {}", manifest.id, census.unreadable_text(), done)};
+}
+
 Result<std::string> read_keys(const Store& store, const Manifest& manifest, const std::string& scratch,
                               const Progress& progress) {
   BackupReader reader(store, manifest, scratch);
   CAIRN_TRY(const Directory directory, reader.directory());
   KeyCount count(store.go_on());
+  Census census;
   const uint64_t total = manifest.bytes();
   uint64_t done = 0;
   for (const CutPart& part : manifest.cut.parts) {
-    if (part.range.id != kSystemRange && part.range.keyspace_id != kCursorKeyspace)
-      CAIRN_TRY_VOID(reader.read(part, manifest.cut.wall_ms, directory, count));
+    if (part.range.id != kSystemRange && part.range.keyspace_id != kCursorKeyspace) {
+      CAIRN_TRY(const Census read, reader.read(part, manifest.cut.wall_ms, directory, count));
+      census.add(read);
+    }
     progress(done += manifest.bytes_of(part.range.id), total);
   }
-  return fmt::format("backup {} is sound: {} keys were read", manifest.id, count.keys);
+  return verdict_on(manifest, census, fmt::format("{} keys were read", count.keys));
 }
 
 }  // namespace
@@ -96,15 +105,14 @@ Result<Directory> BackupReader::directory() {
   return directory;
 }
 
-Result<void> BackupReader::read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink,
-                                size_t piece_bytes) {
+Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Directory& directory,
+                                  transfer::Sink& sink) {
   CAIRN_TRY_VOID(fetch(part.range.id));
   std::vector<std::unique_ptr<storage::PinnedRows>> owners;
   std::vector<storage::PinnedRows*> copies;
   for (const auto& image : files_->images) copies.push_back(owners.emplace_back(image->rows()).get());
-  const transfer::RowReading reading{now_ms, directory.keyspace(part.range.keyspace_id).retention_ms, piece_bytes};
-  CAIRN_TRY_VOID(transfer::read_rows(part.range, copies, reading, sink));
-  return {};
+  const transfer::RowReading reading{now_ms, directory.keyspace(part.range.keyspace_id).retention_ms};
+  return transfer::read_rows(part.range, copies, reading, sink);
 }
 
 Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
@@ -126,7 +134,7 @@ Result<std::string> verify(const Store& store, const Manifest& manifest, const s
     }
   }
   CAIRN_TRY_VOID(sound);
-  if (!scratch) return fmt::format("backup {} is sound: {} bytes were read", manifest.id, total);
+  if (!scratch) return verdict_on(manifest, manifest.census(), fmt::format("{} bytes were read", total));
   return read_keys(store, manifest, *scratch, [&](uint64_t read, uint64_t all) { progress(all + read, 2 * all); });
 }
 

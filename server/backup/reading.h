@@ -18,8 +18,8 @@ class BackupReader {
   BackupReader& operator=(const BackupReader&) = delete;
 
   Result<Directory> directory();  // group 0
-  Result<void> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink,
-                    size_t piece_bytes = transfer::kPieceBytesMax);
+  // Gives the keys that are not due at `now_ms` to the sink, and returns their census.
+  Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
 
  private:
   struct Files;

@@ -3,6 +3,7 @@
 
 #include "base/types.h"
 #include "server/backup/store.h"
+#include "server/cluster/backups/census.h"
 
 namespace cairn::server::backup {
 
@@ -14,10 +15,16 @@ struct SavedFile {
   uint64_t chunk_bytes(size_t chunk) const { return std::min<uint64_t>(kChunkBytes, bytes - chunk * kChunkBytes); }
 };
 
+struct SavedCensus {
+  uint64_t at_ms = 0;  // Keys that were due by then are not counted.
+  Census census;
+};
+
 struct SavedRange {
   RangeId range;
   std::string tablet;  // TabletImage::manifest()
   std::vector<SavedFile> files;
+  std::optional<SavedCensus> counted = {};  // none: group 0, or an earlier version has made the backup
 
   uint64_t bytes() const {
     uint64_t sum = 0;

@@ -2,8 +2,11 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "server/transfer/out/row_source.h"
+#include "sharding/range_descriptor.h"
 #include "storage/io/file_hash.h"
 #include "storage/io/real_file_system.h"
+#include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
 
 namespace cairn::server::backup {
@@ -16,6 +19,24 @@ Uploader::~Uploader() = default;
 
 void Uploader::forget_deleted_files() {
   std::erase_if(known_, [&](const auto& one) { return !fs_->exists(one.first.first).value_or(false); });
+  std::erase_if(counted_, [&](const auto& one) {
+    return one.second.paths.empty() || !fs_->exists(one.second.paths.front()).value_or(false);
+  });
+}
+
+Result<SavedCensus> Uploader::count(const sharding::RangeDescriptor& range, const storage::TabletImage& image,
+                                    uint64_t now_ms, const GoOn& go_on) {
+  Counted fresh;
+  for (const storage::TabletImage::File& file : image.files()) fresh.paths.push_back(file.path);
+  fresh.shape = image.manifest(std::vector<uint64_t>(fresh.paths.size()));
+  sharding::encode(fresh.shape, range);
+  const auto last = counted_.find(range.id);
+  if (last != counted_.end() && last->second.paths == fresh.paths && last->second.shape == fresh.shape)
+    return last->second.census;
+  Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, go_on);
+  if (!census) return unreadable(census.error());
+  fresh.census = {now_ms, std::move(*census)};
+  return (counted_[range.id] = std::move(fresh)).census;
 }
 
 Result<std::string> Uploader::read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const {

@@ -3,6 +3,9 @@
 
 #include "server/backup/saved_range.h"
 
+namespace cairn::sharding {
+struct RangeDescriptor;
+}
 namespace cairn::storage {
 class FileSystem;
 class TabletImage;
@@ -24,7 +27,16 @@ class Uploader {
   Result<SavedRange> go_through(const Store& store, RangeId range, const storage::TabletImage& image, Listing& present,
                                 const Lacking& lacking);
 
+  // Reads every key, unless the range has the same files as at its last census.
+  Result<SavedCensus> count(const sharding::RangeDescriptor& range, const storage::TabletImage& image, uint64_t now_ms,
+                            const GoOn& go_on);
+
  private:
+  struct Counted {
+    std::vector<std::string> paths;
+    std::string shape;  // the range's descriptor and the tablet's manifest, which say what of the files is visible
+    SavedCensus census;
+  };
   struct Known {
     SavedFile file;
     uint64_t hash = 0;
@@ -36,6 +48,7 @@ class Uploader {
 
   const std::unique_ptr<storage::FileSystem> fs_;
   std::map<std::pair<std::string, std::string>, Known> known_;  // by path, and the id of the store
+  std::map<RangeId, Counted> counted_;
 };
 
 }  // namespace cairn::server::backup

@@ -87,10 +87,14 @@ class NewFile {
   uint64_t bytes_ = 0;
 };
 
-// The frames are in docs/internals/formats/cuts.md. Returns the number of keys.
-Result<uint64_t> receive_file(ClientPipeline& cluster, NewFile& file) {
+struct ExportedKeys {
+  uint64_t written = 0, unreadable = 0;
+};
+
+// The frames are in docs/internals/formats/cuts.md.
+Result<ExportedKeys> receive_file(ClientPipeline& cluster, NewFile& file) {
   ProgressBar bar("exporting");
-  uint64_t keys = 0;
+  ExportedKeys keys;
   CAIRN_TRY_VOID(cluster.follow(transfer::Request().add({"SYNC"}), [&](std::string_view frame) -> Result<bool> {
     const ReplyHead head = take_head(frame);
     if (head.type == '-')
@@ -100,10 +104,11 @@ Result<uint64_t> receive_file(ClientPipeline& cluster, NewFile& file) {
     if (head.type != '+') return true;
     const std::string text(head.text.substr(head.text.find(' ') + 1));
     if (head.text.starts_with("done ")) {
-      keys = std::strtoull(text.c_str(), nullptr, 10);
+      keys.written = std::strtoull(text.c_str(), nullptr, 10);
       return false;
     }
     ProgressBar::erase();
+    if (head.text.starts_with("missing ")) ++keys.unreadable;
     fmt::print(stderr, "warning: {}\n", terminal_text(text));
     return true;
   }));
@@ -121,10 +126,11 @@ Result<void> export_file(const CliInput& input) {
   CAIRN_TRY(const std::string chosen, cluster.call(0, {"REPLCONF", "rdb-only", "1", "cairn-for", input.text("--for"),
                                                        "cairn-lossy", input.has("--lossy") ? "1" : "0"}));
   if (chosen.starts_with('-')) return error_in(chosen);
-  CAIRN_TRY(const uint64_t keys, receive_file(cluster, file));
+  CAIRN_TRY(const ExportedKeys keys, receive_file(cluster, file));
   CAIRN_TRY_VOID(file.finish());
-  fmt::print("exported {} to {} ({})\n", count_text(keys, "key"), terminal_text(path), size_text(file.bytes()));
-  return {};
+  fmt::print("exported {} to {} ({})\n", count_text(keys.written, "key"), terminal_text(path), size_text(file.bytes()));
+  if (keys.unreadable == 0) return {};
+  return Error{ErrorCode::kCorruption, "the file lacks " + count_text(keys.unreadable, "unreadable key")};
 }
 
 }  // namespace

@@ -117,7 +117,15 @@ Advice NodeAdmin::advice() const {
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);
   Advice advice = advise(facts);
-  for (const auto& [name, store] : BackupBook::of(directory()).stores) {
+  const BackupBook book = BackupBook::of(directory());
+  for (const auto& [name, notes] : book.notes) {
+    if (notes.lacks.empty()) continue;
+    advice.warnings.push_back(
+        {"backup_incomplete", false, fmt::format("the newest backup in the store {} lacks {}", name, notes.lacks),
+         "Delete or replace these keys, perhaps with their values from an older backup. Then run `cairnd backup "
+         "create`."});
+  }
+  for (const auto& [name, store] : book.stores) {
     if (!store.overdue(wall_ms())) continue;
     const uint64_t age_s = (wall_ms() - std::max(store.good_ms, store.scheduled_ms)) / 1000;
     advice.warnings.push_back(

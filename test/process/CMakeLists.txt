@@ -85,6 +85,7 @@ cairn_process_test(syncs 12)
 cairn_process_test(tls 15 APART tls_programs applications 4)
 cairn_process_test(transactions 7 QUICK)
 cairn_process_test(tutorial 13)
+cairn_process_test(unreadable_keys 5)
 cairn_process_test(upgrade 1)
 cairn_process_test(users 12 APART users_logins applications 3)
 

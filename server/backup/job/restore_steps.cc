@@ -290,7 +290,10 @@ class Restoration {
       CAIRN_TRY(const std::string run, random_bytes(12));
       RestoreSink sink(client_, databases, consensus::is_convergent(id), errand_.node.clock, "restore-" + hex_of(run));
       const uint64_t now_ms = std::max(errand_.node.clock.wall_ms(), manifest_.cut.wall_ms);
-      CAIRN_TRY_VOID(sink.write([&] { return reader_.read(part, now_ms, saved_, sink); }));
+      CAIRN_TRY_VOID(sink.write([&]() -> Result<void> {
+        CAIRN_TRY_VOID(reader_.read(part, now_ms, saved_, sink));
+        return {};
+      }));
       errand_.moved += manifest_.bytes_of(part.range.id);
     }
     return end_of_share(errand_);
@@ -372,6 +375,8 @@ class Restoration {
     }
     if (is_whole_backup()) CAIRN_TRY_VOID(load_code());
     if (order_.users && !saved_row(SharedValues::Name::kUsers).empty()) CAIRN_TRY_VOID(make_users());
+    if (const std::string lacks = manifest_.census().unreadable_text(); !lacks.empty())
+      return end_of_job(errand_, objection("backup {} is restored, but it lacks {}", manifest_.id, lacks));
     return end_of_job(errand_, fmt::format("backup {} is restored: {}{}", manifest_.id, fmt::join(names, ", "),
                                            order_.users ? "; and the users" : ""));
   }

@@ -15,9 +15,10 @@ using Stage = BackupJob::Stage;
 std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", job.order.backup, job.attempt); }
 std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
 
-BookEdit with_newest(BookEdit edit, const Store& store, uint64_t good_ms) {
-  return [edit = std::move(edit), name = store.name(), good_ms](BackupBook& book) {
+BookEdit with_newest(BookEdit edit, const Store& store, uint64_t good_ms, const Census& census) {
+  return [edit = std::move(edit), name = store.name(), good_ms, lacks = census.unreadable_text()](BackupBook& book) {
     book.stores[name].good_ms = good_ms;
+    book.notes[name].lacks = lacks;
     edit(book);
   };
 }
@@ -72,7 +73,13 @@ Result<std::vector<SavedRange>> go_through_share(Errand& errand, const Store& st
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(errand.job.shares.at(errand.share).ranges, part.range.id) == 0) continue;
     CAIRN_TRY(const Cuts::Image image, open_image(errand, cut.id, part));
+    // The census comes first, so that it takes time which the limit on the rate would otherwise spend in waiting.
+    std::optional<SavedCensus> counted;
+    if (sends && part.range.id != kSystemRange) {
+      CAIRN_TRY(counted, uploader.count(part.range, *image, cut.wall_ms, store.go_on()));
+    }
     CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, lacking));
+    saved.back().counted = std::move(counted);
   }
   errand.bytes = lacking_bytes;
   return saved;
@@ -123,7 +130,7 @@ Result<void> remove_backup(const Store& store, const std::string& id) {
   return store.objects().remove("backups/" + id);
 }
 
-// Returns how many have gone.
+// Returns how many have gone. The newest backup that lacks no key always stays.
 Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const Manifest& newest) {
   CAIRN_TRY(const BackupSchedule schedule,
             errand.on_loop<BackupSchedule>([name = store.name()](const NodeParts& node, auto done) {
@@ -131,9 +138,12 @@ Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const
             }));
   CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
   uint64_t kept = 1, gone = 0;
+  bool has_whole_one = newest.census().unreadable == 0;
   for (const Summary& one : all) {
     if (one.id == newest.id || !one.damage.empty()) continue;
-    const bool stays = schedule.keeps(kept, newest.cut.wall_ms - std::min(newest.cut.wall_ms, one.wall_ms));
+    const bool is_newest_whole_one = one.lacking.unreadable == 0 && !std::exchange(has_whole_one, true);
+    const bool stays =
+        is_newest_whole_one || schedule.keeps(kept, newest.cut.wall_ms - std::min(newest.cut.wall_ms, one.wall_ms));
     if (!stays) CAIRN_TRY_VOID(remove_backup(store, one.id));
     ++(stays ? kept : gone);
   }
@@ -144,12 +154,17 @@ Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const
 Result<BookEdit> finish_backup(const Errand& errand, const Store& store) {
   CAIRN_TRY(const Manifest manifest, write_manifest(errand.job, store));
   const Result<uint64_t> gone = apply_retention(errand, store, manifest);
-  const std::string text = fmt::format("backup {} is complete: {} bytes, of which {} were sent{}", manifest.id,
+  const Census census = manifest.census();
+  const std::string verdict =
+      census.unreadable == 0 ? "is complete" : fmt::format("lacks {}. It has all other keys", census.unreadable_text());
+  const std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
                                        manifest.bytes(), errand.job.progress().first,
                                        !gone        ? "; but old ones were not cleared: " + gone.error().message
                                        : *gone != 0 ? fmt::format("; {} older ones are deleted", *gone)
                                                     : "");
-  return with_newest(end_of_job(errand, text), store, manifest.cut.wall_ms);
+  const Result<std::string> outcome =
+      census.unreadable == 0 ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text};
+  return with_newest(end_of_job(errand, outcome), store, manifest.cut.wall_ms, census);
 }
 
 }  // namespace
@@ -177,8 +192,8 @@ Result<BookEdit> delete_step(Errand& errand) {
   const std::string text = fmt::format(
       "backup {} is deleted{}", id,
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
-  return with_newest(end_of_job(errand, text), store,
-                     left.empty() ? 0 : std::ranges::max(left, {}, &Summary::wall_ms).wall_ms);
+  const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, &Summary::wall_ms);
+  return with_newest(end_of_job(errand, text), store, newest.wall_ms, newest.lacking);
 }
 
 Result<BookEdit> verify_step(Errand& errand) {

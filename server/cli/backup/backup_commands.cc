@@ -24,6 +24,7 @@ JsonView backups_view() {
   return table_view({{"BACKUP", "/id"},
                      {"MOMENT", "/at_ms", moment_cell},
                      {"SIZE", "/bytes", size_cell},
+                     {"KEYS", "/keys"},
                      {"RANGES", "/ranges"},
                      {"KEYSPACES", "/keyspaces"},
                      {"NOT OF ONE MOMENT", "/convergent"},

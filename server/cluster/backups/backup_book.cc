@@ -37,12 +37,17 @@ void fields(Io& io, BackupBook::Store& s) {
      s.failure);
 }
 template <class Io>
+void fields(Io& io, BackupBook::StoreNotes& n) {
+  io(n.lacks);
+}
+template <class Io>
 void fields(Io& io, BackupBook::Ended& e) {
   io(e.serial, e.order, e.ended_ms, e.good, e.text, e.bytes);
 }
 template <class Io>
 void fields(Io& io, BackupBook& b) {
   io(b.last_serial, b.stores, b.job, b.ended);
+  io.added_later(b.notes);
 }
 
 bool BackupSchedule::keeps(uint64_t newer_ones, uint64_t age_ms) const {

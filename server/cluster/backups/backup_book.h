@@ -28,6 +28,10 @@ struct BackupBook {
     uint64_t next_ms() const;  // 0: never
     bool overdue(uint64_t now_ms) const;
   };
+  // What else is known of a store. A node of level 13 drops this when it changes the row.
+  struct StoreNotes {
+    std::string lacks;  // Census::unreadable_text() of its newest backup
+  };
   struct Ended {
     uint64_t serial = 0;
     BackupOrder order;
@@ -42,6 +46,7 @@ struct BackupBook {
   std::map<std::string, Store> stores;
   std::optional<BackupJob> job;
   std::vector<Ended> ended;  // the last one last
+  std::map<std::string, StoreNotes> notes;
 
   Result<void> begin(BackupOrder order, uint64_t now_ms);         // kInUse: there is a job
   void end(const Result<std::string>& outcome, uint64_t now_ms);  // Requires: there is one.

@@ -37,6 +37,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       if (!cut) return self->fail("CLUSTERDOWN " + cut.error().message);
       self->directory_ = cuts.directory(*cut);
       self->wish_.now_ms = cut->wall_ms;
+      self->wish_.skips_unreadable = self->all_.node_.level() >= kSafetyLevel;
       self->cut_ = std::move(*cut);
       self->directory_ ? self->go_on() : self->fail("ERR this node has dropped the moment, because its disk is full");
     });
@@ -51,6 +52,11 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       session->push(bytes.view(), false, &bytes);
       sent_at_ = loop_.now();
     }
+    if (complete_ && unreadable_keys_ != 0 && !framed()) {
+      // The missing end mark is the only way to make redis-cli fail. It has written the whole file by then.
+      if (unsent_.empty() && session->output().empty()) fail("ERR the file lacks the unreadable keys");
+      return;
+    }
     if (complete_ && unsent_.empty()) return end(framed() ? fmt::format("+done {}\r\n", written_keys()) : end_mark_);
     if (!directory_ || complete_ || reading_ || unsent_.size() >= wish_.bytes) return;
     if (part_ == cut_.parts.size()) return wish_.survey ? begin_file() : end_file();
@@ -61,7 +67,8 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   void tick() {
     if (loop_.now() < beat_at_) return;
     beat_at_ = loop_.now() + kExportBeat;
-    if (!unsent_.empty() && loop_.now() > sent_at_ + kReaderAwaited) return fail("ERR the file was not read for 60 s");
+    if ((!unsent_.empty() || complete_) && loop_.now() > sent_at_ + kReaderAwaited)
+      return fail("ERR the file was not read for 60 s");
     if (directory_) all_.cuts_.keep(cut_.id);
     if (unsent_.empty() && framed()) add_progress();
     if (unsent_.empty() && wish_.survey) unsent_ = "\n";
@@ -139,10 +146,21 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
       keys_ += page.keys;
       wish_.checksum = page.checksum;
       add_bytes(page.bytes);
+      for (const KeyPage::Odd& key : page.odd) {
+        if (key.kind == KeyPage::Odd::Kind::kUnreadable) name_unreadable(key);
+      }
     }
     wish_.place = page.place;
     if (page.place.empty()) ++part_;
     go_on();
+  }
+
+  void name_unreadable(const KeyPage::Odd& key) {
+    const std::string text =
+        fmt::format("the key {} cannot be read, and is left out", key_text(key.database, key.name));
+    loop_.note(LogLevel::kWarn, "export: " + text);
+    if (framed()) unsent_ += "+missing " + text + "\r\n";
+    ++unreadable_keys_;
   }
 
   void add_bytes(std::string_view bytes) {
@@ -201,7 +219,7 @@ class Exports::Export : public std::enable_shared_from_this<Export> {
   size_t part_ = 1;                             // behind group 0
   PageWish wish_;
   bool reading_ = false, complete_ = false;
-  uint64_t keys_ = 0;
+  uint64_t keys_ = 0, unreadable_keys_ = 0;
   std::string unsent_, end_mark_;
   Instant sent_at_ = loop_.now(), beat_at_ = sent_at_ + kExportBeat;
 };

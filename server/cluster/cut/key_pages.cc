@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <set>
+
+#include "consensus/protocol.h"
 #include "server/call/outcome.h"
 #include "server/cluster/convergent/values/key_commands.h"
 #include "server/cluster/convergent/values/versioned_row.h"
@@ -11,17 +14,29 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/field_expiries.h"
+#include "server/commands/series/payload.h"
+#include "server/commands/series/series.h"
 
 namespace cairn::server {
 namespace {
 using Odd = KeyPage::Odd;
+using KeyClass = Census::KeyClass;
 
 constexpr uint64_t kVersionedPageBytes = 512U << 10;
 constexpr uint64_t kSurveyedPages = 8;
+constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;  // of an encoded PageWish
 
 Error unreadable(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
           fmt::format("the rows of key {} in range {} cannot be read", sharding::quoted(key), range.id.value)};
+}
+
+Result<void> skip_unreadable(KeyPage& page, const sharding::RangeDescriptor& range, const PageWish& wish,
+                             uint64_t database, const std::string& key) {
+  if (!wish.skips_unreadable) return unreadable(range, key);
+  page.odd.push_back({Odd::Kind::kUnreadable, database, key});
+  page.census.add_unreadable(database, key);
+  return {};
 }
 
 // The meta rows of a database from `first` on.
@@ -55,18 +70,24 @@ std::string& in_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t
   return page.bytes;
 }
 
+// Bytes that have left in a page cannot be taken back. So where unreadable keys are skipped, a key that fills several
+// pages is read twice: first in a trial whose bytes are dropped.
 class PageReader {
  public:
   PageReader(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const PageWish& wish,
              const rdb::Dialect& dialect)
       : rows_(rows), range_(range), wish_(wish), form_{dialect, wish.bytes, true}, view_(rows, wish.now_ms) {
     view_.range = &range;
+    view_.set_retention({wish.retention_ms});
     Decoder in(wish.place);
     if (wish.place.empty()) return;
     database_ = in.u8();
     row_ = in.bytes();
     inside_ = {static_cast<rdb::DumpPlace::Stage>(in.u8()), in.varint(), in.varint(), in.varint(),
                std::string(in.bytes())};
+    if (!has_long_places()) return;
+    trial_ = static_cast<Trial>(in.u8());
+    key_checksum_ = in.u64();
   }
 
   Result<KeyPage> read() {
@@ -83,13 +104,16 @@ class PageReader {
     if (*all) row_ = behind;
     if (row_.empty()) ++database_;
     if (database_ < databases) page_.place = place();
-    page_.inside_key = is_inside();
-    page_.checksum = rdb::checksum(page_.bytes, wish_.checksum);
+    page_.inside_key = is_inside() && trial_ != Trial::kRunning;
+    if (!wish_.counts) page_.checksum = rdb::checksum(page_.bytes, wish_.checksum);
     return std::move(page_);
   }
 
  private:
+  enum class Trial : uint8_t { kNone, kRunning, kPassed };  // of the key at `row_`
+
   bool is_inside() const { return inside_.stage != rdb::DumpPlace::Stage::kStart; }
+  bool has_long_places() const { return wish_.skips_unreadable || wish_.counts; }
 
   std::string place() const {
     std::string out;
@@ -98,6 +122,9 @@ class PageReader {
     put_u8(out, static_cast<uint8_t>(inside_.stage));
     for (const uint64_t number : {inside_.number, inside_.ms, inside_.sequence}) put_varint(out, number);
     put_bytes(out, inside_.name);
+    if (!has_long_places()) return out;
+    put_u8(out, static_cast<uint8_t>(trial_));
+    put_u64(out, key_checksum_);
     return out;
   }
 
@@ -107,33 +134,86 @@ class PageReader {
     for (const auto& [row, value] : metas) {
       if (!sharding::user_key_of_meta_row(row, name)) continue;
       MetaRow meta;
-      if (!decode_meta_row(value, meta)) return unreadable(range_, name);
-      if (meta.is_due(wish_.now_ms)) continue;
+      const bool decoded = decode_meta_row(value, meta);
+      if (decoded && meta.is_due(wish_.now_ms)) continue;
       row_ = row;
-      if (page_.bytes.size() >= wish_.bytes) return false;
+      if (made_bytes_ >= wish_.bytes) return false;
       view_.know(row, value);
-      Call call(ctx_, {});
-      const bool whole = add_key(call, name, meta);
-      view_.drop_kept();
-      if (!call.ok()) return unreadable(range_, name);
-      if (!whole) return false;
-      inside_ = {};
-      ++page_.keys;
+      CAIRN_TRY(const bool goes_on, decoded ? add_key(name, meta) : skip_key(name));
+      if (!goes_on) return false;
     }
     return true;
   }
 
-  bool add_key(Call& call, const std::string& name, const MetaRow& meta) {
-    if (meta.type() == ValueType::kSeries) {
-      page_.odd.push_back({Odd::Kind::kSeries, number_of(ctx_), name});
-    } else if (!wish_.survey) {
-      std::string& out = is_inside() ? page_.bytes : in_database(page_, named_, number_of(ctx_));
-      return rdb::dump_value(call, name, form_, inside_, out);
-    } else if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.take(key.peek())) {
+  // False: the page ends inside this key, or in front of it.
+  Result<bool> add_key(const std::string& name, const MetaRow& meta) {
+    const bool begun = is_inside(), is_series = meta.type() == ValueType::kSeries;
+    const bool has_record = !is_series && !wish_.survey && !wish_.only_counts;
+    Call call(ctx_, {});
+    record_.clear();
+    const bool complete = make_record(call, name, meta);
+    view_.drop_kept();
+    made_bytes_ += record_.size();
+    const bool has_left = has_record && begun && trial_ != Trial::kRunning;
+    if (!call.ok()) return has_left ? unreadable(range_, name) : skip_key(name);
+    if (has_record && wish_.skips_unreadable && !complete && trial_ == Trial::kNone) trial_ = Trial::kRunning;
+    if (trial_ == Trial::kRunning) {
+      if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);
+      return false;
+    }
+    if (has_record && !record_.empty()) (begun ? page_.bytes : in_database(page_, named_, number_of(ctx_))) += record_;
+    if (wish_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
+    if (!complete) return false;
+    // A hash whose fields are all due has no record.
+    if (wish_.counts && (begun || !record_.empty())) {
+      const KeyClass key_class = is_series             ? KeyClass::kSeries
+                                 : meta.expire_ms != 0 ? KeyClass::kExpiring
+                                                       : KeyClass::kLasting;
+      page_.census.add_key({number_of(ctx_), key_class}, key_checksum_);
+    }
+    if (is_series) page_.odd.push_back({Odd::Kind::kSeries, number_of(ctx_), name});
+    ++page_.keys;
+    leave_key();
+    return true;
+  }
+
+  Result<bool> skip_key(const std::string& name) {
+    CAIRN_TRY_VOID(skip_unreadable(page_, range_, wish_, number_of(ctx_), name));
+    leave_key();
+    return true;
+  }
+
+  void leave_key() {
+    inside_ = {};
+    trial_ = Trial::kNone;
+    key_checksum_ = 0;
+  }
+
+  // Makes the next part of the key's record, if the wish needs it. False: more parts follow.
+  bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
+    if (meta.type() == ValueType::kSeries) return !wish_.counts || make_series_record(call, name, meta);
+    if (!wish_.survey) return rdb::dump_value(call, name, form_, inside_, record_);
+    if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.take(key.peek())) {
       const auto ahead = FieldExpiries(ctx_, key).look_ahead();
       if (ahead && ahead->next_ms != 0) page_.odd.push_back({Odd::Kind::kExpiringFields, number_of(ctx_), name});
     }
     return true;
+  }
+
+  // No file has this record. It only gives the series its digest.
+  bool make_series_record(Call& call, const std::string& name, const MetaRow& meta) {
+    series::Series series(call, name, series::Series::Reach::kOther);
+    if (!series.found()) {
+      call.refuse(kCorruptRow);
+      return true;
+    }
+    if (!is_inside()) {
+      rdb::put_record_head(record_, rdb::Type::kSeries, name, meta.expire_ms);
+      series::dump_head(series.head().options, series.settings(), record_);
+    }
+    const std::optional<uint64_t> next_ms = series::dump_blocks(series, inside_.ms, wish_.bytes, record_);
+    inside_ = {.stage = rdb::DumpPlace::Stage::kItems, .ms = next_ms.value_or(0)};
+    return !next_ms;
   }
 
   storage::PinnedRows& rows_;
@@ -147,6 +227,10 @@ class PageReader {
   uint8_t database_ = 0;
   std::string row_;  // the next meta row, or one below it
   rdb::DumpPlace inside_;
+  Trial trial_ = Trial::kNone;
+  uint64_t key_checksum_ = 0;  // of the key's record so far
+  std::string record_;         // the part of it that was made last
+  uint64_t made_bytes_ = 0;    // for this page, also those that were dropped
   std::optional<uint64_t> named_;
   KeyPage page_;
 };
@@ -217,6 +301,7 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
                                const PageWish& wish) {
   KeyPage page;
   std::map<std::string_view, std::string> merged;
+  std::set<std::string_view> malformed;
   for (const std::string& encoded : versioned_rows) {
     Decoder in(encoded);
     if (const std::string_view behind = in.bytes(); !behind.empty() && (page.place.empty() || behind < page.place))
@@ -224,7 +309,8 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
     while (!in.at_end()) {
       const std::string_view key = in.bytes();
       MergedRow both = merge_rows(merged[key], in.bytes());
-      if (both.malformed || !in.ok()) return unreadable(range, key);
+      if (!in.ok()) return unreadable(range, key);
+      if (both.malformed) malformed.insert(key);
       if (both.changed) merged[key] = std::move(both.row);
     }
   }
@@ -232,30 +318,61 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
   std::string name;
   for (auto& [key, row] : merged) {
     if (!page.place.empty() && key >= page.place) break;  // A replica has not been read so far.
-    if (row.empty() || !sharding::user_key_of_meta_row(key, name)) continue;
+    if ((row.empty() && !malformed.contains(key)) || !sharding::user_key_of_meta_row(key, name)) continue;
     bool siblings = false;
-    const auto record = versioned_record(name, std::move(row), wish.now_ms, siblings);
-    if (!record) return unreadable(range, name);
-    if (record->empty()) continue;
+    const auto record =
+        malformed.contains(key) ? std::nullopt : versioned_record(name, std::move(row), wish.now_ms, siblings);
+    if (!record) CAIRN_TRY_VOID(skip_unreadable(page, range, wish, range.number, name));
+    if (!record || record->empty()) continue;
     ++page.keys;
+    const bool expires = record->starts_with(static_cast<char>(rdb::kExpiryRecord));
+    if (wish.counts)
+      page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting}, rdb::checksum(*record));
     if (siblings) page.odd.push_back({Odd::Kind::kSiblings, range.number, name});
-    if (!wish.survey) in_database(page, named, range.number) += *record;
+    if (!wish.survey && !wish.only_counts) in_database(page, named, range.number) += *record;
   }
-  page.checksum = rdb::checksum(page.bytes, wish.checksum);
+  if (!wish.counts) page.checksum = rdb::checksum(page.bytes, wish.checksum);
   return page;
+}
+
+Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
+                                const PageWish& wish) {
+  if (!consensus::is_convergent(range.keyspace_id)) return read_key_page(*copies.front(), range, wish);
+  std::vector<std::string> rows;
+  for (storage::PinnedRows* copy : copies) {
+    CAIRN_TRY(rows.emplace_back(), read_versioned_rows(*copy, range, wish.place));
+  }
+  return merge_key_page(rows, range, wish);
+}
+
+// The dialect is part of the format of backups, because digests depend on it.
+PageWish census_wish(uint64_t now_ms) {
+  constexpr uint64_t kCensusPageBytes = 1U << 20;
+  return {.dialect = "redis-7.4",
+          .now_ms = now_ms,
+          .bytes = kCensusPageBytes,
+          .skips_unreadable = true,
+          .counts = true,
+          .only_counts = true};
 }
 
 std::string PageWish::encode() const {
   std::string out;
   put_bytes(out, dialect);
-  for (const uint64_t number : {uint64_t{survey}, now_ms, bytes, checksum}) put_varint(out, number);
+  const uint64_t flags =
+      (survey ? kSurveyFlag : 0) | (skips_unreadable ? kSkipsUnreadableFlag : 0) | (only_counts ? kCensusFlag : 0);
+  for (const uint64_t number : {flags, now_ms, bytes, checksum}) put_varint(out, number);
   return out += place;
 }
 
 std::optional<PageWish> PageWish::decode(std::string_view encoded) {
   Decoder in(encoded);
-  PageWish wish{std::string(in.bytes()), in.varint() != 0, in.varint(), in.varint(), in.varint(),
-                std::string(in.rest())};
+  const std::string_view dialect = in.bytes();
+  const uint64_t flags = in.varint();
+  PageWish wish{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
+                in.varint(),          std::string(in.rest())};
+  wish.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
+  wish.counts = wish.only_counts = (flags & kCensusFlag) != 0;
   return in.ok() && wish.bytes > 0 ? std::optional(std::move(wish)) : std::nullopt;
 }
 

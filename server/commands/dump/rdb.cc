@@ -1,19 +1,26 @@
 #include "server/commands/dump/rdb.h"
 
 #include <array>
+#include <bit>
+#include <cstring>
+#include <utility>
 
 #include "base/codec.h"
 
 namespace cairn::server::rdb {
 namespace {
-// CRC-64/Jones, reflected.
-constexpr auto kCrcTable = [] {
-  std::array<uint64_t, 256> table{};
-  for (uint64_t byte = 0; byte < table.size(); ++byte) {
-    uint64_t& crc = table[byte] = byte;
-    for (int bit = 0; bit < 8; ++bit) crc = crc >> 1 ^ crc % 2 * 0x95ac9329ac4bc9b5;
+// CRC-64/Jones, reflected. Table n has the CRC of a byte that n zero bytes follow, so a step takes 16 bytes at once.
+constexpr size_t kCrcStepBytes = 16;
+constexpr auto kCrcTables = [] {
+  std::array<std::array<uint64_t, 256>, kCrcStepBytes> tables{};
+  for (uint64_t byte = 0; byte < 256; ++byte) {
+    uint64_t crc = byte;
+    for (auto& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) crc = crc >> 1 ^ crc % 2 * 0x95ac9329ac4bc9b5;
+      table[byte] = crc;
+    }
   }
-  return table;
+  return tables;
 }();
 
 void end_item(std::string& items, size_t start, bool shortest = false) {
@@ -24,7 +31,17 @@ void end_item(std::string& items, size_t start, bool shortest = false) {
 }  // namespace
 
 uint64_t checksum(std::string_view bytes, uint64_t crc) {
-  for (const char byte : bytes) crc = kCrcTable[(crc ^ static_cast<uint8_t>(byte)) % 256] ^ crc >> 8;
+  static_assert(std::endian::native == std::endian::little);
+  for (; bytes.size() >= kCrcStepBytes; bytes.remove_prefix(kCrcStepBytes)) {
+    uint64_t low = 0, high = 0;
+    std::memcpy(&low, bytes.data(), sizeof low);
+    std::memcpy(&high, bytes.data() + sizeof low, sizeof high);
+    low ^= std::exchange(crc, 0);
+#pragma GCC unroll 8
+    for (size_t at = 0; at < 8; ++at)
+      crc ^= kCrcTables[15 - at][(low >> 8 * at) % 256] ^ kCrcTables[7 - at][(high >> 8 * at) % 256];
+  }
+  for (const char byte : bytes) crc = kCrcTables[0][(crc ^ static_cast<uint8_t>(byte)) % 256] ^ crc >> 8;
   return crc;
 }
 

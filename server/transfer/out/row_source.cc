@@ -3,7 +3,6 @@
 
 #include <fmt/format.h>
 
-#include "consensus/protocol.h"
 #include "server/cluster/cut/key_pages.h"
 #include "server/cluster/cut/pinned_view.h"
 #include "server/commands/databases.h"
@@ -14,16 +13,19 @@
 
 namespace cairn::server::transfer {
 namespace {
-constexpr std::string_view kFullestDialect = "redis-7.4";
 constexpr std::string_view kEndWithoutChecksum{"\xff\0\0\0\0\0\0\0\0", 9};
 
 class RowReader final : Sink {
  public:
   RowReader(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
             const RowReading& reading, Sink& sink)
-      : range_(range), copies_(copies), reading_(reading), sink_(sink), offset_(reading.first_offset) {}
+      : range_(range), copies_(copies), reading_(reading), sink_(sink) {
+    wish_.skips_unreadable = reading.skips_unreadable;
+    wish_.only_counts = false;
+    wish_.retention_ms = reading.retention_ms;
+  }
 
-  Result<uint64_t> read() {
+  Result<Census> read() {
     do {
       CAIRN_TRY_VOID(read_whole_keys());
       for (const KeyPage::Odd& key : std::exchange(odd_, {})) {
@@ -31,7 +33,9 @@ class RowReader final : Sink {
         if (key.kind == KeyPage::Odd::Kind::kSeries) CAIRN_TRY_VOID(read_series(key));
       }
     } while (!wish_.place.empty());
-    return offset_;
+    if (offset_ == census_.keys()) return std::move(census_);
+    return Error{ErrorCode::kCorruption,
+                 fmt::format("range {} has {} keys, but {} were read", range_.id.value, census_.keys(), offset_)};
   }
 
  private:
@@ -40,27 +44,23 @@ class RowReader final : Sink {
     return sink_.take({key_, piece.value, piece.before, piece.last, piece.whole, piece.version});
   }
 
-  Result<KeyPage> next_page() {
-    if (!consensus::is_convergent(range_.keyspace_id)) return read_key_page(*copies_.front(), range_, wish_);
-    std::vector<std::string> rows;
-    for (storage::PinnedRows* copy : copies_) {
-      CAIRN_TRY(rows.emplace_back(), read_versioned_rows(*copy, range_, wish_.place));
-    }
-    return merge_key_page(rows, range_, wish_);
+  Result<void> unsupported(const Key* key, const std::string& what) override {
+    return Error{ErrorCode::kUnsupported, fmt::format("{} holds {}", key != nullptr ? key->text() : "a range", what)};
   }
 
   // The pages up to one that ends between two keys are read as one file.
   Result<void> read_whole_keys() {
     Result<void> outcome;
-    std::string bytes = rdb::find_dialect(kFullestDialect)->head(true);
+    std::string bytes = rdb::find_dialect(wish_.dialect)->head(true);
     bool begun = false, ended = false;
     const auto more = [&]() -> std::string_view {
       if (!std::exchange(begun, true)) return bytes;
       for (bytes.clear(); bytes.empty() && !ended;) {
-        Result<KeyPage> page = next_page();
+        Result<KeyPage> page = read_local_page(copies_, range_, wish_);
         ended = !page || !page->inside_key;
         if (!page) return (outcome = page.error(), "");
         std::ranges::move(page->odd, std::back_inserter(odd_));
+        census_.add(page->census);
         wish_.place = std::move(page->place);
         bytes = std::move(page->bytes);
         if (ended) bytes += kEndWithoutChecksum;
@@ -106,16 +106,30 @@ class RowReader final : Sink {
   const std::span<storage::PinnedRows* const> copies_;
   const RowReading& reading_;
   Sink& sink_;
-  PageWish wish_{std::string(kFullestDialect), false, reading_.now_ms, kPieceBytesMax};
+  PageWish wish_ = census_wish(reading_.now_ms);
+  Census census_;
   std::vector<KeyPage::Odd> odd_;
   Key key_;
-  uint64_t offset_;
+  uint64_t offset_ = 0;  // the number of keys that were begun
 };
 }  // namespace
 
-Result<uint64_t> read_rows(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
-                           const RowReading& reading, Sink& sink) {
+Result<Census> read_rows(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
+                         const RowReading& reading, Sink& sink) {
   return RowReader(range, copies, reading, sink).read();
+}
+
+Result<Census> count_rows(const sharding::RangeDescriptor& range, storage::PinnedRows& copy, uint64_t now_ms,
+                          const std::function<Result<void>()>& go_on) {
+  Census census;
+  PageWish wish = census_wish(now_ms);
+  do {
+    CAIRN_TRY_VOID(go_on());
+    CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, range, wish));
+    census.add(page.census);
+    wish.place = std::move(page.place);
+  } while (!wish.place.empty());
+  return census;
 }
 
 }  // namespace cairn::server::transfer

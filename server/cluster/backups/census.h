@@ -1,0 +1,65 @@
+// The count and the digest of a set of keys, and the keys that could not be read (docs/internals/formats/backups.md).
+// Pure.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace cairn::server {
+
+// Digests are sums, so they depend neither on the order of the keys nor on the ranges that hold them.
+struct Census {
+  // Some keyspaces delete keys of the second or third class by the clock, even during a restore.
+  enum class KeyClass : uint8_t { kLasting, kExpiring, kSeries };
+  struct Group {
+    uint64_t database = 0;
+    KeyClass key_class = KeyClass::kLasting;
+    friend auto operator<=>(const Group&, const Group&) = default;
+  };
+  struct Tally {
+    uint64_t keys = 0, digest = 0;
+    friend bool operator==(const Tally&, const Tally&) = default;
+  };
+  static constexpr size_t kNamedMax = 100;
+
+  std::map<Group, Tally> tallies = {};  // of the keys that were read; no tally is empty
+  uint64_t unreadable = 0;
+  std::vector<std::string> unreadable_names = {};  // the first kNamedMax, as key_text() gives them
+
+  // `checksum` is the CRC-64 of the key's record in an RDB file, which has its name, expiry and value.
+  void add_key(Group group, uint64_t checksum);
+  void add_unreadable(uint64_t database, std::string_view key);
+  void add(const Census& other);
+  // The census of the databases that `numbers` names, under the numbers that it gives them.
+  Census renumbered(const std::map<uint64_t, uint64_t>& numbers) const;
+
+  uint64_t keys() const;
+  // Says how the tallies differ from those of `expected`. Empty: they are equal.
+  std::string difference_from(const Census& expected) const;
+  // Their number, and the first names. Empty: there is none.
+  std::string unreadable_text() const;
+
+  std::string encode() const;
+  static std::optional<Census> decode(std::string_view bytes);
+};
+
+std::string key_text(uint64_t database, std::string_view key);  // printable, and of bounded length
+
+template <class Io>
+void fields(Io& io, Census::Group& group) {
+  io(group.database, group.key_class);
+}
+template <class Io>
+void fields(Io& io, Census::Tally& tally) {
+  io(tally.keys, tally.digest);
+}
+template <class Io>
+void fields(Io& io, Census& census) {
+  io(census.tallies, census.unreadable, census.unreadable_names);
+}
+
+}  // namespace cairn::server
