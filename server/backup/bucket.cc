@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <future>
 #include <ranges>
 
 #include "base/clock.h"
@@ -44,7 +45,7 @@ const Libcurl& libcurl() {
 }
 
 struct BucketLogin {
-  std::string key_id, secret, token, region = "us-east-1";
+  std::string key_id, secret, token, region = "us-east-1", addressing_style = "path";
 };
 
 std::string_view without_blanks(std::string_view text) {
@@ -69,8 +70,11 @@ Result<BucketLogin> read_login(const std::string& path, const std::string& store
     if (name == "aws_secret_access_key") sections[section].secret = value;
     if (name == "aws_session_token") sections[section].token = value;
     if (name == "region") sections[section].region = value;
+    if (name == "addressing_style") sections[section].addressing_style = value;
   }
   const BucketLogin& login = sections[sections.contains(store) ? store : "default"];
+  if (login.addressing_style != "path" && login.addressing_style != "virtual" && login.addressing_style != "auto")
+    return Error{ErrorCode::kInvalidArgument, path + ": addressing_style is path, virtual or auto"};
   if (!login.key_id.empty() && !login.secret.empty()) return login;
   return Error{
       ErrorCode::kInvalidArgument,
@@ -107,25 +111,38 @@ std::string element(std::string_view xml, std::string_view name) {
 class BucketObjects final : public Objects {
  public:
   BucketObjects(const config::NamedStore& store, config::BackupSettings settings, const Clock& clock, GoOn go_on)
-      : name_(store.name), settings_(std::move(settings)), clock_(clock), go_on_(std::move(go_on)) {
+      : store_(store), settings_(std::move(settings)), clock_(clock), go_on_(std::move(go_on)) {
     const std::string& url = store.place;
     const size_t host = url.find("//") + 2, bucket = url.find('/', host), prefix = url.find('/', bucket + 1);
-    origin_ = url.substr(0, bucket);
-    host_ = origin_.substr(host);
-    bucket_ = url.substr(bucket, prefix - bucket);
+    scheme_ = url.substr(0, host);
+    endpoint_ = url.substr(host, bucket - host);
+    bucket_ = url.substr(bucket + 1, prefix - bucket - 1);
     if (prefix != std::string::npos) prefix_ = url.substr(prefix + 1) + "/";
   }
 
   Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
-    CAIRN_TRY(const Reply reply, ask({"PUT", path_of(name), "", bytes, !replace}));
+    CAIRN_TRY(const Reply reply, ask({"PUT", prefix_ + name, "", bytes, !replace}));
     return reply.status == 200 || (reply.status == 412 && !replace) ? Result<void>() : refusal(reply, "PUT " + name);
   }
 
   Result<std::string> get(const std::string& name) override {
-    CAIRN_TRY(Reply reply, ask({"GET", path_of(name)}));
+    CAIRN_TRY(Reply reply, ask({"GET", prefix_ + name}));
     if (reply.status == 200) return std::move(reply.body);
     if (element(reply.body, "Code") == "NoSuchKey") return Error{ErrorCode::kNotFound, name + " is missing"};
+    if (element(reply.body, "Code") == "InvalidObjectState")
+      return Error{ErrorCode::kCorruption, name + " is in an archive of S3, and must be thawed there first"};
     return refusal(reply, "GET " + name);
+  }
+
+  std::vector<Result<std::string>> get_all(std::span<const std::string> names) override {
+    while (helpers_.size() < names.size())
+      helpers_.push_back(std::make_unique<BucketObjects>(store_, settings_, clock_, go_on_));
+    std::vector<std::future<Result<std::string>>> reads;
+    for (size_t at = 0; at < names.size(); ++at)
+      reads.push_back(std::async(std::launch::async, [&, at] { return helpers_[at]->get(names[at]); }));
+    std::vector<Result<std::string>> all;
+    for (auto& read : reads) all.push_back(read.get());
+    return all;
   }
 
   Result<Listing> list(const std::string& folder) override {
@@ -134,15 +151,17 @@ class BucketObjects final : public Objects {
     for (std::string token;;) {
       const std::string query = (token.empty() ? "" : "continuation-token=" + query_value(token) + "&") +
                                 "list-type=2&prefix=" + query_value(prefix);
-      CAIRN_TRY(const Reply reply, ask({"GET", bucket_, query}));
+      CAIRN_TRY(const Reply reply, ask({"GET", "", query}));
       if (reply.status != 200) return refusal(reply, "the listing of " + folder);
       std::string_view xml = reply.body;
       while (const auto item = take_element(xml, "Contents")) {
         const std::string key = element(*item, "Key"), size = element(*item, "Size");
         // What is called otherwise is somebody else's.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
-        if (!name.empty() && query_value(name) == name)
-          std::from_chars(size.data(), size.data() + size.size(), found[name]);
+        if (name.empty() || query_value(name) != name) continue;
+        std::from_chars(size.data(), size.data() + size.size(), found[name]);
+        const std::string storage_class = element(*item, "StorageClass");
+        if (storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE") found[name] = kArchivedObject;
       }
       const std::string more = element(reply.body, "IsTruncated"), next = element(reply.body, "NextContinuationToken");
       if (more == "false" && xml.contains("</ListBucketResult>")) return found;
@@ -153,15 +172,17 @@ class BucketObjects final : public Objects {
   }
 
   Result<void> remove(const std::string& name) override {
-    CAIRN_TRY(const Reply reply, ask({"DELETE", path_of(name)}));
+    CAIRN_TRY(const Reply reply, ask({"DELETE", prefix_ + name}));
     return reply.status / 100 == 2 || reply.status == 404 ? Result<void>() : refusal(reply, "DELETE " + name);
   }
 
+  bool has_unanswered_removal() const override { return has_unanswered_removal_; }
   std::optional<uint64_t> free_bytes() override { return std::nullopt; }
 
  private:
   struct Question {
-    std::string method, path, query = {};  // the query is sorted and escaped
+    std::string method, key;  // Without a key it is about the bucket.
+    std::string query = {};   // sorted and escaped
     std::string_view body = {};
     bool only_new = false;
   };
@@ -170,7 +191,25 @@ class BucketObjects final : public Objects {
     std::string body;
   };
 
-  std::string path_of(const std::string& name) const { return bucket_ + "/" + prefix_ + name; }
+  struct Address {
+    std::string host, path;
+  };
+  using Headers = std::map<std::string, std::string>;
+
+  Address address_of(const Question& question, const BucketLogin& login) const {
+    if (login.addressing_style == "virtual") return {bucket_ + "." + endpoint_, "/" + question.key};
+    return {endpoint_, "/" + bucket_ + (question.key.empty() ? "" : "/" + question.key)};
+  }
+
+  // A bucket with Object Lock takes no PUT without a checksum. More servers know Content-MD5 than its successor.
+  static Headers headers_of_body(const Question& question) {
+    const std::string hash = sha256(question.body);
+    Headers headers{{"x-amz-content-sha256", hex_of(hash)}};
+    if (question.method != "PUT") return headers;
+    const std::optional<std::string> sum = md5(question.body);
+    headers[sum ? "content-md5" : "x-amz-checksum-sha256"] = base64_of(sum.value_or(hash));
+    return headers;
+  }
 
   static Error refusal(const Reply& reply, const std::string& what) {
     constexpr size_t kShownBytes = 200;
@@ -183,10 +222,14 @@ class BucketObjects final : public Objects {
 
   // Every request may be repeated. The credentials may change at any time.
   Result<Reply> ask(const Question& question) {
-    const std::string body_hash = hex_of(sha256(question.body));
+    const Headers of_body = headers_of_body(question);
     for (int tries = 1;; ++tries) {
-      CAIRN_TRY(const BucketLogin login, read_login(settings_.credentials_file, name_));
-      Result<Reply> reply = send(question, headers_of(question, body_hash, login));
+      CAIRN_TRY(const BucketLogin login, read_login(settings_.credentials_file, store_.name));
+      const Address address = address_of(question, login);
+      Result<Reply> reply = send(question, address, signed_headers(question, address, of_body, login));
+      // A gateway answers with 502 or 504 when it has given up waiting for the server behind it.
+      if (question.method == "DELETE" && (!reply || reply->status == 502 || reply->status == 504))
+        has_unanswered_removal_ = true;
       const bool passes = reply ? reply->status >= 500 || reply->status == 429 || reply->status == 409 ||
                                       (reply->status == 400 && element(reply->body, "Code") == "RequestTimeout")
                                 : reply.error().code == ErrorCode::kUnavailable;
@@ -195,12 +238,11 @@ class BucketObjects final : public Objects {
     }
   }
 
-  std::vector<std::string> headers_of(const Question& question, const std::string& body_hash,
-                                      const BucketLogin& login) const {
+  std::vector<std::string> signed_headers(const Question& question, const Address& address, Headers named,
+                                          const BucketLogin& login) const {
     const std::string time =
         fmt::format("{:%Y%m%dT%H%M%SZ}", fmt::gmtime(static_cast<time_t>(clock_.wall_ms() / 1000)));
-    std::map<std::string, std::string> named{
-        {"host", host_}, {"x-amz-content-sha256", body_hash}, {"x-amz-date", time}};
+    named.insert({{"host", address.host}, {"x-amz-date", time}});
     if (!login.token.empty()) named["x-amz-security-token"] = login.token;
     if (question.only_new) named["if-none-match"] = "*";
     std::vector<std::string> lines;
@@ -209,8 +251,8 @@ class BucketObjects final : public Objects {
       lines.push_back(fmt::format("{}:{}", name, value));
       names += (names.empty() ? "" : ";") + name;
     }
-    const std::string canonical = fmt::format("{}\n{}\n{}\n{}\n\n{}\n{}", question.method, question.path,
-                                              question.query, fmt::join(lines, "\n"), names, body_hash);
+    const std::string canonical = fmt::format("{}\n{}\n{}\n{}\n\n{}\n{}", question.method, address.path, question.query,
+                                              fmt::join(lines, "\n"), names, named["x-amz-content-sha256"]);
     const std::vector<std::string> scope{time.substr(0, 8), login.region, "s3", "aws4_request"};
     std::string key = "AWS4" + login.secret;
     for (const std::string& word : scope) key = hmac_sha256(key, word);
@@ -230,12 +272,13 @@ class BucketObjects final : public Objects {
     return static_cast<BucketObjects*>(self)->go_on_() ? 0 : 1;
   }
 
-  Result<Reply> send(const Question& question, const std::vector<std::string>& lines) {
+  Result<Reply> send(const Question& question, const Address& address, const std::vector<std::string>& lines) {
     CURL* const curl = curl_.get();
     if (curl == nullptr) return Error{ErrorCode::kIoError, "libcurl does not start"};
     std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers(nullptr, libcurl().slist_free_all);
     for (const std::string& line : lines) headers.reset(libcurl().slist_append(headers.release(), line.c_str()));
-    const std::string url = origin_ + question.path + (question.query.empty() ? "" : "?") + question.query;
+    const std::string url =
+        scheme_ + address.host + address.path + (question.query.empty() ? "" : "?") + question.query;
     Reply reply;
     libcurl().easy_reset(curl);  // The connection stays.
     libcurl().easy_setopt(curl, CURLOPT_URL, url.c_str());
@@ -264,17 +307,19 @@ class BucketObjects final : public Objects {
       CAIRN_TRY_VOID(go_on_());
       const bool lasts = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
       return Error{lasts ? ErrorCode::kIoError : ErrorCode::kUnavailable,
-                   origin_ + ": " + libcurl().easy_strerror(code)};
+                   scheme_ + address.host + ": " + libcurl().easy_strerror(code)};
     }
     libcurl().easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &reply.status);
     return reply;
   }
 
-  const std::string name_;
+  const config::NamedStore store_;
   const config::BackupSettings settings_;
   const Clock& clock_;
   const GoOn go_on_;
-  std::string origin_, host_, bucket_, prefix_;  // "https://h:1", "h:1", "/bucket", "" or "prefix/"
+  std::string scheme_, endpoint_, bucket_, prefix_;  // "https://", "h:1", "bucket", "" or "prefix/"
+  bool has_unanswered_removal_ = false;
+  std::vector<std::unique_ptr<BucketObjects>> helpers_;  // of get_all(); each has a connection of its own
   const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{libcurl().easy_init(), libcurl().easy_cleanup};
 };
 

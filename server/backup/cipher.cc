@@ -40,6 +40,20 @@ std::string sha256(std::string_view bytes) {
   return out;
 }
 
+std::optional<std::string> md5(std::string_view bytes) {
+  constexpr size_t kMd5Bytes = 16;
+  std::string out(kMd5Bytes, '\0');
+  const int done = EVP_Digest(bytes.data(), bytes.size(), output_of(out.data()), nullptr, EVP_md5(), nullptr);
+  return done == 1 ? std::optional(std::move(out)) : std::nullopt;
+}
+
+std::string base64_of(std::string_view bytes) {
+  std::string out((bytes.size() + 2) / 3 * 4 + 1, '\0');  // OpenSSL adds a zero byte.
+  out.resize(
+      static_cast<size_t>(EVP_EncodeBlock(output_of(out.data()), input_of(bytes), static_cast<int>(bytes.size()))));
+  return out;
+}
+
 std::string hmac_sha256(std::string_view key, std::string_view bytes) {
   std::string out(kDigestBytes, '\0');
   const unsigned char* done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), input_of(bytes),

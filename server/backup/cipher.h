@@ -1,6 +1,7 @@
 // Hashes, and AES-256-GCM.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,8 @@ inline constexpr size_t kCipherExtraBytes = 28;  // the nonce in front, and the 
 
 std::string sha256(std::string_view bytes);
 std::string hmac_sha256(std::string_view key, std::string_view bytes);
+std::optional<std::string> md5(std::string_view bytes);  // none: OpenSSL forbids it, as in its mode for FIPS
+std::string base64_of(std::string_view bytes);
 std::string hex_of(std::string_view bytes);
 Result<std::string> random_bytes(size_t count);
 

@@ -3,10 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
 
 #include "base/fields.h"
-#include "server/cluster/state/directory.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -24,28 +22,10 @@ void fields(Io& io, StoredManifest& m) {
   io.added_later(m.censuses);
 }
 
-bool is_ours(std::string_view name) { return name.find_first_not_of("0123456789abcdef-") == std::string_view::npos; }
-
 // The names become those of files and objects.
 bool is_sound(const SavedFile& file) {
-  return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_ours) &&
+  return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_own_name) &&
          file.chunks.size() == file.bytes / kChunkBytes + (file.bytes % kChunkBytes != 0 ? 1 : 0);
-}
-
-Summary summary_of(const Manifest& manifest) {
-  Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.bytes()};
-  summary.lacking = manifest.census();
-  const auto is_counted = [](const SavedRange& saved) { return saved.counted || saved.range == kSystemRange; };
-  if (std::ranges::all_of(manifest.ranges, is_counted)) summary.keys = summary.lacking.keys();
-  summary.lacking.tallies.clear();
-  for (const CutPart& part : std::span(manifest.cut.parts).subspan(1)) {
-    if (part.range.keyspace_id == kCursorKeyspace) continue;
-    ++summary.ranges;
-    if (std::ranges::count(summary.keyspaces, part.range.keyspace) != 0) continue;
-    summary.keyspaces.push_back(part.range.keyspace);
-    if (part.convergent()) summary.convergent.push_back(part.range.keyspace);
-  }
-  return summary;
 }
 
 }  // namespace
@@ -90,12 +70,12 @@ Census Manifest::census() const {
 Result<void> Manifest::write(const Store& store, const std::string& name) const {
   StoredManifest stored{id, cut.encode(), ranges};
   for (const SavedRange& saved : ranges) stored.censuses.push_back(saved.counted);
-  return store.put(name, encode_fields(kManifestFormat, stored));
+  return store.put(name, cairn::encode_fields(kManifestFormat, stored));
 }
 
-Result<Manifest> Manifest::read(const Store& store, const std::string& name) {
-  CAIRN_TRY(const std::string bytes, store.get(name));
-  auto stored = decode_fields<StoredManifest>(kManifestFormat, bytes);
+Result<Manifest> Manifest::decode(const std::string& name, const Result<std::string>& document) {
+  if (!document) return document.error();
+  auto stored = cairn::decode_fields<StoredManifest>(kManifestFormat, *document);
   auto cut = stored ? Cut::decode(stored->cut) : std::nullopt;
   const auto has_sound_files = [](const SavedRange& saved) { return std::ranges::all_of(saved.files, is_sound); };
   if (!stored || !cut || cut->parts.empty() || !std::ranges::all_of(stored->ranges, has_sound_files))
@@ -108,21 +88,33 @@ Result<Manifest> Manifest::read(const Store& store, const std::string& name) {
 Result<Manifest> Manifest::find(const Store& store, const std::string& id) {
   const Error none{ErrorCode::kNotFound,
                    fmt::format("the store {} has no backup {}", store.name(), id.empty() ? "yet" : id)};
+  std::string chosen = id;
   if (id.empty()) {
-    CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
-    return all.empty() ? none : read(store, "backups/" + all.front().id);
+    CAIRN_TRY(const Listing all, store.objects().list("backups"));
+    for (const auto& [other, bytes] : all) {
+      if (is_backup_id(other) && is_older_backup(chosen, other)) chosen = other;
+    }
   }
-  Result<Manifest> found = is_backup_id(id) ? read(store, "backups/" + id) : none;
+  Result<Manifest> found = is_backup_id(chosen) ? read(store, "backups/" + chosen) : none;
+  if (!found && found.error().code == ErrorCode::kCorruption) store.note_damage(chosen);
   return !found && found.error().code == ErrorCode::kNotFound ? none : std::move(found);
 }
 
+// Only a reading tells whether an archived chunk was thawed.
 Result<void> Manifest::check_present(const Store& store) const {
   CAIRN_TRY(const Listing present, store.sound_chunks());
   for (const SavedRange& saved : ranges) {
     for (const SavedFile& file : saved.files) {
       for (size_t at = 0; at < file.chunks.size(); ++at) {
         const auto found = present.find(file.chunks[at]);
-        if (found != present.end() && found->second == store.stored_bytes(file.chunk_bytes(at))) continue;
+        const uint64_t bytes = found != present.end() ? found->second : 0;
+        if (bytes == store.stored_bytes(file.chunk_bytes(at))) continue;
+        if (bytes == kArchivedObject) {
+          const Result<std::string> thawed = store.get_chunk(file.chunks[at]);
+          if (thawed) continue;
+          return with_context(thawed.error(), "backup " + id);
+        }
+        store.note_damage(file.chunks[at]);
         return Error{ErrorCode::kCorruption, fmt::format("backup {}: chunks/{} of range {} is missing or damaged", id,
                                                          file.chunks[at], saved.range.value)};
       }
@@ -131,53 +123,17 @@ Result<void> Manifest::check_present(const Store& store) const {
   return {};
 }
 
+bool is_own_name(std::string_view name) {
+  return name.find_first_not_of("0123456789abcdef-") == std::string_view::npos;
+}
+
 bool is_backup_id(std::string_view text) {
-  return text.size() > kIdTimeBytes && text.size() <= kIdBytesMax && is_ours(text);
+  return text.size() > kIdTimeBytes && text.size() <= kIdBytesMax && is_own_name(text);
 }
 
-Result<std::vector<Summary>> list_backups(const Store& store) {
-  CAIRN_TRY(const Listing names, store.objects().list("backups"));
-  std::vector<Summary> all;
-  for (const auto& [id, bytes] : names) {
-    if (!is_backup_id(id)) continue;
-    CAIRN_TRY_VOID(store.go_on()());
-    const Result<Manifest> manifest = Manifest::read(store, "backups/" + id);
-    if (manifest) {
-      all.push_back(summary_of(*manifest));
-    } else if (const ErrorCode code = manifest.error().code;
-               code == ErrorCode::kCorruption || code == ErrorCode::kUnsupported) {
-      all.push_back({id, manifest.error().message});
-    } else if (code != ErrorCode::kNotFound) {
-      return manifest.error();
-    }
-  }
-  std::ranges::sort(all, std::greater(), [](const Summary& one) {
-    return std::tuple(one.id.substr(0, kIdTimeBytes), one.id.size(), one.id);
-  });
-  return all;
-}
-
-Result<uint64_t> sweep(const Store& store) {
-  CAIRN_TRY(const Listing backups, store.objects().list("backups"));
-  std::set<std::string> needed;
-  for (const auto& [id, bytes] : backups) {
-    if (!is_backup_id(id)) continue;
-    CAIRN_TRY(const Manifest manifest, Manifest::read(store, "backups/" + id));
-    for (const SavedRange& saved : manifest.ranges) {
-      for (const SavedFile& file : saved.files) needed.insert(file.chunks.begin(), file.chunks.end());
-    }
-  }
-  uint64_t freed = 0;
-  for (const char* folder : {"chunks", "parts", "drafts"}) {
-    CAIRN_TRY(const Listing present, store.objects().list(folder));
-    for (const auto& [name, bytes] : present) {
-      if (!is_ours(name) || needed.contains(name)) continue;
-      CAIRN_TRY_VOID(store.go_on()());
-      CAIRN_TRY_VOID(store.objects().remove(fmt::format("{}/{}", folder, name)));
-      freed += bytes;
-    }
-  }
-  return freed;
+bool is_older_backup(std::string_view id, std::string_view other_id) {
+  const auto rank = [](std::string_view one) { return std::tuple(one.substr(0, kIdTimeBytes), one.size(), one); };
+  return rank(id) < rank(other_id);
 }
 
 }  // namespace cairn::server::backup

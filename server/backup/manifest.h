@@ -1,4 +1,4 @@
-// What a backup consists of, and the backups of a store (docs/internals/formats/backups.md).
+// What a backup consists of (docs/internals/formats/backups.md).
 #pragma once
 
 #include "server/backup/saved_range.h"
@@ -16,23 +16,15 @@ struct Manifest {
   // Of all ranges that were counted. The copy with the most keys stands for a convergent range.
   Census census() const;
   Result<void> write(const Store& store, const std::string& name) const;
-  static Result<Manifest> read(const Store& store, const std::string& name);
+  static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
+  static Result<Manifest> read(const Store& store, const std::string& name) { return decode(name, store.get(name)); }
   static Result<Manifest> find(const Store& store, const std::string& id);  // empty: the newest
-  Result<void> check_present(const Store& store) const;                     // all its chunks, by a listing
+  // Looks for all its chunks in a listing, and notes in the store that some are missing.
+  Result<void> check_present(const Store& store) const;
 };
 
-struct Summary {
-  std::string id;
-  std::string damage = {};  // of its manifest; then only the id is known
-  uint64_t wall_ms = 0, bytes = 0, ranges = 0;
-  std::vector<std::string> keyspaces = {}, convergent = {};
-  std::optional<uint64_t> keys = {};  // none: an earlier version has made the backup
-  Census lacking = {};                // only the keys that were unreadable
-};
-Result<std::vector<Summary>> list_backups(const Store& store);  // the newest first
 bool is_backup_id(std::string_view text);
-
-// Removes the chunks that no manifest names, and what jobs have left. Returns the bytes. Requires: no other job runs.
-Result<uint64_t> sweep(const Store& store);
+bool is_older_backup(std::string_view id, std::string_view other_id);
+bool is_own_name(std::string_view name);  // Other names in the folders of a store are somebody else's.
 
 }  // namespace cairn::server::backup

@@ -75,6 +75,12 @@ class DirectoryObjects final : public Objects {
 
 }  // namespace
 
+std::vector<Result<std::string>> Objects::get_all(std::span<const std::string> names) {
+  std::vector<Result<std::string>> all;
+  for (const std::string& name : names) all.push_back(get(name));
+  return all;
+}
+
 // It is never made here: that would hide a share that is not mounted.
 Result<std::unique_ptr<Objects>> open_directory(const std::string& path) {
   CAIRN_TRY(const bool exists, storage::make_real_file_system()->exists(path));

@@ -5,8 +5,10 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 
@@ -22,6 +24,10 @@ namespace cairn::server::backup {
 
 inline constexpr size_t kObjectBytesMax = size_t{256} << 20;
 
+// In a Listing, in place of the size: the object is in an archive, and can be read only if somebody has thawed it.
+inline constexpr uint64_t kArchivedObject = UINT64_MAX;
+inline constexpr size_t kReadsAtOnce = 16;
+
 using Listing = std::map<std::string, uint64_t, std::less<>>;  // names in a folder, and their bytes
 using GoOn = std::function<Result<void>()>;                    // an error ends the work
 
@@ -32,9 +38,13 @@ class Objects {
   // Whole or not at all, and durable. Without `replace`, an object that is there stays.
   virtual Result<void> put(const std::string& name, std::string_view bytes, bool replace) = 0;
   virtual Result<std::string> get(const std::string& name) = 0;  // kNotFound: there is none
+  // At most kReadsAtOnce objects, all at once where that is faster. Then `go_on` is asked by several threads.
+  virtual std::vector<Result<std::string>> get_all(std::span<const std::string> names);
   virtual Result<Listing> list(const std::string& folder) = 0;
   virtual Result<void> remove(const std::string& name) = 0;  // fine if there is none
-  virtual std::optional<uint64_t> free_bytes() = 0;          // none: not known
+  // A request of remove() has got no answer, so the place may still carry it out at any time.
+  virtual bool has_unanswered_removal() const { return false; }
+  virtual std::optional<uint64_t> free_bytes() = 0;  // none: not known
 };
 
 Result<std::unique_ptr<Objects>> open_directory(const std::string& path);

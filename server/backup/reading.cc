@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/clients/own_session.h"
+#include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/row_families.h"
 #include "storage/io/real_file_system.h"
 #include "storage/tablet/pinned_rows.h"
@@ -10,16 +12,29 @@
 namespace cairn::server::backup {
 namespace {
 
-class KeyCount final : public transfer::Sink {
+class NoSink final : public transfer::Sink {
  public:
-  explicit KeyCount(const GoOn& go_on) : go_on_(go_on) {}
+  Result<void> take(const transfer::Piece& /*piece*/) override { return {}; }
+};
+
+// Passes pieces on, unless one is too large for any command.
+class CheckedSink final : public transfer::Sink {
+ public:
+  CheckedSink(transfer::Sink& next, const GoOn& go_on) : next_(next), go_on_(go_on) {}
+
   Result<void> take(const transfer::Piece& piece) override {
-    keys += piece.last ? 1 : 0;
-    return go_on_();
+    constexpr uint64_t kSmallKeysBetweenLooks = 256;
+    if (!piece.whole.empty() && piece.key.offset % kSmallKeysBetweenLooks != 0) return next_.take(piece);
+    CAIRN_TRY_VOID(go_on_());
+    size_t bytes = transfer::kPieceBytesMax + piece.key.name.size();  // with room for the words around them
+    for (const std::string& item : piece.value.items) bytes += item.size();
+    if (bytes <= OwnSession::kCommandBytesMax) return next_.take(piece);
+    return Error{ErrorCode::kUnsupported, fmt::format("the key {} has an element that fits into no command",
+                                                      key_text(piece.key.database, piece.key.name))};
   }
-  uint64_t keys = 0;
 
  private:
+  transfer::Sink& next_;
   const GoOn& go_on_;
 };
 
@@ -31,20 +46,21 @@ Result<std::string> verdict_on(const Manifest& manifest, const Census& census, c
 
 Result<std::string> read_keys(const Store& store, const Manifest& manifest, const std::string& scratch,
                               const Progress& progress) {
-  BackupReader reader(store, manifest, scratch);
+  BackupReader reader(
+      manifest, scratch, [&](const std::string& name) { return store.get_chunk(name); }, store.go_on());
   CAIRN_TRY(const Directory directory, reader.directory());
-  KeyCount count(store.go_on());
+  NoSink nowhere;
   Census census;
   const uint64_t total = manifest.bytes();
   uint64_t done = 0;
   for (const CutPart& part : manifest.cut.parts) {
     if (part.range.id != kSystemRange && part.range.keyspace_id != kCursorKeyspace) {
-      CAIRN_TRY(const Census read, reader.read(part, manifest.cut.wall_ms, directory, count));
+      CAIRN_TRY(const Census read, reader.read(part, manifest.cut.wall_ms, directory, nowhere));
       census.add(read);
     }
     progress(done += manifest.bytes_of(part.range.id), total);
   }
-  return verdict_on(manifest, census, fmt::format("{} keys were read", count.keys));
+  return verdict_on(manifest, census, fmt::format("{} keys were read", census.keys()));
 }
 
 }  // namespace
@@ -62,8 +78,11 @@ struct BackupReader::Files {
   }
 };
 
-BackupReader::BackupReader(const Store& store, const Manifest& manifest, std::string scratch)
-    : store_(store), manifest_(manifest), files_(std::make_unique<Files>(std::move(scratch))) {}
+BackupReader::BackupReader(const Manifest& manifest, std::string scratch, GetChunk get_chunk, GoOn go_on)
+    : manifest_(manifest),
+      get_chunk_(std::move(get_chunk)),
+      go_on_(std::move(go_on)),
+      files_(std::make_unique<Files>(std::move(scratch))) {}
 
 BackupReader::~BackupReader() { files_->clear(); }
 
@@ -78,7 +97,7 @@ Result<void> BackupReader::fetch(RangeId range) {
     for (const SavedFile& file : saved.files) {
       CAIRN_TRY(const auto out, fs.open(storage::join_path(dir, file.name), storage::OpenMode::kCreateNew));
       for (size_t at = 0; at < file.chunks.size(); ++at) {
-        CAIRN_TRY(const std::string bytes, store_.get_chunk(file.chunks[at]));
+        CAIRN_TRY(const std::string bytes, get_chunk_(file.chunks[at]));
         CAIRN_TRY_VOID(out->write_at(at * kChunkBytes, bytes));
       }
     }
@@ -111,8 +130,33 @@ Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Di
   std::vector<std::unique_ptr<storage::PinnedRows>> owners;
   std::vector<storage::PinnedRows*> copies;
   for (const auto& image : files_->images) copies.push_back(owners.emplace_back(image->rows()).get());
-  const transfer::RowReading reading{now_ms, directory.keyspace(part.range.keyspace_id).retention_ms};
-  return transfer::read_rows(part.range, copies, reading, sink);
+  const auto is_readable = [&](const SavedRange& saved) {
+    return saved.range != part.range.id || (saved.counted && saved.counted->census.unreadable == 0);
+  };
+  const transfer::RowReading reading{.now_ms = now_ms,
+                                     .retention_ms = directory.keyspace(part.range.keyspace_id).retention_ms,
+                                     .skips_unreadable = !std::ranges::all_of(manifest_.ranges, is_readable)};
+  CheckedSink checked(sink, go_on_);
+  CAIRN_TRY(Census census, transfer::read_rows(part.range, copies, reading, checked));
+  CAIRN_TRY_VOID(check_census(part, census));
+  return census;
+}
+
+// What was read may differ from the manifest for good reasons: keys have become due, or copies were merged. Then each
+// copy is counted once more, as the backup has counted it.
+Result<void> BackupReader::check_census(const CutPart& part, const Census& read) {
+  auto image = files_->images.begin();
+  for (const SavedRange& saved : manifest_.ranges) {
+    if (saved.range != part.range.id) continue;
+    const storage::TabletImage& copy = **image++;
+    if (!saved.counted || read.tallies == saved.counted->census.tallies) continue;
+    CAIRN_TRY(const Census counted, transfer::count_rows(part.range, *copy.rows(), saved.counted->at_ms, go_on_));
+    if (const std::string difference = counted.difference_from(saved.counted->census); !difference.empty()) {
+      return Error{ErrorCode::kCorruption, fmt::format("range {} of backup {} does not read as it was written: {}",
+                                                       part.range.id.value, manifest_.id, difference)};
+    }
+  }
+  return {};
 }
 
 Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,

@@ -12,25 +12,29 @@ using Progress = std::function<void(uint64_t done, uint64_t total)>;  // bytes
 // It keeps the files of one range at a time in `scratch`, a directory that is its own and goes with it.
 class BackupReader {
  public:
-  BackupReader(const Store& store, const Manifest& manifest, std::string scratch);
+  using GetChunk = std::function<Result<std::string>(const std::string& name)>;
+  BackupReader(const Manifest& manifest, std::string scratch, GetChunk get_chunk, GoOn go_on);
   ~BackupReader();
   BackupReader(const BackupReader&) = delete;
   BackupReader& operator=(const BackupReader&) = delete;
 
   Result<Directory> directory();  // group 0
-  // Gives the keys that are not due at `now_ms` to the sink, and returns their census.
+  // Gives the keys that are not due at `now_ms` to the sink, and returns their census. It has all checks that a restore
+  // makes of a backup: it fails unless the range has the census of the manifest, and every piece fits into a command.
   Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
 
  private:
   struct Files;
   Result<void> fetch(RangeId range);
+  Result<void> check_census(const CutPart& part, const Census& read);
 
-  const Store& store_;
   const Manifest& manifest_;
+  const GetChunk get_chunk_;
+  const GoOn go_on_;
   const std::unique_ptr<Files> files_;
 };
 
-// Reads every chunk. With `scratch` it also reads every key. Returns a sentence.
+// Reads every chunk. With `scratch` it also reads every key as a restore does. Returns a sentence.
 Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
                            const Progress& progress);
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/rows/level.h"
 #include "server/commands/series/codec/block.h"
 #include "server/commands/series/series_commands.h"
 #include "server/resp/reply_parser.h"
@@ -11,11 +12,13 @@ namespace cairn::server::backup {
 using transfer::Piece;
 
 RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent,
-                         const Clock& clock, std::string run)
+                         uint32_t level, const Clock& clock, std::string run)
     : target_(target),
       convergent_(convergent),
+      needs_groups_first_(level < kSafetyLevel),
       keys_(target, plan_, transfer::Existing::kReplace, clock, std::move(run)) {
   plan_.databases = std::move(databases);
+  plan_.writes_due_keys = true;
 }
 
 Result<void> RestoreSink::write(const std::function<Result<void>()>& read) {
@@ -33,7 +36,7 @@ Result<void> RestoreSink::take(const Piece& piece) {
   const bool large = piece.whole.empty();
   if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take(piece) : Result<void>();
   if (convergent_) return merge(*database, piece);
-  if (value.type == ValueType::kStream && large) {
+  if (value.type == ValueType::kStream && large && needs_groups_first_) {
     if (piece.last) plan_.groups[piece.key.offset] = rdb::groups_payload(value.groups);
     return {};
   }

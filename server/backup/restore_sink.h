@@ -10,11 +10,13 @@ namespace cairn::server::backup {
 // what exists, so a range may be written again.
 class RestoreSink final : public transfer::Sink {
  public:
-  // `databases`: of the backup -> of the cluster; the others are left out. `run`: see ClusterSink.
-  RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, const Clock& clock,
-              std::string run);
+  // `databases`: of the backup -> of the cluster; the others are left out. `level`: of the cluster. `run`: see
+  // ClusterSink.
+  RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, uint32_t level,
+              const Clock& clock, std::string run);
 
-  // `read` gives all keys to this sink. It is called again if there are large streams, whose groups must come first.
+  // `read` gives all keys to this sink. Below kSafetyLevel it is called again if there are large streams, whose
+  // groups must then come first.
   Result<void> write(const std::function<Result<void>()>& read);
   Result<void> take(const transfer::Piece& piece) override;
 
@@ -27,7 +29,7 @@ class RestoreSink final : public transfer::Sink {
   Result<void> make_rules();
 
   transfer::Target& target_;
-  const bool convergent_;
+  const bool convergent_, needs_groups_first_;
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
   bool second_pass_ = false;

@@ -5,14 +5,15 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "base/fields.h"
 #include "config/node_config.h"
 #include "server/backup/cipher.h"
 
 namespace cairn::server::backup {
 namespace {
 
-constexpr std::string_view kLabelName = "cairn-store", kLabelMagic = "CIRNSTOR";
-constexpr uint8_t kStoreFormat = 1;
+constexpr std::string_view kLabelName = "cairn-store", kLabelCopyName = "cairn-store.copy", kLabelMagic = "CIRNSTOR";
+constexpr uint8_t kStoreFormat = 1, kCondemnedFormat = 1;
 constexpr size_t kStoreIdBytes = 16;
 
 Error wrong(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
@@ -27,6 +28,14 @@ Result<std::string> without_digest(std::string_view name, std::string bytes) {
     return Error{ErrorCode::kCorruption, std::string(name) + " is damaged"};
   bytes.resize(length);
   return bytes;
+}
+
+bool is_lost(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorruption; }
+
+// Both copies of the label have the same bytes.
+Result<std::string> load_label(Objects& objects, std::string_view name) {
+  CAIRN_TRY(std::string stored, objects.get(std::string(name)));
+  return without_digest(kLabelName, std::move(stored));
 }
 
 Result<std::vector<std::string>> read_key_file(const std::string& path) {
@@ -58,27 +67,40 @@ Result<config::NamedStore> find_store(const config::BackupSettings& settings, st
 }
 
 Result<Store> Store::open(const config::NamedStore& named, const config::BackupSettings& settings,
-                          std::string_view writer, const Clock& clock, GoOn go_on) {
+                          std::string_view writer, const Clock& clock, GoOn go_on, IfEmpty if_empty) {
   Store store;
   store.name_ = named.name;
+  store.place_ = named.place;
   store.go_on_ = std::move(go_on);
-  const auto unlock = [&]() -> Result<void> {
+  const auto open = [&]() -> Result<void> {
     CAIRN_TRY(const std::vector<std::string> keys, read_key_file(settings.key_file));
     CAIRN_TRY(store.objects_,
               named.is_directory() ? open_directory(named.place) : open_bucket(named, settings, clock, store.go_on_));
-    const Result<void> read = store.read_label(keys, writer);
-    if (read || read.error().code != ErrorCode::kNotFound) return read;
-    CAIRN_TRY(const Listing backups, store.objects_->list("backups"));
-    if (!backups.empty()) return Error{ErrorCode::kCorruption, fmt::format("it has lost its file {}", kLabelName)};
-    if (writer.empty()) return Error{ErrorCode::kNotFound, "no backup was ever written there"};
-    store.cluster_ = writer;
-    CAIRN_TRY(store.id_, random_bytes(kStoreIdBytes));
-    CAIRN_TRY(const std::string secret, random_bytes(kKeyBytes));
-    CAIRN_TRY_VOID(store.write_label(keys, secret, false));
-    return store.read_label(keys, writer);  // Another node may have been first.
+    return store.unlock(keys, writer, if_empty);
   };
-  if (const Result<void> unlocked = unlock(); !unlocked) return with_context(unlocked.error(), "store " + named.name);
+  if (const Result<void> opened = open(); !opened) return with_context(opened.error(), "store " + named.name);
   return store;
+}
+
+Result<void> Store::unlock(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty) {
+  const Result<void> read = read_label(keys, writer);
+  if (read || !is_lost(read.error())) return read;
+  CAIRN_TRY(const Listing backups, objects_->list("backups"));
+  if (!backups.empty()) {
+    // Only encrypted backups need the label to be read. A writer needs it to know whose store this is.
+    const auto opens = [&](const auto& backup) { return get("backups/" + backup.first).has_value(); };
+    if (writer.empty() && keys.empty() && (opens(*backups.begin()) || opens(*backups.rbegin()))) return {};
+    if (read.error().code == ErrorCode::kCorruption) return read;
+    return Error{ErrorCode::kCorruption, fmt::format("it has lost its files {} and {}", kLabelName, kLabelCopyName)};
+  }
+  if (read.error().code == ErrorCode::kCorruption) return read;
+  if (writer.empty() || if_empty == IfEmpty::kFail)
+    return Error{ErrorCode::kNotFound, "no backup was ever written there"};
+  cluster_ = writer;
+  CAIRN_TRY(id_, random_bytes(kStoreIdBytes));
+  CAIRN_TRY(const std::string secret, random_bytes(kKeyBytes));
+  CAIRN_TRY_VOID(write_label(keys, secret, false));
+  return read_label(keys, writer);  // Another node may have been first.
 }
 
 Result<void> Store::write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace) {
@@ -88,12 +110,29 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
   }
   put_u8(label, kStoreFormat);
   for (const std::string& field : {id_, cluster_, wrapped}) put_bytes(label, field);
-  return objects_->put(std::string(kLabelName), with_digest(kLabelName, label), replace);
+  label = with_digest(kLabelName, label);
+  CAIRN_TRY_VOID(objects_->put(std::string(kLabelName), label, replace));
+  return replace ? objects_->put(std::string(kLabelCopyName), label, true) : Result<void>();
 }
 
+// Either copy of the label opens the store. A writer mends the other one.
 Result<void> Store::read_label(const std::vector<std::string>& keys, std::string_view writer) {
-  CAIRN_TRY(std::string stored, objects_->get(std::string(kLabelName)));
-  CAIRN_TRY(const std::string label, without_digest(kLabelName, std::move(stored)));
+  const Result<std::string> first = load_label(*objects_, kLabelName);
+  if (first && writer.empty()) return take_label(*first, keys, writer);
+  if (!first && !is_lost(first.error())) return first.error();
+  const Result<std::string> copy = load_label(*objects_, kLabelCopyName);
+  if (!copy && !is_lost(copy.error())) return copy.error();
+  if (!first && !copy) return first.error();
+  const std::string& label = first ? *first : *copy;
+  CAIRN_TRY_VOID(take_label(label, keys, writer));
+  if (writer.empty() || (first && copy && *first == *copy)) return {};
+  // take_label() writes both copies anew when it changes the key.
+  const Result<std::string> present = load_label(*objects_, kLabelName);
+  if (present && *present != label) return {};
+  return objects_->put(std::string(first ? kLabelCopyName : kLabelName), with_digest(kLabelName, label), true);
+}
+
+Result<void> Store::take_label(std::string_view label, const std::vector<std::string>& keys, std::string_view writer) {
   Decoder in(label);
   const bool known = in.raw(kLabelMagic.size()) == kLabelMagic && in.u8() == kStoreFormat;
   id_ = in.bytes();
@@ -124,9 +163,23 @@ Result<void> Store::put(const std::string& name, std::string_view document) cons
   return objects_->put(name, sealed, true);
 }
 
-Result<std::string> Store::get(const std::string& name) const {
-  CAIRN_TRY(std::string sealed, objects_->get(name));
-  return encrypted() ? decrypt(cipher_key_, name, sealed) : without_digest(name, std::move(sealed));
+Result<std::string> Store::get(const std::string& name) const { return unseal(name, objects_->get(name)); }
+
+Result<std::string> Store::unseal(const std::string& name, Result<std::string> sealed) const {
+  if (!sealed) return sealed;
+  return encrypted() ? decrypt(cipher_key_, name, *sealed) : without_digest(name, std::move(*sealed));
+}
+
+Result<void> Store::get_each(std::span<const std::string> names, const Visit& visit) const {
+  while (!names.empty()) {
+    CAIRN_TRY_VOID(go_on_());
+    const auto some = names.first(std::min(kReadsAtOnce, names.size()));
+    std::vector<Result<std::string>> sealed = objects_->get_all(some);
+    for (size_t at = 0; at < some.size(); ++at)
+      CAIRN_TRY_VOID(visit(some[at], unseal(some[at], std::move(sealed[at]))));
+    names = names.subspan(some.size());
+  }
+  return {};
 }
 
 std::string Store::chunk_name(std::string_view bytes) const {
@@ -143,25 +196,65 @@ Result<std::string> Store::get_chunk(const std::string& name) const {
   CAIRN_TRY_VOID(go_on_());
   const std::string object = "chunks/" + name;
   Result<std::string> bytes = encrypted() ? get(object) : objects_->get(object);
-  if (bytes && !encrypted() && chunk_name(*bytes) != name)
+  if (bytes && !encrypted() && chunk_name(*bytes) != name.substr(0, name.find('-')))
     bytes = Error{ErrorCode::kCorruption, object + " is damaged"};
-  // A reader may have no right to write.
-  if (!bytes && bytes.error().code == ErrorCode::kCorruption) (void)objects_->put("damaged/" + name, "!", true);
+  if (!bytes && bytes.error().code == ErrorCode::kCorruption) note_damage(name);
   return bytes;
 }
 
-// A note goes when its chunk reads well again, or is gone.
+void Store::note_damage(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
+
+// A note goes when its chunk reads well again. The sweep takes those that concern no backup.
 Result<Listing> Store::sound_chunks() const {
   CAIRN_TRY(Listing chunks, objects_->list("chunks"));
   CAIRN_TRY(const Listing damaged, objects_->list("damaged"));
   for (const auto& [name, bytes] : damaged) {
-    if (chunks.contains(name) && !get_chunk(name)) {
-      chunks.erase(name);
-    } else {
+    const auto chunk = chunks.find(name);
+    if (chunk == chunks.end()) continue;
+    if (get_chunk(name)) {
       (void)objects_->remove("damaged/" + name);
+    } else if (chunk->second != kArchivedObject) {
+      chunks.erase(chunk);
     }
   }
   return chunks;
+}
+
+// go_on_ is asked behind the list and before each removal. So the list was in the store before any later job began.
+Result<void> Store::remove_chunks(const std::vector<std::string>& names) const {
+  if (names.empty()) return {};
+  CAIRN_TRY(const std::string mark, random_bytes(8));
+  const std::string list = "condemned/" + hex_of(mark);
+  CAIRN_TRY_VOID(put(list, cairn::encode_fields(kCondemnedFormat, names)));
+  Result<void> removed;
+  for (size_t at = 0; removed && at < names.size(); ++at) {
+    removed = go_on_();
+    if (removed) removed = objects_->remove("chunks/" + names[at]);
+  }
+  if (!objects_->has_unanswered_removal()) (void)objects_->remove(list);
+  return removed;
+}
+
+Result<std::set<std::string>> Store::condemned_chunks() const {
+  CAIRN_TRY(const Listing listed, objects_->list("condemned"));
+  std::vector<std::string> lists;
+  for (const auto& [name, bytes] : listed) lists.push_back("condemned/" + name);
+  std::set<std::string> condemned;
+  const auto add = [&](const std::string& /*list*/, const Result<std::string>& bytes) -> Result<void> {
+    // A list that was lost or archived must not end all later backups.
+    if (!bytes) return is_lost(bytes.error()) ? Result<void>() : bytes.error();
+    if (const auto names = cairn::decode_fields<std::vector<std::string>>(kCondemnedFormat, *bytes))
+      condemned.insert(names->begin(), names->end());
+    return {};
+  };
+  CAIRN_TRY_VOID(get_each(lists, add));
+  return condemned;
+}
+
+std::string usable_name(const std::string& chunk, const std::set<std::string>& condemned) {
+  std::string name = chunk;
+  for (uint64_t number = 1; condemned.contains(name); ++number) name = fmt::format("{}-{}", chunk, number);
+  return name;
 }
 
 }  // namespace cairn::server::backup

@@ -2,6 +2,7 @@
 // (docs/internals/formats/backups.md).
 #pragma once
 
+#include <set>
 #include <vector>
 
 #include "config/backup_stores.h"
@@ -14,12 +15,14 @@ inline constexpr size_t kChunkBytes = size_t{16} << 20;
 // Every call may block. Thread safety: one thread at a time.
 class Store {
  public:
-  // `writer`: the id of the cluster that will write, and that takes a new store; empty: it is only read. kNotFound: it
-  // is new. kInvalidArgument: the key or the cluster is wrong.
+  enum class IfEmpty : uint8_t { kFail, kBegin };  // what a writer does with a place that holds no store
+  // `writer`: the id of the cluster that will write; empty: it is only read. kNotFound: the place holds no store.
+  // kInvalidArgument: the key or the cluster is wrong.
   static Result<Store> open(const config::NamedStore& named, const config::BackupSettings& settings,
-                            std::string_view writer, const Clock& clock, GoOn go_on);
+                            std::string_view writer, const Clock& clock, GoOn go_on, IfEmpty if_empty = IfEmpty::kFail);
 
   const std::string& name() const { return name_; }
+  const std::string& place() const { return place_; }
   const std::string& id() const { return id_; }  // no other store has it
   bool encrypted() const { return !cipher_key_.empty(); }
   Objects& objects() const { return *objects_; }
@@ -27,21 +30,37 @@ class Store {
 
   Result<void> put(const std::string& name, std::string_view document) const;
   Result<std::string> get(const std::string& name) const;
+  // Reads many documents, several at once. An error of `visit` ends that.
+  using Visit = std::function<Result<void>(const std::string& name, Result<std::string> document)>;
+  Result<void> get_each(std::span<const std::string> names, const Visit& visit) const;
 
   std::string chunk_name(std::string_view bytes) const;
   uint64_t stored_bytes(uint64_t chunk_bytes) const;
   Result<void> put_chunk(const std::string& name, std::string_view bytes) const;
   Result<std::string> get_chunk(const std::string& name) const;  // It notes damage in the store, for sound_chunks().
   Result<Listing> sound_chunks() const;                          // as far as that is known
+  void note_damage(const std::string& name) const;  // of a chunk or a backup. A reader may have no right to do so.
+
+  // A store may carry out a removal long after its sender was deposed. So the names are first written down as
+  // condemned, and stay so unless every removal was answered. No new backup may rely on a condemned name.
+  Result<void> remove_chunks(const std::vector<std::string>& names) const;
+  Result<std::set<std::string>> condemned_chunks() const;
 
  private:
+  Result<std::string> unseal(const std::string& name, Result<std::string> sealed) const;
+  Result<void> unlock(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
   Result<void> read_label(const std::vector<std::string>& keys, std::string_view writer);
+  Result<void> take_label(std::string_view label, const std::vector<std::string>& keys, std::string_view writer);
   Result<void> write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace);
 
   std::unique_ptr<Objects> objects_;
   GoOn go_on_;
-  std::string name_, id_, cluster_, cipher_key_, naming_key_;
+  std::string name_, place_, id_, cluster_, cipher_key_, naming_key_;
 };
+
+// The name under which a new backup keeps a chunk: its own, or else the first of NAME-1, NAME-2, ... that is not
+// condemned.
+std::string usable_name(const std::string& chunk, const std::set<std::string>& condemned);
 
 Result<config::NamedStore> find_store(const config::BackupSettings& settings,
                                       std::string_view name);  // empty: the first

@@ -2,11 +2,8 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "server/transfer/out/row_source.h"
-#include "sharding/range_descriptor.h"
 #include "storage/io/file_hash.h"
 #include "storage/io/real_file_system.h"
-#include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
 
 namespace cairn::server::backup {
@@ -24,19 +21,16 @@ void Uploader::forget_deleted_files() {
   });
 }
 
-Result<SavedCensus> Uploader::count(const sharding::RangeDescriptor& range, const storage::TabletImage& image,
-                                    uint64_t now_ms, const GoOn& go_on) {
+Result<SavedCensus> Uploader::census_of(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
+                                        const std::function<Result<SavedCensus>()>& take) {
   Counted fresh;
   for (const storage::TabletImage::File& file : image.files()) fresh.paths.push_back(file.path);
-  fresh.shape = image.manifest(std::vector<uint64_t>(fresh.paths.size()));
-  sharding::encode(fresh.shape, range);
-  const auto last = counted_.find(range.id);
+  fresh.shape = image.manifest(std::vector<uint64_t>(fresh.paths.size())) + descriptor;
+  const auto last = counted_.find(range);
   if (last != counted_.end() && last->second.paths == fresh.paths && last->second.shape == fresh.shape)
     return last->second.census;
-  Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, go_on);
-  if (!census) return unreadable(census.error());
-  fresh.census = {now_ms, std::move(*census)};
-  return (counted_[range.id] = std::move(fresh)).census;
+  CAIRN_TRY(fresh.census, take());
+  return (counted_[range] = std::move(fresh)).census;
 }
 
 Result<std::string> Uploader::read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const {
@@ -66,7 +60,8 @@ Result<Uploader::Known> Uploader::learn(const Store& store, const storage::Table
 }
 
 Result<SavedRange> Uploader::go_through(const Store& store, RangeId range, const storage::TabletImage& image,
-                                        Listing& present, const Lacking& lacking) {
+                                        Listing& present, const std::set<std::string>& condemned,
+                                        const Lacking& lacking) {
   SavedRange saved{range, {}, {}};
   std::vector<uint64_t> hashes;
   for (const storage::TabletImage::File& file : image.files()) {
@@ -76,16 +71,17 @@ Result<SavedRange> Uploader::go_through(const Store& store, RangeId range, const
       known_.emplace(key, std::move(learnt));
     }
     const Known& known = known_.at(key);
+    std::vector<std::string>& names = saved.files.emplace_back(known.file).chunks;
     for (size_t chunk = 0; chunk < known.file.chunks.size(); ++chunk) {
       const uint64_t bytes = store.stored_bytes(known.file.chunk_bytes(chunk));
-      if (std::exchange(present[known.file.chunks[chunk]], bytes) == bytes) continue;
-      CAIRN_TRY_VOID(lacking(known.file.chunks[chunk], bytes, [&]() -> Result<std::string> {
+      names[chunk] = usable_name(names[chunk], condemned);
+      if (std::exchange(present[names[chunk]], bytes) == bytes) continue;
+      CAIRN_TRY_VOID(lacking(names[chunk], bytes, [&]() -> Result<std::string> {
         Result<std::string> read = read_chunk(file.path, known.file, chunk);
         if (!read || hash64(*read) == known.chunk_hashes[chunk]) return read;
         return Error{ErrorCode::kUnavailable, file.path + " has changed on the disk"};
       }));
     }
-    saved.files.push_back(known.file);
     hashes.push_back(known.hash);
   }
   saved.tablet = image.manifest(hashes);

@@ -3,9 +3,6 @@
 
 #include "server/backup/saved_range.h"
 
-namespace cairn::sharding {
-struct RangeDescriptor;
-}
 namespace cairn::storage {
 class FileSystem;
 class TabletImage;
@@ -25,11 +22,11 @@ class Uploader {
   using Lacking = std::function<Result<void>(const std::string& name, uint64_t bytes,
                                              const std::function<Result<std::string>()>& read)>;
   Result<SavedRange> go_through(const Store& store, RangeId range, const storage::TabletImage& image, Listing& present,
-                                const Lacking& lacking);
+                                const std::set<std::string>& condemned, const Lacking& lacking);
 
-  // Reads every key, unless the range has the same files as at its last census.
-  Result<SavedCensus> count(const sharding::RangeDescriptor& range, const storage::TabletImage& image, uint64_t now_ms,
-                            const GoOn& go_on);
+  // Calls `take`, unless the range has the same files and the same encoded descriptor as at its last census.
+  Result<SavedCensus> census_of(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
+                                const std::function<Result<SavedCensus>()>& take);
 
  private:
   struct Counted {

@@ -1,6 +1,7 @@
 #include "server/commands/import.h"
 
 #include "base/checksum.h"
+#include "base/plant.h"
 #include "server/commands/key_access.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
@@ -69,7 +70,7 @@ std::optional<ImportStep> ImportStep::decode(std::string_view command) {
 }
 
 Answered take_step(EvalContext& ctx, const ImportStep& step) {
-  if (step.import != ctx.rows.import) return fail(ctx, kOtherImport);
+  if (step.import != ctx.rows.import && !CAIRN_PLANTED("restore-without-fence")) return fail(ctx, kOtherImport);
   ctx.rows.importing = true;
   if (step.offset == 0) return std::nullopt;
   std::string prefix;

@@ -12,7 +12,8 @@
 namespace cairn::server {
 
 inline constexpr std::string_view kFollowsImport =
-    "READONLY the keyspace follows an import. It takes writes after `cairnd import --switch` or `--abort`";
+    "READONLY the keyspace follows an import. It takes writes after `cairnd import --switch` or `--abort`, or "
+    "after the end of its restore";
 inline constexpr std::string_view kOtherImport =
     "TRYAGAIN the keyspace does not follow this import; the command was not applied";
 
@@ -29,15 +30,19 @@ using Imports = std::map<KeyspaceId, std::string>;
 std::string encode_imports(const Imports& imports);
 Imports decode_imports(std::string_view row);
 uint64_t import_number(std::string_view id);  // stands for it in steps and rows; never 0
+// In RowView::import: the keyspace follows an import, but this node cannot be sure which. No import has an even number,
+// so all writes are refused.
+inline constexpr uint64_t kUnconfirmedImport = 2;
+inline constexpr std::string_view kRestoreIdPrefix = "restore:";  // No import of `cairnd import` has such an id.
 
 // It is never run: EXEC takes it for its ImportStep.
 extern const CommandSpec kImportStepCommand;
 
-// It stands before the one command of an EXEC.
+// It stands before the one command of an EXEC, or before its token.
 struct ImportStep {
-  std::string_view key;  // key_of_slot(): the row with the slot's offset lies among its rows
+  std::string_view key;  // With an offset it is key_of_slot(): the slot's offset lies among its rows.
   uint64_t import = 0;
-  uint64_t previous = 0, offset = 0;  // offset 0: the command only reads, and always runs
+  uint64_t previous = 0, offset = 0;  // Offset 0: no row notes the command, so it runs as often as it is sent.
 
   static std::string_view key_of_slot(uint16_t slot);
   std::string encode() const;

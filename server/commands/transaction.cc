@@ -132,13 +132,17 @@ EvalStatus run_imported(EvalContext& ctx, const ImportStep& step, Argv command) 
 
 EvalStatus exec(EvalContext& ctx, Argv argv) {
   if (argv.size() < 2) return fail(ctx, kMalformed);
-  if (const auto step = argv.size() == 4 ? ImportStep::decode(argv[2]) : std::nullopt)
-    return run_imported(ctx, *step, argv.subspan(3));
+  const std::string_view watched = argv[1];
+  if (const auto step = argv.size() >= 4 ? ImportStep::decode(argv[2]) : std::nullopt) {
+    if (argv.size() == 4) return run_imported(ctx, *step, argv.subspan(3));
+    if (const Answered answered = take_step(ctx, *step)) return *answered;
+    argv = argv.subspan(1);  // What follows the step stands where it would without one.
+  }
   const std::optional<Token> token = token_of_exec(argv);
-  if (!token) return run_commands(ctx, argv[1], argv.subspan(2), false);
+  if (!token) return run_commands(ctx, watched, argv.subspan(2), false);
   if (const Answered answered = recall(ctx, *token)) return *answered;
   const size_t start = ctx.reply.size();
-  const EvalStatus status = run_commands(ctx, argv[1], argv.subspan(3), token->bare);
+  const EvalStatus status = run_commands(ctx, watched, argv.subspan(3), token->bare);
   return status == EvalStatus::kDone && token->kept ? remember(ctx, *token, start) : status;
 }
 

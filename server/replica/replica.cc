@@ -1,6 +1,7 @@
 #include "server/replica/replica.h"
 
 #include <fmt/format.h>
+#include "server/commands/import.h"
 
 #include <algorithm>
 
@@ -124,6 +125,7 @@ void Replica::core_changed() {
   if (!leader || (leadership_ && core().term() != leadership_->term())) end_leadership();
   if (leader && !leadership_ && !abandoned_) {
     leadership_ = std::make_unique<Leadership>(state_, applier_, rule_);
+    if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportWatch
     state_.metrics.leader_changes.add_owned();
   }
   choose_to_tell();

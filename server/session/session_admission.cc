@@ -314,6 +314,7 @@ void Session::dispatch(const Invocation& command) {
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
   if (const std::optional<Invocation> once = behind_token(command)) return transactions_.run_once(command, *once);
   if (spec.session == SessionCommand::kImport) return transactions_.run_import(command);
+  if (client_.import != 0 && (spec.flags & kWrite) != 0) return transactions_.send_fenced(command);
   if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
   if (command.subcommand != nullptr && runs_in_range(command, sink_))
     return send_subcommand(command, sender_, replies_);

@@ -64,6 +64,15 @@ std::string merge_exec(CommandSender& sender, std::span<const QueuedCommand> com
   return out;
 }
 
+// The ImportStep in front of the commands of a client with ClientState::import, which all begin with their key. Empty:
+// the transaction needs none.
+std::string fence_of(const ClientState& client, const Transaction& transaction) {
+  std::vector<std::string_view> words;
+  if (client.import == 0 || transaction.commands().empty()) return {};
+  (void)read_words(transaction.commands().front().words, words);
+  return ImportStep{words.at(1), client.import}.encode();
+}
+
 // This node could not find or start it, so it only answers that error.
 bool is_failed_script(std::string_view command) {
   std::vector<std::string_view> words;
@@ -211,6 +220,8 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     place.keyspace = first_script->selected.keyspace;
   place.database = client_.selected.database;
   std::vector<std::string_view> argv{{}, watched};
+  const std::string fence = fence_of(client_, transaction);
+  if (!fence.empty()) argv.push_back(fence);
   uint64_t flags = 0;
   std::string token_command;
   if (once != nullptr) {
@@ -254,6 +265,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
 void TransactionCommands::run_once(const Invocation& sent, const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   if (spec.session == SessionCommand::kExec) return exec(spec, &sent);
+  if (client_.import != 0) return sender_.answer_error("ERR a restore gives tokens only to transactions");
   const KeyPlaces& places = sender_.places();
   const std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(places.apart_error(spec, command.argv));
@@ -320,6 +332,19 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
   const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
   const std::array<std::string_view, 4> argv{carrier.name, {}, step, queued.words};
   sender_.send(carrier, argv, place, {sent});
+}
+
+void TransactionCommands::send_fenced(const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  const std::optional<KeyPlace> place = sender_.places().of_keys(spec, command.argv);
+  if (!place) return sender_.answer_error(sender_.places().apart_error(spec, command.argv));
+  if (place->slot == kAcrossRanges && !sender_.run_alone(spec, command.argv)) return;
+  std::string words;
+  append_words(words, command.argv);
+  const std::string step = ImportStep{first_key(spec, command.argv), client_.import}.encode();
+  const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
+  const std::array<std::string_view, 4> argv{carrier.name, {}, step, words};
+  sender_.send(carrier, argv, *place, {command});
 }
 
 // The bug of the zoo: each half is atomic.

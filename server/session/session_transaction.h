@@ -15,7 +15,8 @@ class TransactionCommands {
   void execute(const CommandSpec& spec, Argv argv);
   void queue(const Invocation& command);
   void run_once(const Invocation& sent, const Invocation& command);  // CAIRN.ONCE, and what follows its token
-  void run_import(const Invocation& command);  // The connection answers all forms but APPLY and FLUSH itself.
+  void run_import(const Invocation& command);   // The connection answers all forms but APPLY and FLUSH itself.
+  void send_fenced(const Invocation& command);  // a write outside MULTI, of a client with ClientState::import
 
  private:
   void watch(const CommandSpec& spec, Argv argv);

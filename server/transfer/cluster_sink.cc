@@ -6,45 +6,53 @@
 #include "server/commands/sorted_set/sorted_set_rows.h"
 
 namespace cairn::server::transfer {
-namespace {
 
-void add_entries(Request& out, const Piece& piece) {
+std::vector<Request> commands_for(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const std::string& key = piece.key.name;
-  size_t at = 0;
-  for (const auto& [id, items] : value.entries)
-    out.add({"XADD", key, id.text()}, std::span(value.items).subspan(std::exchange(at, at + items), items));
-  if (!piece.last) return;
-  out.add({"XSETID", key, value.last_id.text(), "ENTRIESADDED", std::to_string(value.added), "MAXDELETEDID",
-           value.highest_deleted.text()});
-}
-
-}  // namespace
-
-Request commands_for(const Piece& piece) {
-  const rdb::Value& value = piece.value;
-  const std::string& key = piece.key.name;
-  Request out;
+  std::vector<Request> out;
   std::vector<std::string> scored;
+  size_t at = 0;
   switch (value.type) {
-    case ValueType::kString: out.add({"SET", key}, value.items); break;
-    case ValueType::kList: out.add({"RPUSH", key}, value.items); break;
-    case ValueType::kSet: out.add({"SADD", key}, value.items); break;
+    case ValueType::kString: out.emplace_back().add({"SET", key}, value.items); break;
+    case ValueType::kList: out.emplace_back().add({"RPUSH", key}, value.items); break;
+    case ValueType::kSet: out.emplace_back().add({"SADD", key}, value.items); break;
     case ValueType::kSortedSet:
       for (size_t i = 0; i < value.items.size(); ++i)
         scored.insert(scored.end(), {score_text(value.scores[i]), value.items[i]});
-      out.add({"ZADD", key}, scored);
+      out.emplace_back().add({"ZADD", key}, scored);
       break;
     case ValueType::kHash:
-      out.add({"HSET", key}, value.items);
+      out.emplace_back().add({"HSET", key}, value.items);
       for (size_t i = 0; i < value.expiries.size(); ++i) {
-        if (value.expiries[i] != 0)
-          out.add({"HPEXPIREAT", key, std::to_string(value.expiries[i]), "FIELDS", "1", value.items[2 * i]});
+        if (value.expiries[i] == 0) continue;
+        out.emplace_back().add(
+            {"HPEXPIREAT", key, std::to_string(value.expiries[i]), "FIELDS", "1", value.items[2 * i]});
       }
       break;
-    case ValueType::kStream: add_entries(out, piece); break;
+    case ValueType::kStream:
+      for (const auto& [id, items] : value.entries) {
+        const auto fields = std::span(value.items).subspan(std::exchange(at, at + items), items);
+        out.emplace_back().add({"XADD", key, id.text()}, fields);
+      }
+      break;
     case ValueType::kSeries: break;  // no source has any
   }
+  return out;
+}
+
+std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan) {
+  const rdb::Value& value = piece.value;
+  const std::string& key = piece.key.name;
+  std::vector<Request> out;
+  if (value.type != ValueType::kStream || !piece.last) return out;
+  if (plan.groups.contains(piece.key.offset)) {
+    out.emplace_back().add({"XSETID", key, value.last_id.text(), "ENTRIESADDED", std::to_string(value.added),
+                            "MAXDELETEDID", value.highest_deleted.text()});
+    return out;
+  }
+  for (const std::string& payload : rdb::stream_end_payloads(value, plan.piece_bytes))
+    out.emplace_back().add({"RESTORE", key, "0", payload, "REPLACE"});
   return out;
 }
 
@@ -78,7 +86,7 @@ Result<void> ClusterSink::count_existing() {
 Result<void> ClusterSink::send_small(uint64_t database, const Piece& piece) {
   static const std::vector<std::string> kReplace{"REPLACE"};
   const Key& key = piece.key;
-  if (is_due(key.expire_ms, clock_)) {
+  if (is_due(key)) {
     ++counts_.due;
     return {};
   }
@@ -113,7 +121,7 @@ Result<std::vector<std::string>> ClusterSink::once(uint64_t database, const Requ
 Result<bool> ClusterSink::begin_large(uint64_t database, const Key& key) {
   CAIRN_TRY(const std::string expiry, target_.call(database, {"PEXPIRETIME", key.name}));
   CAIRN_TRY_VOID(leaves_of(expiry));
-  const bool due = is_due(key.expire_ms, clock_);
+  const bool due = is_due(key);
   counts_.due += due;
   if (is_present(expiry) && (due || existing_ != Existing::kReplace)) {
     if (!due) CAIRN_TRY_VOID(count_existing());
@@ -121,11 +129,42 @@ Result<bool> ClusterSink::begin_large(uint64_t database, const Key& key) {
   }
   Request start;
   start.add({"DEL", key.name});
-  // No command makes an entry pending that the stream has lost. So its groups come first, in one payload.
+  // No command of Redis makes an entry pending that the stream has lost. So its groups come first, in one payload.
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && !due)
     start.add({"RESTORE", key.name, kUnfinished, groups->second, "ABSTTL"});
   CAIRN_TRY_VOID(once(database, start));
   return !due;
+}
+
+Result<void> ClusterSink::write_elements(uint64_t database, const Piece& piece) {
+  std::vector<Request> commands = commands_for(piece);
+  commands.emplace_back().add({"PEXPIREAT", piece.key.name, kUnfinished});
+  size_t bytes = 4 * kItemBytes;  // MULTI, the token and EXEC
+  for (const Request& command : commands) bytes += command.bytes.size();
+  if (bytes > plan_.command_bytes) return write_one_by_one(database, piece, std::move(commands));
+  Request all{.commands = commands.size()};
+  for (const Request& command : commands) all.bytes += command.bytes;
+  CAIRN_TRY(const auto replies, once(database, all));
+  if (piece.value.type == ValueType::kList && (replies.empty() || replies[0] != std::to_string(piece.through())))
+    return Error{ErrorCode::kInUse, "another client has changed it meanwhile"};
+  return {};
+}
+
+// One element fills a whole command. Only RPUSH would do harm if it ran twice, so only that needs a token.
+Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands) {
+  if (piece.value.type == ValueType::kList) {
+    const std::string token = fmt::format("{}-{}", run_, ++tokens_);
+    commands.front() = std::move(Request().add({"CAIRN.ONCE", token, "RPUSH", piece.key.name}, piece.value.items));
+  }
+  for (Request& command : commands) {
+    command.done = [](std::string_view reply, bool repeated) -> Result<void> {
+      const bool had_run = repeated && reply.starts_with("-ERR The ID specified in XADD is equal or smaller");
+      return reply.starts_with('-') && !had_run ? leaves_of(reply).error() : Result<void>();
+    };
+    CAIRN_TRY_VOID(target_.send(database, std::move(command)));
+    CAIRN_TRY_VOID(target_.wait());
+  }
+  return {};
 }
 
 Result<void> ClusterSink::write_large(uint64_t database, const Piece& piece) {
@@ -134,10 +173,10 @@ Result<void> ClusterSink::write_large(uint64_t database, const Piece& piece) {
     CAIRN_TRY(writes_large_, begin_large(database, key));
   }
   if (!writes_large_) return {};
-  CAIRN_TRY(const auto replies, once(database, commands_for(piece).add({"PEXPIREAT", key.name, kUnfinished})));
-  if (piece.value.type == ValueType::kList && (replies.empty() || replies[0] != std::to_string(piece.through())))
-    return Error{ErrorCode::kInUse, "another client has changed it meanwhile"};
+  CAIRN_TRY_VOID(write_elements(database, piece));
   if (!piece.last) return {};
+  for (Request& command : stream_end_for(piece, plan_))
+    CAIRN_TRY_VOID(once(database, command.add({"PEXPIREAT", key.name, kUnfinished})));
   Request end;
   key.expire_ms == 0 ? end.add({"PERSIST", key.name}) : end.add({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
   CAIRN_TRY_VOID(once(database, end));

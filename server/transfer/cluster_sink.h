@@ -5,7 +5,11 @@
 
 namespace cairn::server::transfer {
 
-Request commands_for(const Piece& piece);  // of a large key: without its expiry, and the groups of a stream
+// For a piece of a large key, one command each. The elements come first. The expiry of the key is not among them.
+std::vector<Request> commands_for(const Piece& piece);
+// The commands that follow those of the last piece of a stream, one each: its counters, and the groups that the plan
+// lacks.
+std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan);
 
 // Small keys go as pipelined RESTORE. Each piece of a large one is a transaction with a token, and waits for the last.
 class ClusterSink final : public Sink {
@@ -25,6 +29,9 @@ class ClusterSink final : public Sink {
   Result<void> send_small(uint64_t database, const Piece& piece);
   Result<bool> begin_large(uint64_t database, const Key& key);  // false: it is not to be written
   Result<void> write_large(uint64_t database, const Piece& piece);
+  Result<void> write_elements(uint64_t database, const Piece& piece);
+  Result<void> write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands);
+  bool is_due(const Key& key) const { return !plan_.writes_due_keys && transfer::is_due(key.expire_ms, clock_); }
   Result<void> count_existing();
   Result<std::vector<std::string>> once(uint64_t database, const Request& commands);
 

@@ -40,8 +40,10 @@ std::string not_rdb(std::string_view start) {
 
 class RdbReader {
  public:
-  RdbReader(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place)
-      : in_(std::move(bytes)), piece_bytes_(piece_bytes), sink_(sink), place_(place) {}
+  RdbReader(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place, size_t text_bytes_max)
+      : in_(std::move(bytes)), piece_bytes_(piece_bytes), sink_(sink), place_(place) {
+    in_.text_bytes_max = text_bytes_max;
+  }
 
   Result<void> read() {
     if (commands_follow() || (place_ != FilePlace::kAlone && in_.at_end())) return read_appended();
@@ -228,8 +230,8 @@ class RdbReader {
 
 }  // namespace
 
-Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place) {
-  return RdbReader(std::move(bytes), piece_bytes, sink, place).read();
+Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place, size_t text_bytes_max) {
+  return RdbReader(std::move(bytes), piece_bytes, sink, place, text_bytes_max).read();
 }
 
 }  // namespace cairn::server::transfer

@@ -10,6 +10,8 @@ namespace cairn::server::transfer {
 enum class FilePlace : uint8_t { kAlone, kInner, kLast };  // among the files of a manifest
 
 // Foreign bytes are fine. A fault names its key and offset; the checksum is known only after the last key.
-Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place = FilePlace::kAlone);
+// A key with a string above `text_bytes_max` is unsupported.
+Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place = FilePlace::kAlone,
+                      size_t text_bytes_max = kStringBytesMax);
 
 }  // namespace cairn::server::transfer

@@ -4,7 +4,6 @@
 
 #include "server/commands/dump/rdb.h"
 #include "server/commands/keys.h"
-#include "server/resp/reply_parser.h"
 #include "server/transfer/cluster_sink.h"
 
 namespace cairn::server::transfer {
@@ -34,11 +33,8 @@ Result<void> Replay::take(const Piece& piece) {
   }
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && piece.first())
     CAIRN_TRY_VOID(write({"RESTORE", key.name, "0", groups->second}));
-  const Request commands = commands_for(piece);
-  size_t length = 0;
-  for (std::string_view rest = commands.bytes; reply_length(rest, length) == ReplyState::kComplete;
-       rest.remove_prefix(length))
-    CAIRN_TRY_VOID(write(*leaves_of(rest.substr(0, length))));
+  for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(write(*leaves_of(command.bytes)));
+  for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(write(*leaves_of(command.bytes)));
   if (!piece.last || key.expire_ms == 0) return {};
   return write({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
 }

@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/lua/vm/engine.h"
+#include "server/transfer/cluster_sink.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -20,7 +21,10 @@ bool fits(const Piece& piece, const TargetFacts& facts) {
     longest = std::max(longest, item.size());
     if (piece.whole.empty()) all += item.size() + kItemBytes;
   }
-  return longest <= facts.argument_bytes && all <= facts.command_bytes;
+  if (longest > facts.argument_bytes) return false;
+  const auto is_short = [&](const Request& command) { return command.bytes.size() <= facts.command_bytes; };
+  // The estimate is generous. A piece near the limit goes without a transaction, so its exact size decides.
+  return all <= facts.command_bytes || (piece.whole.empty() && std::ranges::all_of(commands_for(piece), is_short));
 }
 }  // namespace
 
@@ -52,19 +56,26 @@ Result<void> Survey::take(const Piece& piece) {
   if (!fits(piece, facts_)) return unsupported(&key, "an element above limits.value_max or limits.command_bytes");
   if (!piece.last) return {};
   CAIRN_TRY_VOID(check_rules(key));
-  if (piece.value.type == ValueType::kStream && piece.whole.empty()) {
-    if (piece.value.added < piece.through() || piece.value.added > INT64_MAX ||
-        piece.value.highest_deleted > piece.value.last_id)
-      return unsupported(&key, "a large stream whose counters XSETID would refuse");
-    std::string groups = rdb::groups_payload(piece.value.groups);
-    if (groups.size() > std::min(facts_.argument_bytes, facts_.command_bytes / 8 * 7))
-      return unsupported(&key, "a stream with more pending entries than fit into limits.value_max");
-    plan_.groups[key.offset] = std::move(groups);
-  }
+  if (piece.value.type == ValueType::kStream && piece.whole.empty()) CAIRN_TRY_VOID(plan_groups(piece));
+  if (plan_.left_out.contains(key.offset)) return {};
   const bool due = is_due(key.expire_ms, clock_);
   ++(due ? plan_.due : plan_.keys);
   return due || choices_.existing != Existing::kFail || empty_.contains(key.database) ? Result<void>()
                                                                                       : check_absent(key);
+}
+
+Result<void> Survey::plan_groups(const Piece& last) {
+  const rdb::Value& stream = last.value;
+  const size_t bytes_max = std::min(facts_.argument_bytes, facts_.command_bytes / 8 * 7);
+  const bool suits_xsetid =
+      stream.added >= last.through() && stream.added <= INT64_MAX && stream.highest_deleted <= stream.last_id;
+  if (std::string groups = rdb::groups_payload(stream.groups); suits_xsetid && groups.size() <= bytes_max) {
+    plan_.groups[last.key.offset] = std::move(groups);
+    return {};
+  }
+  const auto is_too_large = [&](const std::string& payload) { return payload.size() > bytes_max; };
+  if (std::ranges::none_of(rdb::stream_end_payloads(stream, plan_.piece_bytes), is_too_large)) return {};
+  return unsupported(&last.key, "a group and a consumer whose names together exceed limits.value_max");
 }
 
 Result<void> Survey::check(const Command& command, const Deed& deed) {

@@ -25,7 +25,9 @@ struct Plan {
   std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices; before the first SWAPDB
   std::map<uint64_t, uint64_t> ruled;      // keyspaces that rules give prefixes of those to -> the one that gives
   std::set<uint64_t> left_out;             // offsets of keys
-  std::map<uint64_t, std::string> groups;  // of large streams, by their offsets: rdb::groups_payload()
+  // Of large streams, by their offsets: rdb::groups_payload(), which every server takes. A stream that is not here gets
+  // rdb::stream_end_payloads() behind its entries.
+  std::map<uint64_t, std::string> groups;
   std::map<std::string, std::string> libraries;
   std::vector<std::string> scripts;
   uint64_t keys = 0, due = 0;
@@ -34,6 +36,8 @@ struct Plan {
   bool exact_expiries = true,
        exact_reads = true;                   // false: expiries, or the entries that groups have read, are not compared
   std::map<std::string, uint64_t> warnings;  // and how often each applies
+  size_t piece_bytes = kPieceBytesMax, command_bytes = SIZE_MAX;  // that the target takes
+  bool writes_due_keys = false;  // The source has decided what is due, and the clock of the writer does not matter.
 
   // Null: the key is left out.
   const uint64_t* database_of(const Key& key) const;
@@ -50,7 +54,10 @@ Result<std::map<std::string, std::string>> libraries_of(Target& target);  // nam
 class Survey final : public Sink {
  public:
   Survey(Target& target, const TargetFacts& facts, const Choices& choices, const Clock& clock)
-      : target_(target), facts_(facts), choices_(choices), clock_(clock) {}
+      : target_(target), facts_(facts), choices_(choices), clock_(clock) {
+    plan_.piece_bytes = facts.piece_bytes();
+    plan_.command_bytes = facts.command_bytes;
+  }
 
   Result<void> take(const Piece& piece) override;
   Result<void> take_command(const Command& command) override;
@@ -65,6 +72,7 @@ class Survey final : public Sink {
   const Plan& plan() const { return plan_; }
 
  private:
+  Result<void> plan_groups(const Piece& last);
   Result<void> check_database(uint64_t database);
   Result<void> check_absent(const Key& key);
   Result<void> learn_rules();

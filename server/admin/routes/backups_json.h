@@ -4,7 +4,7 @@
 #include <nlohmann/json_fwd.hpp>
 #include <span>
 
-#include "server/backup/manifest.h"
+#include "server/backup/catalog.h"
 
 namespace cairn::server {
 

@@ -159,9 +159,6 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
 json backups_json(std::span<const backup::Summary> backups) {
   json list = json::array();
   for (const backup::Summary& one : backups) {
-    std::string damage = one.damage;
-    if (one.lacking.unreadable != 0)
-      damage += (damage.empty() ? "it lacks " : "; it lacks ") + one.lacking.unreadable_text();
     list.push_back({{"id", one.id},
                     {"at_ms", one.wall_ms},
                     {"bytes", one.bytes},
@@ -170,7 +167,7 @@ json backups_json(std::span<const backup::Summary> backups) {
                     {"convergent", one.convergent},
                     {"keys", one.keys ? json(*one.keys) : json(nullptr)},
                     {"unreadable_keys", one.lacking.unreadable_names},
-                    {"damage", damage}});
+                    {"damage", one.damage()}});
   }
   return list;
 }

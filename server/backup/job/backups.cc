@@ -17,12 +17,6 @@ constexpr Duration kErrandLease = 500 * kMillisecond;  // beyond that of SharedR
 constexpr Duration kLostAfter = 3 * kSecond;           // longer than both together
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
 
-// Whether `job` still waits for the step that began at `then`.
-bool is_at(const std::optional<BackupJob>& job, const BackupJob& then, std::optional<size_t> share) {
-  if (!job || job->serial != then.serial || job->attempt != then.attempt || job->stage != then.stage) return false;
-  return !job->is_shared() || !share || (!job->shares.at(*share).done && !job->shares.at(*share).ranges.empty());
-}
-
 BookEdit run_step(Errand& errand, Uploader& uploader, NodeId self) {
   const BackupJob& job = errand.job;
   using Kind = BackupOrder::Kind;
@@ -33,17 +27,20 @@ BookEdit run_step(Errand& errand, Uploader& uploader, NodeId self) {
   if (edit) return std::move(*edit);
   Error error = job.is_shared() ? with_context(edit.error(), fmt::format("node {}", self.value)) : edit.error();
   if (job.is_shared() && error.code == ErrorCode::kUnavailable) {
-    return [self, error](BackupBook& book) {
+    return [self, error, news = errand.news.edit()](BackupBook& book) {
+      news(book);
       if (book.job) book.job->drop(self, error.message);
     };
   }
   if (job.order.kind == Kind::kRestore)
-    error.message += job.stage < BackupJob::Stage::kAdmit && job.attempt == 1 ? ". Nothing was written"
-                                                                              : ". The restore is incomplete";
+    error.message += job.stage < BackupJob::Stage::kAdmit && !job.restored.admitted ? ". Nothing was written"
+                                                                                    : ". The restore is incomplete";
   return end_of_job(errand, error);
 }
 
 }  // namespace
+
+BackupBook NodeParts::book() const { return BackupBook::of(admin.directory()); }
 
 Backups::Backups(NodeParts node) : node_(std::move(node)) {
   node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
@@ -112,16 +109,19 @@ void Backups::list(const std::string& store, std::function<void(Result<std::vect
     if (!stopped_ && node_.clock.now() < deadline) return {};
     return Error{ErrorCode::kUnavailable, "the store does not answer in time"};
   };
-  threads().submit(
-      JobPriority::kHigh, [this, named = *named, settings = node_.settings, go_on, done = std::move(done)] {
-        const Result<Store> opened = Store::open(named, settings, "", node_.clock, go_on);
-        if (opened) {
-          done(list_backups(*opened));
-        } else {
-          opened.error().code == ErrorCode::kNotFound ? done(std::vector<Summary>()) : done(opened.error());
-        }
-        return false;
-      });
+  using Listed = Result<std::vector<Summary>>;
+  const Listed if_empty = book_.has_backups_in(named->name, named->place) ? Listed(vanished_store(named->name))
+                                                                          : Listed(std::vector<Summary>());
+  threads().submit(JobPriority::kHigh,
+                   [this, named = *named, settings = node_.settings, go_on, if_empty, done = std::move(done)] {
+                     const Result<Store> opened = Store::open(named, settings, "", node_.clock, go_on);
+                     if (opened) {
+                       done(list_backups(*opened));
+                     } else {
+                       opened.error().code == ErrorCode::kNotFound ? done(if_empty) : done(opened.error());
+                     }
+                     return false;
+                   });
 }
 
 void Backups::save(bool waits, ReplyDone done) {
@@ -221,7 +221,7 @@ void Backups::go_on() {
   }
   Errand& errand = *errand_;
   const Instant now = node_.clock.now();
-  if (!is_at(book_.job, errand.job, errand.share) || !(errand.job.is_shared() || node_.leads()))
+  if (!book_.waits_for(errand.job, errand.share) || !(errand.job.is_shared() || node_.leads()))
     errand.called_off = true;
   if (!errand.called_off && node_.shared.currency() == SharedValues::Currency::kCurrent)
     errand.lease_end = now + kErrandLease;
@@ -235,7 +235,9 @@ void Backups::go_on() {
   } else if (!errand.called_off && now >= told_at_ + kTellEvery) {
     told_at_ = now;
     write(errand.job, errand.share,
-          [share = errand.share, moved = errand.moved.load(), bytes = errand.bytes.load()](BackupBook& book) {
+          [share = errand.share, moved = errand.moved.load(), bytes = errand.bytes.load(),
+           news = errand.news.edit()](BackupBook& book) {
+            news(book);
             if (book.job) book.job->tell(share, moved, bytes);
           });
   }
@@ -243,8 +245,10 @@ void Backups::go_on() {
 
 void Backups::start(size_t share) {
   if (!book_.job) return;
+  const auto store = find_store(node_.settings, book_.job->order.store);
   errand_ = std::make_unique<Errand>(node_, *book_.job, share, node_.settings, node_.admin.identity().cluster,
-                                     node_.admin.data_dir());
+                                     node_.admin.data_dir(), node_.admin.level(),
+                                     store && book_.has_backups_in(store->name, store->place));
   told_at_ = node_.clock.now();
   errand_->lease_end = told_at_ + kErrandLease;
   if (book_.job->stage == BackupJob::Stage::kCopy) errand_->bytes = book_.job->shares.at(share).bytes;
@@ -260,7 +264,7 @@ void Backups::start(size_t share) {
 void Backups::write(const BackupJob& at, std::optional<size_t> share, BookEdit edit, std::function<void()> written) {
   writing_ = true;
   const auto checked = [at, share, edit = std::move(edit)](BackupBook& book) {
-    if (is_at(book.job, at, share)) edit(book);
+    if (book.waits_for(at, share)) edit(book);
     return Result<void>();
   };
   change(checked, [this, written = std::move(written)](const Result<void>& done) {

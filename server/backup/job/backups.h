@@ -2,8 +2,8 @@
 // (docs/internals/decisions/backups.md).
 #pragma once
 
+#include "server/backup/catalog.h"
 #include "server/backup/job/errand.h"
-#include "server/backup/manifest.h"
 #include "server/backup/uploader.h"
 #include "server/call/peers.h"
 

@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <future>
+#include <mutex>
 
 #include "base/clock.h"
 #include "base/executor.h"
@@ -13,6 +14,7 @@ namespace cairn::server {
 class CommandRouter;
 class Cuts;
 class NodeAdmin;
+class OwnSession;
 class SharedRows;
 }  // namespace cairn::server
 
@@ -28,9 +30,27 @@ struct NodeParts {
   const Clock& clock;
   const config::BackupSettings& settings;
   std::function<bool()> leads;  // group 0
+
+  BackupBook book() const;  // as this node has it; backups.cc
 };
 
 using BookEdit = std::function<void(BackupBook&)>;  // The job is still at the step.
+
+// What the worker of a restore has to tell the book. Thread safety: any thread.
+class RestoreNews {
+ public:
+  void add_range(RangeId range, Census census);
+  void set_trouble(std::string trouble);  // empty: it is over
+  BookEdit edit() const;                  // may be applied more than once
+
+ private:
+  mutable std::mutex mutex_;
+  std::map<RangeId, Census> ranges_;
+  std::optional<std::string> trouble_;  // none: there has never been any
+};
+
+// The error for a store that had backups of this cluster, and whose place is empty now.
+Error vanished_store(const std::string& name);
 
 struct Errand {
   const NodeParts& node;
@@ -38,11 +58,14 @@ struct Errand {
   const size_t share;  // in a stage that has shares
   const config::BackupSettings settings;
   const std::string cluster, data_dir;
+  const uint32_t level;          // of the cluster
+  const bool store_has_backups;  // as the book knows
 
   std::atomic<bool> called_off = false;
   std::atomic<Instant> lease_end = 0;  // Until then no other node has taken its place.
   std::atomic<uint64_t> moved = 0, bytes = 0;
-  std::shared_ptr<void> session = {};  // of OwnClient: it must end on the loop, as the errand does
+  RestoreNews news = {};
+  std::shared_ptr<OwnSession> session = {};  // of OwnClient: it must end on the loop, as the errand does
 
   // It waits while there is no lease.
   Result<void> go_on() const {
@@ -51,10 +74,7 @@ struct Errand {
     return called_off ? Error{ErrorCode::kInUse, "it was called off"} : Result<void>();
   }
 
-  Result<Store> open_store(bool writes) const {
-    CAIRN_TRY(const config::NamedStore named, find_store(settings, job.order.store));
-    return Store::open(named, settings, writes ? cluster : "", node.clock, [this] { return go_on(); });
-  }
+  Result<Store> open_store(bool writes) const;
 
   // Runs `ask` on the loop, and waits until that has answered. The wait may end earlier, so `ask` owns what it uses.
   template <class T>
@@ -86,7 +106,9 @@ inline BookEdit end_of_job(const Errand& errand, Result<std::string> outcome) {
   };
 }
 inline BookEdit end_of_share(const Errand& errand) {
-  return [share = errand.share, moved = errand.moved.load(), bytes = errand.bytes.load()](BackupBook& book) {
+  return [share = errand.share, moved = errand.moved.load(), bytes = errand.bytes.load(),
+          news = errand.news.edit()](BackupBook& book) {
+    news(book);
     if (book.job) book.job->finish_share(share, moved, bytes);
   };
 }

@@ -1,15 +1,16 @@
 #include "server/backup/job/own_client.h"
 
-#include "server/cluster/clients/command_router.h"
-#include "server/commands/acl/user.h"
+#include "server/cluster/clients/own_session.h"
+#include "server/commands/import.h"
 #include "server/resp/reply_parser.h"
-#include "server/session/session.h"
 
 namespace cairn::server::backup {
 namespace {
 constexpr size_t kOwnBatchBytes = size_t{512} << 10;
-constexpr Duration kOwnPatience = 60 * kSecond;
-constexpr uint64_t kRepeatPauseMs = 100;
+// So long the ranges may refuse every request. A try counts with at most kTryCounted, for the node may have stood
+// still.
+constexpr Duration kOwnPatience = 600 * kSecond, kTryCounted = 10 * kSecond;
+constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
 
 // Takes the replies of one request. Returns the first error, or else the last reply.
 std::string_view take_replies(std::string_view& replies, size_t count) {
@@ -22,56 +23,8 @@ std::string_view take_replies(std::string_view& replies, size_t count) {
 }
 }  // namespace
 
-// On the loop. The errand owns it, and tasks do not: they may outlive the node.
-struct OwnClient::Line : std::enable_shared_from_this<Line> {
-  explicit Line(const NodeParts& parts) : node(parts) {}
-  Line(const Line&) = delete;
-  Line& operator=(const Line&) = delete;
-  ~Line() {
-    if (!session) return;
-    session->on_close();
-    node.router.remove_session(session->id());
-  }
-
-  void run(const std::string& input) {
-    if (!session) {
-      session = std::make_unique<Session>(
-          node.router.new_session_id(), node.router,
-          SessionOptions{.limits = {}, .peer_address = "restore:0", .local_address = "restore:0"});
-      ClientState client = session->client();
-      client.login = {};
-      client.login.user = std::make_shared<const acl::User>(acl::User::initial_default());
-      client.authenticated = client.of_node = true;
-      session->take_over(std::move(client), {});
-      node.router.add_session(*session);
-    }
-    session->on_input(input);
-    look();
-  }
-
-  void look() {
-    if (session->yields()) session->go_on();
-    output += session->output().take();
-    session->on_output_sent();
-    if (session->wants_close()) return answer(Error{ErrorCode::kUnavailable, "the session of the restore was closed"});
-    if (session->idle() && session->input_bytes() == 0) return answer(std::exchange(output, {}));
-    node.loop.run_after(session->yields() ? 0 : kMillisecond, [weak = weak_from_this()] {
-      if (const auto self = weak.lock()) self->look();
-    });
-  }
-
-  void answer(Result<std::string> replies) { std::exchange(promise, {}).set_value(std::move(replies)); }
-
-  const NodeParts& node;
-  std::unique_ptr<Session> session;
-  std::string output;
-  std::promise<Result<std::string>> promise;  // The other thread takes its future before each run().
-};
-
-OwnClient::OwnClient(Errand& errand) : errand_(errand) {
-  auto line = std::make_shared<Line>(errand.node);
-  line_ = line.get();
-  errand.session = std::move(line);
+OwnClient::OwnClient(Errand& errand) : errand_(errand), job_(std::make_shared<BackupJob>(errand.job)) {
+  errand.session = std::make_shared<OwnSession>(errand.node.router, errand.node.loop);
 }
 
 Result<void> OwnClient::send(uint64_t database, transfer::Request request) {
@@ -98,16 +51,29 @@ Result<void> OwnClient::wait() {
 void OwnClient::start(Batch batch) {
   running_ = std::move(batch);
   if (running_.requests.empty()) return;
-  std::string input;
-  for (const auto& [request, repeated] : running_.requests) input += request.bytes;
-  replies_ = line_->promise.get_future();
-  errand_.node.loop.post([weak = line_->weak_from_this(), input = std::move(input)] {
-    if (const auto line = weak.lock()) line->run(input);
+  OwnSession::Batch input{.commands = {}, .writes = writes_};
+  for (const auto& [request, repeated] : running_.requests) input.commands += request.bytes;
+  const auto promise = std::make_shared<std::promise<Result<std::string>>>();
+  replies_ = promise->get_future();
+  errand_.node.loop.post([&node = errand_.node, weak = std::weak_ptr(errand_.session), job = job_,
+                          share = errand_.share, input = std::move(input), promise]() mutable {
+    const auto session = weak.lock();
+    if (!session) return;
+    // One state of the book gives both the right to write and the fence. If that state is old, so is the fence.
+    const BackupBook book = node.book();
+    if (!book.job || !book.waits_for(*job, share))
+      return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
+    if (const RestoreFence fence = book.job->fence(); !fence.databases.empty())
+      input.import = import_number(fence.import);
+    session->run(input, [promise](Result<std::string> replies) { promise->set_value(std::move(replies)); });
   });
 }
 
 Result<void> OwnClient::finish() {
-  for (Instant deadline = errand_.node.clock.now() + kOwnPatience; !running_.requests.empty();) {
+  Duration waited = 0;
+  for (uint64_t pause_ms = kFirstRepeatPauseMs; !running_.requests.empty();
+       pause_ms = std::min(2 * pause_ms, kRepeatPauseMsMax)) {
+    const Instant began = errand_.node.clock.now();
     CAIRN_TRY_VOID(errand_.await(replies_));
     CAIRN_TRY(const std::string all, replies_.get());
     std::string_view replies = all, trouble;
@@ -118,12 +84,13 @@ Result<void> OwnClient::finish() {
         again.requests.emplace_back(std::move(request), repeated || reply.starts_with("-INDETERMINATE"));
         trouble = reply;
       } else {
-        deadline = errand_.node.clock.now() + kOwnPatience;
+        waited = 0;
         if (request.done) CAIRN_TRY_VOID(request.done(reply, repeated));
       }
     }
-    if (errand_.node.clock.now() > deadline) return transfer::leaves_of(trouble).error();
-    CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : kRepeatPauseMs, [this] { return errand_.go_on(); }));
+    if (waited > kOwnPatience) return transfer::leaves_of(trouble).error();
+    CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : pause_ms, [this] { return errand_.go_on(); }));
+    waited += std::min(errand_.node.clock.now() - began, kTryCounted);
     start(std::move(again));
   }
   return {};

@@ -1,12 +1,15 @@
-// The steps of a restore: check, make keyspaces, write keys, and then indexes, libraries and users.
+// The steps of a restore: check, make keyspaces, write keys, prove them, and then libraries, users and indexes.
 #include <fmt/format.h>
 
 #include "server/backup/cipher.h"
 #include "server/backup/job/own_client.h"
+#include "server/backup/job/restore_proof.h"
+#include "server/backup/job/store_outages.h"
 #include "server/backup/reading.h"
 #include "server/backup/restore_sink.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/router/shared_rows.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
@@ -27,10 +30,19 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
 
 std::string_view line_in(std::string_view reply) { return reply.substr(1, reply.find('\r') - 1); }
 
+// Keeps a leader that has stood still from changing group 0 after the end of its job. Requires: the directory is
+// current.
+bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.book().waits_for(job, std::nullopt); }
+constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
+
 class Restoration {
  public:
   Restoration(Errand& errand, const Store& store, const Manifest& manifest)
-      : errand_(errand), store_(store), manifest_(manifest), reader_(store, manifest, scratch_dir(errand.data_dir)) {}
+      : errand_(errand),
+        store_(store),
+        manifest_(manifest),
+        reader_(manifest, scratch_dir(errand.data_dir), std::bind_front(&Restoration::get_chunk, this), store.go_on()) {
+  }
 
   Result<BookEdit> step() {
     CAIRN_TRY(saved_, reader_.directory());
@@ -41,6 +53,7 @@ class Restoration {
       case BackupJob::Stage::kMeasure: return check_room();
       case BackupJob::Stage::kAdmit: return make_keyspaces();
       case BackupJob::Stage::kCopy: return write_keys();
+      case BackupJob::Stage::kProve: return prove();
       case BackupJob::Stage::kFinish: break;
     }
     return finish();
@@ -49,6 +62,20 @@ class Restoration {
  private:
   bool is_whole_backup() const { return order_.keyspace.empty(); }
   const std::string& name_of(KeyspaceId saved) const { return names_.at(saved); }
+  // All workers and the proof leave out the same keys: those that were due when the job began.
+  uint64_t now_ms() const { return std::max(errand_.job.began_ms, manifest_.cut.wall_ms); }
+
+  Result<std::string> get_chunk(const std::string& name) {
+    return outlast_outage(errand_, [&]() -> Result<std::string> {
+      Result<std::string> chunk = store_.get_chunk(name);
+      if (chunk || chunk.error().code != ErrorCode::kNotFound || !store_.get("backups/" + manifest_.id)) return chunk;
+      // The store answers for other objects, but it may have come back only just now.
+      chunk = store_.get_chunk(name);
+      if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
+      store_.note_damage(name);
+      return Error{ErrorCode::kCorruption, fmt::format("chunks/{} is missing", name)};
+    });
+  }
 
   Result<void> choose() {
     for (const auto& [id, record] : saved_.keyspaces()) {
@@ -141,6 +168,8 @@ class Restoration {
 
   Result<void> check_existing(KeyspaceId saved, KeyspaceId live) {
     if (live == kCursorKeyspace) return objection("SCAN needs the keyspace {}", name_of(saved));
+    if (live_.import_of(live) != 0)
+      return objection("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
     // Applications select it by its number. A `default` with databases has the low ones.
     const uint32_t number = saved_.keyspace(saved).number;
     if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {
@@ -170,8 +199,9 @@ class Restoration {
   }
 
   Result<BookEdit> check() {
-    if (errand_.job.attempt > 1) return Error{ErrorCode::kUnavailable, errand_.job.trouble};
-    CAIRN_TRY_VOID(check_all());
+    if (errand_.job.attempt > BackupJob::kRestoreAttemptsMax)
+      return Error{ErrorCode::kUnavailable, errand_.job.trouble};
+    if (!errand_.job.restored.admitted) CAIRN_TRY_VOID(check_all());
     CAIRN_TRY(const auto peers, errand_.on_loop<std::vector<PeerView>>(
                                     [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
     std::vector<NodeId> nodes;
@@ -204,6 +234,7 @@ class Restoration {
     const uint64_t nodes = live_.nodes().size();
     uint64_t needed = 0, largest = 0;
     for (const CutPart& part : chosen_parts()) {
+      if (errand_.job.has_restored(part.range.id)) continue;
       const KeyspaceId id = part.range.keyspace_id;
       const auto live = live_.keyspace_named(name_of(id));
       const uint64_t own = live ? live_.replication_factor(*live) : saved_.keyspace(id).replication_factor;
@@ -223,8 +254,11 @@ class Restoration {
   using Ask = std::function<void(const NodeParts&, std::function<void(std::string)>)>;
   Result<void> bring_about(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
     for (uint64_t tries = 0; !shows(); ++tries) {
-      CAIRN_TRY(const std::string reply,
-                errand_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
+      const auto ask_in_time = [ask, job = errand_.job](const NodeParts& node, auto done) {
+        const bool may_ask = node.shared.currency() == SharedValues::Currency::kCurrent && is_waited_for(node, job);
+        may_ask ? ask(node, done) : done(fmt::format("-{}\r\n", kJobInDoubt));
+      };
+      CAIRN_TRY(const std::string reply, errand_.on_loop<std::string>(ask_in_time));
       CAIRN_TRY_VOID(look());
       if (shows()) break;
       if ((reply.starts_with('-') && !transfer::is_passing(reply)) || tries == kGrantTries)
@@ -276,61 +310,110 @@ class Restoration {
     }
     if (is_whole_backup()) CAIRN_TRY_VOID(choose_for_default());
     if (order_.as.empty()) CAIRN_TRY_VOID(make_rules());
-    return next_stage(BackupJob::Stage::kCopy);
+    std::vector<uint64_t> fenced;
+    for (const auto& [id, name] : names_) {
+      CAIRN_TRY(const auto databases, databases_of(id));
+      for (const auto& [saved, live] : databases) fenced.push_back(live);
+    }
+    if (errand_.level < kSafetyLevel) fenced.clear();
+    return BookEdit([fenced](BackupBook& book) {
+      if (book.job) book.job->admit_restore(fenced);
+    });
   }
 
   Result<BookEdit> write_keys() {
     std::vector<CutPart> parts = chosen_parts();
-    std::erase_if(parts, [&](const CutPart& part) { return !is_mine(part); });
+    std::erase_if(parts,
+                  [&](const CutPart& part) { return !is_mine(part) || errand_.job.has_restored(part.range.id); });
     errand_.bytes = 0;
     for (const CutPart& part : parts) errand_.bytes += manifest_.bytes_of(part.range.id);
     for (const CutPart& part : parts) {
-      CAIRN_TRY(const KeyspaceId id, live_id(part.range.keyspace_id));
-      CAIRN_TRY(const auto databases, databases_of(part.range.keyspace_id));
-      CAIRN_TRY(const std::string run, random_bytes(12));
-      RestoreSink sink(client_, databases, consensus::is_convergent(id), errand_.node.clock, "restore-" + hex_of(run));
-      const uint64_t now_ms = std::max(errand_.node.clock.wall_ms(), manifest_.cut.wall_ms);
-      CAIRN_TRY_VOID(sink.write([&]() -> Result<void> {
-        CAIRN_TRY_VOID(reader_.read(part, now_ms, saved_, sink));
-        return {};
-      }));
+      CAIRN_TRY(Census written, write_range(part));
+      errand_.news.add_range(part.range.id, std::move(written));
       errand_.moved += manifest_.bytes_of(part.range.id);
     }
     return end_of_share(errand_);
   }
 
-  Result<void> make_indexes(KeyspaceId saved) {
+  // Returns the census of what it has written, by the databases of the cluster.
+  Result<Census> write_range(const CutPart& part) {
+    CAIRN_TRY(const KeyspaceId id, live_id(part.range.keyspace_id));
+    CAIRN_TRY(const auto databases, databases_of(part.range.keyspace_id));
+    CAIRN_TRY(const std::string run, random_bytes(12));
+    const bool convergent = consensus::is_convergent(id);
+    // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is.
+    client_.set_consistency(convergent ? Consistency::kDefault : Consistency::kQuorum);
+    RestoreSink sink(client_, databases, convergent, errand_.level, errand_.node.clock, "restore-" + hex_of(run));
+    Census census;
+    CAIRN_TRY_VOID(sink.write([&]() -> Result<void> {
+      CAIRN_TRY(census, reader_.read(part, now_ms(), saved_, sink));
+      return {};
+    }));
+    return census.renumbered(databases);
+  }
+
+  Result<BookEdit> prove() {
+    CAIRN_TRY_VOID(prove_restore(errand_, now_ms()));
+    return BookEdit([](BackupBook& book) {
+      if (book.job) book.job->end_proof();
+    });
+  }
+
+  Result<void> make_index(KeyspaceId saved, const search::Definition& definition) {
     CAIRN_TRY(const KeyspaceId id, live_id(saved));
-    for (const IndexRecord::Index& index : saved_.indexes(saved).record.indexes) {
-      const std::string& name = index.definition.name;
-      if (!index.failure.empty()) continue;
-      const auto found = [&] { return live_.indexes(id).record.find(name); };
-      CAIRN_TRY_VOID(bring_about(
-          "the index " + sharding::quoted(name), [&] { return found() != nullptr; },
-          asking({.kind = Request::Kind::kCreateIndex, .slot = id.value, .text = index.definition.encode()})));
-      while (found() != nullptr && found()->percent < IndexRecord::kBuilt && found()->failure.empty()) {
-        CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
-        CAIRN_TRY_VOID(look());
-      }
-      if (found() != nullptr && !found()->failure.empty())
-        return objection("the index {} has failed, because {}", sharding::quoted(name), found()->failure);
+    const std::string what = "the index " + sharding::quoted(definition.name);
+    const auto found = [&] { return live_.indexes(id).record.find(definition.name); };
+    CAIRN_TRY_VOID(bring_about(
+        what, [&] { return found() != nullptr; },
+        asking({.kind = Request::Kind::kCreateIndex, .slot = id.value, .text = definition.encode()})));
+    while (found() != nullptr && found()->percent < IndexRecord::kBuilt && found()->failure.empty()) {
+      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+      CAIRN_TRY_VOID(look());
     }
-    return {};
+    if (found() == nullptr || found()->failure.empty()) return {};
+    return objection("{} has failed, because {}", what, found()->failure);
   }
 
   const std::string& saved_row(SharedValues::Name name) const { return saved_.shared(static_cast<char>(name)).bytes; }
 
-  Result<void> load_code() {
-    const auto run = [&](std::initializer_list<std::string_view> words) -> Result<void> {
-      CAIRN_TRY(const std::string reply, client_.call(0, words));
-      CAIRN_TRY_VOID(transfer::leaves_of(reply));
-      return {};
+  // Repeats a change of a row of group 0 after passing errors.
+  Result<void> change_row(std::string_view what, const Ask& ask) {
+    for (uint64_t tries = 0;; ++tries) {
+      CAIRN_TRY(const std::string reply,
+                errand_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
+      if (reply.starts_with('+')) return {};
+      if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, line_in(reply));
+      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+    }
+  }
+  // The change runs when the directory is current, and its row is swapped only if nobody has changed it since.
+  Ask changing(SharedValues::Name name, const SharedValues::Change& change) const {
+    return [name, change, job = errand_.job](const NodeParts& node, auto done) {
+      const auto in_time = [&node, change, job](std::string_view present) {
+        return is_waited_for(node, job) ? change(present) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+      };
+      node.shared.change(name, in_time, [done](std::string_view reply) { done(std::string(reply)); });
     };
-    const Libraries libraries = Libraries::decode(saved_row(SharedValues::Name::kLibraries));
-    for (const auto& [name, library] : libraries.all())
-      CAIRN_TRY_VOID(run({"FUNCTION", "LOAD", "REPLACE", library.text}));
-    const std::string& events = saved_row(SharedValues::Name::kEventClasses);
-    return events.empty() ? Result<void>() : run({"CONFIG", "SET", "notify-keyspace-events", events});
+  }
+
+  Result<void> load_libraries() {
+    const auto add = [saved = saved_row(SharedValues::Name::kLibraries)](std::string_view row) -> Result<std::string> {
+      Libraries libraries = Libraries::decode(row);
+      const Libraries added = Libraries::decode(saved);
+      for (const auto& [name, library] : added.all()) CAIRN_TRY_VOID(libraries.add(library, true));
+      std::string next = libraries.encode();
+      if (next.size() > Libraries::kBytesMax) return objection("ERR with those of the cluster they are too large");
+      return next;
+    };
+    if (saved_row(SharedValues::Name::kLibraries).empty()) return {};
+    return change_row("the functions", changing(SharedValues::Name::kLibraries, add));
+  }
+
+  Result<void> set_event_classes() {
+    const std::string& saved = saved_row(SharedValues::Name::kEventClasses);
+    const auto set = [saved](std::string_view /*row*/) { return Result<std::string>(saved); };
+    return saved.empty() ? Result<void>()
+                         : change_row("notify-keyspace-events", changing(SharedValues::Name::kEventClasses, set));
   }
 
   // No `db=` may come to mean another keyspace.
@@ -357,28 +440,43 @@ class Restoration {
       }
       return Result<void>();
     };
-    for (uint64_t tries = 0;; ++tries) {
-      CAIRN_TRY(const std::string reply, errand_.on_loop<std::string>([edit](const NodeParts& node, auto done) {
-        node.admin.users().store->edit(edit, [done](std::string_view answer) { done(std::string(answer)); });
-      }));
-      if (reply.starts_with('+')) return {};
-      if (!transfer::is_passing(reply) || tries == kGrantTries) return objection("the users: {}", line_in(reply));
-      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
-    }
+    return change_row("the users", [edit, job = errand_.job](const NodeParts& node, auto done) {
+      const auto in_time = [&node, edit, job](acl::UserTable& table) {
+        return is_waited_for(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+      };
+      node.admin.users().store->edit(in_time, [done](std::string_view reply) { done(std::string(reply)); });
+    });
   }
 
+  // What fails here costs nothing else. The indexes come last, because they take longest.
   Result<BookEdit> finish() {
-    std::vector<std::string> names;
-    for (const auto& [id, name] : names_) {
-      CAIRN_TRY_VOID(make_indexes(id));
-      names.push_back(name);
+    std::vector<std::string> names, flaws;
+    std::string remarks;
+    const auto note = [&](const Result<void>& done) {
+      if (!done) flaws.push_back(done.error().message);
+      return done.has_value();
+    };
+    if (const std::string lacks = errand_.job.restored.census.unreadable_text(); !lacks.empty())
+      flaws.push_back("it lacks " + lacks);
+    if (is_whole_backup()) {
+      note(load_libraries());
+      note(set_event_classes());
     }
-    if (is_whole_backup()) CAIRN_TRY_VOID(load_code());
-    if (order_.users && !saved_row(SharedValues::Name::kUsers).empty()) CAIRN_TRY_VOID(make_users());
-    if (const std::string lacks = manifest_.census().unreadable_text(); !lacks.empty())
-      return end_of_job(errand_, objection("backup {} is restored, but it lacks {}", manifest_.id, lacks));
-    return end_of_job(errand_, fmt::format("backup {} is restored: {}{}", manifest_.id, fmt::join(names, ", "),
-                                           order_.users ? "; and the users" : ""));
+    if (order_.users && (saved_row(SharedValues::Name::kUsers).empty() || note(make_users())))
+      remarks += "; and the users";
+    for (const auto& [id, name] : names_) {
+      names.push_back(name);
+      for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
+        if (index.failure.empty()) {
+          note(make_index(id, index.definition));
+        } else {
+          remarks += fmt::format("; without the index {}, which had failed", sharding::quoted(index.definition.name));
+        }
+      }
+    }
+    const std::string text = fmt::format("backup {} is restored: {}{}", manifest_.id, fmt::join(names, ", "), remarks);
+    if (flaws.empty()) return end_of_job(errand_, text);
+    return end_of_job(errand_, objection("{}. But {}", text, fmt::join(flaws, "; ")));
   }
 
   Errand& errand_;
@@ -394,8 +492,9 @@ class Restoration {
 }  // namespace
 
 Result<BookEdit> restore_step(Errand& errand) {
-  CAIRN_TRY(const Store store, errand.open_store(false));
-  CAIRN_TRY(const Manifest manifest, Manifest::find(store, errand.job.order.backup));
+  CAIRN_TRY(const Store store, outlast_outage(errand, [&] { return errand.open_store(false); }));
+  CAIRN_TRY(const Manifest manifest,
+            outlast_outage(errand, [&] { return Manifest::find(store, errand.job.order.backup); }));
   return Restoration(errand, store, manifest).step();
 }
 

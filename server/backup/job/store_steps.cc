@@ -1,11 +1,14 @@
 // The steps that make, verify and delete backups.
 #include <fmt/format.h>
 
+#include "server/backup/catalog.h"
 #include "server/backup/job/errand.h"
 #include "server/backup/reading.h"
 #include "server/backup/uploader.h"
 #include "server/cluster/cut/cuts.h"
 #include "server/cluster/node_admin.h"
+#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/tablet_image.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -16,9 +19,10 @@ std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", j
 std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
 
 BookEdit with_newest(BookEdit edit, const Store& store, uint64_t good_ms, const Census& census) {
-  return [edit = std::move(edit), name = store.name(), good_ms, lacks = census.unreadable_text()](BackupBook& book) {
+  const BackupBook::StoreNotes notes{census.unreadable_text(), store.place()};
+  return [edit = std::move(edit), name = store.name(), good_ms, notes](BackupBook& book) {
     book.stores[name].good_ms = good_ms;
-    book.notes[name].lacks = lacks;
+    book.notes[name] = notes;
     edit(book);
   };
 }
@@ -52,6 +56,18 @@ Result<Cuts::Image> open_image(const Errand& errand, uint64_t cut, const CutPart
   }
 }
 
+// kUnavailable: this copy of the range cannot be read, so another holder should try.
+Result<SavedCensus> count_keys(const Errand& errand, Uploader& uploader, const sharding::RangeDescriptor& range,
+                               const storage::TabletImage& image, uint64_t now_ms) {
+  std::string descriptor;
+  sharding::encode(descriptor, range);
+  return uploader.census_of(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
+    Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, [&] { return errand.go_on(); });
+    if (!census) return Error{ErrorCode::kUnavailable, census.error().message};
+    return SavedCensus{now_ms, std::move(*census)};
+  });
+}
+
 // Without `sends` it only counts the bytes that the store lacks.
 Result<std::vector<SavedRange>> go_through_share(Errand& errand, const Store& store, const Cut& cut, Uploader& uploader,
                                                  bool sends) {
@@ -68,6 +84,12 @@ Result<std::vector<SavedRange>> go_through_share(Errand& errand, const Store& st
     errand.moved = lacking_bytes;
     return {};
   };
+  // This comes before the listing: a sweep takes its list away only when those chunks are gone. The release of level 13
+  // could not read a chunk under another name.
+  std::set<std::string> condemned;
+  if (errand.level >= kSafetyLevel) {
+    CAIRN_TRY(condemned, store.condemned_chunks());
+  }
   CAIRN_TRY(Listing present, store.sound_chunks());
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
@@ -76,9 +98,9 @@ Result<std::vector<SavedRange>> go_through_share(Errand& errand, const Store& st
     // The census comes first, so that it takes time which the limit on the rate would otherwise spend in waiting.
     std::optional<SavedCensus> counted;
     if (sends && part.range.id != kSystemRange) {
-      CAIRN_TRY(counted, uploader.count(part.range, *image, cut.wall_ms, store.go_on()));
+      CAIRN_TRY(counted, count_keys(errand, uploader, part.range, *image, cut.wall_ms));
     }
-    CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, lacking));
+    CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, condemned, lacking));
     saved.back().counted = std::move(counted);
   }
   errand.bytes = lacking_bytes;
@@ -130,18 +152,19 @@ Result<void> remove_backup(const Store& store, const std::string& id) {
   return store.objects().remove("backups/" + id);
 }
 
-// Returns how many have gone. The newest backup that lacks no key always stays.
+// Returns how many have gone. The newest backup without known damage always stays.
 Result<uint64_t> apply_retention(const Errand& errand, const Store& store, const Manifest& newest) {
   CAIRN_TRY(const BackupSchedule schedule,
             errand.on_loop<BackupSchedule>([name = store.name()](const NodeParts& node, auto done) {
               done(BackupBook::of(node.admin.directory()).stores[name].schedule);
             }));
   CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
+  CAIRN_TRY_VOID(write_catalog(store, all));
   uint64_t kept = 1, gone = 0;
   bool has_whole_one = newest.census().unreadable == 0;
   for (const Summary& one : all) {
-    if (one.id == newest.id || !one.damage.empty()) continue;
-    const bool is_newest_whole_one = one.lacking.unreadable == 0 && !std::exchange(has_whole_one, true);
+    if (one.id == newest.id || !one.manifest_damage.empty()) continue;
+    const bool is_newest_whole_one = one.damage().empty() && !std::exchange(has_whole_one, true);
     const bool stays =
         is_newest_whole_one || schedule.keeps(kept, newest.cut.wall_ms - std::min(newest.cut.wall_ms, one.wall_ms));
     if (!stays) CAIRN_TRY_VOID(remove_backup(store, one.id));

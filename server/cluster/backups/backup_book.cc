@@ -13,6 +13,15 @@ namespace cairn::server {
 namespace {
 constexpr uint8_t kBookFormat = 1;
 constexpr uint64_t kRetryMs = 300'000;
+
+struct FencedBook {
+  RestoreFence fence;
+  BackupBook book;
+};
+template <class Io>
+void fields(Io& io, FencedBook& b) {
+  io(b.fence, b.book);
+}
 }  // namespace
 
 template <class Io>
@@ -32,13 +41,17 @@ void fields(Io& io, BackupJob& j) {
   io(j.serial, j.order, j.began_ms, j.stage, j.attempt, j.cut, j.parts, j.shares, j.bytes, j.moved, j.trouble);
 }
 template <class Io>
+void fields(Io& io, BackupJob::Restored& r) {
+  io(r.admitted, r.fenced, r.epoch, r.ranges, r.census);
+}
+template <class Io>
 void fields(Io& io, BackupBook::Store& s) {
   io(s.schedule.every_ms, s.schedule.keep_last, s.schedule.keep_for_ms, s.scheduled_ms, s.good_ms, s.tried_ms,
      s.failure);
 }
 template <class Io>
 void fields(Io& io, BackupBook::StoreNotes& n) {
-  io(n.lacks);
+  io(n.lacks, n.place);
 }
 template <class Io>
 void fields(Io& io, BackupBook::Ended& e) {
@@ -48,6 +61,7 @@ template <class Io>
 void fields(Io& io, BackupBook& b) {
   io(b.last_serial, b.stores, b.job, b.ended);
   io.added_later(b.notes);
+  if (b.job) io.added_later(b.job->restored);
 }
 
 bool BackupSchedule::keeps(uint64_t newer_ones, uint64_t age_ms) const {
@@ -113,10 +127,24 @@ uint64_t BackupBook::good_ms() const {
   return newest;
 }
 
-std::string BackupBook::encode() const { return encode_fields(kBookFormat, *this); }
+bool BackupBook::has_backups_in(const std::string& store, const std::string& place) const {
+  if (!stores.contains(store) || stores.at(store).good_ms == 0) return false;
+  return !notes.contains(store) || notes.at(store).place == place;
+}
+
+bool BackupBook::waits_for(const BackupJob& then, std::optional<size_t> share) const {
+  if (!job || job->serial != then.serial || job->attempt != then.attempt || job->stage != then.stage) return false;
+  return !job->is_shared() || !share || (!job->shares.at(*share).done && !job->shares.at(*share).ranges.empty());
+}
+
+std::string BackupBook::encode() const {
+  if (!job || job->restored.fenced.empty()) return cairn::encode_fields(kBookFormat, *this);
+  return cairn::encode_fields(RestoreFence::kRowFormat, FencedBook{job->fence(), *this});
+}
 
 BackupBook BackupBook::decode(std::string_view row) {
-  return decode_fields<BackupBook>(kBookFormat, row).value_or(BackupBook());
+  if (auto fenced = cairn::decode_fields<FencedBook>(RestoreFence::kRowFormat, row)) return std::move(fenced->book);
+  return cairn::decode_fields<BackupBook>(kBookFormat, row).value_or(BackupBook());
 }
 
 BackupBook BackupBook::of(const Directory& directory) {

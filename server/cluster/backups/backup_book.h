@@ -31,6 +31,7 @@ struct BackupBook {
   // What else is known of a store. A node of level 13 drops this when it changes the row.
   struct StoreNotes {
     std::string lacks;  // Census::unreadable_text() of its newest backup
+    std::string place;  // where that backup was written
   };
   struct Ended {
     uint64_t serial = 0;
@@ -54,6 +55,9 @@ struct BackupBook {
   const std::string* due(uint64_t now_ms) const;  // the store that has waited longest; null: none
   const Ended* find_ended(uint64_t serial) const;
   uint64_t good_ms() const;  // of any store
+  bool has_backups_in(const std::string& store, const std::string& place) const;
+  // Whether the job still waits for the step that began when it was `then`. `share`: that of the worker, if any.
+  bool waits_for(const BackupJob& then, std::optional<size_t> share) const;
 
   std::string encode() const;
   static BackupBook decode(std::string_view row);  // An empty row is a new book.

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "base/checksum.h"
+#include "server/commands/import.h"
 
 namespace cairn::server {
 
@@ -32,6 +33,29 @@ std::pair<uint64_t, uint64_t> BackupJob::progress() const {
   return sum;
 }
 
+RestoreFence BackupJob::fence() const {
+  return {fmt::format("{}{}@{}", kRestoreIdPrefix, serial, restored.epoch), restored.fenced};
+}
+
+bool BackupJob::has_restored(RangeId range) const { return std::ranges::count(restored.ranges, range) != 0; }
+
+void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
+  // A restore that has begun without a fence stays so: its earlier workers would not respect one.
+  if (!std::exchange(restored.admitted, true)) restored.fenced = std::move(fenced_databases);
+  stage = Stage::kCopy;
+}
+
+void BackupJob::note_restored(RangeId range, const Census& census) {
+  if (has_restored(range)) return;
+  restored.ranges.push_back(range);
+  restored.census.add(census);
+}
+
+void BackupJob::end_proof() {
+  restored.fenced.clear();
+  stage = Stage::kFinish;
+}
+
 void BackupJob::open(uint64_t of_cut, std::vector<Part> all) {
   cut = of_cut;
   parts = std::move(all);
@@ -40,7 +64,12 @@ void BackupJob::open(uint64_t of_cut, std::vector<Part> all) {
 }
 
 void BackupJob::begin_again(std::string why) {
-  *this = {.serial = serial, .order = order, .began_ms = began_ms, .attempt = attempt + 1, .trouble = std::move(why)};
+  *this = {.serial = serial,
+           .order = order,
+           .began_ms = began_ms,
+           .attempt = attempt + 1,
+           .trouble = std::move(why),
+           .restored = restored};
 }
 
 void BackupJob::tell(size_t share, uint64_t has_moved, uint64_t of_bytes) {
@@ -60,11 +89,13 @@ void BackupJob::advance() {
   if (stage == Stage::kMeasure) {
     for (Share& one : shares) one.done = false;
   }
-  stage = stage == Stage::kMeasure ? Stage::kAdmit : Stage::kFinish;
+  stage = stage == Stage::kMeasure ? Stage::kAdmit : restored.fenced.empty() ? Stage::kFinish : Stage::kProve;
+  if (stage == Stage::kProve) ++restored.epoch;  // No write that is still on its way may follow the proof.
 }
 
 void BackupJob::drop(NodeId node, std::string why) {
   trouble = std::move(why);
+  ++restored.epoch;
   for (Part& part : parts) std::erase(part.able, node);
   for (Share& share : shares) {
     if (share.node == node && !(share.done && stage == Stage::kCopy)) share.ranges.clear();

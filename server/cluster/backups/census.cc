@@ -7,7 +7,6 @@
 
 #include "base/checksum.h"
 #include "base/fields.h"
-#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
 namespace {
@@ -23,14 +22,13 @@ uint64_t keys_in_database(const Census& census, uint64_t database) {
 }
 }  // namespace
 
-// sharding::quoted() shows too little of a key to find it among others with a long prefix, so it is asked for each
-// byte.
+// It shows more of a key than sharding::quoted() does, so that the key can be found among others with a long prefix.
 std::string key_text(uint64_t database, std::string_view key) {
   constexpr size_t kShownBytesMax = 256;
   std::string shown;
-  for (const char& byte : key.substr(0, kShownBytesMax)) {
-    const std::string quoted = sharding::quoted({&byte, 1});
-    shown += quoted.substr(1, quoted.size() - 2);
+  for (const char byte : key.substr(0, kShownBytesMax)) {
+    const bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
+    shown += is_plain ? std::string(1, byte) : fmt::format("\\x{:02x}", static_cast<uint8_t>(byte));
   }
   return fmt::format("\"{}\"{} in database {}", shown, key.size() > kShownBytesMax ? "..." : "", database);
 }
@@ -84,8 +82,10 @@ std::string Census::unreadable_text() const {
                      unreadable > listed.size() ? ", and others" : "");
 }
 
-std::string Census::encode() const { return encode_fields(kCensusFormat, *this); }
+std::string Census::encode() const { return cairn::encode_fields(kCensusFormat, *this); }
 
-std::optional<Census> Census::decode(std::string_view bytes) { return decode_fields<Census>(kCensusFormat, bytes); }
+std::optional<Census> Census::decode(std::string_view bytes) {
+  return cairn::decode_fields<Census>(kCensusFormat, bytes);
+}
 
 }  // namespace cairn::server

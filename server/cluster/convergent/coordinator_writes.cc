@@ -12,8 +12,13 @@ namespace cairn::server {
 
 KeyContext Coordinator::context_of(Call& call, const ConvergentRange& range) {
   call.ran_at_ms = loop_.wall_ms();
-  return {std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
-          range.chosen && range.chosen->siblings,          loop_.random(),      exchange_.level()};
+  return {std::max(exchange_.purged().last(), call.newer),
+          range.copy->actor(),
+          call.ran_at_ms,
+          range.chosen && range.chosen->siblings,
+          loop_.random(),
+          exchange_.level(),
+          host_.import_of(range.keyspace)};
 }
 
 void Coordinator::evaluate(const CallPointer& call, ConvergentRange& range) {

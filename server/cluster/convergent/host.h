@@ -33,8 +33,9 @@ class ConvergentHost {
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;  // it has had no effect
   // It runs at the origin that the range has now. `done` gets its reply.
   virtual void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
-  virtual void release_replicas() = 0;    // those that Convergent::keeps() no longer
-  virtual void renew(RangeId range) = 0;  // destroys the replica, and makes an empty one
+  virtual void release_replicas() = 0;                  // those that Convergent::keeps() no longer
+  virtual void renew(RangeId range) = 0;                // destroys the replica, and makes an empty one
+  virtual uint64_t import_of(KeyspaceId keyspace) = 0;  // as in RowView
 };
 
 }  // namespace cairn::server

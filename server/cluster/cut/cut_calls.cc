@@ -19,8 +19,10 @@ Result<std::string> read_part(const storage::TabletImage& image, const CutReques
   if (request.kind == CutRequest::Kind::kRows) return read_versioned_rows(*image.rows(), range, request.body);
   auto wish = PageWish::decode(request.body);
   if (!wish) return Error{ErrorCode::kUnsupported, "the request for a page is malformed"};
-  wish->now_ms = std::max(wish->now_ms, image.position().time_ms);
-  CAIRN_TRY(const KeyPage page, read_key_page(*image.rows(), range, *wish));
+  // A census is of a keyspace that follows a restore, where nothing is deleted for being due.
+  if (!wish->counts) wish->now_ms = std::max(wish->now_ms, image.position().time_ms);
+  CAIRN_TRY(KeyPage page, read_key_page(*image.rows(), range, *wish));
+  if (wish->counts) page.bytes = page.census.encode();
   return page.encode();
 }
 }  // namespace

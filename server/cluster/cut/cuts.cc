@@ -2,9 +2,11 @@
 
 #include <fmt/format.h>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/call/outcome.h"
+#include "server/cluster/cut/key_pages.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/cluster/router/range_router.h"
 #include "server/cluster/state/node_state.h"
@@ -230,6 +232,96 @@ class Cuts::Attempt : public std::enable_shared_from_this<Attempt> {
 
 void Cuts::take(std::function<void(Result<Cut>)> done) {
   Attempt::begin_after(0, *this, {std::move(done), loop_.now() + kCutPatience});
+}
+
+// The census of a cut. The holders read their own rows, and only tallies travel; convergent rows are merged here.
+// The callbacks of its open requests own it.
+class Cuts::Count : public std::enable_shared_from_this<Count> {
+ public:
+  Count(Cuts& cuts, Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done)
+      : cuts_(cuts), cut_(std::move(cut)), wishes_(cut_.parts.size(), census_wish(now_ms)), done_(std::move(done)) {}
+
+  void begin() {
+    constexpr size_t kPartsAtOnce = 4;
+    while (begun_ < std::min(kPartsAtOnce, cut_.parts.size())) read(begun_++);
+  }
+
+ private:
+  void read(size_t part) {
+    if (cuts_.loop_.now() >= keep_at_) {
+      keep_at_ = cuts_.loop_.now() + kCutLease / 6;
+      cuts_.keep(cut_.id);
+    }
+    cut_.parts[part].convergent() ? read_copies(part) : read_page(part);
+  }
+
+  CutRequest request(size_t part, CutRequest::Kind kind, std::string body) const {
+    return {kind, {cut_.id, 0, {cut_.parts[part]}}, std::move(body)};
+  }
+
+  // Another holder goes on where one has failed.
+  void read_page(size_t part) {
+    const auto answered = [self = shared_from_this(), part](const Result<std::string>& answer) {
+      const auto page = answer ? KeyPage::decode(*answer) : std::nullopt;
+      if (const auto census = page ? Census::decode(page->bytes) : std::nullopt)
+        return self->add(part, *census, page->place);
+      std::vector<NodeId>& holders = self->cut_.parts[part].holders;
+      if (holders.size() == 1) return self->fail(part, answer ? "a page is malformed" : answer.error().message);
+      holders.erase(holders.begin());
+      self->read(part);
+    };
+    cuts_.calls().ask(cut_.parts[part].holders.front(), request(part, CutRequest::Kind::kPage, wishes_[part].encode()),
+                      answered);
+  }
+
+  void read_copies(size_t part) {
+    const auto copies = std::make_shared<std::vector<std::string>>();
+    const auto answered = [self = shared_from_this(), part, copies](Result<std::string> rows) {
+      if (!rows) return self->fail(part, rows.error().message);
+      copies->push_back(std::move(*rows));
+      if (copies->size() == self->cut_.parts[part].holders.size()) self->merge(part, std::move(*copies));
+    };
+    for (const NodeId holder : cut_.parts[part].holders)
+      cuts_.calls().ask(holder, request(part, CutRequest::Kind::kRows, wishes_[part].place), answered);
+  }
+
+  void merge(size_t part, std::vector<std::string> copies) {
+    const auto page = std::make_shared<Result<KeyPage>>();
+    cuts_.loop_.run_long_command([page, copies = std::move(copies), range = cut_.parts[part].range,
+                                  wish = wishes_[part]] { *page = merge_key_page(copies, range, wish); },
+                                 [self = shared_from_this(), part, page] {
+                                   *page ? self->add(part, (*page)->census, (*page)->place)
+                                         : self->fail(part, page->error().message);
+                                 });
+  }
+
+  void add(size_t part, const Census& census, const std::string& next_place) {
+    if (!done_) return;
+    census_.add(census);
+    wishes_[part].place = next_place;
+    if (!next_place.empty()) return read(part);
+    if (++ended_ == cut_.parts.size()) return std::exchange(done_, {})(std::move(census_));
+    if (begun_ < cut_.parts.size()) read(begun_++);
+  }
+
+  void fail(size_t part, std::string_view why) {
+    if (!done_) return;
+    std::exchange(done_, {})(Error{ErrorCode::kUnavailable,
+                                   fmt::format("range {} cannot be read: {}", cut_.parts[part].range.id.value, why)});
+  }
+
+  Cuts& cuts_;
+  Cut cut_;
+  std::vector<PageWish> wishes_;              // for the next page of each part
+  std::function<void(Result<Census>)> done_;  // null: it has been called
+  size_t begun_ = 0, ended_ = 0;              // numbers of parts
+  Instant keep_at_ = 0;
+  Census census_;
+};
+
+void Cuts::count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done) {
+  CAIRN_ASSERT(!cut.parts.empty());
+  std::make_shared<Count>(*this, std::move(cut), now_ms, std::move(done))->begin();
 }
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
 // Takes cuts, and keeps what the replicas of this node had at their marks (docs/internals/decisions/cut.md).
 #pragma once
 
+#include "server/cluster/backups/census.h"
 #include "server/cluster/cut/cut_calls.h"
 
 namespace cairn::server {
@@ -31,10 +32,14 @@ class Cuts : ShardPart {
     return holdings_.directory(cut.id, cut.parts.front().mark);
   }
 
+  // Has the holders count the keys of `cut.parts` that are not due at `now_ms`. Requires: kSafetyLevel, and a part.
+  void count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done);
+
   CutCalls& calls() { return calls_; }
 
  private:
   class Attempt;
+  class Count;
 
   const Ranges& ranges_;
   RangeRouter& router_;

@@ -133,7 +133,8 @@ class KeyspaceGrant {
   Result<DirectoryChange> remove() {
     CAIRN_TRY(const KeyspaceId id, existing());
     if (id == kCursorKeyspace) return objection("SCAN needs the keyspace {}", kCursorsName);
-    if (directory_.import_of(id) != 0) return objection("it follows an import; `cairnd import --abort` ends that");
+    if (directory_.import_of(id) != 0)
+      return objection("it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
     for (const auto& [other, record] : directory_.keyspaces()) {
       const auto inner = std::ranges::find(record.rules, id, &PrefixRule::from);
       if (inner != record.rules.end()) {

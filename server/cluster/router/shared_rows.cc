@@ -35,7 +35,7 @@ const Libraries& SharedRows::libraries() {
 void SharedRows::follow_directory() {
   messaging_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
   KeyspaceChoices choices;
-  choices.imports = decode_imports(value(Name::kImports));
+  choices.imports = node_.directory.imports();
   std::erase_if(choices.imports, [this](const auto& one) { return node_.directory.deleted(one.first); });
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (record.number != 0) choices.by_number[record.number] = id;

@@ -4,6 +4,7 @@
 #include <map>
 #include <vector>
 
+#include "server/cluster/router/import_watch.h"
 #include "server/cluster/router/messaging.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/scripting/libraries.h"
@@ -27,6 +28,7 @@ class SharedRows final : ShardPart, public SharedValues {
   void fill_vacancy(uint32_t number, ReplyDone done) override;
 
   bool has_lease() const { return loop_.now() < lease_end_; }
+  ImportWatch& import_watch() { return import_watch_; }
   void follow_directory();
   std::function<void()> followed = [] {};  // a whole directory
   // `done(true)` when this node has applied the system range up to `index`, perhaps in this call; else after a second.
@@ -48,6 +50,7 @@ class SharedRows final : ShardPart, public SharedValues {
   RangeRouter& range_router_;
   Messaging& messaging_;
   SessionHub& hub_;
+  ImportWatch import_watch_{*this, ranges_, *this};
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   Libraries libraries_;

@@ -1,6 +1,7 @@
 #include "server/cluster/shard/shard.h"
 
 #include <fmt/format.h>
+#include "server/cluster/router/leased_import.h"
 
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -54,6 +55,7 @@ void Shard::tick(Instant now) {
   router_.tick(now);
   transactions_.tick();
   index_watch_.tick();
+  if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
   holdings_.tick(log().has_room());
   exports_.tick();
   convergent_.tick(now);
@@ -94,6 +96,7 @@ void Shard::replica_removed(Replica& replica) {
   driver_.forget(replica);
   all_replicas_.erase(range);
   repairs_.forget(range);
+  shared_rows_.import_watch().forget(range);
   convergent_.forget(range);
   range_router_.replica_removed(range);
 }
@@ -114,6 +117,8 @@ void Shard::pass_on(CommandCall call, RangeId range, ReplyDone done) {
   call.target.reply_to(range_router_.callback(std::move(done)));
   range_router_.redispatch(call, range);
 }
+
+uint64_t Shard::import_of(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
 
 void Shard::renew(RangeId range) {
   if (ranges_.find(range)->applier().changes_tablet()) return;

@@ -87,6 +87,7 @@ class Shard final : public TransportEvents, private RangeEvents, private Converg
   void pass_on(CommandCall call, RangeId range, ReplyDone done) override;
   void release_replicas() override { ranges_.shapes_changed(); }
   void renew(RangeId range) override;
+  uint64_t import_of(KeyspaceId keyspace) override;
 
   // shard_open.cc
   void follow_slot_map();

@@ -98,6 +98,7 @@ void Shard::directory_changed() {
   const auto imports = hub_.keyspaces.imports;
   shared_rows_.follow_directory();
   follow_keyspaces();
+  if (!hub_.keyspaces.imports.empty()) shared_rows_.import_watch().confirm_leaders();
   if (node_.directory_loaded) {
     for (const auto& [id, replica] : ranges_.all()) follow_durability(*replica);
   }
@@ -149,7 +150,7 @@ void Shard::follow_durability(Replica& replica) {
 
 void Shard::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
-  const uint64_t import = node_.directory.import_of(replica.keyspace());
+  const uint64_t import = shared_rows_.import_watch().import_for(replica);
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded);
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import});

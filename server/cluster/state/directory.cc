@@ -5,6 +5,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/cluster/state/restore_fence.h"
 #include "server/cluster/wire/address.h"
 #include "server/commands/import.h"
 #include "sharding/slot.h"
@@ -301,10 +302,20 @@ const sharding::RangeMap& Directory::range_map() const {
   return *range_map_;
 }
 
+Imports Directory::imports() const {
+  Imports all = decode_imports(shared(kImportsRow).bytes);
+  const RestoreFence fence = RestoreFence::of_row(shared(kBackupsRow).bytes);
+  if (fence.databases.empty()) return all;
+  for (const auto& [id, record] : keyspaces_) {
+    if (id != kCursorKeyspace && std::ranges::count(fence.databases, record.number) != 0) all[id] = fence.import;
+  }
+  return all;
+}
+
 uint64_t Directory::import_of(KeyspaceId keyspace) const {
-  const Imports imports = decode_imports(shared(kImportsRow).bytes);
-  const auto found = imports.find(keyspace);
-  return found != imports.end() ? import_number(found->second) : 0;
+  const Imports all = imports();
+  const auto found = all.find(keyspace);
+  return found != all.end() ? import_number(found->second) : 0;
 }
 
 const Directory::Shared& Directory::shared(char key) const {

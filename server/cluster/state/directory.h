@@ -122,7 +122,8 @@ class Directory {
     uint64_t hash = 0;
   };
   const Shared& shared(char key) const;
-  uint64_t import_of(KeyspaceId keyspace) const;  // as in RowView
+  std::map<KeyspaceId, std::string> imports() const;  // the id of the import or restore that each keyspace follows
+  uint64_t import_of(KeyspaceId keyspace) const;      // as in RowView
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;

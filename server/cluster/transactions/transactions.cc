@@ -7,6 +7,7 @@
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/cluster/ranges/ranges.h"
+#include "server/cluster/router/leased_import.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
 #include "server/commands/keys.h"
@@ -268,7 +269,7 @@ GroupEvaluation::Facts Transactions::facts_of(KeyspaceId keyspace) const {
   GroupEvaluation::Facts facts{{},
                                audience_,
                                node_.level(),
-                               {record.retention_ms, node_.directory.import_of(keyspace)},
+                               {record.retention_ms, leased_import(keyspace, hub_)},
                                node_.options.replica,
                                loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;

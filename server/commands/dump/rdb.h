@@ -41,6 +41,7 @@ enum class Type : uint8_t {
   kArray = 28,
   kSeries = 200,  // Cairn's own
 };
+inline constexpr uint8_t kStreamEnd = 201;  // Cairn's own, in front of a payload: see stream_end_payloads()
 inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint16_t kValkeyVersions = 80;  // and above
 inline constexpr uint8_t kLibrary = 245;         // in front of each text of FUNCTION DUMP

@@ -6,7 +6,6 @@
 
 #include "server/commands/dump/packed.h"
 #include "server/commands/dump/rdb.h"
-#include "server/commands/rows/row_format.h"
 
 namespace cairn::server::rdb {
 
@@ -63,7 +62,7 @@ std::string Input::text(const Admit& admit) {
   const uint64_t stored = first == kCompressed ? length() : length_from(first);
   const uint64_t size = first == kCompressed ? length() : stored;
   std::string out;
-  if (size > kStringBytesMax) {
+  if (size > text_bytes_max) {
     ++long_texts_;
     skip(stored);
   } else if (first == kCompressed) {

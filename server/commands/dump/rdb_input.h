@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/commands/rows/row_format.h"
+
 namespace cairn::server::rdb {
 
 using Admit = std::function<bool(size_t bytes)>;  // is asked before so many bytes are taken
@@ -30,9 +32,10 @@ class Input {
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
   uint64_t length() { return length_from(u8()); }
-  // One above kStringBytesMax is passed over, counted, and comes as empty. `admit` is asked for a compressed one.
+  // One above `text_bytes_max` is passed over, counted, and comes as empty. `admit` is asked for a compressed one.
   std::string text(const Admit& admit = {});
   uint64_t long_texts() const { return long_texts_; }
+  size_t text_bytes_max = kStringBytesMax;
 
   uint64_t checksum();  // of all that has been read
   // Keeps what is read from here on, behind `first`. kept() ends that, and is empty if it was more than `bytes_max`.

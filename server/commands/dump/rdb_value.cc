@@ -225,7 +225,12 @@ class ValueReader {
 
   // Its entries give their ids as differences to that of the node, and may leave out the fields that the node names.
   void read_stream_node() {
+    // A node holds at least one whole entry, whose fields and values together may be as large as the largest command.
+    constexpr size_t kNodeBytesMax = size_t{80} << 20;
+    const size_t text_bytes_max = in_.text_bytes_max;
+    if (cutting_.take) in_.text_bytes_max = std::max(text_bytes_max, kNodeBytesMax);
     const std::string key = text(), packed = text();
+    in_.text_bytes_max = text_bytes_max;
     if (lacks_text()) return;
     Decoder key_bytes(key);
     const StreamId base = raw_id(key_bytes);
@@ -332,9 +337,15 @@ Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting
       .read(type);
 }
 
-std::string groups_payload(const std::map<std::string, StreamGroup>& groups) {
-  std::string out(1, static_cast<char>(Type::kStream72));
-  out.append(9, '\0');  // no nodes, the length, three ids, and no entries added
+// Appends a stream without entries, which has the ids and counters of `stream`, and then the footer of the payload.
+static std::string end_payload(std::string out, const Value& stream, const std::map<std::string, StreamGroup>& groups) {
+  put_u8(out, static_cast<uint8_t>(Type::kStream72));
+  out.append(2, '\0');  // the number of nodes, and the length
+  for (const StreamId id : {stream.last_id, kLowestId, stream.highest_deleted}) {
+    put_length(out, id.ms);
+    put_length(out, id.sequence);
+  }
+  put_length(out, stream.added);
   put_length(out, groups.size());
   for (const auto& [name, group] : groups) {
     put_string(out, name);
@@ -359,6 +370,36 @@ std::string groups_payload(const std::map<std::string, StreamGroup>& groups) {
   }
   put_footer(out, 11);
   return out;
+}
+
+std::string groups_payload(const std::map<std::string, StreamGroup>& groups) { return end_payload({}, {}, groups); }
+
+std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max) {
+  constexpr size_t kItemBytes = 64;  // of a group, a consumer or a delivery, besides names
+  std::vector<std::string> payloads;
+  std::map<std::string, StreamGroup> part;
+  size_t bytes = 0;
+  const auto end_part = [&] {
+    payloads.push_back(end_payload({static_cast<char>(kStreamEnd)}, stream, std::exchange(part, {})));
+    bytes = 0;
+  };
+  for (const auto& [name, group] : stream.groups) {
+    // The group in a part that has room for one more item.
+    const auto group_with_room = [&](size_t name_bytes) -> StreamGroup& {
+      if (bytes != 0 && bytes + kItemBytes + name_bytes > bytes_max) end_part();
+      bytes += kItemBytes + name_bytes;
+      return part.try_emplace(name, StreamGroup{group.last_id, group.entries_read, {}, {}}).first->second;
+    };
+    group_with_room(name.size());
+    for (const auto& consumer : group.consumers) group_with_room(consumer.first.size()).consumers.insert(consumer);
+    for (const Delivery& delivery : group.deliveries) {
+      StreamGroup& into = group_with_room(delivery.consumer.size());
+      into.consumers.try_emplace(delivery.consumer, group.consumers.at(delivery.consumer));
+      into.deliveries.push_back(delivery);
+    }
+  }
+  end_part();
+  return payloads;
 }
 
 std::string read_early_library(Input& in) {

@@ -54,6 +54,10 @@ Value read_pieces(Input& in, Type type, uint16_t version, const Cutting& cutting
 // The payload of a stream with these groups, and without entries. XADD can then fill it from the lowest id on.
 std::string groups_payload(const std::map<std::string, StreamGroup>& groups);
 
+// The ids, counters and groups of a stream as payloads of about `bytes_max` each; at least one. RESTORE adds each of
+// them to the stream that has the entries, or makes an empty one. They may come in any order, and more than once.
+std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max);
+
 // Redis 7.0 wrote libraries so before its release. Returns the text in today's form.
 inline constexpr uint8_t kEarlyLibrary = 246;
 std::string read_early_library(Input& in);

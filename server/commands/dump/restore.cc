@@ -51,6 +51,8 @@ std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
   return value;
 }
 
+bool is_stream_end(std::string_view payload) { return payload.starts_with(static_cast<char>(rdb::kStreamEnd)); }
+
 // Without a value the command ends.
 std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
   const bool string = payload.starts_with('\0');  // only the loop writes long ones
@@ -66,9 +68,10 @@ std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
     call.reject("ERR Cairn cannot read payloads of RedisTimeSeries; copy the samples with TS.RANGE and TS.MADD");
     return std::nullopt;
   }
-  auto value = rdb::read_value(checked->body, checked->version, [&](size_t bytes) {
-    return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
-  });
+  auto value =
+      rdb::read_value(checked->body.substr(is_stream_end(payload) ? 1 : 0), checked->version, [&](size_t bytes) {
+        return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
+      });
   if (value) return std::move(*value);
   call.reject("ERR Bad data format: " + value.error());
   return std::nullopt;
@@ -85,26 +88,50 @@ void restore_hash(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   if (expire_ms != 0 && call.take(key.load()) && key.found()) key.set_expiry(expire_ms);
 }
 
+// Consumers and deliveries that the stream has already stay as they are.
+void restore_stream_end(Stream& stream, const rdb::Value& value) {
+  stream.set_last_id(value.last_id);
+  stream.highest_deleted = value.highest_deleted;
+  stream.added = value.added;
+  for (const auto& [name, dumped] : value.groups) {
+    Group group(stream, name);
+    const bool is_new = !group.exists();
+    if (is_new) group.create();
+    group.last_id = dumped.last_id;
+    group.entries_read = dumped.entries_read;
+    for (const auto& [consumer, times] : dumped.consumers) {
+      if (is_new || group.consumer(consumer) == nullptr) group.restore_consumer(consumer, times);
+    }
+    for (const Delivery& delivery : dumped.deliveries) {
+      if (is_new || !group.delivery(delivery.id)) group.add_delivery(delivery);
+    }
+    group.save();
+  }
+}
+
 void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   Stream stream(call, call.argv[1]);
   const std::vector<std::string_view> items(value.items.begin(), value.items.end());
   size_t at = 0;
   for (const auto& [id, count] : value.entries)
     stream.append(id, Argv(items).subspan(std::exchange(at, at + count), count));
-  stream.set_last_id(value.last_id);
-  stream.highest_deleted = value.highest_deleted;
-  stream.added = value.added;
-  for (const auto& [name, dumped] : value.groups) {
-    Group group(stream, name);
-    group.create();
-    group.last_id = dumped.last_id;
-    group.entries_read = dumped.entries_read;
-    for (const auto& [consumer, times] : dumped.consumers) group.restore_consumer(consumer, times);
-    for (const Delivery& delivery : dumped.deliveries) group.add_delivery(delivery);
-    group.save();
-  }
+  restore_stream_end(stream, value);
   stream.rows.expire_ms = expire_ms;
   stream.save();
+}
+
+// The stream keeps its entries and its expiry.
+void extend_stream(Call& call, const rdb::Value& value) {
+  if (value.type != ValueType::kStream || !value.entries.empty())
+    return call.reply.error("ERR Bad data format: the end of a stream has only ids and groups");
+  Stream stream(call, call.argv[1]);
+  if (!stream.usable()) return;
+  if (stream.newest_entry() > value.last_id)
+    return call.reply.error("ERR Bad data format: the last id of the stream does not fit its entries");
+  restore_stream_end(stream, value);
+  stream.save();
+  notify(call.ctx, kGenericEvent, "restore", call.argv[1]);
+  call.reply.ok();
 }
 
 // The key is absent.
@@ -152,6 +179,7 @@ void run_restore(Call& call) {
   if (ttl < 0) return call.reply.error("ERR Invalid TTL value, must be >= 0");
   const auto value = read_payload(call, call.argv[3]);
   if (!value) return;
+  if (is_stream_end(call.argv[3])) return extend_stream(call, *value);
   const uint64_t now = call.ctx.rows.now_ms();
   const uint64_t expire_ms =
       std::min<uint64_t>(static_cast<uint64_t>(ttl) + (ttl == 0 || options.absolute ? 0 : now), kIntegerMax);

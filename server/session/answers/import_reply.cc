@@ -65,6 +65,9 @@ void follow_import(CommandSink& sink, const std::string& id, const std::string& 
     return done("-ERR an ordered or convergent keyspace cannot follow an import\r\n");
   if (std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
     return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
+  if (const auto followed = hub.keyspaces.imports.find(keyspace);
+      followed != hub.keyspaces.imports.end() && followed->second.starts_with(kRestoreIdPrefix))
+    return done("-ERR a restore writes to the keyspace\r\n");
   const auto edit = [=](Imports& imports) {
     return imports.emplace(keyspace, id).first->second == id ? "" : "ERR the keyspace follows another import";
   };
@@ -101,6 +104,8 @@ void answer_import(const OwnCall& call) {
   if (!follows && !is("RENAME", 4) && !is("END", 3)) return call.reply.error(kSyntaxError);
   const auto is_odd = [](std::string_view word) { return word.empty() || word.size() > kImportIdBytesMax; };
   if (std::ranges::any_of(argv.subspan(2), is_odd)) return call.reply.error("ERR an import's id has 1 to 128 bytes");
+  if (std::ranges::any_of(argv.subspan(2), [](std::string_view id) { return id.starts_with(kRestoreIdPrefix); }))
+    return call.reply.error("ERR that is the id of a restore, which `cairnd job cancel` ends");
   call.answer_later([&sink = call.sink, follows, id = std::string(argv[2]),
                      more = std::string(argv.size() > 3 ? argv[3] : "")](ReplyDone done) {
     follows ? follow_import(sink, id, more, done) : rename_import(sink.hub(), id, more, std::move(done));

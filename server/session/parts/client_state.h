@@ -47,6 +47,7 @@ struct ClientState {
   Login login;
   bool authenticated = false;
   bool of_node = false;  // the node's own work: its user is in no table, and it is never redirected
+  uint64_t import = 0;   // With `of_node`: its writes run only while their keyspace follows this import. 0: none
   bool closing = false;  // the connection ends behind the replies so far; nothing more is read
   bool killed = false;   // it ends now
   std::string name;

@@ -67,7 +67,7 @@ class RowReader final : Sink {
       }
       return bytes;
     };
-    const Result<void> read = read_rdb(more, reading_.piece_bytes, *this);
+    const Result<void> read = read_rdb(more, reading_.piece_bytes, *this, FilePlace::kAlone, SIZE_MAX);
     return outcome ? read : outcome;
   }
 

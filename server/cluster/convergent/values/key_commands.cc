@@ -14,6 +14,7 @@
 #include "consensus/convergent/expiry.h"
 #include "server/cluster/convergent/values/scratch_rows.h"
 #include "server/cluster/convergent/values/versioned_row.h"
+#include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
@@ -336,6 +337,21 @@ class KeyCommand {
   std::set<std::string_view> names_;
   std::string meta_key_;
 };
+
+// A write of a restore travels as an EXEC of an ImportStep and one command.
+struct RestoredWrite {
+  uint64_t import = 0;
+  const CommandSpec* spec = nullptr;
+  std::vector<std::string_view> argv = {};
+
+  static std::optional<RestoredWrite> of(const CommandSpec& carrier, Argv words) {
+    const auto step = is_exec(carrier) && words.size() == 4 ? ImportStep::decode(words[2]) : std::nullopt;
+    if (!step || step->offset != 0) return std::nullopt;
+    RestoredWrite write{step->import};
+    if (read_words(words[3], write.argv) && write.argv.size() > 1) write.spec = find_command(write.argv[0]);
+    return write.spec != nullptr && write.argv[1] == step->key ? std::optional(std::move(write)) : std::nullopt;
+  }
+};
 }  // namespace
 
 std::string_view key_of(const CommandSpec& spec, Argv argv) {
@@ -349,6 +365,7 @@ size_t brought_bytes(Argv argv) {
 }
 
 std::string merge_refusal(const CommandSpec& spec, Argv argv) {
+  if (const auto restored = RestoredWrite::of(spec, argv)) return merge_refusal(*restored->spec, restored->argv);
   if ((spec.categories & kAclTimeSeries) != 0)
     return "ERR a time series cannot be expressed as a merge, and this keyspace has no single leader";
   const bool of_client = !is_internal(spec.name) || &spec == &kMemoryUsageCommand;
@@ -365,8 +382,8 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
 
 bool is_blind(const CommandSpec& spec, bool siblings) { return !siblings && spec.effect == Effect::kReplace; }
 
-std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
-                       RespWriter& reply) {
+static std::string next_row(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
+                            RespWriter& reply) {
   Stamp stamp;
   std::string_view text;
   const bool plain = is_replaced_row(row, stamp, text);
@@ -374,7 +391,6 @@ std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row,
     reply.bulk(text);
     return {};
   }
-  const size_t start = reply.size();
   std::string next;
   if ((plain || row.empty()) && spec.effect == Effect::kReplace && argv.size() == 3 && !context.siblings) {
     consensus::StampClock clock;
@@ -387,6 +403,23 @@ std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row,
   } else {
     reply.error(kCorruptRow);
   }
+  return next;
+}
+
+std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
+                       RespWriter& reply) {
+  // A merge can leave more in a key than one command may, so a restore has no limit on the size.
+  if (const auto restored = RestoredWrite::of(spec, argv)) {
+    if (restored->import == context.import) return next_row(*restored->spec, restored->argv, row, context, reply);
+    reply.error(kOtherImport);
+    return {};
+  }
+  if (context.import != 0 && (spec.flags & kWrite) != 0) {
+    reply.error(kFollowsImport);
+    return {};
+  }
+  const size_t start = reply.size();
+  std::string next = next_row(spec, argv, row, context, reply);
   if (next.size() <= std::max(kVersionedBytesMax, row.size())) return next;
   reply.rollback(start);
   reply.error(too_large_error());

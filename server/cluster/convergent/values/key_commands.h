@@ -26,6 +26,7 @@ struct KeyContext {
   bool siblings = false;  // the keyspace keeps them
   uint64_t seed = 0;
   uint32_t level = kBuildLevel;  // of the cluster
+  uint64_t import = 0;           // as in RowView
 };
 
 // `argv` names one key, whose row is `row`; empty: it has none. Returns the next row; empty: it stays.

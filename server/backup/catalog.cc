@@ -1,0 +1,149 @@
+#include "server/backup/catalog.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+#include "base/fields.h"
+#include "server/cluster/state/directory.h"
+
+namespace cairn::server::backup {
+
+template <class Io>
+void fields(Io& io, Summary& s) {
+  io(s.id, s.manifest_bytes, s.wall_ms, s.bytes, s.ranges, s.keyspaces, s.convergent, s.keys, s.lacking);
+}
+
+namespace {
+constexpr uint8_t kCatalogFormat = 1;
+constexpr std::string_view kCatalogName = "catalog", kManifestFolder = "backups/";
+
+Summary summary_of(const Manifest& manifest) {
+  Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.bytes()};
+  summary.lacking = manifest.census();
+  const auto is_counted = [](const SavedRange& saved) { return saved.counted || saved.range == kSystemRange; };
+  if (std::ranges::all_of(manifest.ranges, is_counted)) summary.keys = summary.lacking.keys();
+  summary.lacking.tallies.clear();
+  for (const CutPart& part : std::span(manifest.cut.parts).subspan(1)) {
+    if (part.range.keyspace_id == kCursorKeyspace) continue;
+    ++summary.ranges;
+    if (std::ranges::count(summary.keyspaces, part.range.keyspace) != 0) continue;
+    summary.keyspaces.push_back(part.range.keyspace);
+    if (part.convergent()) summary.convergent.push_back(part.range.keyspace);
+  }
+  return summary;
+}
+
+std::set<std::string> chunks_of(const Manifest& manifest) {
+  std::set<std::string> chunks;
+  for (const SavedRange& saved : manifest.ranges) {
+    for (const SavedFile& file : saved.files) chunks.insert(file.chunks.begin(), file.chunks.end());
+  }
+  return chunks;
+}
+
+std::string noted_damage(const Manifest& manifest, const Listing& notes) {
+  for (const std::string& chunk : chunks_of(manifest)) {
+    if (notes.contains(chunk)) return fmt::format("chunks/{} is missing, damaged or archived", chunk);
+  }
+  return {};
+}
+
+std::vector<Summary> read_catalog(const Store& store) {
+  const Result<std::string> document = store.get(std::string(kCatalogName));
+  if (!document) return {};
+  return cairn::decode_fields<std::vector<Summary>>(kCatalogFormat, *document).value_or(std::vector<Summary>());
+}
+
+// The names of the manifests of these backups.
+std::vector<std::string> manifests_in(const Listing& backups) {
+  std::vector<std::string> names;
+  for (const auto& [id, bytes] : backups) {
+    if (is_backup_id(id)) names.push_back(std::string(kManifestFolder) + id);
+  }
+  return names;
+}
+
+// Returns the objects of a folder that are not needed, and adds their sizes to `bytes`.
+Result<std::vector<std::string>> find_garbage(const Store& store, const std::string& folder,
+                                              const std::set<std::string>& needed, uint64_t& bytes) {
+  CAIRN_TRY(const Listing present, store.objects().list(folder));
+  std::vector<std::string> garbage;
+  for (const auto& [name, size] : present) {
+    if (!is_own_name(name) || needed.contains(name)) continue;
+    garbage.push_back(name);
+    bytes += size != kArchivedObject ? size : 0;
+  }
+  return garbage;
+}
+
+}  // namespace
+
+std::string Summary::damage() const {
+  std::vector<std::string> all{manifest_damage, chunk_damage};
+  if (lacking.unreadable != 0) all.push_back("it lacks " + lacking.unreadable_text());
+  std::erase(all, "");
+  return fmt::format("{}", fmt::join(all, "; "));
+}
+
+Result<std::vector<Summary>> list_backups(const Store& store) {
+  CAIRN_TRY(Listing unknown, store.objects().list("backups"));
+  CAIRN_TRY(const Listing notes, store.objects().list("damaged"));
+  std::vector<Summary> all;
+  for (Summary& known : notes.empty() ? read_catalog(store) : std::vector<Summary>()) {
+    const auto listed = unknown.find(known.id);
+    if (listed == unknown.end() || listed->second != known.manifest_bytes) continue;
+    unknown.erase(listed);
+    all.push_back(std::move(known));
+  }
+  const auto add = [&](const std::string& name, const Result<std::string>& document) -> Result<void> {
+    const std::string id = name.substr(kManifestFolder.size());
+    const Result<Manifest> manifest = Manifest::decode(name, document);
+    if (manifest) {
+      Summary& summary = all.emplace_back(summary_of(*manifest));
+      summary.manifest_bytes = unknown.at(id);
+      summary.chunk_damage = noted_damage(*manifest, notes);
+    } else if (const ErrorCode code = manifest.error().code;
+               code == ErrorCode::kCorruption || code == ErrorCode::kUnsupported) {
+      all.push_back({.id = id, .manifest_damage = manifest.error().message});
+    } else if (code != ErrorCode::kNotFound) {
+      return manifest.error();
+    }
+    return {};
+  };
+  CAIRN_TRY_VOID(store.get_each(manifests_in(unknown), add));
+  std::ranges::sort(all, [](const Summary& one, const Summary& other) { return is_older_backup(other.id, one.id); });
+  return all;
+}
+
+Result<void> write_catalog(const Store& store, std::vector<Summary> backups) {
+  std::erase_if(backups, [](const Summary& one) { return !one.manifest_damage.empty(); });
+  return store.put(std::string(kCatalogName), cairn::encode_fields(kCatalogFormat, backups));
+}
+
+Result<uint64_t> sweep(const Store& store) {
+  CAIRN_TRY(const Listing backups, store.objects().list("backups"));
+  std::set<std::string> needed;
+  const auto add = [&](const std::string& name, const Result<std::string>& document) -> Result<void> {
+    CAIRN_TRY(const Manifest manifest, Manifest::decode(name, document));
+    needed.merge(chunks_of(manifest));
+    return {};
+  };
+  CAIRN_TRY_VOID(store.get_each(manifests_in(backups), add));
+  uint64_t freed = 0;
+  // No backup relies on these objects, so a late removal does no harm.
+  for (const std::string folder : {"parts", "drafts", "damaged"}) {
+    CAIRN_TRY(const std::vector<std::string> garbage, find_garbage(store, folder, needed, freed));
+    for (const std::string& name : garbage) {
+      CAIRN_TRY_VOID(store.go_on()());
+      CAIRN_TRY_VOID(store.objects().remove(fmt::format("{}/{}", folder, name)));
+    }
+  }
+  CAIRN_TRY(const std::vector<std::string> chunks, find_garbage(store, "chunks", needed, freed));
+  CAIRN_TRY_VOID(store.remove_chunks(chunks));
+  return freed;
+}
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,67 @@
+#include "server/backup/job/restore_proof.h"
+
+#include "server/cluster/cut/cuts.h"
+#include "server/cluster/node_admin.h"
+#include "server/commands/databases.h"
+
+namespace cairn::server::backup {
+namespace {
+
+struct Proof {
+  std::string difference;  // empty: there is none
+  bool may_heal = false;   // Hints or anti-entropy may still bring writes to a convergent range.
+};
+
+// The fence cannot keep the clock from deleting the expiring keys of a convergent keyspace, or the series of a keyspace
+// with a retention.
+void drop_perishable(Census& census, const CutPart& part, const Directory& directory) {
+  const uint64_t first = part.range.number, end = first + (has_databases(part.range) ? kDatabases : 1);
+  for (uint64_t database = first; database < end; ++database) {
+    if (part.convergent()) census.tallies.erase({database, Census::KeyClass::kExpiring});
+    if (directory.keyspace(part.range.keyspace_id).retention_ms != 0)
+      census.tallies.erase({database, Census::KeyClass::kSeries});
+  }
+}
+
+Result<Proof> compare_with_cut(const Errand& errand, uint64_t now_ms) {
+  const BackupJob::Restored& restored = errand.job.restored;
+  CAIRN_TRY(Cut cut, errand.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); }));
+  std::erase_if(cut.parts, [&](const CutPart& part) {
+    return part.range.id == kSystemRange || part.range.keyspace_id == kCursorKeyspace ||
+           std::ranges::count(restored.fenced, part.range.number) == 0;
+  });
+  const auto count = [cut, now_ms](const NodeParts& node, auto done) {
+    const auto release = [&node, id = cut.id, done](Result<Census> census) {
+      node.cuts.release(id);
+      done(std::move(census));
+    };
+    cut.parts.empty() ? release(Census()) : node.cuts.count(cut, now_ms, release);
+  };
+  CAIRN_TRY(const Census counted, errand.on_loop<Census>(count));
+  CAIRN_TRY(const Directory directory,
+            errand.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
+  std::map<uint64_t, uint64_t> fenced;
+  for (const uint64_t database : restored.fenced) fenced[database] = database;
+  Census found = counted.renumbered(fenced), expected = restored.census;
+  for (const CutPart& part : cut.parts) {
+    drop_perishable(found, part, directory);
+    drop_perishable(expected, part, directory);
+  }
+  return Proof{found.difference_from(expected), std::ranges::any_of(cut.parts, &CutPart::convergent)};
+}
+
+}  // namespace
+
+Result<void> prove_restore(const Errand& errand, uint64_t now_ms) {
+  constexpr uint64_t kPauseMs = 1000, kFailuresMax = 40, kHealingTriesMax = 15;
+  for (uint64_t failures = 0, healing_tries = 0;;) {
+    const Result<Proof> proof = compare_with_cut(errand, now_ms);
+    if (proof && proof->difference.empty()) return {};
+    if (proof && (!proof->may_heal || ++healing_tries == kHealingTriesMax))
+      return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof->difference};
+    if (!proof && ++failures == kFailuresMax) return with_context(proof.error(), "the keys cannot be counted");
+    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return errand.go_on(); }));
+  }
+}
+
+}  // namespace cairn::server::backup
