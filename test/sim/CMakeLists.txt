@@ -36,6 +36,8 @@ cairn_lives(mix 11 210 200 REST)  # 200 lives in one run must meet every kind of
 cairn_lives(crossing 161 180 10 QUICK)
 cairn_lives(crossing 1 160 120)  # These must give every pair of values a verdict.
 cairn_lives(directed 1 12 1 QUICK)
+cairn_lives(backups 1 12 3 QUICK)
+cairn_lives(backups 13 100 20 REST)
 cairn_lives(keyspaces 1 2 3 QUICK)
 cairn_lives(keyspaces 3 41 40 REST)
 foreach(mode multipaxos zab durability quorum sites series transactions addresses)

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "base/plant.h"
+#include "test/sim/backups/life.h"
 #include "test/sim/crossing/crossing.h"
 #include "test/sim/directed/directed.h"
 #include "test/sim/life.h"
@@ -34,7 +35,7 @@ int usage(const char* name) {
   std::fprintf(stderr,
                "%s --seeds A..B [--jobs N] [--budget 10m] [--mode mix|network|process|clock|disk|power|keyspaces|"
                "multipaxos|zab|durability|quorum|sites|series|transactions|one-slot|indexes|cuts|crossing"
-               "|addresses|directed] [--pairs] [--trace-hash] "
+               "|addresses|directed|backups] [--pairs] [--trace-hash] "
                "[--verbose]%s\n",
                name, sim::kHasPlants ? " [--plant list|NAME]" : "");
   return 2;
@@ -126,6 +127,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
     setrlimit(RLIMIT_CPU, &kSecondsOfLife);
     const sim::LifeReport report = plan ? sim::crossing::run_life(*plan, a.life.verbose, *crossing)
                                    : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
                                                                : sim::run_life(seed, a.life);
     if (!report.violations.empty()) print_violation(name, report, a, out);
     if (a.trace_hash) {

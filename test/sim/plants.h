@@ -88,6 +88,7 @@ inline std::vector<std::string_view> plants() {
           "segment-outlives-cut",
           "cut-not-confirmed",
           "late-checkpoint",
+          "restore-without-fence",
           "users-without-lease",
           "follower-read-after-split",
           "clear-drops-intent",

@@ -1,0 +1,432 @@
+#include "test/sim/backups/life.h"
+
+#include <fmt/format.h>
+
+#include <list>
+
+#include "server/cluster/cut/key_pages.h"
+#include "server/commands/dump/rdb_value.h"
+#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/tablet_image.h"
+#include "test/sim/backups/worker.h"
+#include "test/sim/crossing/connection.h"
+
+namespace cairn::sim::backups {
+namespace {
+using crossing::Cluster;
+using crossing::Connection;
+using crossing::Reply;
+using crossing::Violation;
+using crossing::Words;
+using server::BackupBook;
+using server::BackupJob;
+using server::Census;
+using JobStage = BackupJob::Stage;
+
+constexpr uint32_t kSourceNumber = 1, kTargetNumber = 2;
+constexpr size_t kKeys = 60, kKeysInBatch = 3;
+constexpr Duration kDroppedAfter = 3 * kSecond, kJobPatience = 120 * kSecond;
+
+std::string key_number(size_t number) { return fmt::format("key:{}", number); }
+
+// The simulator has no threads and no store. So this class does what the leader of group 0 does between the nodes'
+// steps, and keeps the backup as the commands that restore it.
+class BackupLife {
+ public:
+  BackupLife(Cluster& cluster, LifeReport& report)
+      : cluster_(cluster), random_(cluster.world().random), report_(report) {}
+
+  void play() {
+    make_keyspaces();
+    fill_source();
+    back_up();
+    begin_restore();
+    copy();
+    if (cancels_) {
+      ++report_.faults["cancel"];
+      change_book([](BackupBook& book) { book.end(Error{ErrorCode::kInUse, "it was cancelled"}, 0); });
+    } else {
+      prove();
+    }
+    outlast_late_workers();
+  }
+
+ private:
+  struct SavedRange {
+    std::vector<Words> commands;  // one for each key
+    Census census;
+  };
+
+  // Runs `ask` on the loop of a machine. None: no answer has come in time.
+  template <class T, class Ask>
+  std::optional<T> answer_of(SimMachine& machine, Ask ask) {
+    const auto answer = std::make_shared<std::optional<T>>();
+    machine.run_on_loop(
+        [&machine, ask, answer] { ask(machine.node()->shard(0), [answer](auto got) { answer->emplace(got); }); });
+    cluster_.run_until([&] { return answer->has_value(); }, 20 * kSecond);
+    return *answer;
+  }
+
+  SimMachine& awake_machine() {
+    for (;;) {
+      if (SimMachine& machine = cluster_.any_running(random_); &machine != paused_) return machine;
+    }
+  }
+
+  void repeat_until(std::string_view what, const std::function<bool()>& succeeds) {
+    for (const Instant end = cluster_.world().now() + kJobPatience; !succeeds(); cluster_.run_for(50 * kMillisecond)) {
+      if (cluster_.world().now() > end) throw Violation(fmt::format("it does not come about: {}", what));
+    }
+  }
+
+  // `edit` may be applied more than once.
+  void change_book(const std::function<void(BackupBook&)>& edit) {
+    repeat_until("a change of the book", [&] {
+      const auto edited = std::make_shared<BackupBook>();
+      const auto change = [edit, edited](std::string_view row) {
+        edit(*edited = BackupBook::decode(row));
+        return Result<std::string>(edited->encode());
+      };
+      const auto reply = answer_of<std::string>(awake_machine(), [change](server::Shard& shard, auto done) {
+        shard.shared_rows().change(server::SharedValues::Name::kBackups, change, done);
+      });
+      book_ = *edited;
+      return reply && reply->starts_with('+');
+    });
+  }
+  void change_job(const std::function<void(BackupJob&)>& edit, std::optional<size_t> share = {}) {
+    change_book([edit, share, then = *book_.job](BackupBook& book) {
+      if (book.waits_for(then, share)) edit(*book.job);
+    });
+  }
+
+  void write(uint32_t database, const std::vector<Words>& commands) {
+    repeat_until("the writes of a client", [&] {
+      Connection client(cluster_, awake_machine());
+      if (client.ask({"SELECT", std::to_string(database)}).error()) return false;
+      return std::ranges::none_of(client.ask_all(commands),
+                                  [](const Reply& one) { return one.error() || one.in_doubt(); });
+    });
+    report_.operations += commands.size();
+    report_.acknowledged += commands.size();
+  }
+
+  void make_keyspaces() {
+    using consensus::Protocol;
+    constexpr std::array kProtocols{Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab, Protocol::kQuorum};
+    constexpr std::array kShardings{server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange};
+    server::KeyspaceRecord target{.strategy = {}, .name = "target", .number = kTargetNumber};
+    target.replication.protocol = kProtocols.at(random_.below(kProtocols.size()));
+    convergent_ = consensus::is_convergent(target.replication.protocol);
+    if (!convergent_) target.sharding = kShardings.at(random_.below(kShardings.size()));
+    target.ranges = target.sharding == server::Sharding::kHash ? 2 : 1;
+    const server::KeyspaceRecord source{.strategy = {}, .name = "source", .number = kSourceNumber, .ranges = 4};
+    cluster_.settle();
+    for (const server::KeyspaceRecord& record : {source, target})
+      cluster_.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()});
+    ++report_.faults[convergent_ ? "(a convergent target)" : "(a target with a leader)"];
+  }
+
+  void fill_source() {
+    std::vector<Words> commands;
+    for (size_t number = 0; number < kKeys; ++number) {
+      const std::string key = key_number(number), value(random_.between(1, 200), 'v');
+      const std::array<Words, 4> kinds{{{"SET", key, value},
+                                        {"HSET", key, "f", value, "g", "1"},
+                                        {"SADD", key, value, "m"},
+                                        {"ZADD", key, "1.5", value}}};
+      commands.push_back(kinds.at(convergent_ ? 0 : random_.below(kinds.size())));
+      // Some of these keys become due during the restore.
+      if (!convergent_ && random_.chance(0.3))
+        commands.push_back({"PEXPIRE", key, std::to_string(random_.between(500, 20'000))});
+    }
+    write(kSourceNumber, commands);
+  }
+
+  server::Cut take_cut(uint32_t database) {
+    std::optional<Result<server::Cut>> cut;
+    repeat_until("a cut", [&] {
+      cut = answer_of<Result<server::Cut>>(awake_machine(),
+                                           [](server::Shard& shard, auto done) { shard.cuts().take(done); });
+      return cut && *cut;
+    });
+    std::erase_if((*cut)->parts, [&](const server::CutPart& part) { return part.range.number != database; });
+    return **cut;
+  }
+
+  // The pages are small, so they end inside keys.
+  SavedRange read_image(const storage::TabletImage& image, const sharding::RangeDescriptor& range) {
+    SavedRange saved;
+    server::PageWish wish = server::census_wish(backup_ms_);
+    wish.only_counts = false;
+    wish.bytes = random_.between(1, 400);
+    std::string records;
+    do {
+      Result<server::KeyPage> page = server::read_key_page(*image.rows(), range, wish);
+      if (!page) throw Violation(page.error().message);
+      records += page->bytes;
+      saved.census.add(page->census);
+      wish.place = page->place;
+    } while (!wish.place.empty());
+    uint64_t expire_ms = 0;
+    for (server::rdb::Input in(records); !in.at_end();) {
+      const uint8_t type = in.u8();
+      if (type == server::rdb::kDatabaseRecord) in.length();
+      if (type == server::rdb::kExpiryRecord) expire_ms = in.u64();
+      if (type != server::rdb::kDatabaseRecord && type != server::rdb::kExpiryRecord)
+        saved.commands.push_back(command_for(in, type, std::exchange(expire_ms, 0)));
+    }
+    return saved;
+  }
+
+  Words command_for(server::rdb::Input& in, uint8_t type, uint64_t expire_ms) const {
+    constexpr uint16_t kRdbVersion = 12;
+    const std::string key = in.text();
+    in.keep(static_cast<char>(type), SIZE_MAX);
+    const server::rdb::Value value =
+        server::rdb::read_pieces(in, static_cast<server::rdb::Type>(type), kRdbVersion, {});
+    std::string payload(in.kept());
+    if (!in.ok()) throw Violation("the record of " + key + " is malformed");
+    server::rdb::put_footer(payload, kRdbVersion);
+    if (convergent_) return {"SET", key, value.items.at(0)};
+    return {"RESTORE", key, std::to_string(expire_ms), payload, "ABSTTL", "REPLACE"};
+  }
+
+  // False: the node lacks the cut.
+  bool save_share(const server::Cut& cut, const BackupJob::Share& share) {
+    for (const server::CutPart& part : cut.parts) {
+      if (std::ranges::count(share.ranges, part.range.id) == 0) continue;
+      SimMachine* machine = cluster_.machine_of(share.node);
+      if (machine == nullptr) return false;
+      const auto image = answer_of<Result<server::Cuts::Image>>(
+          *machine, [id = cut.id, part](server::Shard& shard, auto done) { shard.cuts().open(id, part, done); });
+      if (!image || !*image) return false;
+      saved_[part.range.id] = read_image(***image, part.range);
+    }
+    return true;
+  }
+
+  // The source changes behind the cut, and perhaps a holder dies.
+  void back_up() {
+    change_book([](BackupBook& book) { (void)book.begin({}, 0); });
+    while (book_.job->stage != JobStage::kFinish) {
+      if (book_.job->attempt > BackupJob::kAttemptsMax) throw Violation("the backup fails: " + book_.job->trouble);
+      const server::Cut cut = take_cut(kSourceNumber);
+      backup_ms_ = cut.wall_ms;
+      const Result<Census> at_cut = count(cut);
+      std::vector<BackupJob::Part> parts;
+      for (const server::CutPart& part : cut.parts) parts.push_back({part.range.id, part.holders});
+      change_job([id = cut.id, parts](BackupJob& job) { job.open(id, parts); });
+      finish_measuring();
+      change_job([](BackupJob& job) { job.stage = JobStage::kCopy; });
+      write(kSourceNumber, {{"SET", key_number(0), "later"}, {"DEL", key_number(1)}});
+      if (random_.chance(0.5)) restart(awake_machine(), "kill in a backup");
+      for (size_t at = 0; book_.job->stage == JobStage::kCopy; ++at) {
+        const BackupJob::Share share = book_.job->shares.at(at);
+        if (share.ranges.empty()) continue;
+        save_share(cut, share) ? change_job([at](BackupJob& job) { job.finish_share(at, 0, 0); }, at)
+                               : change_job([share](BackupJob& job) { job.drop(share.node, "it lacks the cut"); }, at);
+      }
+      Census census;
+      for (const auto& [range, saved] : saved_) census.add(saved.census);
+      if (book_.job->stage == JobStage::kFinish && at_cut && !census.difference_from(*at_cut).empty())
+        throw Violation("the backup is not of its cut: " + census.difference_from(*at_cut));
+    }
+    change_book([](BackupBook& book) { book.end(std::string("complete"), 0); });
+    cluster_.settle();
+  }
+
+  Result<Census> count(const server::Cut& cut) {
+    const auto census = answer_of<Result<Census>>(
+        awake_machine(),
+        [cut, now_ms = backup_ms_](server::Shard& shard, auto done) { shard.cuts().count(cut, now_ms, done); });
+    return census.value_or(Error{ErrorCode::kUnavailable, "no answer"});
+  }
+
+  void finish_measuring() {
+    change_job([](BackupJob& job) {
+      for (size_t share = 0; share < job.shares.size(); ++share) job.finish_share(share, 0, 0);
+    });
+  }
+
+  void restart(SimMachine& machine, const std::string& fault) {
+    ++report_.faults[fault];
+    machine.kill(random_.chance(0.5));
+    cluster_.run_for(random_.between(1, 500) * kMillisecond);
+    cluster_.start(machine);
+  }
+
+  void begin_restore() {
+    change_book([](BackupBook& book) { (void)book.begin({.kind = server::BackupOrder::Kind::kRestore}, 0); });
+    std::vector<NodeId> nodes;
+    for (const auto& machine : cluster_.machines()) nodes.push_back(machine->node()->identity().node);
+    std::vector<BackupJob::Part> parts;
+    for (const auto& [range, saved] : saved_) parts.push_back({range, nodes});
+    change_job([parts](BackupJob& job) { job.open(0, parts); });
+    finish_measuring();
+    change_job([](BackupJob& job) { job.admit_restore({kTargetNumber}); });
+    Connection client(cluster_, awake_machine());
+    client.require({"SELECT", std::to_string(kTargetNumber)});
+    if (const Reply reply = client.ask({"SET", "intruder", "1"}); !reply.text.starts_with("READONLY"))
+      throw Violation("a client writes during the restore: " + to_text(reply));
+  }
+
+  // Each key is deleted and then written, as a large key is. So a late batch does harm even before the job ends.
+  std::deque<Batch> batches_for(const BackupJob::Share& share) const {
+    std::deque<Batch> batches{{{"SELECT", std::to_string(kTargetNumber)}}};
+    for (const RangeId range : share.ranges) {
+      if (book_.job->has_restored(range)) continue;
+      const std::vector<Words>& commands = saved_.at(range).commands;
+      for (size_t at = 0; at < commands.size(); ++at) {
+        if (at % kKeysInBatch == 0) batches.resize(batches.size() + 2);
+        batches[batches.size() - 2].push_back({"DEL", commands[at][1]});
+        batches.back().push_back(commands[at]);
+      }
+    }
+    return batches;
+  }
+
+  // A node begins its share when its own copy of the book shows it.
+  void start_workers() {
+    for (size_t at = 0; at < book_.job->shares.size(); ++at) {
+      const BackupJob::Share& share = book_.job->shares[at];
+      SimMachine* machine = cluster_.machine_of(share.node);
+      if (started_.contains(at) || !book_.waits_for(*book_.job, at) || machine == nullptr) continue;
+      const BackupBook seen = BackupBook::of(machine->node()->directory());
+      if (!seen.job || seen.job->shares.size() <= at || !seen.waits_for(*book_.job, at)) continue;
+      const std::deque<Batch> batches = batches_for(share);
+      Worker& worker = workers_.emplace_back(cluster_, *machine, *book_.job, at, batches);
+      started_.insert(at);
+      if (late_ == nullptr && batches.size() > 1)
+        (late_ = &worker)->stand_still_at(random_.between(1, batches.size() - 1));
+    }
+  }
+
+  void keep_paused() {
+    if (paused_ == nullptr) return;
+    paused_->pause(40 * kMillisecond);
+    cluster_.world().after(20 * kMillisecond, [this] { keep_paused(); });
+  }
+
+  // One worker stands still for longer than every lease. Either its whole node does, or another node dies meanwhile.
+  void drop_late_worker() {
+    const NodeId node = book_.job->shares.at(late_->share()).node;
+    if (random_.chance(0.5)) {
+      ++report_.faults["a node stands still"];
+      paused_ = &late_->machine();
+      keep_paused();
+    } else if (SimMachine& other = awake_machine(); &other != &late_->machine()) {
+      restart(other, "kill in a restore");
+      for (const Worker& worker : workers_) {
+        if (&worker.machine() == &other) started_.erase(worker.share());
+      }
+    }
+    cluster_.run_for(kDroppedAfter);
+    change_job([node](BackupJob& job) { job.drop(node, "it does not answer"); }, late_->share());
+  }
+
+  void wake_late_worker(const std::string& when) {
+    ++report_.faults["a worker wakes " + when];
+    paused_ = nullptr;
+    const uint64_t refusals = late_->refusals();
+    late_->wake();
+    cluster_.run_until([&] { return late_->refusals() > refusals; }, kDroppedAfter);
+    cluster_.run_for(kSecond);
+  }
+
+  void split_target() {
+    for (const auto& [id, range] : cluster_.directory().ranges()) {
+      if (range.number != kTargetNumber) continue;
+      ++report_.faults["a split is asked for"];
+      return void(cluster_.ask({.kind = server::Request::Kind::kSplit, .range = id}));
+    }
+  }
+
+  void copy() {
+    if (random_.chance(0.5)) split_target();
+    repeat_until("the copying", [&] {
+      start_workers();
+      if (late_ != nullptr && late_->stands_still() && book_.waits_for(late_->job(), late_->share())) {
+        if (cancels_) return true;
+        drop_late_worker();
+      }
+      for (const Worker& worker : workers_) {
+        if (!worker.failure().empty()) throw Violation("a worker is answered: " + worker.failure());
+        if (worker.is_done() && book_.waits_for(worker.job(), worker.share())) finish_share(worker.share());
+      }
+      return book_.job->stage == JobStage::kProve;
+    });
+  }
+
+  void finish_share(size_t share) {
+    std::map<RangeId, Census> written;
+    for (const RangeId range : book_.job->shares.at(share).ranges)
+      written[range] = saved_.at(range).census.renumbered({{kSourceNumber, kTargetNumber}});
+    const auto finish = [written, share](BackupJob& job) {
+      for (const auto& [range, census] : written) job.note_restored(range, census);
+      job.finish_share(share, 0, 0);
+    };
+    change_job(finish, share);
+  }
+
+  void prove() {
+    if (random_.chance(0.3)) wake_late_worker("before the proof");
+    Result<Census> found;
+    repeat_until("the census", [&] { return (found = count(take_cut(kTargetNumber))).has_value(); });
+    if (found->keys() == 0 || !found->difference_from(book_.job->restored.census).empty())
+      throw Violation("the restore is not equal to its backup: " + found->difference_from(book_.job->restored.census));
+    change_job([](BackupJob& job) { job.end_proof(); });
+    change_book([](BackupBook& book) { book.end(std::string("restored"), 0); });
+  }
+
+  void outlast_late_workers() {
+    std::vector<Words> writes, reads;
+    for (size_t number = 0; number < kKeys; ++number) {
+      writes.push_back({"SET", key_number(number), "new"});
+      reads.push_back({"GET", key_number(number)});
+    }
+    write(kTargetNumber, writes);
+    if (late_->stands_still()) wake_late_worker("after the end");
+    cluster_.settle();
+    Connection client(cluster_, awake_machine());
+    client.require({"SELECT", std::to_string(kTargetNumber)});
+    for (const Words& read : reads) {
+      if (const Reply reply = client.require(read); reply.text != "new")
+        throw Violation(fmt::format("the restore has written after its end: {} is {}", read[1], to_text(reply)));
+    }
+  }
+
+  Cluster& cluster_;
+  Random& random_;
+  LifeReport& report_;
+  const bool cancels_ = random_.chance(0.25);
+  bool convergent_ = false;  // the target
+  BackupBook book_;          // as of the last change
+  uint64_t backup_ms_ = 0;
+  std::map<RangeId, SavedRange> saved_;
+  std::list<Worker> workers_;
+  std::set<size_t> started_;      // shares whose worker lives
+  Worker* late_ = nullptr;        // the one that stands still
+  SimMachine* paused_ = nullptr;  // null: all nodes go on
+};
+}  // namespace
+
+LifeReport run_life(uint64_t seed, bool verbose) {
+  LifeReport report;
+  report.seed = seed;
+  Cluster cluster(seed, Cluster::quiet_options(), {"", "", "", ""}, verbose);
+  try {
+    BackupLife life(cluster, report);
+    life.play();
+    cluster.settle();
+    cluster.audit_rows();
+  } catch (const Violation& violation) {
+    report.violations = {violation.what()};
+  }
+  report.trace_hash = cluster.world().hash();
+  report.simulated = cluster.world().now();
+  report.events = cluster.world().events();
+  return report;
+}
+
+}  // namespace cairn::sim::backups

@@ -1,0 +1,10 @@
+// A backup and its restore under faults (docs/internals/simulation.md#backups).
+#pragma once
+
+#include "test/sim/life.h"
+
+namespace cairn::sim::backups {
+
+LifeReport run_life(uint64_t seed, bool verbose);
+
+}  // namespace cairn::sim::backups

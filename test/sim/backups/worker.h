@@ -1,0 +1,59 @@
+// A node's share of a restore. It stands in for the thread of server/backup/job, and uses the same session, book and
+// fence.
+#pragma once
+
+#include <deque>
+#include <memory>
+
+#include "server/cluster/backups/backup_book.h"
+#include "server/cluster/clients/own_session.h"
+#include "test/sim/crossing/cluster.h"
+#include "test/sim/crossing/command.h"
+
+namespace cairn::sim::backups {
+
+// Each batch is sent until no reply is a passing error. A batch must follow the one before it.
+using Batch = std::vector<crossing::Words>;
+
+class Worker final : private crossing::Cluster::Observer, private Executor {
+ public:
+  Worker(crossing::Cluster& cluster, SimMachine& machine, server::BackupJob job, size_t share,
+         std::deque<Batch> batches);
+  ~Worker() override;
+
+  SimMachine& machine() const { return machine_; }
+  const server::BackupJob& job() const { return job_; }
+  size_t share() const { return share_; }
+  bool is_done() const { return batches_.empty(); }
+  const std::string& failure() const { return failure_; }  // an error that does not pass
+  uint64_t refusals() const { return refusals_; }          // by the fence
+
+  // The worker stands still at the worst moment: it has checked its right to send that batch, and has not sent it.
+  void stand_still_at(size_t batches_sent) { stands_still_at_ = batches_sent; }
+  bool stands_still() const { return held_.has_value(); }
+  void wake();
+
+ private:
+  void output_ready(SimMachine& /*machine*/, uint64_t /*session*/) override {}
+  void machine_gone(SimMachine& machine) override;
+  void post(Task task) override;
+  TimerId run_after(Duration delay, Task task) override;
+  void cancel(TimerId /*timer*/) override { throw crossing::Violation("an own session cancels a timer"); }
+
+  void prepare_batch();
+  void send(const server::OwnSession::Batch& batch);
+  void take_replies(std::string_view replies);
+
+  crossing::Cluster& cluster_;
+  SimMachine& machine_;
+  const server::BackupJob job_;
+  const size_t share_;
+  std::deque<Batch> batches_;
+  std::shared_ptr<server::OwnSession> session_;  // null: its process has ended
+  size_t sent_ = 0, stands_still_at_ = SIZE_MAX;
+  std::optional<server::OwnSession::Batch> held_;
+  std::string failure_;
+  uint64_t refusals_ = 0;
+};
+
+}  // namespace cairn::sim::backups
