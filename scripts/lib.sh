@@ -35,6 +35,7 @@ REST_PACKAGES=(
   libhiredis-dev prometheus-redis-exporter
   php-cli php-redis ruby-redis  # cluster clients that do not name their library
   python3-celery python3-rq  # job queues that run on Cairn
+  python3-botocore  # the judge of signatures for S3
 )
 # shellcheck disable=SC2034
 # What scripts/bench compares with, and counts instructions with.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Backups and restores: the recipes of the manual, every kind of data, damage, keys, S3, and backups under kills and splits.
 
-With --full, MINIO may name the program `minio`."""
+With --full, MINIO may name the program `minio`. CAIRND_RELEASED may name the program of a release that has backups."""
 import contextlib
 import datetime
 import hashlib
@@ -20,6 +20,7 @@ import s3_mock
 from cluster import ROOT, Cluster, Runner, expect, free_base, http_request, metrics, need_root, wait_for, write_config
 from resp import Error
 from run_admin import TOKEN, ask, check_against
+from run_export import large_values
 from run_import import LATER, LIBRARY, cairnd, every_type, pairs, run_all, value_of
 from run_operator import RECIPES
 from tls import Certs
@@ -31,8 +32,9 @@ RUNNER = None
 class Place(Cluster):
     """A cluster, and the command line for it."""
 
-    def __init__(self, workspace, name, stores, nodes=1, settings=None):
-        super().__init__(workspace.sub(name), nodes, {"cluster.ranges": 3, "cluster.balance": False, "backup.stores": stores, **(settings or {})})
+    def __init__(self, workspace, name, stores, nodes=1, settings=None, binary=None):
+        super().__init__(workspace.sub(name), nodes, {"cluster.ranges": 3, "cluster.balance": False, "backup.stores": stores, **(settings or {})},
+                         binary)
         self.asked, self.login = self.start().nodes[0], {}
 
     def run(self, line, code=0, says=""):
@@ -440,6 +442,18 @@ def an_old_backup(workspace):
     expect_equal(site.contents(0), site.contents(site.number("old")), "the old backup")
 
 
+def a_released_backup(workspace, program):
+    """The program of a release writes a store, and this one restores it."""
+    store = workspace.sub("store")
+    old = Place(workspace, "old", "main=" + store, binary=program)
+    old.send([*every_type("small:", 200), *large_values(100), ("TS.ADD", "t", 5, 1.5), ("FUNCTION", "LOAD", LIBRARY), ("SAVE",)])
+    new = Place(workspace, "new", "main=" + store, 2)
+    new.run("backup verify --deep")
+    new.run("backup restore")
+    expect_equal(old.contents(0), new.contents(0), "the backup of the release")
+    expect(new.call("FCALL", "one", 0) == 1, "the function")
+
+
 def main():
     global RUNNER
     RUNNER = Runner(__doc__)
@@ -451,6 +465,7 @@ def main():
         RUNNER.check("backups_" + check.__name__, check)
     if RUNNER.arguments.full:
         RUNNER.check_with("MINIO", "backups_minio", minio)
+    RUNNER.check_with("CAIRND_RELEASED", "backups_released", a_released_backup)
     RUNNER.finish()
 
 

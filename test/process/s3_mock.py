@@ -1,4 +1,5 @@
 """A bucket of S3 on loopback that checks signatures, lists in small pages, and has faults on request."""
+import base64
 import hashlib
 import hmac
 import http.server
@@ -35,12 +36,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if (self.headers["authorization"] != signature(self.server.secret, self.command, self.path, self.headers, signed)
                 or self.headers["x-amz-content-sha256"] != hashlib.sha256(body).hexdigest()):
             return 403, b"<Error><Code>SignatureDoesNotMatch</Code></Error>"
-        key, query = url.path.removeprefix("/%s/" % BUCKET), dict(urllib.parse.parse_qsl(url.query))
+        if self.command == "PUT" and self.headers["content-md5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+            return 400, b"<Error><Code>InvalidRequest</Code><Message>Object Lock needs a checksum</Message></Error>"
+        virtual, archived = self.headers["host"].startswith(BUCKET + "."), self.server.archived
+        key, query = url.path.removeprefix("/" if virtual else "/%s/" % BUCKET), dict(urllib.parse.parse_qsl(url.query))
         if "list-type" in query:
             keys = [k for k in sorted(objects) if k.startswith(query["prefix"]) and "+&=" + k > query.get("continuation-token", "")]
-            page = "".join("<Contents><Key>%s</Key><Size>%d</Size></Contents>" % (k, len(objects[k])) for k in keys[:3])
+            page = "".join("<Contents><Key>%s</Key><Size>%d</Size><StorageClass>%s</StorageClass></Contents>" % (
+                k, len(objects[k]), "DEEP_ARCHIVE" if k in archived else "STANDARD") for k in keys[:3])
             more = "true</IsTruncated><NextContinuationToken>+&amp;=%s</NextContinuationToken>" % keys[2] if keys[3:] else "false</IsTruncated>"
             return 200, ("<ListBucketResult><IsTruncated>%s%s</ListBucketResult>" % (more, page)).encode()
+        if self.command == "GET" and archived.get(key) == "frozen":
+            return 403, b"<Error><Code>InvalidObjectState</Code></Error>"
         if self.command == "GET":
             return (200, objects[key]) if key in objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")
         if self.command == "DELETE":
@@ -49,12 +56,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if key in objects and self.headers["if-none-match"] == "*":
             return 412, b""
         objects[key] = body
+        archived.pop(key, None)
         return 200, b""
 
     def do_GET(self):
         length = int(self.headers["content-length"] or 0)
         body = self.rfile.read(length)
         self.server.requests.append((self.command, self.path))
+        self.server.observe(self.command, self.path, self.headers, body)
         fault = self.server.fault(self.command, self.path)
         with self.server.lock:
             status, answer = (fault, b"") if isinstance(fault, int) else self.serve(body)
@@ -70,11 +79,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Bucket(http.server.ThreadingHTTPServer):
-    """`fault(method, target)` may wait, and gives None, a status, or what becomes of the answer: "lost" or "cut"."""
+    """`fault(method, target)` may wait, and gives None, a status, or what becomes of the answer: "lost" or "cut".
+
+    It has Object Lock, so it wants a checksum of each object. `archived` maps keys to "frozen" or "thawed"."""
+    request_queue_size = 64
 
     def __init__(self, secret, pair=None):
         super().__init__(("127.0.0.1", 0), Handler)
         self.secret, self.objects, self.requests, self.lock, self.fault = secret, {}, [], threading.Lock(), lambda *_: None
+        self.archived, self.observe = {}, lambda method, target, headers, body: None
         self.url = "%s://127.0.0.1:%d/%s" % ("https" if pair else "http", self.server_port, BUCKET)
         if pair:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
