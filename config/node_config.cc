@@ -169,6 +169,11 @@ Error unknown_key(std::string_view where, std::string_view name) {
                             nearest(name, names, ignored) + "`");
 }
 
+bool is_group(std::string_view name) {
+  const std::string prefix = std::string(name) + ".";
+  return std::ranges::any_of(key_specs(), [&](const KeySpec& key) { return key.name.starts_with(prefix); });
+}
+
 const KeySpec* find_key(std::string_view name) {
   const auto keys = key_specs();
   const auto found = std::find_if(keys.begin(), keys.end(), [&](const KeySpec& k) { return k.name == name; });

@@ -18,6 +18,7 @@ using Settings = std::vector<std::pair<std::string, std::string>>;  // name, val
 Error invalid(std::string_view where, std::string_view what);
 // For an error of invalid() that earlier versions did not see: load() decides whether it is one.
 void doubt(NodeConfig& config, const Error& error);
+bool is_group(std::string_view name);  // Some key begins with `name` and a dot.
 Error unknown_key(std::string_view where, std::string_view name);
 // The one of `names` that differs least from `name`; letter case and `-` for `_` do not count. `distance`: letters.
 std::string nearest(std::string_view name, const std::vector<std::string>& names, size_t& distance);

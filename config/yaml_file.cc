@@ -6,16 +6,12 @@
 #include <numeric>
 #include <sstream>
 
+#include "config/line_slips.h"
 #include "config/sources.h"
 #include "config/text.h"
 
 namespace cairn::config {
 namespace {
-
-bool is_group(std::string_view name) {
-  return std::any_of(key_specs().begin(), key_specs().end(),
-                     [&](const KeySpec& key) { return key.name.starts_with(std::string(name) + "."); });
-}
 
 constexpr const char* kNeedsQuotes = ", which means something in YAML: put the value in quotes";
 
@@ -73,7 +69,9 @@ class File {
       look_behind();
       if (root.IsNull()) return {};
       if (!root.IsMap()) return no_mapping(root);
-      return walk(root, "");
+      CAIRN_TRY_VOID(walk(root, ""));
+      look_into_comments();
+      return {};
     } catch (const YAML::Exception& error) {
       return explain(error);
     }
@@ -97,6 +95,34 @@ class File {
     } catch (const YAML::Exception& error) {
       more(error.mark.line);
     }
+  }
+
+  void look_into_comments() {
+    for (const KeyInComment& found : keys_in_comments(lines_)) {
+      const auto is_set = [&](const auto& origin) {
+        return origin.second != kDefault && (origin.first == found.name || origin.first.starts_with(found.name + "."));
+      };
+      if (std::ranges::any_of(config_.origins, is_set)) continue;
+      doubt(config_, invalid(line(static_cast<std::ptrdiff_t>(found.line)),
+                             in_quotes(found.name) + " is part of a comment here; is a line end missing before it?"));
+    }
+  }
+
+  // A value that swallows keys is an error even for a node that has run with it, because those keys are not in effect.
+  Result<void> check_ends_in_its_line(const YAML::Node& value, const std::string& name) {
+    const YAML::Mark mark = value.Mark();
+    if (mark.line < 0 || static_cast<size_t>(mark.line) >= lines_.size()) return {};
+    const std::string_view text = lines_[static_cast<size_t>(mark.line)];
+    const ValueEnd end =
+        end_of_value(text.substr(std::min(static_cast<size_t>(std::max(mark.column, 0)), text.size())), value.Scalar());
+    if (end == ValueEnd::kInItsLine) return {};
+    const Error error = invalid(
+        line(mark.line), in_quotes(name) + (end == ValueEnd::kOpenQuote
+                                                ? " lacks its closing quote in this line, and takes in the next lines"
+                                                : " goes on in the next line; is a # or a colon missing there?"));
+    if (end == ValueEnd::kOpenQuote && (value.Scalar().contains(": ") || value.Scalar().contains(":\n"))) return error;
+    doubt(config_, error);
+    return {};
   }
 
   Error explain(const YAML::Exception& error) const {
@@ -160,11 +186,13 @@ class File {
       std::string all;
       for (const YAML::Node& item : value) {
         if (!item.IsScalar()) return invalid(where, in_quotes(name) + " has an item that is no plain text");
+        CAIRN_TRY_VOID(check_ends_in_its_line(item, name));
         all += (all.empty() ? "" : ", ") + item.Scalar();
       }
       return set_key(config_, name, all, where);
     }
     if (!value.IsScalar()) return no_scalar(key, value, at);
+    CAIRN_TRY_VOID(check_ends_in_its_line(value, name));
     for (const std::string& what : doubts_about(value, at))
       doubt(config_, invalid(where, in_quotes(name) + " " + what));
     return set_key(config_, name, value.Scalar(), where);

@@ -1,5 +1,7 @@
 // Configurations as people, editors and tools save them: read as they were meant, or refused with the cause.
+#include <algorithm>
 #include <catch2/catch.hpp>
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
 
@@ -239,4 +241,91 @@ TEST_CASE("text of others is shown in one line") {
   CHECK(visible("a\nb\r\x1B[2J\x7F") == "a\\nb\\x0d\\x1b[2J\\x7f");
   CHECK(visible("caf\u00E9 \xE9\xFF \u2028\xC2\x85") == "caf\u00E9 \\xe9\\xff \\u2028\\x85");
   CHECK(visible("\xF0\x9F\x91\xA9 \xED\xA0\x80") == "\xF0\x9F\x91\xA9 \\xed\\xa0\\x80");
+}
+
+TEST_CASE("a value or a comment that swallows the next lines is refused") {
+  const std::string d = "data_dir: d\n";
+  for (const std::string quote : {"\"", "'"}) {
+    CHECK(refusal_of(d + "peer:\n  secret: " + quote + "hush\n  tls: require\n") ==
+          "3: `peer.secret` lacks its closing quote in this line, and takes in the next lines");
+    CHECK(refusal_of(d + "requirepass: " + quote + "hush\n").starts_with("2: `requirepass` lacks its closing quote"));
+  }
+  CHECK(refusal_of(d + "requirepass: \"hush\\\"\nlog.level: warn\n").starts_with("2: `requirepass` lacks its closing"));
+  CHECK(refusal_of(d + "requirepass: hush\n of the shop\n").starts_with("2: `requirepass` goes on in the next line"));
+  CHECK(refusal_of(d + "# of the shoprequirepass: hush\n").starts_with("2: `requirepass` is part of a comment here"));
+  CHECK(refusal_of(d + "peer:  # nodes  tls: require\n").starts_with("2: `peer.tls` is part of a comment here"));
+  for (const char* meant :
+       {"requirepass: 'it''s' # \"\n", "requirepass:\n  \"a\\\"b\"\n", "# requirepass: hush\n#requirepass: hush\n",
+        "peer:\n  #   tls: require\n# for example peer.tls: require, or `requirepass: x`\n", "requirepass: &a x\n"}) {
+    CHECK(refusal_of(d + meant) == "no error");
+  }
+}
+
+TEST_CASE("an open quote that drops keys also stops a node that has data") {
+  const Folder folder;
+  fs::create_directory(folder.path + "/d");
+  folder.file("d/IDENTITY", "");
+  CHECK_FALSE(load({folder.file("cairn.yaml", "data_dir: d\npeer.secret: \"hush\npeer.tls: require\n"), {}, {}}));
+}
+
+TEST_CASE("one character too few or too many is refused, or changes the value of no other line") {
+  // The file follows the checklist of docs/operating/security.md, in each style of YAML that people use.
+  const std::string text = R"(# The first node of the shop
+data_dir: /var/lib/cairn
+# Clients need this one.
+requirepass: "Zk3v9-long-password"
+acl:
+  max_staleness: 30s  # revocations matter
+client:
+  listen: off
+  tls_listen: 10.0.0.1:6379
+  tls_auth: 'optional'
+tls:
+  dir: /etc/cairn/certs
+peer:  # between the nodes
+  listen: "10.0.0.1:7379"
+  secret: 'Qw8x2-long-secret'
+  # since the changeover
+  tls: require
+  tls_names: [cairn-node, db1]
+
+admin:
+  listen: 10.0.0.1:8379
+  token: 0123456789abcdef0123
+  hosts:
+    - db1.example.com
+    - "db1"
+  tls: require
+log:
+  level: info
+# shipped elsewhere
+audit:
+  file: /var/log/cairn/audit.log
+backup: {stores: "main=/mnt/backups", key_file: /etc/cairn/backup.key}
+admin.tls_user: "off"
+)";
+  const Folder folder;
+  const auto config_of = [&](const std::string& content) { return load({folder.file("cairn.yaml", content), {}, {}}); };
+  const auto meant = config_of(text);
+  REQUIRE(meant);
+  size_t tried = 0, refused = 0, line = 1;
+  for (size_t at = 0; at < text.size(); ++at) {
+    const std::string own_line = folder.path + "/cairn.yaml:" + std::to_string(line);
+    for (const std::string& slip : {std::string(text).erase(at, 1), std::string(text).insert(at, 1, text[at])}) {
+      ++tried;
+      const auto got = config_of(slip);
+      refused += got ? 0 : 1;
+      for (const KeySpec& key : got ? key_specs() : std::span<const KeySpec>()) {
+        const std::string name(key.name), &origin = meant->origins.at(name);
+        // A default may follow from the changed value, as an advertised address does.
+        if (origin == own_line || (origin == "default" && got->origins.at(name) == origin)) continue;
+        if (value_text(*got, key) != value_text(*meant, key)) FAIL_CHECK(name << " has changed in:\n" << slip);
+      }
+    }
+    // The items of a list belong to the line of their key.
+    if (text[at] == '\n' && text.compare(at + 1, 5, "    -") != 0)
+      line = 2 + static_cast<size_t>(std::count(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(at), '\n'));
+  }
+  std::printf("%zu variants of the configuration were tried, and %zu of them refused\n", tried, refused);
+  CHECK((refused > 0 && refused < tried));
 }
