@@ -1,8 +1,12 @@
 #include "server/observe/logging.h"
 
+#include <fcntl.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
+
+#include <filesystem>
 
 #include "config/text.h"
 
@@ -19,6 +23,13 @@ spdlog::level::level_enum to_spdlog(LogLevel level) {
 }
 constexpr std::pair<LogLevel, std::string_view> kNames[] = {
     {LogLevel::kDebug, "debug"}, {LogLevel::kInfo, "info"}, {LogLevel::kWarn, "warn"}, {LogLevel::kError, "error"}};
+
+// A file that spdlog creates is readable by everybody, and the log names keys and users. spdlog reports any failure.
+void create_log_file(const std::filesystem::path& path) {
+  std::error_code ignored;
+  std::filesystem::create_directories(path.parent_path(), ignored);
+  if (const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640); fd >= 0) ::close(fd);
+}
 }  // namespace
 
 std::optional<LogLevel> log_level_named(std::string_view name) {
@@ -36,6 +47,7 @@ std::string_view name_of(LogLevel level) {
 }
 
 Result<void> start_logging(const std::string& file, const std::string& level) {
+  if (!file.empty()) create_log_file(file);
   try {  // spdlog throws when the file cannot be opened
     auto logger = file.empty() ? spdlog::stderr_logger_mt("cairn") : spdlog::basic_logger_mt("cairn", file);
     logger->set_pattern("%Y-%m-%dT%H:%M:%S.%eZ %l %v", spdlog::pattern_time_type::utc);

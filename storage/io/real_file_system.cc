@@ -22,6 +22,9 @@
 namespace cairn::storage {
 namespace {
 
+// Files hold all data and the hashes of passwords, so others get no rights, whatever the umask is.
+constexpr mode_t kNewFileMode = 0640, kNewDirectoryMode = 0750;
+
 constexpr uint64_t kDirectAlignment = 4096;
 constexpr uint64_t kDirectBytes = 256u << 10;  // of one direct read
 constexpr uint64_t kLargeWrite = 128u << 10;
@@ -261,7 +264,7 @@ class RealFileSystem final : public FileSystem {
     if (there) return {};
     const std::string parent = parent_dir(dir);
     CAIRN_TRY_VOID(create_dirs(parent));
-    if (::mkdir(dir.c_str(), 0755) != 0 && errno != EEXIST) return errno_error(errno, "mkdir", dir);
+    if (::mkdir(dir.c_str(), kNewDirectoryMode) != 0 && errno != EEXIST) return errno_error(errno, "mkdir", dir);
     return sync_dir(parent);
   }
 
@@ -293,7 +296,7 @@ class RealFileSystem final : public FileSystem {
   }
 
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override {
-    const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kNewFileMode);
     if (fd < 0) return errno_error(errno, "open", path);
     auto held = std::make_unique<RealLock>(fd);
     if (::flock(fd, LOCK_EX | LOCK_NB) != 0) return errno_error(errno, "lock", path);
@@ -310,7 +313,7 @@ class RealFileSystem final : public FileSystem {
   static int retry_open(const std::string& path, int flags) {
     int fd;
     do {
-      fd = ::open(path.c_str(), flags, 0644);
+      fd = ::open(path.c_str(), flags, kNewFileMode);
     } while (fd < 0 && errno == EINTR);
     return fd;
   }
