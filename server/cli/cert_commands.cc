@@ -136,11 +136,11 @@ Result<void> check_hosts(const Path& certificate, const std::vector<std::string>
   return {};
 }
 
-// The service runs as the owner of its data, and has to read the key.
-Result<void> give_to_service(const Path& dir, const std::string& data_dir) {
+// The service has to read the key. It runs as the owner of its data, or, before it has any, of its configuration.
+Result<void> give_to_service(const Path& dir, const std::string& data_dir, const Path& file) {
   struct stat data {};
   if (::geteuid() != 0) return {};
-  if (::stat(data_dir.c_str(), &data) != 0) {
+  if (::stat(data_dir.c_str(), &data) != 0 && (::stat(file.c_str(), &data) != 0 || data.st_uid == 0)) {
     fmt::print("{}\n",
                terminal_text(fmt::format("only root reads the key: give {} to the account of the node", dir.string())));
     return {};
@@ -181,7 +181,7 @@ Result<void> enable_tls(const CliInput& input) {
   CAIRN_TRY_VOID(tell_written(written));
   CAIRN_TRY_VOID(check_pair(folder.dir / kNodeCertificateFile, folder.now));
   CAIRN_TRY_VOID(check_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));
-  CAIRN_TRY_VOID(give_to_service(folder.dir, config.data_dir));
+  CAIRN_TRY_VOID(give_to_service(folder.dir, config.data_dir, file));
   CAIRN_TRY_VOID(LiveConfig(std::move(config), request, {}).rewrite());
   fmt::print("{}\n", terminal_text(fmt::format("{} has TLS now, from the next start on. Clients need {}", file.string(),
                                                (Path(dir) / kBundleFile).string())));

@@ -5,6 +5,7 @@
 
 #include "base/codec.h"
 #include "server/net/peer_transport.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 
@@ -20,6 +21,7 @@ struct PeerTransport::Call {
   size_t attempt = 0;  // as Outgoing's
   std::string address, secret, nonce, request, buffer;
   CallDone done;
+  std::shared_ptr<const TlsContext> on_trial;  // not null: the call is one of try_tls()
   void finish(Result<std::string> result) {
     deadline.cancel();
     close_socket(socket);
@@ -27,6 +29,10 @@ struct PeerTransport::Call {
   }
   bool failed(const ErrorCodeT& error) {
     if (!error) return false;
+    if (on_trial && !socket.failure().empty()) {
+      finish(socket.failure());
+      return true;
+    }
     const bool of_tls = socket.tls() != nullptr && nonce.empty();
     finish(Error{ErrorCode::kUnavailable, address + ": " + (of_tls ? tls_refusal(socket) : error.message())});
     return true;
@@ -38,11 +44,23 @@ void PeerTransport::call(const std::string& address, std::string request, CallDo
   call->address = address;
   call->done = std::move(done);
   call->request = std::move(request);
+  begin(call);
+}
+
+void PeerTransport::try_tls(const std::string& address, CallDone done) {
+  auto call = std::make_shared<Call>(loop_.context());
+  call->address = address;
+  call->done = std::move(done);
+  call->on_trial = tls_ != nullptr ? tls_->context(TlsUse::kPeer) : nullptr;
+  call->on_trial ? begin(call) : call->finish(Error{ErrorCode::kUnavailable, "peer.tls is off here"});
+}
+
+void PeerTransport::begin(const std::shared_ptr<Call>& call) {
   call->deadline.expires_after(std::chrono::nanoseconds(kHandshakeLimit));
   call->deadline.async_wait([call](const ErrorCodeT& error) {
     if (!error) call->finish(Error{ErrorCode::kUnavailable, "no answer in time"});
   });
-  names_.find(address, [this, call](const Result<tcp::endpoint>& endpoint) {
+  names_.find(call->address, [this, call](const Result<tcp::endpoint>& endpoint) {
     if (!call->done) return;  // too late
     if (!endpoint) return loop_.post([call, error = endpoint.error()] { call->finish(error); });
     call->endpoint = *endpoint;
@@ -69,7 +87,10 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT
   call->buffer.assign(kNonceBytes, '\0');
   asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
     if (call->failed(error)) return;
-    if (auto context = call->socket.tls() == nullptr ? dialling_context() : nullptr) {
+    const bool is_plain = call->socket.tls() == nullptr;
+    // The peer sends its second nonce only after it has accepted the certificate of this side.
+    if (call->on_trial && !is_plain) return call->finish(std::string());
+    if (auto context = !is_plain ? nullptr : call->on_trial ? call->on_trial : dialling_context()) {
       return call->socket.start_tls(TlsStream::connect(std::move(context)), nullptr,
                                     [this, call](const ErrorCodeT& error) { converse(call, error); });
     }

@@ -44,6 +44,10 @@ class PeerTransport final : public Transport {
   uint64_t queued_bytes(NodeId to, Channel channel) const override;
   void call(const std::string& address, std::string request, CallDone done) override;
 
+  // Makes a handshake of TLS with the present certificates, and hangs up. `done` gets why one side refuses the other,
+  // or an empty text. An error means that there is no verdict: the peer does not answer, or one side has no TLS.
+  void try_tls(const std::string& address, CallDone done);
+
   // Takes over a connection that PeerListener has accepted and checked.
   void adopt(PeerSocket socket, const PeerHello& hello);
   // After a step of peer.tls. Plain connections are replaced, and no frame is lost or overtaken.
@@ -85,6 +89,7 @@ class PeerTransport final : public Transport {
   void close_forwards_of(NodeId peer);
   void dial_anew(NodeId peer);
   void replace_predecessor(const Incoming& successor);
+  void begin(const std::shared_ptr<Call>& call);
   void connect(const std::shared_ptr<Call>& call);
   void converse(const std::shared_ptr<Call>& call, const boost::system::error_code& connected);
   void read_welcome(const std::shared_ptr<Call>& call);

@@ -26,19 +26,29 @@ bool is_there(const fs::path& path) {
   return fs::exists(path, ignored);
 }
 
-// A file that root writes belongs to the owner of its folder: that is who has to read it.
+// A file that root writes belongs to the account that has to read it: the owner of the file that it replaces, unless
+// that is root, and else the owner of the folder.
+bool set_owner_and_mode(int fd, const fs::path& path, const fs::path& folder, bool secret) {
+  struct stat model {};
+  const bool replaces = ::lstat(path.c_str(), &model) == 0 && S_ISREG(model.st_mode);
+  const mode_t of_group = replaces ? model.st_mode & S_IRGRP : 0;
+  if (::geteuid() != 0) return ::fchmod(fd, secret ? 0600 : 0644) == 0;
+  const bool was_given = replaces && (model.st_uid != 0 || model.st_gid != 0);
+  return (was_given || ::stat(folder.c_str(), &model) == 0) && ::fchown(fd, model.st_uid, model.st_gid) == 0 &&
+         ::fchmod(fd, !secret     ? 0644
+                      : was_given ? 0600 | of_group
+                                  : 0600) == 0;
+}
+
 Result<void> replace_pem(const fs::path& path, const std::string& text, bool secret) {
   const fs::path folder = fs::absolute(path).parent_path();
   std::error_code error;
   fs::create_directories(folder, error);
   std::string fresh = path.string() + ".XXXXXX";
   const int fd = error ? -1 : ::mkostemp(fresh.data(), O_CLOEXEC);
-  struct stat owner {};
-  const bool good =
-      fd >= 0 && ::fchmod(fd, secret ? 0600 : 0644) == 0 &&
-      (::geteuid() != 0 || (::stat(folder.c_str(), &owner) == 0 && ::fchown(fd, owner.st_uid, owner.st_gid) == 0)) &&
-      ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0 &&
-      ::rename(fresh.c_str(), path.c_str()) == 0;
+  const bool good = fd >= 0 && set_owner_and_mode(fd, path, folder, secret) &&
+                    ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0 &&
+                    ::rename(fresh.c_str(), path.c_str()) == 0;
   const std::string why = error ? error.message() : std::strerror(errno);
   if (fd >= 0) ::close(fd);
   if (good) return {};

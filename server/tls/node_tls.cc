@@ -39,7 +39,8 @@ Result<std::optional<TlsPlan>> plan_for(const config::TlsSettings& settings, Tls
     plan.rules.node_names = config::items_of(settings.peer_names);
     plan.rules.node_names.emplace(plan.rules.node_names.begin(), kNodeCertificateName);
   }
-  if (plan.rules.asks == TlsAuth::kNo && !plan.rules.one_authority) plan.paths.ca.clear();
+  plan.rules.bundle_only_for_chain = plan.rules.asks == TlsAuth::kNo && !plan.rules.one_authority;
+  if (plan.rules.bundle_only_for_chain && !read_pem_file(plan.paths.ca)) plan.paths.ca.clear();
   const std::string_view missing = plan.paths.cert.empty()                                    ? "cert_file"
                                    : plan.paths.key.empty()                                   ? "key_file"
                                    : plan.paths.ca.empty() && plan.rules.asks != TlsAuth::kNo ? "ca_file"

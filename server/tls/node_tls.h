@@ -41,6 +41,11 @@ struct TlsExpiry {
 // For people: those that end soon, each file once.
 std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries);
 
+// For people: why the certificates in use will fail with the next connection.
+struct TlsFindings {
+  std::vector<std::string> of_peers = {}, of_clients = {};
+};
+
 struct TlsMetrics {
   Counter reloads, failed_reloads;
   std::array<Counter, kTlsUses.size()> handshakes, failed_handshakes;  // that this node has answered, by TlsUse

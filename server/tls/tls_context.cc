@@ -32,6 +32,23 @@ void set_protocol(SSL_CTX* context, const TlsRules& rules) {
   SSL_CTX_set_session_id_context(context, reinterpret_cast<const unsigned char*>(kSessions.data()), kSessions.size());
 }
 
+// The other side may know only the root, so the authorities of the bundle that lead there are sent too, as Redis does.
+void add_intermediates(SSL_CTX* context, const Certificates& chain, const Certificates& bundle, int64_t now) {
+  constexpr size_t kIntermediatesMax = 8;
+  const auto is_root = [](X509* certificate) { return (X509_get_extension_flags(certificate) & EXFLAG_SS) != 0; };
+  X509* last = chain.back().get();
+  const auto has_signed_last = [&](const Owned<X509>& authority) {
+    return X509_check_issued(authority.get(), last) == X509_V_OK &&
+           X509_verify(last, X509_get0_pubkey(authority.get())) == 1 && facts_of(*authority).ends > now;
+  };
+  for (size_t added = 0; added < kIntermediatesMax && !is_root(last); ++added) {
+    const auto issuer = std::ranges::find_if(bundle, has_signed_last);
+    if (issuer == bundle.end() || is_root(issuer->get())) return;
+    last = issuer->get();
+    SSL_CTX_add1_chain_cert(context, last);
+  }
+}
+
 // The end of the authority that the chain leads to.
 Result<int64_t> verify_own(SSL_CTX* context, const TlsFileSet& files, int purpose, int64_t now) {
   X509* own = SSL_CTX_get0_certificate(context);
@@ -79,10 +96,15 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::make(TlsFileSet files, Tls
   if (context->native_ == nullptr) return Error{ErrorCode::kIoError, "OpenSSL does not start: " + openssl_reason()};
   set_protocol(context->native_, context->rules_);
   if (context->rules_.trusts_system) SSL_CTX_set_default_verify_paths(context->native_);
-  if (!context->files_.ca.path.empty()) CAIRN_TRY_VOID(context->load_bundle(now));
+  if (!context->files_.ca.path.empty() && !context->rules_.bundle_only_for_chain)
+    CAIRN_TRY_VOID(context->load_bundle(now));
   if (!context->files_.cert.path.empty()) CAIRN_TRY_VOID(context->load_own(now));
   ERR_clear_error();
   return std::shared_ptr<const TlsContext>(context);
+}
+
+bool TlsContext::is_for_servers() const {
+  return X509_check_purpose(SSL_CTX_get0_certificate(native_), X509_PURPOSE_SSL_SERVER, 0) == 1;
 }
 
 Result<void> TlsContext::load_bundle(int64_t now) {
@@ -125,6 +147,7 @@ Result<void> TlsContext::load_own(int64_t now) {
                                           : SSL_CTX_add1_chain_cert(native_, link.get()) == 1;
     if (!taken) return unfit(files_.cert, "is refused by OpenSSL: " + openssl_reason());
   }
+  if (const auto bundle = parse_certificates(files_.ca)) add_intermediates(native_, chain, *bundle, now);
   const std::vector<std::string>& names = rules_.node_names;
   if (!names.empty() && std::ranges::none_of(names, [&](const std::string& name) { return has_name(own, name); })) {
     return unfit(files_.cert, fmt::format("is not that of a node: it lacks the alternative name {}. `cairnd cert "

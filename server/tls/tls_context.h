@@ -27,6 +27,7 @@ struct TlsRules {
   bool trusts_system = false;                   // the authorities of the machine count beside the bundle
   // Not empty: between nodes. Both sides need one of these names, and TLS 1.3.
   std::vector<std::string> node_names = {};
+  bool bundle_only_for_chain = false;  // Nobody is verified by the bundle, so a bad one is no error.
   friend bool operator==(const TlsRules&, const TlsRules&) = default;
 };
 
@@ -45,6 +46,7 @@ class TlsContext {
   std::optional<int64_t> certificate_ends() const { return certificate_ends_; }
   // Of the authority behind the own certificate if the bundle has it, and else the last end in the bundle.
   std::optional<int64_t> authority_ends() const { return authority_ends_; }
+  bool is_for_servers() const;  // The key usages of the own certificate allow that. Requires: there is one.
   ssl_ctx_st* native() const { return native_; }
 
  private:
