@@ -36,6 +36,7 @@ struct TlsSettings {
   PeerTls peer_step = PeerTls::kOff;
   std::string peer_names;
   AdminTls admin_mode = AdminTls::kOff;
+  bool admin_user_is_cn = true;
 };
 
 }  // namespace cairn::config

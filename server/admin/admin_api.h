@@ -23,6 +23,8 @@ struct NodeConfig;
 
 namespace cairn::server {
 
+struct TlsFindings;
+
 namespace backup {
 class Backups;
 }
@@ -57,6 +59,7 @@ struct AdminSources {
   LiveSources live = {};
   const HttpMetrics* http = nullptr;
   const NodeTls* tls = nullptr;
+  std::function<TlsFindings()> tls_findings = {};  // on the range loop
   const GuardMetrics* guard = nullptr;
   PrometheusMetrics* prometheus = nullptr;
   Instant started = 0;

@@ -13,6 +13,7 @@
 #include "server/commands/acl/user_table.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
+#include "server/tls/node_tls.h"
 
 namespace cairn::server {
 namespace {
@@ -78,14 +79,14 @@ Identified by_token(std::string_view secret, const acl::UserTable& table, uint64
 }
 
 // A caller without a proof has not tried to log in.
-Identified identify(const AdminRequest& request, const acl::UserTable& table) {
-  if (!has_roles(table))
+Identified identify(const AdminRequest& request, const acl::UserTable& table, const NodeTls* tls) {
+  if (!acl::has_roles(table))
     return request.header("authorization") == nullptr ? Identified()
                                                       : std::unexpected(WrongLogin{"the token is wrong"});
   if (const auto basic = credentials_of(request, "basic")) return by_password(request, *basic, table);
   if (request.header("authorization") != nullptr)
     return by_token(credentials_of(request, "bearer").value_or(""), table, RealClock().wall_ms());
-  if (request.certificate_name.empty()) return Caller{};
+  if (request.certificate_name.empty() || (tls != nullptr && !tls->settings().admin_user_is_cn)) return Caller{};
   const auto user = table.find(request.certificate_name);
   if (user != nullptr && user->enabled) return caller_for(user, Proof::kCertificate);
   return std::unexpected(WrongLogin{"the certificate names no user who is on", request.certificate_name});
@@ -154,10 +155,10 @@ void AdminLogins::decide(Admission& admission, const Table& table, bool outdated
   const Admitted done = std::exchange(admission.done, nullptr);
   if (!done) return;
   const AdminRequest& request = *admission.request;
-  const bool with_roles = has_roles(*table);
+  const bool with_roles = acl::has_roles(*table);
   if (!with_roles && !guard_.has_token()) return done(Caller{.role = Access::kAdmin, .users_outdated = outdated});
-  const Identified caller =
-      guard_.carries_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin} : identify(request, *table);
+  const Identified caller = guard_.carries_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin}
+                                                          : identify(request, *table, sources_.tls);
   if (!caller || caller->proof == Proof::kNone) {
     guard_.metrics().wrong_token.add();
     if (!caller) note_refusal(sources_, request, caller.error().user, "auth", "admin-api");
@@ -184,10 +185,6 @@ Problem users_outdated() {
   return {.status = 503,
           .detail = "this node cannot tell whether its users are current",
           .hint = "Ask another node, or use admin.token."};
-}
-
-bool has_roles(const acl::UserTable& table) {
-  return std::ranges::any_of(table.users(), [](const auto& one) { return one.second->role != acl::Role::kNone; });
 }
 
 std::string_view to_string(Caller::Proof proof) {

@@ -40,7 +40,6 @@ class AdminLogins {
 };
 
 Problem users_outdated();
-bool has_roles(const acl::UserTable& table);
 std::string_view to_string(Caller::Proof proof);
 // These never show a secret. Thread safety: any thread.
 std::string name_of(const Caller& caller);

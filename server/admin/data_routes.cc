@@ -19,16 +19,11 @@ const acl::User* ruled_user(const AdminSources& sources, const Caller& caller) {
 
 }  // namespace
 
-bool lets_anybody_in(const acl::UserTable& users, bool node_has_password) {
-  const acl::User& usual = *users.default_user();
-  return usual.enabled && usual.no_password && !(usual.node_passwords && node_has_password);
-}
-
 std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call) {
   const Caller& caller = call.request.caller;
   if (caller.proof != Caller::Proof::kNone) return std::nullopt;
   if (caller.users_outdated) return users_outdated();
-  if (lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
+  if (acl::lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
   return Problem{.status = 403,
                  .detail = "clients need a password, and this API needs none",
                  .hint = "Set admin.token, and send it as the bearer token."};

@@ -7,12 +7,6 @@
 
 namespace cairn::server {
 
-namespace acl {
-class UserTable;
-}
-
-bool lets_anybody_in(const acl::UserTable& users, bool node_has_password);  // of clients
-
 // The command that a request stands for.
 struct Equivalent {
   std::vector<std::string> words;

@@ -42,22 +42,33 @@ void Credentials::keep_looking() {
 }
 
 void Credentials::report_to(NodeAdmin& node) const {
-  node.set_tls(
-      {tls_.settings().peer_step, std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon) || !tls_.faults().empty()});
+  const bool ends = std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon);
+  node.set_tls({tls_.settings().peer_step, ends || !watch_.findings().of_peers.empty() || !tls_.faults().empty()});
 }
 
-std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls) {
+std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, const NodeTls& tls) {
   std::vector<std::string> doubts;
   for (const auto& [use, key, address] :
        {std::tuple(TlsUse::kClient, "client.tls_advertise", config.client_tls_advertise),
         std::tuple(TlsUse::kAdmin, "admin.advertise", config.admin_advertise)}) {
     const auto context = tls.context(use);
+    if (!context) continue;
+    if (!context->is_for_servers()) {
+      doubts.push_back(
+          fmt::format("the certificate in {} is not made for servers: clients of the {} port will refuse it",
+                      context->files().cert.path, name_of(use)));
+    }
     const std::string host = split_address(address).first;
-    if (!context || certificate_names_host(context->files().cert, host).value_or(true)) continue;
+    if (config::is_wildcard(address) || certificate_names_host(context->files().cert, host).value_or(true)) continue;
     doubts.push_back(
         fmt::format("`{}` is {}, but the certificate in {} does not name {}: who is sent there will refuse it", key,
                     address, context->files().cert.path, host));
   }
+  return doubts;
+}
+
+std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls) {
+  std::vector<std::string> doubts = doubts_of_clients(config, tls);
   std::ranges::copy(near_ends(tls.expiries()), std::back_inserter(doubts));
   return doubts;
 }

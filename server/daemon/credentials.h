@@ -6,6 +6,7 @@
 
 #include "base/executor.h"
 #include "config/node_config.h"
+#include "server/daemon/certificate_watch.h"
 #include "server/net/peer_secrets.h"
 #include "server/tls/node_tls.h"
 
@@ -13,17 +14,21 @@ namespace cairn::server {
 
 class NodeAdmin;
 
-// Thread safety: on the range loop; what it hands out may be used on any thread.
+// Thread safety: on the range loop; its secrets and its TLS may be used on any thread.
 class Credentials {
  public:
   static constexpr Duration kLookEvery = 10 * kSecond;
 
   // The files are looked at on `reader`, which may wait for a disk.
   Credentials(const config::NodeConfig& config, const Clock& clock, Executor& reader)
-      : peer_secrets_(config.peer_secret, config.peer_secret_second), tls_(clock), reader_(reader) {}
+      : peer_secrets_(config.peer_secret, config.peer_secret_second),
+        tls_(clock),
+        watch_(tls_, clock),
+        reader_(reader) {}
 
   PeerSecrets& peer_secrets() { return peer_secrets_; }
   const NodeTls& tls() const { return tls_; }
+  CertificateWatch& watch() { return watch_; }
 
   Result<void> start(const config::NodeConfig& config);
   // Puts the TLS of `next` in effect, unless its files are bad or the cluster is not ready for its step of peer.tls.
@@ -37,10 +42,13 @@ class Credentials {
 
   PeerSecrets peer_secrets_;
   NodeTls tls_;
+  CertificateWatch watch_;
   Executor& reader_;
 };
 
-// What is probably not meant: a host that clients are told and the certificate does not name, or an end that is near.
+// Why clients will refuse a certificate: it does not name a host that they are told, or is not made for servers.
+std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, const NodeTls& tls);
+// The same, and the ends that are near.
 std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls);
 
 }  // namespace cairn::server

@@ -20,6 +20,7 @@
 #include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
+#include "server/daemon/node_locks.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
 #include "server/daemon/user_file.h"
@@ -154,6 +155,14 @@ class MemoryTrimmer {
   HugePages huge_pages_;
 };
 
+// A change of users was judged at the node that took it. What it means here depends on this node's configuration.
+void log_opened_doors(const acl::Doors& before, const acl::Doors& after) {
+  const auto remarks = acl::judge_change(before, after, {.may_open = true});
+  if (!remarks)
+    return log_line(LogLevel::kWarn, "users: this node would have refused the change: " + remarks.error().message);
+  for (const std::string& remark : *remarks) log_line(LogLevel::kWarn, "users: " + remark);
+}
+
 // What a node writes about its users, beside its data.
 struct UserRecords {
   UserRecords(const std::string& data_dir, const Clock& clock) : file(data_dir), audit_log(clock) {}
@@ -219,9 +228,8 @@ class Daemon {
     shard_.router().hub().stats = &stats_;
     shard_.router().hub().saves = &backups_;
     apply(config_);
-    live_.admit = [this](const config::NodeConfig& next) {
-      const uint64_t plain = data_net_.metrics().plain_accepted.get() + link_net_.metrics().plain_accepted.get();
-      return credentials_.change(next, node_.admin(), plain);
+    live_.admit = [this](const config::NodeConfig& next, const ConfigValues& requested) {
+      return admit(next, requested);
     };
     data_net_.set_events(&shard_);
     node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
@@ -315,7 +323,9 @@ class Daemon {
     Users& users = shard_.router().hub().users;
     records_.prepare(users);
     api_.adopt_users(users.table());
-    users.changed = [this](const Users::Table& table) {
+    users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
+      log_opened_doors({*last, locks}, {*table, locks});
+      last = table;
       api_.adopt_users(table);
       records_.file.save(table);
     };
@@ -434,6 +444,7 @@ class Daemon {
     s.live.slow_log = &shard_.router().hub().slow_log;
     s.http = &http_.metrics();
     s.tls = &credentials_.tls();
+    s.tls_findings = [this] { return credentials_.watch().findings(); };
     s.started = clock_.now();
     s.audit_lines_lost = &records_.audit_log.lost();
     if (!config_.audit_file.empty())
@@ -518,9 +529,22 @@ class Daemon {
     });
   }
 
+  // The last check of every change of the configuration.
+  Result<void> admit(const config::NodeConfig& next, const ConfigValues& requested) {
+    const Users& users = shard_.router().hub().users;
+    const acl::NodeLocks locks = locks_of(next);
+    CAIRN_TRY(const std::vector<std::string> remarks,
+              acl::judge_change({*users.table(), users.locks}, {*users.table(), locks}, intent_of(next, requested)));
+    const uint64_t plain = data_net_.metrics().plain_accepted.get() + link_net_.metrics().plain_accepted.get();
+    CAIRN_TRY_VOID(credentials_.change(next, node_.admin(), plain));
+    for (const std::string& remark : remarks) log_line(LogLevel::kWarn, "configuration: " + remark);
+    return {};
+  }
+
   // Makes a configuration effective; what needs a restart is the same in it.
   void apply(const config::NodeConfig& c) {
     node_.reconfigure(c.node);
+    shard_.router().hub().users.locks = locks_of(c);
     credentials_.peer_secrets().set(c.peer_secret, c.peer_secret_second);
     credentials_.report_to(node_.admin());
     data_net_.follow_tls();
@@ -559,6 +583,7 @@ class Daemon {
 
   void sample() {
     facts_.sample();
+    if (!stopping_) credentials_.watch().look(config_, node_.admin(), data_net_);
     credentials_.report_to(node_.admin());
     memory_.trim(pool_, clock_.now());
     loop_.run_after(500 * kMillisecond, [this] { sample(); });

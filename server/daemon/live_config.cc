@@ -1,12 +1,12 @@
 #include "server/daemon/live_config.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 
 #include "config/text.h"
 #include "server/daemon/redis_parameters.h"
@@ -17,17 +17,31 @@ namespace {
 
 Error invalid(std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; }
 
-// Either the whole new file or the old one is there, whatever happens.
+// The text has secrets, so only its owner may read the new file. A link that lies at the path is not followed.
+bool write_new_file(const std::string& path, const std::string& text, const struct stat* model = nullptr) {
+  ::unlink(path.c_str());
+  const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  if (fd < 0) return false;
+  bool good = ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size());
+  if (model != nullptr) {
+    // Root must not take the file from the service. Others may give it only to a group of their own.
+    const bool is_root = ::geteuid() == 0;
+    const bool given = ::fchown(fd, is_root ? model->st_uid : ::geteuid(), model->st_gid) == 0;
+    good = good && (given || !is_root) && ::fchmod(fd, model->st_mode & 0777) == 0 && ::fsync(fd) == 0;
+  }
+  good = ::close(fd) == 0 && good;
+  if (!good) ::unlink(path.c_str());
+  return good;
+}
+
+// Either the whole new file or the old one is there, whatever happens. The file keeps its owner, group and mode.
 bool replace_file(const std::string& path, const std::string& text) {
   const std::string fresh = path + ".new";
-  const int fd = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (fd < 0) return false;
-  bool good = ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0;
-  std::error_code error;
-  std::filesystem::permissions(fresh, std::filesystem::status(path, error).permissions(), error);
-  good = ::close(fd) == 0 && good && std::rename(fresh.c_str(), path.c_str()) == 0;
-  if (!good) ::unlink(fresh.c_str());
-  return good;
+  struct stat old {};
+  if (::stat(path.c_str(), &old) != 0 || !write_new_file(fresh, text, &old)) return false;
+  if (std::rename(fresh.c_str(), path.c_str()) == 0) return true;
+  ::unlink(fresh.c_str());
+  return false;
 }
 
 // Without its place, which is another one as soon as a line is added to the file.
@@ -36,7 +50,9 @@ std::string_view matter_of(std::string_view warning) {
 }
 
 // The SIGHUP that rotates a log must not turn TLS off.
-bool switches_tls(std::string_view key) { return key == "peer.tls" || key == "admin.tls" || key == "client.tls_auth"; }
+bool switches_tls(std::string_view key) {
+  return key == "peer.tls" || key == "admin.tls" || key == "admin.tls_user" || key == "client.tls_auth";
+}
 
 }  // namespace
 
@@ -49,9 +65,9 @@ LiveConfig::LiveConfig(config::NodeConfig config, config::LoadRequest request,
                                 ", an address of this machine; `peer.advertise` can name another one");
 }
 
-Result<std::vector<ConfigChange>> LiveConfig::install(config::NodeConfig next) {
+Result<std::vector<ConfigChange>> LiveConfig::install(config::NodeConfig next, const Changes& requested) {
   if (const auto valid = config::validate(next); !valid) return valid.error();
-  if (admit) CAIRN_TRY_VOID(admit(next));
+  if (admit) CAIRN_TRY_VOID(admit(next, requested));
   std::vector<ConfigChange> changes;
   for (const config::KeySpec& key : config::key_specs()) {
     if (config::value_text(config_, key) != config::value_text(next, key)) {
@@ -74,7 +90,7 @@ Result<std::vector<ConfigChange>> LiveConfig::apply_config(const Changes& change
     if (key->by_file_only) return invalid("`" + name + "` changes only in the file: write it there and send SIGHUP");
     next = std::move(tried);
   }
-  return install(std::move(next));
+  return install(std::move(next), changes);
 }
 
 Result<ConfigReload> LiveConfig::reload() {
@@ -101,7 +117,7 @@ Result<ConfigReload> LiveConfig::reload() {
       out.waiting.push_back(name);
     }
   }
-  auto applied = install(std::move(next));
+  auto applied = install(std::move(next), {});
   if (!applied) return applied.error();
   out.applied = std::move(*applied);
   return out;
@@ -147,7 +163,7 @@ Result<void> LiveConfig::rewrite() {
   const std::string changed = config::rewritten(*text, config_);
   // Written beside it and loaded: only what reads back as meant takes the file's place.
   const std::string trial = request_.file + ".rewrite";
-  if (std::ofstream out(trial); !(out << changed).flush()) return failed("its folder cannot be written");
+  if (!write_new_file(trial, changed)) return failed("its folder cannot be written");
   config::LoadRequest request = request_;
   request.file = trial;
   const auto loaded = config::load(request);

@@ -30,7 +30,8 @@ class LiveConfig final : public Parameters {
              std::function<void(const config::NodeConfig&)> apply);
 
   // The last check of a valid configuration. If it passes, `apply` follows.
-  std::function<Result<void>(const config::NodeConfig& next)> admit;
+  // `requested` has the keys of a request, and is empty for a reload.
+  std::function<Result<void>(const config::NodeConfig& next, const Changes& requested)> admit;
 
   const config::NodeConfig& current() const { return config_; }
   const std::string& file() const { return request_.file; }  // empty: none
@@ -48,7 +49,7 @@ class LiveConfig final : public Parameters {
   Result<void> rewrite() override;
 
  private:
-  Result<std::vector<ConfigChange>> install(config::NodeConfig next);
+  Result<std::vector<ConfigChange>> install(config::NodeConfig next, const Changes& requested);
 
   config::NodeConfig config_;
   const config::LoadRequest request_;

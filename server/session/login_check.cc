@@ -83,6 +83,7 @@ std::string_view LoginCheck::await_users(const Invocation& command, bool& postpo
 std::string LoginCheck::denial_of(const Invocation& sent) {
   const std::optional<acl::Denial> denial = guard_of(client_, sink_).judge(sent);
   if (!denial) return {};
+  if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->reply();
   sink_.hub().note_denial({std::string(denial->reason_name()),
                            client_.transaction.open() ? "multi" : "toplevel",
                            denial->object,

@@ -25,6 +25,10 @@ json message(std::string_view name, bool error, std::string_view text, std::stri
   return {{"name", name}, {"severity", error ? "error" : "warning"}, {"text", text}, {"hint", hint}};
 }
 
+json status_note(std::string_view name, std::string_view text, std::string_view hint) {
+  return {{"name", name}, {"severity", "note"}, {"text", text}, {"hint", hint}};
+}
+
 struct LocalCounts {
   size_t leading = 0, leaderless = 0, damaged = 0;
 };
@@ -42,8 +46,7 @@ LocalCounts count_replicas(const NodeAdmin& node) {
 
 json notes_of(const Advice& advice) {
   json list = json::array();
-  for (const HealthMessage& m : advice.notes)
-    list.push_back({{"name", m.name}, {"severity", "note"}, {"text", m.text}, {"hint", m.hint}});
+  for (const HealthMessage& m : advice.notes) list.push_back(status_note(m.name, m.text, m.hint));
   return list;
 }
 
@@ -72,13 +75,38 @@ void add_tls_messages(json& list, const NodeAdmin& node, const NodeTls& tls) {
     if (peer.record.id == node.identity().node || !facts || !facts->certificate_ends) continue;
     list.push_back(
         message("certificate_expires", false,
-                fmt::format("a certificate of node {} expires within 14 days, has expired, or cannot be loaded",
+                fmt::format("a certificate of node {} expires within 14 days, has expired, cannot be loaded, "
+                            "or does not fit that of another node",
                             peer.record.id.value),
                 "That node names the file. " + std::string(kRenew)));
   }
   for (const std::string& fault : tls.faults()) {
     list.push_back(message("certificate_not_loaded", false, fault,
                            "The old certificates stay in use, but the node would not start again. Mend the file."));
+  }
+}
+
+void add_tls_findings(json& warnings, json& notes, const TlsFindings& findings) {
+  for (const std::string& text : findings.of_peers) {
+    warnings.push_back(message("certificate_refused", false, text,
+                               "Restart neither node yet. Give all nodes every authority that is in use, or put the "
+                               "earlier certificate back."));
+  }
+  for (const std::string& text : findings.of_clients)
+    notes.push_back(
+        status_note("certificate_unfit", text, "Put a new one in its place; the node takes it within 10 s."));
+}
+
+// Only a password that leaves the door open is a warning. A node beyond loopback must have one, used or not.
+void add_idle_settings(json& warnings, json& notes, const Users& users) {
+  for (const acl::IdleSetting& idle : acl::idle_settings({*users.table(), users.locks})) {
+    if (idle.key == "requirepass" && acl::lets_anybody_in(*users.table(), true)) {
+      warnings.push_back(message("requirepass_unused", false,
+                                 "requirepass is set, but the user `default` is nopass: clients need no password",
+                                 "Send ACL SETUSER default >PASSWORD, or switch that user off."));
+    } else {
+      notes.push_back(status_note("setting_unused", idle.text, "Do not rely on this key."));
+    }
   }
 }
 
@@ -99,11 +127,9 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   const HealthSummary& health = node.health();
   const Advice advice = node.advice();
   json messages = messages_of(node, advice, ready ? "" : why);
-  if (node.has_password() && lets_anybody_in(*node.users().table(), true)) {
-    messages.push_back(message("requirepass_unused", false,
-                               "requirepass is set, but the user `default` is nopass: clients need no password",
-                               "Send ACL SETUSER default >PASSWORD, or switch that user off."));
-  }
+  json notes = notes_of(advice);
+  add_idle_settings(messages, notes, node.users());
+  if (s.tls_findings) add_tls_findings(messages, notes, s.tls_findings());
   if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);
   done(json_reply({{"id", to_hex(node.identity().cluster)},
                    {"version", kVersion},
@@ -113,7 +139,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                               : health.failing() ? "failing"
                                                  : "degraded"},
                    {"messages", messages},
-                   {"notes", notes_of(advice)},
+                   {"notes", notes},
                    {"level", std::max(node.identity().level, node.directory().level())},
                    {"epoch", node.directory().slot_map().version},
                    {"nodes", {{"total", peers.size()}, {"reachable", reachable}}},

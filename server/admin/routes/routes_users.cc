@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 
-#include "config/node_config.h"
 #include "server/admin/data_routes.h"
 #include "server/cluster/node_admin.h"
 #include "server/cluster/wire/replica_report.h"
@@ -38,29 +37,34 @@ std::optional<Problem> refuse_anybody(const AdminSources& s, const RouteCall& ca
                  .hint = "Set admin.token, and send it as the bearer token."};
 }
 
-bool locks_admins_out(const acl::UserTable& table) {
-  const auto is_admin = [](const auto& one) { return one.second->role == acl::Role::kAdmin && one.second->enabled; };
-  return has_roles(table) && std::ranges::none_of(table.users(), is_admin);
-}
-
-// `edit` gives the reply. The audit log gets `change` once all nodes have it.
-using UserEdit = std::function<Result<AdminReply>(acl::UserTable&)>;
+// `edit` gives the body of the reply, whose `notes` get the remarks of the judge. The audit log gets `change` once all
+// nodes have it.
+struct UserReply {
+  json body;
+  unsigned status = 200;
+};
+using UserEdit = std::function<Result<UserReply>(acl::UserTable&)>;
 void change_users(const AdminSources& s, const CallPointer& call, const AdminDone& done, const std::string& change,
-                  const UserEdit& edit) {
-  const bool has_token = s.config != nullptr && !s.config->admin_token.empty();
+                  const acl::Intent& intent, const UserEdit& edit) {
   const auto outcome = std::make_shared<Result<AdminReply>>();
-  const auto checked = [edit, outcome, has_token](acl::UserTable& table) -> Result<void> {
-    const bool locked = locks_admins_out(table);
-    *outcome = edit(table);
-    if (*outcome && !has_token && !locked && locks_admins_out(table))
-      *outcome = Error{ErrorCode::kInUse, "there would be roles, but neither an admin who is on nor admin.token"};
+  // The store judges every edit too. A dry run does not reach the store, and the store's reply has no remarks.
+  const auto judged = [&s, edit, intent](acl::UserTable& table) -> Result<AdminReply> {
+    const acl::UserTable before = table;
+    const acl::NodeLocks& locks = s.node->users().locks;
+    CAIRN_TRY(UserReply reply, edit(table));
+    CAIRN_TRY(const acl::Words remarks, acl::judge_change({before, locks}, {table, locks}, intent));
+    for (const std::string& remark : remarks) reply.body["notes"].push_back(remark);
+    return json_reply(reply.body, reply.status);
+  };
+  const auto checked = [judged, outcome](acl::UserTable& table) -> Result<void> {
+    *outcome = judged(table);
     return *outcome ? Result<void>() : outcome->error();
   };
   if (is_dry_run(*call)) {
     acl::UserTable copy = *s.node->users().table();
     return done(checked(copy) ? **outcome : refusal_of_edit(outcome->error()));
   }
-  s.node->users().store->edit(checked, [&s, call, done, change, outcome](std::string_view reply) {
+  const auto answer = [&s, call, done, change, outcome](std::string_view reply) {
     if (!*outcome) return done(refusal_of_edit(outcome->error()));
     if (reply.starts_with('-')) {
       return done(Problem{.status = reply.starts_with("-ERR ") ? 409U : 503U,
@@ -69,7 +73,8 @@ void change_users(const AdminSources& s, const CallPointer& call, const AdminDon
     }
     audit(s, call->request, "users", change);
     done(**outcome);
-  });
+  };
+  s.node->users().store->edit(checked, answer, intent);
 }
 
 json user_json(const acl::User& user) {
@@ -112,7 +117,7 @@ acl::Words rules_of_change(const json& body, bool is_new) {
   return rules;
 }
 
-Result<AdminReply> edit_user(acl::UserTable& table, const std::string& name, const json& body, uint32_t level) {
+Result<UserReply> edit_user(acl::UserTable& table, const std::string& name, const json& body, uint32_t level) {
   const bool is_new = table.find(name) == nullptr;
   CAIRN_TRY_VOID(acl::apply_rules(table, name, {}, level));
   if (const auto role = acl::parse_role(body.value("role", ""))) {
@@ -124,7 +129,7 @@ Result<AdminReply> edit_user(acl::UserTable& table, const std::string& name, con
     table.put(std::move(user));
   }
   CAIRN_TRY_VOID(acl::apply_rules(table, name, rules_of_change(body, is_new), level));
-  return json_reply(user_json(*table.find(name)), is_new ? 201 : 200);
+  return UserReply{user_json(*table.find(name)), is_new ? 201U : 200U};
 }
 
 void put_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -132,18 +137,18 @@ void put_user(const AdminSources& s, const CallPointer& call, const AdminDone& d
   std::string change = "set " + name;
   for (const auto& [member, value] : call->body.items())
     change += " " + member + (member == "role" ? "=" + value.get<std::string>() : "");
-  change_users(s, call, done, change, [call, level = s.node->level()](acl::UserTable& table) {
+  change_users(s, call, done, change, {.may_open = true}, [call, level = s.node->level()](acl::UserTable& table) {
     return edit_user(table, *call->text("name"), call->body, level);
   });
 }
 
 void delete_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string& name = *call->text("name");
-  change_users(s, call, done, "delete " + name, [name](acl::UserTable& table) -> Result<AdminReply> {
+  change_users(s, call, done, "delete " + name, {.may_open = true}, [name](acl::UserTable& table) -> Result<UserReply> {
     if (name == acl::kDefaultName) return Error{ErrorCode::kInUse, "`default` cannot be deleted; switch it off"};
     CAIRN_TRY(const bool was_there, table.delete_user(name, acl::Role::kAdmin));
     if (!was_there) return no_such("user");
-    return json_reply({{"deleted", name}});
+    return UserReply{json{{"deleted", name}}};
   });
 }
 
@@ -152,21 +157,14 @@ void import_users(const AdminSources& s, const CallPointer& call, const AdminDon
   if (!file) return done(refusal_of_edit(file.error()));
   std::string change = "import";
   for (const acl::AclFile::Line& line : file->lines) change += " " + line.user;
-  change_users(
-      s, call, done, change,
-      [file = *file, dry_run = is_dry_run(*call), level = s.node->level(),
-       has_password = s.node->has_password()](acl::UserTable& table) -> Result<AdminReply> {
-        const bool was_open = lets_anybody_in(table, has_password);
-        acl::Words created, replaced;
-        for (const auto& line : file.lines) (table.find(line.user) ? replaced : created).push_back(line.user);
-        CAIRN_TRY_VOID(file.apply_to(table, level));
-        if (!was_open && lets_anybody_in(table, has_password)) {
-          return acl::rule_error(
-              "the line of the user `default` would let every client in without a password. Remove it; or, if that is "
-              "meant, first send ACL SETUSER default on nopass");
-        }
-        return json_reply({{"dry_run", dry_run}, {"created", created}, {"replaced", replaced}, {"notes", file.notes}});
-      });
+  const auto edit = [file = *file, dry_run = is_dry_run(*call),
+                     level = s.node->level()](acl::UserTable& table) -> Result<UserReply> {
+    acl::Words created, replaced;
+    for (const auto& line : file.lines) (table.find(line.user) ? replaced : created).push_back(line.user);
+    CAIRN_TRY_VOID(file.apply_to(table, level));
+    return UserReply{{{"dry_run", dry_run}, {"created", created}, {"replaced", replaced}, {"notes", file.notes}}};
+  };
+  change_users(s, call, done, change, {}, edit);
 }
 
 json token_json(const std::string& user, const acl::Token& token) {
@@ -230,12 +228,12 @@ void create_token(const AdminSources& s, const CallPointer& call, const AdminDon
   const std::string secret = fmt::format("cairn_{:02x}", fmt::join(bytes, ""));
   const uint64_t now_ms = s.node->wall_ms(), lifetime_s = call->body.value("lifetime_s", uint64_t{0});
   const acl::Token token{name, acl::hash_of_secret(secret), lifetime_s != 0 ? now_ms + lifetime_s * 1000 : 0};
-  change_users(s, call, done, fmt::format("create token {} of {}", name, *owner),
-               [owner = *owner, token, secret, now_ms](acl::UserTable& table) -> Result<AdminReply> {
+  change_users(s, call, done, fmt::format("create token {} of {}", name, *owner), {},
+               [owner = *owner, token, secret, now_ms](acl::UserTable& table) -> Result<UserReply> {
                  CAIRN_TRY_VOID(add_token(table, owner, token, now_ms));
                  json made = token_json(owner, token);
                  made["token"] = secret;
-                 return json_reply(made, 201);
+                 return UserReply{std::move(made), 201};
                });
 }
 
@@ -243,14 +241,14 @@ void revoke_token(const AdminSources& s, const CallPointer& call, const AdminDon
   const auto owner = token_owner(s, *call, call->text("user") != nullptr ? *call->text("user") : "");
   if (!owner) return done(owner.error().reply());
   const std::string& name = *call->text("name");
-  change_users(s, call, done, fmt::format("revoke token {} of {}", name, *owner),
-               [owner = *owner, name](acl::UserTable& table) -> Result<AdminReply> {
+  change_users(s, call, done, fmt::format("revoke token {} of {}", name, *owner), {},
+               [owner = *owner, name](acl::UserTable& table) -> Result<UserReply> {
                  if (table.find(owner) == nullptr) return no_such("user");
                  acl::User user = *table.find(owner);
                  if (std::erase_if(user.tokens, [&](const acl::Token& one) { return one.name == name; }) == 0)
                    return no_such("token");
                  table.put(std::move(user));
-                 return json_reply({{"deleted", name}});
+                 return UserReply{json{{"deleted", name}}};
                });
 }
 

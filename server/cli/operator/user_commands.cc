@@ -25,9 +25,16 @@ std::string users_view(const json& users) {
                      {"RULES", "", member_cell("rules")}})(users);
 }
 
+std::string notes_view(const json& answer) {
+  std::string text;
+  for (const json& note : answer.value("notes", json::array())) text += terminal_text(value_cell(note)) + "\n";
+  return text;
+}
+
 JsonView deleted_view(std::string_view what) {
-  return
-      [what](const json& answer) { return terminal_text(value_cell(answer.at("deleted")) + std::string(what)) + "\n"; };
+  return [what](const json& answer) {
+    return terminal_text(value_cell(answer.at("deleted")) + std::string(what)) + "\n" + notes_view(answer);
+  };
 }
 
 std::string user_path(const OperatorCall& call) { return "/v1/users/" + url_text(call.input.text("name")); }
@@ -43,7 +50,7 @@ Result<void> set_user(const OperatorCall& call) {
     CAIRN_TRY(change["password"], password_of_file(input.text("--new-password-file")));
   }
   CAIRN_TRY(const json user, call.client.call("PUT", user_path(call), change));
-  call.show(user, [](const json& one) { return users_view(json::array({one})); });
+  call.show(user, [](const json& one) { return users_view(json::array({one})) + notes_view(one); });
   return {};
 }
 
@@ -77,8 +84,7 @@ std::string import_view(const json& answer) {
     if (!answer.at(what).empty())
       text += terminal_text(fmt::format("{}: {}", what, value_cell(answer.at(what)))) + "\n";
   }
-  for (const json& note : answer.at("notes")) text += terminal_text(value_cell(note)) + "\n";
-  return text;
+  return text + notes_view(answer);
 }
 
 Result<void> import_users(const OperatorCall& call) {

@@ -44,8 +44,9 @@ void SharedRows::follow_directory() {
     }
   }
   for (const auto& [id, known] : node_.directory.all_indexes()) {
+    for (const IndexRecord::Index& index : known.record.indexes)  // The catalog lacks those that have failed.
+      choices.index_prefixes[{id, index.definition.name}] = index.definition.prefixes;
     for (const search::Definition& index : known.catalog->indexes) {
-      choices.index_prefixes[{id, index.name}] = index.prefixes;
       if (index.scope != search::Scope::kGlobal) continue;
       KeyspaceChoices::Published& published = choices.published.emplace_back(id, index.prefixes);
       for (const search::Field& field : index.fields) {

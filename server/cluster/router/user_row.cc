@@ -33,7 +33,7 @@ void UserRow::follow_directory() {
   if (same && !(behind_ && has_lease())) return;
   row_hash_ = row.hash;
   by_number_ = hub_.keyspaces.by_number;
-  acl::UserTable table = acl::UserTable::decode(row.bytes);
+  acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
   if (table.follow_keyspaces(by_number_)) mend_databases();
@@ -51,19 +51,23 @@ void UserRow::mend_databases() {
         mend_databases();
     });
   };
-  loop_.run_later([this, done] { edit([](acl::UserTable&) { return Result<void>(); }, done); });
+  loop_.run_later([this, done] { edit([](acl::UserTable&) { return Result<void>(); }, done, {}); });
 }
 
-void UserRow::edit(Edit edit, ReplyDone done) {
+void UserRow::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
   if (node_.level() < kUsersLevel) return done("-" + needs_level("a change of users") + "\r\n");
-  const auto change = [this, edit = std::move(edit)](std::string_view present) -> Result<std::string> {
-    acl::UserTable table = acl::UserTable::decode(present);
+  const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
+    const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
+    acl::UserTable table = before;
     table.next_version();
     const std::string unchanged = table.encode();
     table.follow_keyspaces(hub_.keyspaces.by_number);
     if (const Result<void> edited = edit(table); !edited) return edited.error();
     table.follow_keyspaces(hub_.keyspaces.by_number);
+    const acl::NodeLocks& locks = hub_.users.locks;
+    if (const auto judged = acl::judge_change({before, locks}, {table, locks}, intent); !judged)
+      return Error{judged.error().code, "ERR " + judged.error().message};
     std::string next = table.encode();
     if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {
       return Error{ErrorCode::kInvalidArgument, "ERR all users together may have " +

@@ -17,7 +17,7 @@ class UserRow final : ShardPart, public UserStore {
 
   Standing standing() override;
   bool has_lease() const override { return shared_.has_lease(); }
-  void edit(Edit edit, ReplyDone done) override;
+  void edit(Edit edit, ReplyDone done, const acl::Intent& intent) override;
 
   UsersFacts facts() const;
 

@@ -3,11 +3,19 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "server/commands/acl/foreign_names.h"
 #include "server/commands/info/command_info.h"
 
 namespace cairn::server::acl {
 namespace {
 constexpr std::string_view kUnknownName = "Unknown command or category name in ACL";
+
+// A build below kSafetyLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
+Result<void> check_foreign_name(std::string_view name, uint32_t level) {
+  if (!is_foreign_name(name)) return rule_error(kUnknownName);
+  if (level >= kSafetyLevel) return {};
+  return rule_error("Cairn does not have this name, and takes it only when all nodes have run the new version");
+}
 }  // namespace
 
 size_t number_of(const Invocation& command) {
@@ -31,10 +39,10 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
   }
   if (name.starts_with('@')) {
     const std::optional<uint32_t> category = find_category(name.substr(1));
-    if (!category) return rule_error(kUnknownName);
+    if (!category) CAIRN_TRY_VOID(check_foreign_name(name, level));
     static const std::vector<Invocation> all = with_subcommands(command_table());
     for (const Invocation& one : all) {
-      if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & *category) != 0)
+      if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)
         set(one, allowed);
     }
   } else if (const Result<void> applied = apply_named(name, allowed, level); !applied) {
@@ -60,7 +68,7 @@ Result<void> CommandRules::apply_named(std::string_view name, bool allowed, uint
     }
     command = find(name);
   }
-  if (command.spec == nullptr) return rule_error(kUnknownName);
+  if (command.spec == nullptr) return check_foreign_name(name, level);
   set(command, allowed);
   return {};
 }

@@ -24,10 +24,11 @@ Error rule_error(std::string_view reason = "Syntax error");
 class CommandRules {
  public:
   // `+name`, `-name|subcommand`, `+name|first`, `+@category` and so on. Commands above `level` are unknown.
+  // A name of foreign_names.h is kept as text, so the rule holds if a later build gets that command.
   Result<void> apply(std::string_view rule, uint32_t level);
 
   bool allows(const Invocation& command) const { return allowed_[number_of(command)] || allows_first(command); }
-  bool allows_all() const { return from_all_ && rules_.empty(); }
+  bool allows_all() const { return from_all_ && allowed_.all(); }
   std::vector<std::string> words() const;
 
  private:

@@ -111,8 +111,12 @@ class Hearing {
     }
     // An index can refuse writes, and take its hashes along when it goes.
     const uint8_t need = (command_.flags() & kWrite) != 0 ? kReadsAndWrites : kReads;
-    return selector_.allows_prefix({}, need) ||
-           std::ranges::all_of(scene_.index_prefixes(command_), [&](const auto& head) { return prefix(head, need); });
+    if (selector_.allows_prefix({}, need)) return true;
+    // The command must not run: it would ask group 0, and could find an index that was made after this judgement.
+    const std::string_view name = command_.spec->name;
+    if (name != "FT.CREATE" && !scene_.knows_index(argv_[1]))
+      return deny(Reason::kUnknownIndex, name.starts_with("FT.DROP") ? "Unknown Index name" : "Unknown index name");
+    return std::ranges::all_of(scene_.index_prefixes(command_), [&](const auto& head) { return prefix(head, need); });
   }
 
   const Selector& selector_;
@@ -159,6 +163,7 @@ std::string_view Denial::reason_name() const {
 }
 
 std::string Denial::reply() const {
+  if (reason == Reason::kUnknownIndex) return object;
   if (reason == Reason::kSortPattern) return sort_denial(object);
   if (reason == Reason::kCommand)
     return fmt::format("NOPERM this user has no permissions to run the '{}' command", object);

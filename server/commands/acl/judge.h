@@ -17,8 +17,9 @@ struct Denial {
     kDatabase,
     kKey,
     kChannel,
-    kSortPattern,  // `object` is BY or GET
-    kLogin,        // judge() never gives it
+    kSortPattern,   // `object` is BY or GET
+    kUnknownIndex,  // No right is missing. `object` is the error that the command itself would answer.
+    kLogin,         // judge() never gives it
   };
   Reason reason = Reason::kCommand;
   std::string object;  // the name of the command, the key, and so on
@@ -40,6 +41,7 @@ class Scene {
   virtual uint32_t database_of(std::string_view /*key*/) const { return selected_; }  // by the prefix rules
   // The other ones that prefix rules give keys to. TS.MRANGE and its kin search them too.
   virtual std::vector<uint32_t> databases_of_rules() const { return {}; }
+  virtual bool knows_index(std::string_view /*name*/) const { return true; }
   // The keys that an FT command reaches begin with these.
   virtual Words index_prefixes(const Invocation& /*command*/) const { return {""}; }
 

@@ -47,7 +47,8 @@ struct User {
   std::vector<Selector> selectors = {Selector()};  // the root one first
   Role role = Role::kNone;                         // No rule changes these two.
   std::vector<Token> tokens = {};
-  std::string encoded_selectors = {};  // UserTable::put() sets it
+  std::string encoded_selectors = {};  // UserTable::put() sets it,
+  std::string encoded = {};            // and this: the user's part of the row
 
   static User initial_default();
 

@@ -53,11 +53,11 @@ Result<void> check_editor(const UserTable::Pointer& user, Role editor) {
 
 UserTable::UserTable() { put(User::initial_default()); }
 
-UserTable UserTable::decode(std::string_view row) {
+UserTable UserTable::decode(std::string_view row, const UserTable* known) {
   UserTable table;
   if (row.empty()) return table;
   Decoder in(row);
-  const bool known = in.u8() == kRowFormat;
+  const bool readable = in.u8() == kRowFormat;
   table.version_ = std::max<uint64_t>(in.varint(), 1);
   table.put({std::string(kDefaultName)});
   UserTable closed = table;
@@ -65,8 +65,18 @@ UserTable UserTable::decode(std::string_view row) {
     const auto number = static_cast<uint32_t>(in.varint());
     table.keyspaces_[number] = KeyspaceId{in.u32()};
   }
-  while (known && in.ok() && !in.at_end()) table.put(get_user(in));
-  return known && in.ok() ? std::move(table) : std::move(closed);
+  while (readable && in.ok() && !in.at_end()) {
+    // The encoding of a user says where it ends, so equal first bytes mean an equal user.
+    const Pointer same = known != nullptr ? known->find(Decoder(in.rest()).bytes()) : nullptr;
+    if (same == nullptr || !in.rest().starts_with(same->encoded)) {
+      table.put(get_user(in));
+      continue;
+    }
+    in.raw(same->encoded.size());
+    table.users_.insert_or_assign(table.users_.end(), same->name, same);
+    if (same->name == kDefaultName) table.default_ = same;
+  }
+  return readable && in.ok() ? std::move(table) : std::move(closed);
 }
 
 std::string UserTable::encode() const {
@@ -78,7 +88,7 @@ std::string UserTable::encode() const {
     put_varint(out, number);
     put_u32(out, keyspace.value);
   }
-  for (const auto& [name, user] : users_) put_user(out, *user);
+  for (const auto& [name, user] : users_) out += user->encoded;
   return out;
 }
 
@@ -89,6 +99,8 @@ UserTable::Pointer UserTable::find(std::string_view name) const {
 
 void UserTable::put(User user) {
   user.encoded_selectors = encode_selectors(user.selectors);
+  user.encoded.clear();
+  put_user(user.encoded, user);
   Pointer& place = users_[user.name];
   place = std::make_shared<const User>(std::move(user));
   if (place->name == kDefaultName) default_ = place;

@@ -21,7 +21,8 @@ class UserTable {
 
   UserTable();  // It has only `default`, and the version 0.
   // An empty row is a new table. What cannot be read allows nothing.
-  static UserTable decode(std::string_view row);
+  // Users whose bytes are the same in `known` are shared with it, so only changed users are parsed.
+  static UserTable decode(std::string_view row, const UserTable* known = nullptr);
   std::string encode() const;
 
   uint64_t version() const { return version_; }

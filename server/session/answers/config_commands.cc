@@ -2,7 +2,6 @@
 #include <set>
 
 #include "base/ascii.h"
-#include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/glob.h"
@@ -47,13 +46,6 @@ void set(const OwnCall& call) {
     if (!seen.insert(name).second) {
       return call.reply.error(quoted_error("ERR CONFIG SET failed (possibly related to argument '", call.argv[i],
                                            "') - duplicate parameter"));
-    }
-    // An OK would claim that the node has a password now.
-    if (name.starts_with("requirepass") && !call.argv[i + 1].empty() &&
-        !call.hub.users.table()->default_user()->node_passwords) {
-      return call.reply.error(
-          "ERR the user 'default' has only stored passwords since its nopass, resetpass or reset; use ACL SETUSER "
-          "default >password");
     }
     if (name != kEventsParameter) {
       changes.emplace_back(std::move(name), call.argv[i + 1]);

@@ -67,7 +67,8 @@ void acl_dryrun(const OwnCall& call) {
   if (!asked.known()) return call.reply.error(quoted_error("ERR Command '", call.argv[3], "' not found"));
   if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
   const auto denial = guard_of(call.client, call.sink).judge(*user, asked, call.client.selected);
-  denial ? call.reply.bulk(denial->dry_run_reply()) : call.reply.ok();
+  if (!denial || denial->reason == acl::Denial::Reason::kUnknownIndex) return call.reply.ok();
+  call.reply.bulk(denial->dry_run_reply());
 }
 
 void acl_cat(const OwnCall& call) {
@@ -119,14 +120,15 @@ void acl_log(const OwnCall& call) {
   }
 }
 
-// `reply` is what the client gets in place of +OK.
+// `reply` is what the client gets in place of +OK. These commands open a door only by naming what opens it.
 void edit_users(const OwnCall& call, UserStore::Edit edit, std::shared_ptr<std::string> reply = nullptr) {
   UserStore* store = call.hub.users.store;
   if (store == nullptr) return call.reply.error(kLoadingError);
   call.answer_later([store, edit = std::move(edit), reply = std::move(reply)](ReplyDone done) {
-    store->edit(edit, [reply, done = std::move(done)](std::string_view text) {
+    const auto answer = [reply, done = std::move(done)](std::string_view text) {
       done(reply == nullptr || text.starts_with('-') ? text : *reply);
-    });
+    };
+    store->edit(edit, answer, {.may_open = true});
   });
 }
 

@@ -41,7 +41,9 @@ void audit_command(const Users& users, const ClientState& client, const Invocati
   std::string object = audited_object(command, refused);
   if (command.spec->name == "FLUSHDB") object += " " + std::to_string(client.selected.number);
   if (refused) result = result.substr(1, result.find_first_of(" \r") - 1);
-  users.audit({action, client.login.user->name, client.peer_address, object, result.ends_with('\n') ? "ok" : result});
+  // Any other reply is a success, also the mark that ends the file of SYNC.
+  if (!refused && result != "begun" && result != "in EXEC") result = "ok";
+  users.audit({action, client.login.user->name, client.peer_address, object, result});
 }
 
 }  // namespace cairn::server

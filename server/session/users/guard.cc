@@ -30,7 +30,10 @@ class ConnectionScene final : public acl::Scene {
     return numbers;
   }
 
-  // An index that this node does not know may have any keys.
+  bool knows_index(std::string_view name) const override {
+    return keyspaces_.index_prefixes.contains({selection_.keyspace, std::string(name)});
+  }
+
   acl::Words index_prefixes(const Invocation& command) const override {
     acl::Words prefixes;
     if (command.spec->name == "FT.CREATE") {

@@ -9,11 +9,11 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "server/call/peers.h"
+#include "server/commands/acl/doors.h"
 #include "server/session/users/denial_log.h"
 
 namespace cairn::server {
 namespace acl {
-class UserTable;
 struct User;
 }  // namespace acl
 
@@ -41,7 +41,8 @@ class UserStore {
   virtual Standing standing() = 0;
   virtual bool has_lease() const = 0;  // It asks nobody.
   // All of the edit or nothing. `done` gets +OK when no node begins a command under the earlier table, or an error.
-  virtual void edit(Edit edit, ReplyDone done) = 0;
+  // The result of every edit passes acl::judge_change().
+  virtual void edit(Edit edit, ReplyDone done, const acl::Intent& intent = {}) = 0;
 };
 
 // Thread safety: on the range loop. A table never changes, so other threads may keep one.
@@ -59,6 +60,7 @@ class Users {
   bool stored() const { return stored_; }
   bool starts = false;  // The node has started, and group 0 has not told it yet whether there are users.
 
+  acl::NodeLocks locks;                          // of this node's present configuration
   UserStore* store = nullptr;                    // null: the node loads
   std::function<void(const Table&)> changed;     // may be null
   std::function<void(const AuditEvent&)> audit;  // may be null

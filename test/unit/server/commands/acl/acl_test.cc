@@ -128,6 +128,44 @@ TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces"
   CHECK(table.find("root")->selectors.front().database_word() == "db=1");
 }
 
+TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by it") {
+  const std::string rules = "+psync +debug|sleep +cluster|reset +@json +json.get +commandlog|get";
+  CHECK(joined(user_with(rules).words({})) == "off resetchannels -@all " + rules);
+  CHECK(denied(rules, "CLUSTER INFO") == "command cluster|info");
+  CHECK(user_with("~* &* +@all -debug -acl|load -@bloom").unrestricted());
+  for (const std::string_view slip : {"-debugg", "-cluster|rest", "-ft.dropindx", "-@jsn", "+debug|", "-json.a b"})
+    CHECK_FALSE(User().apply(Argv(&slip, 1), kBuildLevel).has_value());
+  CHECK_FALSE(User().apply(words_in("-debug"), kSafetyLevel - 1).has_value());
+}
+
+TEST_CASE("an absent index is unknown to who may run the command") {
+  struct NoIndexes final : Scene {
+    NoIndexes() : Scene(0) {}
+    bool knows_index(std::string_view /*name*/) const override { return false; }
+  };
+  const std::vector<std::string_view> argv = words_in("FT.INFO i");
+  const auto reply = [&](std::string_view rules) {
+    const auto denial = judge(user_with(rules).selectors, look_up(argv), NoIndexes());
+    return denial ? denial->reply() : "";
+  };
+  CHECK(reply("+@all ~a:*") == "Unknown index name");
+  CHECK(reply("+get (+ft.info ~a:*)") == "Unknown index name");
+  CHECK(reply("+get ~a:*").starts_with("NOPERM"));
+  CHECK(reply("+@all ~*").empty());
+}
+
+TEST_CASE("a changed row shares the users that have not changed") {
+  UserTable before;
+  before.next_version();
+  for (const char* name : {"a", "b"}) REQUIRE(before.set_user(name, words_in("on >p ~k +get"), Role::kAdmin));
+  UserTable changed = before;
+  REQUIRE(changed.set_user("b", words_in("+set"), Role::kAdmin));
+  const UserTable after = UserTable::decode(changed.encode(), &before);
+  CHECK(after.encode() == changed.encode());
+  CHECK((after.find("a") == before.find("a") && after.default_user() == before.default_user()));
+  CHECK(after.find("b")->words({}).back() == "+set");
+}
+
 TEST_CASE("a row that cannot be read lets nobody in") {
   UserTable table;
   table.next_version();

@@ -1,0 +1,56 @@
+// The one judge of changes to users and configuration. It compares the states before and after a change, so it needs
+// to know nothing of the way by which the change came (docs/operating/security.md#changes-that-are-refused). Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+
+namespace cairn::server::acl {
+
+class UserTable;
+
+// What the configuration of one node contributes to the protection of its ports.
+struct NodeLocks {
+  // A key that protects more with a greater strength, such as `peer.tls`.
+  struct Graded {
+    std::string_view key;
+    int strength = 0;
+    bool stated = false;  // Somebody has written the value. False: it is the default.
+  };
+
+  std::string requirepass = {}, requirepass_second = {};
+  bool admin_token = false;
+  bool admin_certificates = false;  // A certificate logs a user in at the admin API.
+  bool client_tls_port = false, asks_client_certificates = false, client_certificate_is_user = false;
+  std::vector<Graded> graded = {};  // Every configuration has the same keys here, in the same order.
+};
+
+struct Doors {
+  const UserTable& users;
+  const NodeLocks& node;
+};
+
+// What the author of a change has plainly asked for.
+struct Intent {
+  bool may_open = false;  // The change names what it opens: `nopass`, a deletion, or an empty `requirepass`.
+  std::vector<std::string> keys = {};  // A request sets these keys, and its OK would claim that they work.
+};
+
+// A value of the configuration that protects nothing, and the sentence that says so.
+struct IdleSetting {
+  std::string_view key;
+  std::string text;
+};
+
+bool lets_anybody_in(const UserTable& users, bool node_has_password);  // at the ports of clients
+bool has_roles(const UserTable& users);
+std::vector<IdleSetting> idle_settings(const Doors& doors);
+
+// An error says why the change is refused: it opens a door without the intent, leaves no admin who can log in, or sets
+// a key that has no effect. Otherwise the result is what the author should know, one sentence each.
+Result<std::vector<std::string>> judge_change(const Doors& before, const Doors& after, const Intent& intent);
+
+}  // namespace cairn::server::acl

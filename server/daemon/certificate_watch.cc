@@ -1,0 +1,75 @@
+#include "server/daemon/certificate_watch.h"
+
+#include <fmt/format.h>
+
+#include "server/cluster/node_admin.h"
+#include "server/daemon/credentials.h"
+#include "server/net/peer_transport.h"
+#include "server/observe/logging.h"
+
+namespace cairn::server {
+namespace {
+
+std::string text_of_refusal(NodeId peer, std::string_view refusal) {
+  return fmt::format("node {} and this node cannot connect anew with their certificates: {}", peer.value, refusal);
+}
+
+}  // namespace
+
+void CertificateWatch::look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport) {
+  look_at_own(config);
+  if (seen_[TlsUse::kPeer] == nullptr) return peers_.clear();
+  try_next_peer(node, transport);
+}
+
+void CertificateWatch::look_at_own(const config::NodeConfig& config) {
+  bool changed = false;
+  for (const TlsUse use : kTlsUses) {
+    const auto context = tls_.context(use);
+    changed = std::exchange(seen_[use], context) != context || changed;
+  }
+  if (!changed) return;
+  for_clients_ = doubts_of_clients(config, tls_);
+  for (auto& [id, peer] : peers_) peer.due = 0;
+}
+
+void CertificateWatch::try_next_peer(const NodeAdmin& node, PeerTransport& transport) {
+  const Instant now = clock_.now();
+  std::map<NodeId, Peer> members;
+  const NodeRecord* next = nullptr;
+  const std::vector<PeerView> views = node.peers();
+  for (const PeerView& view : views) {
+    const NodeId id = view.record.id;
+    const std::optional<TlsFacts> facts = node.report_of(id).tls;
+    if (id == node.identity().node || view.record.membership >= Membership::kLost ||
+        (facts && facts->peer_step == config::PeerTls::kOff))
+      continue;
+    const Peer& peer = members[id] = peers_[id];
+    if (peer.due <= now && (next == nullptr || peer.due < members[next->id].due)) next = &view.record;
+  }
+  peers_ = std::move(members);
+  if (next == nullptr) return;
+  peers_[next->id].due = now + kTrialEvery;
+  transport.try_tls(next->addresses.peer,
+                    [this, id = next->id](const Result<std::string>& refusal) { note_trial(id, refusal); });
+}
+
+// A peer that does not answer gives no verdict, so the last one stands.
+void CertificateWatch::note_trial(NodeId id, const Result<std::string>& refusal) {
+  const auto found = peers_.find(id);
+  if (found == peers_.end()) return;
+  Peer& peer = found->second;
+  if (!refusal || !refusal->empty()) peer.due = std::min(peer.due, clock_.now() + kFailedTrialEvery);
+  if (!refusal || std::exchange(peer.refusal, *refusal) == *refusal || refusal->empty()) return;
+  log_line(LogLevel::kWarn, "TLS: " + text_of_refusal(id, *refusal));
+}
+
+TlsFindings CertificateWatch::findings() const {
+  TlsFindings found{.of_clients = for_clients_};
+  for (const auto& [id, peer] : peers_) {
+    if (!peer.refusal.empty()) found.of_peers.push_back(text_of_refusal(id, peer.refusal));
+  }
+  return found;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,47 @@
+// Finds the certificates that peers or clients will not take. Open connections outlive a change of certificates, so
+// without a trial handshake such a fault would show only at the next restart.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/types.h"
+#include "config/node_config.h"
+#include "server/tls/node_tls.h"
+
+namespace cairn::server {
+
+class NodeAdmin;
+class PeerTransport;
+
+// Thread safety: on the range loop, which must be that of `transport`.
+class CertificateWatch {
+ public:
+  CertificateWatch(const NodeTls& tls, const Clock& clock) : tls_(tls), clock_(clock) {}
+
+  // Is called a few times a second. Each call begins at most one handshake, so a large cluster costs no more.
+  void look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport);
+  TlsFindings findings() const;
+
+ private:
+  static constexpr Duration kTrialEvery = 30 * kSecond, kFailedTrialEvery = 3 * kSecond;
+
+  struct Peer {
+    Instant due = 0;
+    std::string refusal;  // of the last handshake that came to a verdict; empty: it succeeded
+  };
+
+  void look_at_own(const config::NodeConfig& config);
+  void try_next_peer(const NodeAdmin& node, PeerTransport& transport);
+  void note_trial(NodeId id, const Result<std::string>& refusal);
+
+  const NodeTls& tls_;
+  const Clock& clock_;
+  std::map<TlsUse, std::shared_ptr<const TlsContext>> seen_;  // The findings are about these contexts.
+  std::vector<std::string> for_clients_;
+  std::map<NodeId, Peer> peers_;  // the other members that take TLS
+};
+
+}  // namespace cairn::server

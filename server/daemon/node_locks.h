@@ -1,0 +1,14 @@
+// A configuration and a change of it, in the terms of acl::judge_change().
+#pragma once
+
+#include "config/node_config.h"
+#include "server/commands/acl/doors.h"
+#include "server/runtime/config_change.h"
+
+namespace cairn::server {
+
+acl::NodeLocks locks_of(const config::NodeConfig& config);
+// `requested` has the keys of CONFIG SET or of a PATCH. It is empty for a reload.
+acl::Intent intent_of(const config::NodeConfig& next, const ConfigValues& requested);
+
+}  // namespace cairn::server
