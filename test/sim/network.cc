@@ -97,7 +97,7 @@ void Network::hang_up(const SimTransport& from, NodeId to, const std::string& ad
 }
 
 Duration Network::delay(const std::string& from, const std::string& to, bool link) {
-  Duration d = 20 * kMicrosecond + world_.exponential(faults.delay_mean);
+  Duration d = distance + 20 * kMicrosecond + world_.exponential(faults.delay_mean);
   if (const auto slow = slow_.find({from, to}); slow != slow_.end()) d += world_.exponential(slow->second);
   if (const auto slow = slow_data_.find({from, to}); !link && slow != slow_data_.end())
     d += world_.exponential(slow->second);

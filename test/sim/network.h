@@ -66,6 +66,7 @@ class Network {
   void detach(const std::string& address);
 
   NetworkFaults faults;
+  Duration distance = 0;  // Every message takes so much longer.
   // Sees every frame of the data channel as it leaves a process.
   std::function<void(const std::string& from, std::string_view frame)> on_send;
   // Directed cuts and delays between addresses; empty = healthy.

@@ -41,6 +41,13 @@ void SimWriter::write(storage::File& file, uint64_t offset, std::string_view dat
   });
 }
 
+void SimScriptThreads::submit(JobPriority priority, Slice slice) {
+  if (run_time_ == 0) return background_.submit(priority, std::move(slice));
+  world_.after(run_time_, [this, process = process_, priority, slice = std::move(slice)]() mutable {
+    if (process->alive) background_.submit(priority, std::move(slice));
+  });
+}
+
 SimMachine::SimMachine(World& world, Network& network, std::string address, server::NodeOptions options)
     : world_(world),
       network_(network),
@@ -126,6 +133,7 @@ bool SimMachine::start() {
   life.link_loop = std::make_unique<SimExecutor>(world_, clock_, process, nullptr);
   life.background = std::make_unique<SimBackground>(world_, process);
   life.background->slowness = background_slowness_;
+  life.script_threads = std::make_unique<SimScriptThreads>(world_, process, *life.background, script_time);
   life.writer = std::make_unique<SimWriter>(world_, process, *life.loop);
   life.data = std::make_unique<SimTransport>(network_, address_, *life.loop, process);
   life.link = std::make_unique<SimTransport>(network_, address_, *life.link_loop, process);
@@ -136,6 +144,7 @@ bool SimMachine::start() {
   env.random = life.random.get();
   env.loop = life.loop.get();
   env.background = life.background.get();
+  env.long_scripts = life.script_threads.get();
   env.fs = &faulty_;
   env.writer = life.writer.get();
   env.data = life.data.get();
@@ -220,6 +229,11 @@ void SimMachine::move_to(std::string address) {
 
 void SimMachine::stop_balancing() {
   options_.balance = false;
+  run_on_loop([this] { node()->reconfigure(options_); });
+}
+
+void SimMachine::set_wait_for_leader(Duration time) {
+  options_.wait_for_leader = time;
   run_on_loop([this] { node()->reconfigure(options_); });
 }
 

@@ -30,6 +30,21 @@ class SimWriter final : public storage::DurableWriter {
   Executor& loop_;
 };
 
+// The threads of long scripts. While `run_time` is 0, the other background threads do their work.
+class SimScriptThreads final : public BackgroundExecutor {
+ public:
+  SimScriptThreads(World& world, std::shared_ptr<Process> process, BackgroundExecutor& background,
+                   const Duration& run_time)
+      : world_(world), process_(std::move(process)), background_(background), run_time_(run_time) {}
+  void submit(JobPriority priority, Slice slice) override;
+
+ private:
+  World& world_;
+  std::shared_ptr<Process> process_;
+  BackgroundExecutor& background_;
+  const Duration& run_time_;
+};
+
 struct DiskFaults {
   double read_error = 0;   // EIO
   double write_error = 0;  // EIO on a write
@@ -67,6 +82,9 @@ class SimMachine {
   bool spoil_manifest();
   // Dies at the n-th file operation from now.
   void crash_at_operation(uint64_t n) { crash_in_ = n; }
+  void set_wait_for_leader(Duration time);  // in later lives too
+  Duration script_time = 0;                 // A script that has left the loop takes so much longer.
+
   void stop_balancing();    // in later lives too
   bool retired = false;     // it never starts again: its disk is lost, or it was removed from the cluster
   bool fragile = false;     // its disk may lie: reads come short
@@ -107,6 +125,7 @@ class SimMachine {
     std::shared_ptr<Process> process = std::make_shared<Process>();
     std::unique_ptr<SimExecutor> loop, link_loop;
     std::unique_ptr<SimBackground> background;
+    std::unique_ptr<SimScriptThreads> script_threads;
     std::unique_ptr<SimWriter> writer;
     std::unique_ptr<SimTransport> data, link;
     std::unique_ptr<SeededRandom> random;

@@ -19,6 +19,7 @@ enum Dimension : uint8_t {
   kKeys,
   kIndex,
   kDurability,
+  kRetention,
   kSize,
   kUser,
   kMeanwhile,

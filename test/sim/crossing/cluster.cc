@@ -83,6 +83,10 @@ void Cluster::start(SimMachine& machine) {
     throw Violation(machine.address() + " does not start: " + to_string(machine.error()));
 }
 
+void Cluster::set_wait_for_leader(Duration time) {
+  for (const auto& machine : machines_) machine->set_wait_for_leader(time);
+}
+
 bool Cluster::has_ended_since(const SimMachine& machine, Instant since) const {
   const auto end = last_ends_.find(machine.address());
   return end != last_ends_.end() && end->second >= since;

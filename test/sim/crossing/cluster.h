@@ -43,7 +43,8 @@ class Cluster {
   bool poll_until(const Condition& done, Duration limit);  // asks every half millisecond
   void run_for(Duration time);
   void start(SimMachine& machine);
-  bool has_ended_since(const SimMachine& machine, Instant since) const;  // A process of that machine has.
+  void set_wait_for_leader(Duration time = server::NodeOptions().wait_for_leader);  // on all nodes
+  bool has_ended_since(const SimMachine& machine, Instant since) const;             // A process of that machine has.
 
   // Waits until all nodes run, no order is open, leaders are at home, and all replicas have everything.
   void settle();

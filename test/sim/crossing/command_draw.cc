@@ -28,13 +28,12 @@ namespace {
 using server::ArgumentDoc;
 using server::CommandSpec;
 
-constexpr uint64_t kWorldEpochSeconds = 1'700'000'000;
+constexpr size_t kWideMemberBytes = 66'000;  // The node of a tree that holds it needs offsets of more than 16 bits.
 constexpr std::string_view kMembers = "a|b|c|a|b|1|2|$long";
 constexpr std::string_view kTexts = "5|abc|1|$long|$longer";
 constexpr std::string_view kDigests = "65cd25028f98f158|78af5f94892f3950|short";  // of "1" and "abc"
 constexpr std::string_view kIds = "1|2-0|3|4|5-0|0";
 constexpr std::string_view kBounds = "0|1|-1|2|(1|-inf|+inf|-|+|[a|(c";
-constexpr uint64_t kSampleStepMs = 1'000'000;  // A series that is filled has its samples so far apart.
 constexpr std::string_view kIdle = "0|0|1000000000000";
 
 // Words that begin with '$' are made by expand().
@@ -373,6 +372,8 @@ Commands CommandDraw::fill(std::string_view group, const std::string& key, bool 
     add_element(*family, i, name, add);
     if (hole) remove.push_back(stream ? std::to_string(i + 1) : name);
   }
+  if (family->add == "ZADD" && random_.chance(0.05))
+    add_element(*family, random_.below(count), std::string(kWideMemberBytes, 'w'), add);
   if (stream) {
     commands.emplace_back(Words{"XGROUP", "CREATE", key, "g", "0"});
     commands.emplace_back(Words{"XREADGROUP", "GROUP", "g", "a", "COUNT", "3", "STREAMS", key, ">"});
@@ -383,6 +384,26 @@ Commands CommandDraw::fill(std::string_view group, const std::string& key, bool 
   if (holes && !family->remove.empty()) commands.emplace_back(std::move(remove));
   if (random_.chance(0.2)) commands.emplace_back(Words{"EXPIRE", key, expand("$seconds")});
   return commands;
+}
+
+// No two of these values are equal, so a value that takes the place of another one shows.
+Commands CommandDraw::grow(std::string_view type, const std::string& key, uint64_t fields) {
+  const auto long_value = [this] { return fmt::format("{:.<70}", ++serial_); };
+  if (type == "string") return {Command({"APPEND", key, long_value()})};
+  if (type == "list") return {Command({"RPUSH", key, long_value()})};
+  if (type == "set") return {Command({"SADD", key, long_value()})};
+  if (type == "zset") return {Command({"ZADD", key, "2", long_value()})};
+  if (type == "stream") return {Command({"XADD", key, expand("$id"), "field", long_value()})};
+  if (type == "TSDB-TYPE") return {Command({"TS.ADD", key, expand("$time"), "1"})};
+  if (type != "hash") return {};
+  constexpr uint64_t kFieldsKept = 2;
+  Words add{"HSET", key}, remove{"HDEL", key, "absent"};
+  for (uint64_t i = 0; i < fields; ++i) {
+    const std::string field = fmt::format("grown{}", ++serial_);
+    add.insert(add.end(), {field, long_value()});
+    if (i >= kFieldsKept) remove.push_back(field);
+  }
+  return {Command(std::move(add)), Command(std::move(remove))};
 }
 
 }  // namespace cairn::sim::crossing

@@ -30,6 +30,8 @@ struct Vocable {
 };
 
 inline constexpr std::string_view kIndexName = "crossing";
+inline constexpr uint64_t kWorldEpochSeconds = 1'700'000'000;
+inline constexpr uint64_t kSampleStepMs = 1'000'000;  // A series that is filled has its samples so far apart.
 
 class CommandDraw {
  public:
@@ -55,6 +57,8 @@ class CommandDraw {
   Command with_stranger(const Commands& beside);
   // Gives `key` a fresh value of the type that commands of `group` take. `holes`: most elements are deleted again.
   Commands fill(std::string_view group, const std::string& key, bool holes);
+  // Adds to `key`, whose TYPE is `type`. A hash gets `fields` long values, and loses most of them again.
+  Commands grow(std::string_view type, const std::string& key, uint64_t fields);
   std::string key_for(std::string_view group);
 
  private:

@@ -103,6 +103,13 @@ void Connection::send(const std::vector<Words>& commands) {
   });
 }
 
+void Connection::close_sending_side() {
+  on_loop([this] {
+    session_->on_client_end();
+    pump();
+  });
+}
+
 Reply Connection::receive() {
   if (!cluster_.run_until([this] { return has_reply(); }, Cluster::kPatience))
     throw Violation(fmt::format("{} does not answer {}", machine_.address(), to_text(unanswered_.front())));

@@ -22,6 +22,7 @@ class Connection final : private Cluster::Observer {
   ~Connection() override;
 
   void send(const std::vector<Words>& commands);  // in one piece
+  void close_sending_side();                      // behind all that was sent
   Reply receive();                                // waits for it
   std::vector<Reply> ask_all(const std::vector<Words>& commands);
   Reply ask(const Words& command) { return ask_all({command}).front(); }

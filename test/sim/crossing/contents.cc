@@ -35,8 +35,8 @@ std::string difference_of_keys(Connection& subject, Connection& plain, const std
   return first_difference(subject, plain, reads);
 }
 
-std::string difference_of_index(Connection& subject) {
-  if (subject.require({"FT._LIST"}).items.empty()) return {};
+std::string difference_of_index(Connection& subject, Connection& plain) {
+  if (subject.require({"FT._LIST"}).items.empty()) return first_difference(subject, plain, {{"FT._LIST"}});
   std::vector<Words> queries;
   for (const char* query : {"*", "@a:{0}", "@a:{1}", "@b:{1}", "@n:[-5 5]", "ismissing(@a)"}) {
     queries.push_back({"FT.SEARCH", std::string(kIndexName), query, "NOCONTENT"});
@@ -75,7 +75,7 @@ std::string difference_in(Stage& stage, uint32_t number, uint32_t plain_number, 
   }
   if (chosen != nullptr) std::erase_if(expected, [&](const std::string& key) { return !chosen->contains(key); });
   const std::string difference = difference_of_keys(*subject, *plain, expected);
-  return difference.empty() && stage.indexed() ? difference_of_index(*subject) : difference;
+  return difference.empty() && stage.indexed() ? difference_of_index(*subject, *plain) : difference;
 }
 }  // namespace
 

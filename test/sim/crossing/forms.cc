@@ -28,6 +28,14 @@ std::vector<Words> in_multi(const Commands& commands, const Manner& manner) {
   return all;
 }
 
+// The token stands before the only command, or before EXEC.
+template <auto kWrap>
+std::vector<Words> with_token(const Commands& commands, const Manner& manner) {
+  std::vector<Words> all = kWrap(commands, manner);
+  if (!manner.token.empty()) all.back().insert(all.back().begin(), {"CAIRN.ONCE", manner.token});
+  return all;
+}
+
 Words script_call(Words words, const Commands& commands, const Manner& manner) {
   words.push_back(std::to_string(manner.declared.size()));
   words.insert(words.end(), manner.declared.begin(), manner.declared.end());
@@ -61,6 +69,9 @@ constexpr auto kForms = std::to_array<Form>({
     {"script", Form::Unit::kAtomic, &in_script},
     {"function", Form::Unit::kAtomic, &in_function},
     {.name = "script in MULTI", .unit = Form::Unit::kAtomic, .wrap = &in_script_in_multi, .selects = true},
+    {.name = "CAIRN.ONCE", .unit = Form::Unit::kCommand, .wrap = &with_token<as_they_are>, .once = true},
+    {.name = "CAIRN.ONCE EXEC", .unit = Form::Unit::kAtomic, .wrap = &with_token<in_multi>, .once = true},
+    {.name = "half-close", .unit = Form::Unit::kPipeline, .wrap = &as_they_are, .closes = true},
 });
 }  // namespace
 
@@ -69,7 +80,11 @@ std::span<const Form> forms() { return kForms; }
 const Form& form_named(std::string_view name) { return *std::ranges::find(kForms, name, &Form::name); }
 
 Outcome perform(Connection& connection, const Form& form, const Commands& commands, const Manner& manner) {
-  Outcome outcome{{}, connection.ask_all(form.wrap(commands, manner))};
+  const std::vector<Words> sent = form.wrap(commands, manner);
+  connection.send(sent);
+  if (form.closes) connection.close_sending_side();
+  Outcome outcome;
+  while (outcome.sent.size() < sent.size()) outcome.sent.push_back(connection.receive());
   if (form.unit != Form::Unit::kAtomic) return {outcome.sent, outcome.sent};
   if (form.selects && !outcome.sent.back().items.empty())
     outcome.sent.push_back(Reply(outcome.sent.back().items.back()));

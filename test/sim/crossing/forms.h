@@ -16,6 +16,7 @@ struct Manner {
   uint32_t number = 0;     // for SELECT
   Words declared;          // the keys that a script names
   uint64_t steps = 0;      // that a script counts before its first command
+  std::string token = {};  // for CAIRN.ONCE; empty: it is left out
 };
 
 struct Form {
@@ -30,6 +31,8 @@ struct Form {
   bool selects = false;  // the connection has selected nothing before
   bool watches = false;  // WATCH comes before
   bool blocks = false;   // blocking commands wait on connections of their own
+  bool once = false;     // the unit has a token, and is sent twice
+  bool closes = false;   // the client closes its sending side before it reads
 };
 std::span<const Form> forms();
 const Form& form_named(std::string_view name);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/replica/replica.h"
 #include "test/sim/crossing/contents.h"
@@ -22,7 +23,7 @@ bool has_parts(const Command& command) {
   return command.writes() && (command.spec().place == server::CommandPlace::kScatter || command.on_all_keys());
 }
 
-bool is_cluster_down(const Reply& reply) { return reply.error() && reply.text.starts_with("CLUSTERDOWN"); }
+bool has_failed(const Reply& reply) { return reply.not_applied() || reply.in_doubt(); }
 
 LogIndex last_index_of(Cluster& cluster, RangeId range) {
   SimMachine* leader = cluster.leader_of(range);
@@ -43,18 +44,31 @@ void Judge::note_script_flush(const Command& command, const Reply& reply) {
 bool Judge::is_refused(const Line& line, const Commands& unit, const Reply& reply, bool atomic) const {
   const bool script_lost =
       scripts_flushed_ || stage_.subject().has_ended_since(line.subject->machine(), script_loaded_);
-  return is_documented_refusal({stage_, trial_, unit, atomic, script_lost, kill_follows_}, reply);
+  return is_documented_refusal({stage_, trial_, unit, atomic, script_lost, kill_follows_, has_token_}, reply);
 }
 
 bool Judge::is_failure(const Commands& unit, const Reply& reply) {
-  if (!is_cluster_down(reply) && !reply.in_doubt()) return false;
+  if (!has_failed(reply)) return false;
   check_allowed(unit, reply);
   if (!std::exchange(failed_, true)) give_up(GiveUp::kFailure);
   return true;
 }
 
+// The plain node does not get such a unit. So the comparison of the data shows whether the error has told the truth.
+bool Judge::is_not_applied(const Commands& unit, const Reply& reply) {
+  if (!reply.not_applied()) return false;
+  check_allowed(unit, reply);
+  ++not_applied_;
+  if (std::ranges::any_of(unit, &Command::writes))
+    last_not_applied_ = fmt::format("{} has got {}", text_of(unit), to_text(reply));
+  if (chance_has_chosen_) excuse_contents(GiveUp::kUnknownEffect);
+  return true;
+}
+
 void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
-  const bool down = is_cluster_down(failure);
+  const bool down = failure.text.starts_with("CLUSTERDOWN");
+  if (failure.text == server::kClientClosed && allowance_.withdrawal) return;
+  if (failure.not_applied() && !down) throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
   // docs/operating/ranges.md lets a merge break a flush.
   if (trial_.is(kMeanwhile, "merge") && failure.text.contains("ranges have split or merged") &&
       std::ranges::any_of(unit, &Command::flushes))
@@ -118,10 +132,33 @@ Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit,
   const Counter& writes = stage_.plain().machines().front()->node()->shard(0).counters().replica.writes_acked;
   const uint64_t before = writes.get();
   manner.level = {};
+  manner.token = {};
   manner.number = stage_.plain_number();
   Outcome outcome = perform(plain, form, unit, manner);
   wrote = writes.get() != before;
   return outcome;
+}
+
+// A repetition with the same token gets the stored reply. After a failure it tells the outcome of both tries.
+Outcome Judge::send_again(Line& line, const Form& form, const Commands& unit, const Manner& manner, Outcome first) {
+  // A flush deletes the token, and SWAPDB takes it along.
+  if (line.subject->broken() || std::ranges::any_of(unit, &Command::flushes)) return first;
+  Outcome second = perform(*line.subject, form, unit, manner);
+  for (const Outcome* outcome : {&first, &second}) {
+    if (has_failed(outcome->sent.back())) check_allowed(unit, outcome->sent.back());
+  }
+  if (first.sent.back().not_applied()) return second;
+  if (first.sent.back().in_doubt()) return second.each.empty() || second.sent.back().error() ? first : second;
+  if (has_failed(second.sent.back()) || first.each.empty()) return first;
+  for (size_t i = 0; i < unit.size(); ++i) {
+    const Reply& again = second.each.empty() ? second.sent.back() : second.each[i];
+    const bool ran = !is_refused(line, {unit[i]}, first.each[i], form.unit == Form::Unit::kAtomic);
+    if (ran && again != first.each[i] && !unit[i].of_node() && !is_refused(line, unit, again, true)) {
+      throw Violation(fmt::format("{} answers {}, and {} when it is repeated with its token", to_text(unit[i].words()),
+                                  to_text(first.each[i]), to_text(again)));
+    }
+  }
+  return first;
 }
 
 bool Judge::run(Line& line, const Form& form, const Commands& unit, const Manner& manner) {
@@ -129,8 +166,10 @@ bool Judge::run(Line& line, const Form& form, const Commands& unit, const Manner
     for (std::string& key : command.keys()) used_.insert(std::move(key));
   }
   const LogIndex before = allowance_.copies != 0 ? last_index_of(stage_.subject(), stage_.range_of(key_)) : LogIndex{};
-  const Outcome got = perform(*line.subject, form, unit, manner);
+  Outcome got = perform(*line.subject, form, unit, manner);
   if (allowance_.copies != 0) copies_ = copies_beyond(before);
+  has_token_ = form.once;
+  if (form.once) got = send_again(line, form, unit, manner, std::move(got));
   kill_follows_ = form.unit == Form::Unit::kPipeline && std::ranges::any_of(unit, [](const Command& command) {
                     return command.is("SCRIPT", "KILL") || command.is("FUNCTION", "KILL");
                   });
@@ -139,9 +178,10 @@ bool Judge::run(Line& line, const Form& form, const Commands& unit, const Manner
 
 bool Judge::run(Line& line, const Commands& commands) {
   const size_t found = findings_.size();
+  const uint64_t not_applied = not_applied_;
   const bool goes_on = run(line, form_named("pipelined"), commands, {});
   findings_.resize(found);
-  return goes_on;
+  return goes_on && not_applied_ == not_applied;
 }
 
 bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const Outcome& got) {
@@ -163,6 +203,20 @@ bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const O
       }
       continue;
     }
+    // docs/using/data-types.md: a client that has closed takes nothing more, and its later commands do not run.
+    if (form.closes && command.may_block() && reply.text == server::kClientClosed) {
+      find(command, Verdict::kRefused);
+      for (size_t later = i + 1; later < unit.size(); ++later) {
+        if (got.each[later].type != Reply::kLost)
+          throw Violation(to_text(unit[later].words()) + " runs behind a blocking command of a closed connection");
+      }
+      break;
+    }
+    if (is_not_applied({command}, reply)) {
+      find(command, Verdict::kRefused);
+      if (unsure_) return false;
+      continue;
+    }
     if (is_failure({command}, reply)) {
       if (unit.size() == 1 && !has_parts(command) && !command.has_random_effect()) doubt_ = {&form, unit, {}};
       if (!doubt_) excuse_contents(GiveUp::kUnknownEffect);
@@ -171,6 +225,7 @@ bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const O
     bool wrote = false;
     const Outcome plain = repeat(*line.plain, form_named("alone"), {command}, {}, wrote);
     compare(command, reply, plain.each.front(), wrote);
+    chance_has_chosen_ = command.has_random_effect();
   }
   if (refused_in_part) give_up(GiveUp::kPartsRefused);
   return !unsure_;
@@ -190,6 +245,11 @@ bool Judge::judge_unit_without_replies(Line& line, const Form& form, const Comma
   const Reply& last = got.sent.back();
   if (last.nil() && form.watches && allowance_.lost_watch) {
     give_up(GiveUp::kLostWatch);
+    return true;
+  }
+  if (std::ranges::none_of(got.sent, &Reply::in_doubt) &&
+      std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_not_applied(unit, reply); })) {
+    for (const Command& command : unit) find(command, Verdict::kRefused);
     return true;
   }
   if (std::ranges::any_of(got.sent, [&](const Reply& reply) { return is_failure(unit, reply); })) {
@@ -245,7 +305,8 @@ Verdict Judge::compare_contents(uint32_t selected, bool all_keys) {
     const std::string otherwise = difference_of_contents(stage_, selected, keys);
     difference = otherwise.empty() ? "" : difference + "; or, if the command in doubt has run, " + otherwise;
   }
-  if (!difference.empty() && !excuse) throw Violation(difference);
+  if (!difference.empty() && !excuse)
+    throw Violation(last_not_applied_.empty() ? difference : last_not_applied_ + ", and " + difference);
   // Not all that a command changes can be read.
   if (doubt_ || excuse) stage_.wipe();
   if (difference.empty()) return excuse ? Verdict::kAgreed : Verdict::kJudged;

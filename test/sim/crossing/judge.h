@@ -24,6 +24,7 @@ struct Allowance {
   bool only_if_cut = false;             // that is so only for a client whose own connection broke
   bool needs_all = false;               // or for a write that did not get all its copies
   bool downtime = false;                // CLUSTERDOWN
+  bool withdrawal = false;              // a command is dropped, because its client has closed and it has no leader
   bool stale_reads = false;             // reads show anything
   bool other_keys = false;              // commands on all keys show more keys than the plain cluster has, or fewer
   bool lost_watch = false;              // EXEC answers nil without a change
@@ -46,7 +47,7 @@ class Judge {
   void allow(const Allowance& allowance) { allowance_ = allowance; }
   void load_script(Line& line);
   // Each returns false if the trial cannot go on, because nobody knows what the subject holds. The commands of the
-  // second only prepare those of the trial, and leave no finding.
+  // second only prepare those of the trial: they leave no finding, and it also returns false if one was not applied.
   bool run(Line& line, const Form& form, const Commands& unit, const Manner& manner);
   bool run(Line& line, const Commands& commands);
   bool is_refused(const Line& line, const Commands& unit, const Reply& reply, bool atomic) const;
@@ -59,6 +60,7 @@ class Judge {
   // Of a unit that was refused as a whole, the commands that were not the cause.
   Commands take_bystanders() { return std::exchange(bystanders_, {}); }
   bool saw_failure() const { return failed_; }
+  bool knows_contents() const { return !failed_ && !unsure_ && !allowance_.anything; }
   const std::vector<Finding>& findings() const { return findings_; }
   // Requires: the subject is at rest. Afterwards both clusters hold the same.
   Verdict compare_contents(uint32_t selected, bool all_keys);
@@ -73,6 +75,8 @@ class Judge {
   bool run_each(Line& line, const Form& form, const Commands& unit, const Outcome& got);
   bool judge_unit_without_replies(Line& line, const Form& form, const Commands& unit, const Manner& manner,
                                   const Outcome& got);
+  Outcome send_again(Line& line, const Form& form, const Commands& unit, const Manner& manner, Outcome first);
+  bool is_not_applied(const Commands& unit, const Reply& reply);  // throws if that is not allowed
   void check_allowed(const Commands& unit, const Reply& failure) const;
   std::optional<GiveUp> excuse_for_reply(const Command& command) const;
   void note_script_flush(const Command& command, const Reply& reply);
@@ -89,7 +93,11 @@ class Judge {
   std::set<std::string> used_;
   size_t copies_ = 0;  // of the unit that was answered last
   bool failed_ = false;
-  bool kill_follows_ = false;  // in the pipeline that is being judged
+  bool kill_follows_ = false;       // in the pipeline that is being judged
+  bool has_token_ = false;          // The unit that is being judged has one.
+  bool chance_has_chosen_ = false;  // The clusters differ until the DEL behind the last command has run.
+  std::string last_not_applied_;    // the latest such command with its error, for the text of a violation
+  uint64_t not_applied_ = 0;
   bool scripts_flushed_ = false;
   Instant script_loaded_ = kNever;
   std::optional<GiveUp> unsure_;  // why the plain cluster may not have run what the subject has, apart from `doubt_`

@@ -4,6 +4,7 @@
 
 #include "test/sim/crossing/node_events.h"
 #include "test/sim/crossing/rival_events.h"
+#include "test/sim/crossing/slowness.h"
 
 namespace cairn::sim::crossing {
 namespace {
@@ -12,8 +13,8 @@ std::optional<Happening> nothing_at_all(const Scene& /*scene*/) { return Happeni
 // Events that few places allow, or that often leave a command without a verdict, have more weight.
 constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"nothing", &nothing_at_all, 0, 2},
-    {"split", &split_range, Meanwhile::kReshapes, 5},
-    {"merge", &merge_ranges, Meanwhile::kReshapes, 5},
+    {"split", &split_range, Meanwhile::kReshapes | Meanwhile::kMovesRows, 5},
+    {"merge", &merge_ranges, Meanwhile::kReshapes | Meanwhile::kMovesRows, 5},
     {"move", &move_replica, Meanwhile::kReshapes},
     {"transfer", &transfer_leadership, Meanwhile::kReshapes, 2},
     {"flush", &flush_memtables},
@@ -22,6 +23,8 @@ constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"restart", &restart_nodes, Meanwhile::kKills | Meanwhile::kReshapes, 2},
     {"other node dies", &kill_other_node, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOneLoss, 2},
     {"replica down", &stop_replica, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kLacksCopy, 2},
+    {"no majority", &stop_majority, Meanwhile::kKills | Meanwhile::kReshapes | Meanwhile::kOutage},
+    {"slow but healthy", &slow_down, Meanwhile::kAddsKeys},
     {"clock step", &step_clock, Meanwhile::kAddsKeys},
     {"FLUSHDB", &flush_neighbour},
     {"SWAPDB", &swap_neighbours, 0, 2},

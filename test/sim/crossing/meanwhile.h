@@ -18,6 +18,7 @@ struct Scene {
   SimMachine* door = nullptr;    // they go there
   bool may_lose_writes = false;  // the trial demands less than a majority
   bool flushes = false;          // the commands may delete or move any key
+  bool kills_scripts = false;    // the commands may end the scripts of other clients
 };
 
 struct Happening {
@@ -28,11 +29,13 @@ struct Happening {
 
 struct Meanwhile {
   enum Trait : uint8_t {
-    kKills = 1,      // outcomes may be unknown, and messages may be lost
-    kReshapes = 2,   // leaders and replicas change
-    kAddsKeys = 4,   // to the keyspace of the commands, until it is finished; their names have kEventKey
-    kLacksCopy = 8,  // a replica of Scene::key is down all the time
-    kOneLoss = 16,   // with kKills: all who go on know what became of each write, so no error leaves that open
+    kKills = 1,       // outcomes may be unknown, and messages may be lost
+    kReshapes = 2,    // leaders and replicas change
+    kAddsKeys = 4,    // to the keyspace of the commands, until it is finished; their names have kEventKey
+    kLacksCopy = 8,   // a replica of Scene::key is down all the time
+    kOneLoss = 16,    // with kKills: all who go on know what became of each write, so no error leaves that open
+    kOutage = 32,     // with kKills: some range has no majority for longer than cluster.wait_for_leader
+    kMovesRows = 64,  // the keys come into a range that has given out other version numbers
   };
   std::string_view name;
   // It may wait. None: the event cannot take place now.

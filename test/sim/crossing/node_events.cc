@@ -1,6 +1,7 @@
 #include "test/sim/crossing/node_events.h"
 
 #include <algorithm>
+#include <array>
 
 #include "server/commands/databases.h"
 #include "server/replica/replica.h"
@@ -91,6 +92,23 @@ bool is_dispensable(const Scene& scene, SimMachine& machine) {
                       entry.second->shape().number == Stage::kNeighbour || server::has_databases(entry.second->shape());
     return used && stage.subject().leader_of(entry.first) == &machine;
   });
+}
+
+using TwoMachines = std::array<SimMachine*, 2>;
+
+// How well the loss of both machines suits stop_majority(). 0: all ranges of the commands keep their majority. It is
+// best if another range of the commands keeps its own, and so does group 0.
+int worth_of_stopping(const Scene& scene, const TwoMachines& machines) {
+  Cluster& cluster = scene.stage.subject();
+  const auto is_lost = [&](RangeId range) {
+    return std::ranges::all_of(machines, [&](SimMachine* machine) {
+      const server::Replica* replica = cluster.replica(*machine, range);
+      return replica != nullptr && replica->core().configuration().is_voter(machine->node()->identity().node);
+    });
+  };
+  const auto spans = cluster.directory().range_map().spans(scene.stage.keyspace());
+  const auto lost = std::ranges::count_if(spans, is_lost, &sharding::RangeMap::Span::range);
+  return lost == 0 ? 0 : 1 + (lost < std::ssize(spans) ? 2 : 0) + (is_lost(server::kSystemRange) ? 0 : 1);
 }
 }  // namespace
 
@@ -237,6 +255,35 @@ std::optional<Happening> stop_replica(const Scene& scene) {
   victim->kill(false);
   cluster.run_for(scene.stage.random().below(2) * 400 * kMillisecond);
   return Happening();
+}
+
+// Two nodes stop while the cluster is at rest, so they take no write along. They return while the commands run.
+std::optional<Happening> stop_majority(const Scene& scene) {
+  constexpr Duration kShortWait = 60 * kMillisecond, kElections = 400 * kMillisecond;
+  Cluster& cluster = scene.stage.subject();
+  TwoMachines victims{};
+  int best = 0;
+  for (int draws = 0; draws < 4; ++draws) {
+    TwoMachines drawn{};
+    for (SimMachine*& next : drawn)
+      next = machine_where(scene, [&](SimMachine& m) { return &m != scene.door && &m != drawn.front(); });
+    if (const int worth = worth_of_stopping(scene, drawn); worth > std::exchange(best, std::max(best, worth)))
+      victims = drawn;
+  }
+  if (best == 0) return std::nullopt;
+  cluster.settle();
+  for (SimMachine* victim : victims) victim->kill(false);
+  cluster.run_for(kElections);
+  cluster.set_wait_for_leader(kShortWait);
+  const auto started = std::make_shared<bool>(false);
+  return Happening{[&cluster, victims, started, off = scene.stage.random().between(3, 10) * kShortWait] {
+                     cluster.world().after(off, [&cluster, victims, started] {
+                       cluster.set_wait_for_leader();
+                       for (SimMachine* victim : victims) victim->start();
+                       *started = true;
+                     });
+                   },
+                   [started] { return *started; }};
 }
 
 // A client that is blocked in the keyspace must get an error.

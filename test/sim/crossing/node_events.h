@@ -15,6 +15,7 @@ std::optional<Happening> take_cut(const Scene& scene);
 std::optional<Happening> restart_nodes(const Scene& scene);
 std::optional<Happening> kill_other_node(const Scene& scene);
 std::optional<Happening> stop_replica(const Scene& scene);
+std::optional<Happening> stop_majority(const Scene& scene);
 std::optional<Happening> delete_keyspace(const Scene& scene);
 
 // A machine that may die without taking a write along, however few copies that has. Null: there is none.

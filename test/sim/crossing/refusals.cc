@@ -91,6 +91,22 @@ bool names_lost_script(const Attempt& attempt) {
          });
 }
 
+// The table of refusals in docs/using/consistency.md, "Tokens".
+bool takes_no_token(const Attempt& attempt) {
+  const auto lacks_key = [](const Command& command) { return command.keys().empty() || command.of_node(); };
+  return attempt.has_token && (std::ranges::all_of(attempt.unit, lacks_key) ||
+                               (!attempt.atomic && any_command(attempt, &Command::may_block)));
+}
+bool has_token_without_leader(const Attempt& attempt) { return attempt.has_token && attempt.stage.convergent(); }
+// One command in one range may write any number of rows. A transaction or script has to fit into an entry.
+bool may_outgrow_entry(const Attempt& attempt) {
+  const Stage& stage = attempt.stage;
+  const auto has_several_keys = [](const Command& command) { return command.keys().size() > 1; };
+  return stage.is_tiny("small entries") && any_command(attempt, &Command::writes) &&
+         (attempt.atomic || attempt.has_token || stage.indexed_globally() ||
+          (!stage.whole() && any_command(attempt, has_several_keys)));
+}
+
 struct Refusal {
   std::string_view text;  // a part of the error
   bool (*when)(const Attempt&);
@@ -112,6 +128,10 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"MOVED ", &is_redirected},
     {"Script killed by user", &is_killed},
     {"NOSCRIPT ", &names_lost_script},
+    {"cannot have a token", &takes_no_token},
+    {"CAIRN.ONCE needs a keyspace with one leader", &has_token_without_leader},
+    {" rows; nothing was changed", &may_outgrow_entry},
+    {" rows in one range: give its keys one {tag}", &may_outgrow_entry},
 });
 }  // namespace
 

@@ -12,6 +12,7 @@ struct Attempt {
   bool atomic = false;        // they are in a transaction or a script
   bool script_lost = false;   // Since SCRIPT LOAD their node has restarted, or SCRIPT FLUSH has run.
   bool kill_follows = false;  // SCRIPT KILL or FUNCTION KILL is in their pipeline.
+  bool has_token = false;
 };
 bool is_documented_refusal(const Attempt& attempt, const Reply& reply);
 

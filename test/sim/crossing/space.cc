@@ -33,7 +33,10 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kKeys] = {"keys", {{"one slot", 3}, {"any slots", 2}}};
   axes[kIndex] = {"index", {{"none", 2}, {"local"}, {"global"}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
-  axes[kSize] = {"size", {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"all tiny", 2}}};
+  axes[kRetention] = {"retention", {{"for ever"}, {"by the clock"}}};
+  axes[kSize] = {
+      "size",
+      {{"as released"}, {"chunked"}, {"bulk"}, {"long"}, {"in parts"}, {"paged"}, {"small entries"}, {"all tiny", 2}}};
   axes[kUser] = {"user", {{"default", 2}, {"restricted"}}};
   axes[kMeanwhile] = {"meanwhile", values_of(meanwhiles())};
   axes[kLevel] = {"level", values_of(server::kConsistencyNames)};
@@ -46,7 +49,7 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kForm] = {"form", values_of(forms())};
   axes[kDoor] = {"door", {{"leader", 2}, {"another node", 3}, {"loading node"}, {"cluster client"}, {"READONLY"}}};
   axes[kListener] = {"listener", {{"nobody"}, {"subscriber"}, {"tracking"}}};
-  axes[kRows] = {"rows", {{"none"}, {"in memory", 2}, {"on disk", 2}, {"behind deletions", 2}}};
+  axes[kRows] = {"rows", {{"none"}, {"in memory", 2}, {"on disk", 2}, {"behind deletions", 2}, {"moved", 2}}};
   axes[kEnding] = {"ending", {{"plain", 3}, {"foreign key"}}};
   axes[kCommand] = {"command", values_of(server::command_table())};
   return axes;
@@ -56,6 +59,11 @@ const std::vector<Exclusion> kExclusions{
     {kPlace, "default|database", kProtocol, "!raft", "the keyspace default uses Raft"},
     {kPlace, "default", kSharding, "range|compound", "the keyspace default is not ordered"},
     {kPlace, "database", kSharding, "!whole", "databases need the sharding whole"},
+    {kPlace, "default|database", kRetention, "!for ever", "the keyspace default has no retention"},
+    {kProtocol, "quorum|sites", kRetention, "!for ever", "a convergent keyspace has no retention"},
+    {kProtocol, "quorum|sites", kRows, "moved", "a convergent keyspace has no RENAME, COPY and RESTORE"},
+    {kMeanwhile, "slow but healthy", kDoor, "loading node", "a cluster in which a node restarts is not healthy"},
+    {kMeanwhile, "no majority", kDoor, "loading node", "two nodes are down already"},
     {kMeanwhile, "SWAPDB", kSharding, "!whole", "databases need the sharding whole"},
     {kProtocol, "quorum|sites", kSharding, "range|compound", "a convergent keyspace is not ordered"},
     {kProtocol, "quorum|sites", kKeys, "any slots", "a convergent keyspace has no transactions"},

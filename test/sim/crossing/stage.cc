@@ -43,28 +43,30 @@ server::NodeOptions Stage::subject_options() {
   options.store.block_cache_bytes = 4 << 10;
   options.store.hot_row_bytes = 0;
   options.store.strategy = storage::kStrategyKinds[random_.below(std::size(storage::kStrategyKinds))];
-  const auto tiny = [&](std::string_view size) { return life_.is(kSize, size) || life_.is(kSize, "all tiny"); };
   server::ReplicaOptions& replica = options.replica;
-  if (tiny("chunked")) {
+  if (is_tiny("chunked")) {
     replica.whole_bytes_max = random_.between(0, 40);
     replica.chunk_bytes = static_cast<uint32_t>(random_.between(10, 100));
     replica.block_samples_min = static_cast<uint32_t>(random_.between(1, 6));
   }
-  if (tiny("bulk")) {
+  if (is_tiny("bulk")) {
     replica.work_here_max = random_.between(1, 120);
     replica.bulk_piece_bytes = random_.between(100, 1000);
   }
-  if (tiny("long")) replica.arguments_here_max = random_.below(5);
-  if (tiny("in parts")) {
+  if (is_tiny("long")) replica.arguments_here_max = random_.below(5);
+  if (is_tiny("in parts")) {
     replica.applied_whole_max = random_.below(200);
     replica.applied_at_once_max = replica.applied_whole_max / 3;
     replica.operations_at_once = random_.between(1, 3);
     replica.batch_bytes_max = random_.between(1, 500);
   }
-  if (tiny("paged")) {
+  if (is_tiny("small entries")) replica.entry_rows_max = static_cast<uint32_t>(random_.between(20, 200));
+  if (!life_.is(kSize, "as released")) replica.hinted_members_min = 0;
+  if (is_tiny("paged")) {
     replica.applied_at_once_max = 0;
     replica.first_page_rows = random_.between(1, 3);
     replica.block_samples_min = 2;
+    replica.origin_rows_max = static_cast<uint32_t>(random_.between(1, 8));
     options.store.scan_steps_max = random_.between(2, 30);
     options.store.due_rows_bytes = random_.between(500, 4000);
   }
@@ -105,6 +107,18 @@ void Stage::open_place() {
   record.sharding = static_cast<server::Sharding>(life_.index(kSharding));
   record.ranges = 2;
   if (by_rule()) record.rules = {{std::string(kOwnPrefix)}};
+  if (has_retention()) {
+    // It hides the first three samples of a filled series, and no further one for as long as a life lasts.
+    record.retention_ms = (kWorldEpochSeconds * 1000) - (5 * kSampleStepMs / 2);
+    record.strategy = storage::StrategyKind::kTwcs;
+    const server::KeyspaceRecord plain{.strategy = record.strategy,
+                                       .name = record.name,
+                                       .number = number_,
+                                       .sharding = server::Sharding::kWhole,
+                                       .ranges = 1,
+                                       .retention_ms = record.retention_ms};
+    plain_.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = plain.encode()});
+  }
   keyspace_ = create(record);
 }
 
@@ -143,6 +157,10 @@ void Stage::open() {
 }
 
 Words Stage::login() const { return restricted() ? Words{"AUTH", "tenant", "secret"} : Words{"PING"}; }
+
+std::string Stage::key_with_tag(uint64_t tag, std::string_view name) const {
+  return fmt::format("{}{{{}}}{}", by_rule() ? kOwnPrefix : "", tag, name);
+}
 
 RangeId Stage::range_of(const std::string& key) {
   return subject_.directory().range_map().find({keyspace_, sharding::key_slot(key)}, key);

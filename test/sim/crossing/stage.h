@@ -28,7 +28,7 @@ class Stage {
   // Where the keys of the commands are.
   KeyspaceId keyspace() const { return keyspace_; }
   uint32_t number() const { return number_; }  // for SELECT
-  uint32_t plain_number() const { return has_databases() ? number_ : 0; }
+  uint32_t plain_number() const { return has_databases() || has_retention() ? number_ : 0; }
   bool by_rule() const { return life_.is(kPlace, "prefix rule"); }
   bool whole() const { return life_.is(kSharding, "whole"); }
   bool ordered() const { return life_.is(kSharding, "range"); }
@@ -36,6 +36,11 @@ class Stage {
   bool is_own(std::string_view key) const { return key.contains(own_mark()); }  // it was drawn as a key
   bool convergent() const { return consensus::is_convergent(keyspace_); }
   bool has_databases() const { return crossing::has_databases(life_); }
+  bool has_retention() const { return !life_.is(kRetention, "for ever"); }
+  bool is_tiny(std::string_view size) const { return life_.is(kSize, size) || life_.is(kSize, "all tiny"); }
+  // The key lies in the keyspace of the commands, but in a slot that `tag` chooses. It is not one of their own.
+  std::string key_with_tag(uint64_t tag, std::string_view name) const;
+  std::string new_token() { return "token" + std::to_string(++tokens_); }
   bool stranger_has_rule() const { return stranger_has_rule_; }
   RangeId range_of(const std::string& key);  // for a connection that has selected number()
   RangeId stranger_range();                  // for one that has selected nothing
@@ -68,6 +73,7 @@ class Stage {
   KeyspaceId keyspace_;
   const SimMachine* avoided_ = nullptr;
   bool stranger_has_rule_ = false;
+  uint64_t tokens_ = 0;
 };
 
 }  // namespace cairn::sim::crossing

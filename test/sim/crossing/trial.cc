@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
@@ -21,6 +22,14 @@ bool stays_outside(const Command& command) {
          kind == server::SessionCommand::kReset;
 }
 
+// An outage matters most to the commands that write to many ranges, so it often gets one more of them.
+Specs specs_of(const TrialPlan& plan, Random& random) {
+  Specs specs = plan.specs;
+  if (meanwhiles()[plan.choices.index(kMeanwhile)].has(Meanwhile::kOutage) && random.chance(0.5))
+    specs.insert(specs.begin() + 1, server::find_command(random.chance(0.5) ? "FLUSHDB" : "FLUSHALL"));
+  return specs;
+}
+
 void put_on_disk(Cluster& cluster) {
   for (const auto& machine : cluster.machines()) {
     machine->cold_reads = true;
@@ -35,7 +44,7 @@ void put_on_disk(Cluster& cluster) {
 Trial::Trial(Stage& stage, const TrialPlan& plan, Coverage& coverage)
     : stage_(stage),
       choices_(plan.choices),
-      specs_(plan.specs),
+      specs_(specs_of(plan, stage.random())),
       last_(plan.last),
       coverage_(coverage),
       form_(forms()[choices_.index(kForm)]),
@@ -75,8 +84,10 @@ Allowance Trial::allowance() const {
       .doubt = kills || loads,
       .only_if_cut = meanwhile_->has(Meanwhile::kOneLoss) && !loads && !stage_.convergent(),
       .needs_all = all,
-      .downtime = (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
+      .downtime = meanwhile_->has(Meanwhile::kOutage) ||
+                  (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
+      .withdrawal = form_.closes && other_origin,
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
                      (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
                       stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
@@ -99,17 +110,22 @@ Commands Trial::draw_round() {
     const Words keys = commands.back().keys();
     // The two clusters choose differently.
     if (commands.back().has_random_effect() && !keys.empty()) commands.emplace_back(Words{"DEL", keys.front()});
+    // The node looks ahead in a pipeline, for the members that it will need of one collection.
+    if (form_.unit == Form::Unit::kPipeline && (spec->flags & server::kEndsWithMember) != 0 && !keys.empty())
+      commands.push_back(draw.draw(*spec, keys.front()));
     // A read that runs again must not see what comes behind it.
     if (form_.unit == Form::Unit::kPipeline && stage_.random().chance(0.5))
       commands.insert(commands.end(), {Command({"GET", key_ + "count"}), Command({"INCR", key_ + "count"})});
   }
   if (choices_.is(kEnding, "foreign key")) commands.push_back(draw.with_stranger(commands));
+  if (!stage_.convergent()) moved_.note(commands, meanwhile_->has(Meanwhile::kMovesRows));
   return commands;
 }
 
 Manner Trial::manner_for(const Commands& unit) {
   Random& random = stage_.random();
   Manner manner{choices_.name(kLevel), stage_.number(), {}, random.chance(0.2) ? random.below(20'000) : 0};
+  if (form_.once) manner.token = stage_.new_token();
   const bool all = random.chance(0.5);
   for (const Command& command : unit) {
     for (const std::string& key : command.keys()) {
@@ -138,6 +154,12 @@ void Trial::prepare_rows(Line& line, const Commands& first) {
       if (stage_.is_own(key) && keys.insert(key).second && stage_.random().chance(0.8))
         judge_.run(line, stage_.commands().fill("", key, choices_.is(kRows, "behind deletions")));
     }
+  }
+  if (choices_.is(kRows, "moved")) {
+    // Only a hash has numbered rows within its rows.
+    if (const std::string hash = stage_.commands().key("hash1"); keys.insert(hash).second)
+      judge_.run(line, stage_.commands().fill("hash", hash, false));
+    for (const std::string& key : keys) moved_.send_abroad(line, key);
   }
   if (choices_.is(kEnding, "foreign key")) judge_.run(line, {Command({"SET", std::string(kStranger), "7"})});
   stage_.subject().settle();
@@ -247,6 +269,8 @@ bool Trial::run_round(Line& line, Commands commands, bool first) {
     const Command last = stage_.commands().draw(*last_, one_key_ ? key_ : "");
     (form_.unit == Form::Unit::kAtomic && stays_outside(last) ? afterwards : commands).push_back(last);
   }
+  if (form_.closes)
+    std::ranges::stable_partition(commands, std::not_fn(&Command::may_block));  // They end the pipeline.
   for (auto next = commands.begin(); next != commands.end();) {
     Commands unit(next, form_.unit == Form::Unit::kCommand ? next + 1 : commands.end());
     next += std::ssize(unit);
@@ -310,6 +334,14 @@ Verdict Trial::compare_listeners(Listeners& listeners, bool killed) {
   return Verdict::kNone;
 }
 
+void Trial::write_to_moved_keys() {
+  if (moved_.empty() || !judge_.knows_contents()) return;
+  Line line{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
+  judge_.allow({});
+  moved_.write_again(line);
+  stage_.subject().settle();
+}
+
 // A command counts only now, and for no more than what is known of the data that it has left.
 void Trial::record(Verdict of_contents, Verdict of_listener) {
   uint64_t judged = 0;
@@ -351,7 +383,8 @@ void Trial::run() {
       blocked.add(*waiting[i], fmt::format("{}wait{}", key_, i), usual, std::move(line));
     }
     if (!choices_.is(kListener, "nobody")) listeners.emplace(stage_, choices_.is(kListener, "subscriber"));
-    happening = meanwhile_->prepare({stage_, key_, door_, may_lose_writes(), flushes()});
+    happening = meanwhile_->prepare(
+        {stage_, key_, door_, may_lose_writes(), flushes(), last_ != nullptr && last_->group == "scripting"});
     if (!happening) {
       judge_.give_up(GiveUp::kNoEvent);
       choices_.set(kMeanwhile, "nothing");
@@ -375,6 +408,7 @@ void Trial::run() {
   listeners.reset();
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
+  write_to_moved_keys();
   if (flushes() && meanwhile_->has(Meanwhile::kAddsKeys)) judge_.excuse_contents(GiveUp::kFlushOfEventKeys);
   record(judge_.compare_contents(selected_, killed || flushes()), of_listener);
   if (choices_.is(kEnding, "foreign key")) {

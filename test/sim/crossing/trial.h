@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "test/sim/crossing/listeners.h"
+#include "test/sim/crossing/moved_keys.h"
 #include "test/sim/crossing/schedule.h"
 #include "test/sim/crossing/waiters.h"
 
@@ -34,6 +35,7 @@ class Trial {
   bool run_round(Line& line, Commands commands, bool first);
   void run_rounds(const Commands& first, const Happening& happening, BlockedClients& blocked);
   Verdict compare_listeners(Listeners& listeners, bool killed);
+  void write_to_moved_keys();
   void record(Verdict of_contents, Verdict of_listener);
 
   Stage& stage_;
@@ -48,6 +50,7 @@ class Trial {
   const uint32_t selected_;
   const std::string protocol_;
   Judge judge_;
+  MovedKeys moved_{stage_, judge_};
   SimMachine* door_ = nullptr;
   uint64_t commands_ = 0;
   bool several_ranges_ = false;  // The commands may have run in different ones.
