@@ -90,6 +90,10 @@ inline std::vector<std::string_view> plants() {
           "late-checkpoint",
           "restore-without-fence",
           "users-without-lease",
+          "moved-rows-keep-versions",
+          "deadline-counts-queueing",
+          "waiter-loses-its-place",
+          "partial-flush-says-not-applied",
           "follower-read-after-split",
           "clear-drops-intent",
           "built-before-published"};

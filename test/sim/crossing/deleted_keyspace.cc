@@ -42,7 +42,8 @@ void expect_errors(Stage& stage, Connection& old) {
     const Command command = draw_for_selected_keyspace(stage);
     const Manner manner{.level = {}, .declared = command.keys(), .token = stage.new_token()};
     for (const Reply& reply : perform(old, form, {command}, manner).each) {
-      if (reply.error()) continue;
+      // TS.MADD has an answer for each sample.
+      if (reply.error() || (!reply.items.empty() && std::ranges::all_of(reply.items, &Reply::error))) continue;
       throw Violation(fmt::format("{} answers {} in a deleted keyspace with {}, in the form {}",
                                   old.machine().address(), to_text(command.words()), to_text(reply), form.name));
     }

@@ -56,16 +56,21 @@ bool Judge::is_failure(const Commands& unit, const Reply& reply) {
 
 // The plain node does not get such a unit. So the comparison of the data shows whether the error has told the truth.
 bool Judge::is_not_applied(const Commands& unit, const Reply& reply) {
-  if (!reply.not_applied()) return false;
+  if (!reply.not_applied() || chance_has_chosen_) return false;
   check_allowed(unit, reply);
   ++not_applied_;
   if (std::ranges::any_of(unit, &Command::writes))
     last_not_applied_ = fmt::format("{} has got {}", text_of(unit), to_text(reply));
-  if (chance_has_chosen_) excuse_contents(GiveUp::kUnknownEffect);
   return true;
 }
 
 void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
+  // A command of which a part is done names the error of another part, without its promise.
+  constexpr std::string_view kBeforeCause = "because a part has failed: ";
+  if (const size_t at = failure.text.find(kBeforeCause);
+      at != std::string::npos && std::ranges::any_of(unit, has_parts))
+    return check_allowed(unit,
+                         {'-', 0, failure.text.substr(at + kBeforeCause.size()) + "; the command was not applied"});
   const bool down = failure.text.starts_with("CLUSTERDOWN");
   if (failure.text == server::kClientClosed && allowance_.withdrawal) return;
   if (failure.not_applied() && !down) throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
@@ -112,8 +117,12 @@ void Judge::compare(const Command& command, const Reply& got, const Reply& plain
   const std::optional<GiveUp> excuse = excuse_for_reply(command);
   if (command.agree(got, plain)) return find(command, excuse ? Verdict::kAgreed : Verdict::kJudged);
   if (excuse) return give_up(*excuse);
-  throw Violation(
+  throw differs(
       fmt::format("{} answers {}; on the plain path: {}", to_text(command.words()), to_text(got), to_text(plain)));
+}
+
+Violation Judge::differs(const std::string& difference) const {
+  return Violation{last_not_applied_.empty() ? difference : difference + "; before that, " + last_not_applied_};
 }
 
 // The leader counts as one.
@@ -141,8 +150,9 @@ Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit,
 
 // A repetition with the same token gets the stored reply. After a failure it tells the outcome of both tries.
 Outcome Judge::send_again(Line& line, const Form& form, const Commands& unit, const Manner& manner, Outcome first) {
-  // A flush deletes the token, and SWAPDB takes it along.
-  if (line.subject->broken() || std::ranges::any_of(unit, &Command::flushes)) return first;
+  // A flush deletes the token, and SWAPDB takes it along. A command of the node may have changed the connection.
+  const auto spoils = [](const Command& command) { return command.flushes() || command.of_node(); };
+  if (line.subject->broken() || std::ranges::any_of(unit, spoils)) return first;
   Outcome second = perform(*line.subject, form, unit, manner);
   for (const Outcome* outcome : {&first, &second}) {
     if (has_failed(outcome->sent.back())) check_allowed(unit, outcome->sent.back());
@@ -153,7 +163,7 @@ Outcome Judge::send_again(Line& line, const Form& form, const Commands& unit, co
   for (size_t i = 0; i < unit.size(); ++i) {
     const Reply& again = second.each.empty() ? second.sent.back() : second.each[i];
     const bool ran = !is_refused(line, {unit[i]}, first.each[i], form.unit == Form::Unit::kAtomic);
-    if (ran && again != first.each[i] && !unit[i].of_node() && !is_refused(line, unit, again, true)) {
+    if (ran && again != first.each[i] && !is_refused(line, unit, again, true)) {
       throw Violation(fmt::format("{} answers {}, and {} when it is repeated with its token", to_text(unit[i].words()),
                                   to_text(first.each[i]), to_text(again)));
     }
@@ -196,8 +206,8 @@ bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const O
     }
     if (is_refused(line, {command}, reply, false)) {
       find(command, Verdict::kRefused);
-      // A refused DEL may have been meant to undo what chance has chosen.
-      if (has_parts(command) && (command.keys().size() > 1 || reply.text.starts_with("MOVED"))) {
+      // Only INDETERMINATE admits a part. A refused DEL may have been meant to undo what chance has chosen.
+      if (has_parts(command) && (reply.in_doubt() || chance_has_chosen_)) {
         excuse_contents(GiveUp::kRefusedInPart);
         refused_in_part = true;
       }
@@ -214,7 +224,6 @@ bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const O
     }
     if (is_not_applied({command}, reply)) {
       find(command, Verdict::kRefused);
-      if (unsure_) return false;
       continue;
     }
     if (is_failure({command}, reply)) {
@@ -305,8 +314,7 @@ Verdict Judge::compare_contents(uint32_t selected, bool all_keys) {
     const std::string otherwise = difference_of_contents(stage_, selected, keys);
     difference = otherwise.empty() ? "" : difference + "; or, if the command in doubt has run, " + otherwise;
   }
-  if (!difference.empty() && !excuse)
-    throw Violation(last_not_applied_.empty() ? difference : last_not_applied_ + ", and " + difference);
+  if (!difference.empty() && !excuse) throw differs(difference);
   // Not all that a command changes can be read.
   if (doubt_ || excuse) stage_.wipe();
   if (difference.empty()) return excuse ? Verdict::kAgreed : Verdict::kJudged;

@@ -60,6 +60,7 @@ class Judge {
   // Of a unit that was refused as a whole, the commands that were not the cause.
   Commands take_bystanders() { return std::exchange(bystanders_, {}); }
   bool saw_failure() const { return failed_; }
+  bool saw_write_not_applied() const { return !last_not_applied_.empty(); }
   bool knows_contents() const { return !failed_ && !unsure_ && !allowance_.anything; }
   const std::vector<Finding>& findings() const { return findings_; }
   // Requires: the subject is at rest. Afterwards both clusters hold the same.
@@ -79,6 +80,7 @@ class Judge {
   bool is_not_applied(const Commands& unit, const Reply& reply);  // throws if that is not allowed
   void check_allowed(const Commands& unit, const Reply& failure) const;
   std::optional<GiveUp> excuse_for_reply(const Command& command) const;
+  Violation differs(const std::string& difference) const;
   void note_script_flush(const Command& command, const Reply& reply);
   Outcome repeat(Connection& plain, const Form& form, const Commands& unit, Manner manner, bool& wrote);
   size_t copies_beyond(LogIndex index);

@@ -264,13 +264,13 @@ bool Trial::run_unit(Line& line, const Commands& unit) {
 }
 
 bool Trial::run_round(Line& line, Commands commands, bool first) {
+  // Nothing runs behind a blocking command of a client that has closed.
+  if (form_.closes) std::ranges::stable_partition(commands, std::not_fn(&Command::may_block));
   Commands afterwards;
   if (first && last_ != nullptr) {
     const Command last = stage_.commands().draw(*last_, one_key_ ? key_ : "");
     (form_.unit == Form::Unit::kAtomic && stays_outside(last) ? afterwards : commands).push_back(last);
   }
-  if (form_.closes)
-    std::ranges::stable_partition(commands, std::not_fn(&Command::may_block));  // They end the pipeline.
   for (auto next = commands.begin(); next != commands.end();) {
     Commands unit(next, form_.unit == Form::Unit::kCommand ? next + 1 : commands.end());
     next += std::ssize(unit);
@@ -298,11 +298,14 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
   const uint64_t fed_after = random.below(4);
   for (uint64_t round = 0; goes_on; ++round) {
     goes_on = run_round(line, round == 0 ? first : draw_round(), round == 0);
-    const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == kRoundsMax || (round > 0 && over());
+    // Another round might do what a write that "was not applied" has done in part, and so hide it.
+    const bool last = choices_.is(kMeanwhile, "nothing") || round + 1 == kRoundsMax || (round > 0 && over()) ||
+                      judge_.saw_write_not_applied();
     if (last) cluster.run_for(2 * kMillisecond);
     if (round > 0 || last_ == nullptr || last_->group != "server") line.subject->expect_silence();
     for (const Reply& push : last&& round == 0 && !form_.watches ? line.subject->take_pushes() : std::vector<Reply>()) {
-      if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks && !flushes())
+      if (!push.items.back().items.empty() && last_ == nullptr && !form_.blocks && !flushes() &&
+          choices_.is(kMeanwhile, "nothing"))
         throw Violation("in spite of NOLOOP a writer gets " + to_text(push));
     }
     if (goes_on && form_.blocks && (last || round == fed_after)) {
