@@ -221,6 +221,8 @@ void Forwarding::pump(Streams::iterator at) {
     end_stream(at);
     if (outdated_.contains(key)) pump_later(0);
   } else if (stream.sent == 0 && !follows_script(*stream.items.front())) {
+    // A leader takes no commands while it logs a change of its range, such as a new index. It is not missing for that.
+    if (host_.is_elected(key.second) && loop_.now() < stream.items.front()->arrived + kClosedClientGrace) return;
     stream.lacks_leader = true;
     note_leader_search(stream.items.front()->command.target());
     if (closed(key.first)) withdraw(key);

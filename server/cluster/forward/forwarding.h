@@ -64,6 +64,8 @@ class ForwardingHost {
   // `range`: the one that the command was added for.
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
   virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
+  // This node is the leader of the range, even if it takes no commands just now.
+  virtual bool is_elected(RangeId /*range*/) const { return false; }
   // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool leads(RangeId range) = 0;
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;

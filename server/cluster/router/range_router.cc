@@ -155,6 +155,11 @@ Replica* RangeRouter::taker(RangeId range, const CommandCall& call) {
   return replica != nullptr && replica->leads() && is_within_bounds(*replica, call) ? replica : nullptr;
 }
 
+bool RangeRouter::is_elected(RangeId range) const {
+  const Replica* replica = ranges_.find(range);
+  return replica != nullptr && !replica->convergent() && replica->is_elected();
+}
+
 bool RangeRouter::leads(RangeId range) {
   Replica* replica = ranges_.find(range);
   if (replica != nullptr && replica->convergent()) return convergent_.origin(range) == node_.identity.node;

@@ -17,6 +17,7 @@ namespace {
 struct Host final : ForwardingHost, Clock, Executor, Transport {
   Instant clock = kSecond;
   bool here = false;  // this node leads
+  bool elected = false;
   NodeId leader;
   std::vector<std::string> ran;        // keys, in order
   std::vector<std::string> delivered;  // "SEQUENCE REPLY"
@@ -50,6 +51,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   void flush() override {}
   uint64_t queued_bytes(NodeId, Channel) const override { return 0; }
   void call(const std::string&, std::string, CallDone) override {}
+  bool is_elected(RangeId) const override { return elected; }
   bool leads(RangeId) override { return here; }
   bool execute_here(RangeId, const CommandCall& call, std::string& reply) override {
     ran.emplace_back(call.argv[1]);
@@ -323,6 +325,24 @@ TEST_CASE("what waits for a leader is not run once its client has closed the con
   CHECK(forwarding.metrics().withdrawn.get() == 3);
   forwarding.session_closed(7);
   CHECK_FALSE(forwarding.closed(7));
+}
+
+TEST_CASE("a client that has closed its side waits for a short pause of the leader on its own node") {
+  Host host;
+  host.elected = true;
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  forwarding.client_closed(7);
+  add_write(forwarding, "a", 1);
+  host.here = true;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 +OK"});
+
+  host.here = false;
+  add_write(forwarding, "b", 2);
+  host.clock += kClosedClientGrace;
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"1 +OK", "2 -ERR"});
+  CHECK(host.ran == std::vector<std::string>{"a"});
 }
 
 TEST_CASE("what is behind a command under way goes on when the client closes its side") {
