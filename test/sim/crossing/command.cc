@@ -6,6 +6,7 @@
 #include <array>
 
 #include "base/assert.h"
+#include "server/commands/collection/wait.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/keys.h"
 #include "server/resp/reply_parser.h"
@@ -146,6 +147,11 @@ bool Command::of_node() const {
 bool Command::on_all_keys() const {
   return spec_->place == server::CommandPlace::kEverywhere || spec_->place == server::CommandPlace::kWalk ||
          (spec_->place == server::CommandPlace::kConnection && !of_node());
+}
+
+bool Command::may_block() const {
+  const std::vector<std::string_view> argv(words_.begin(), words_.end());
+  return server::arity_matches(spec_->arity, argv.size()) && server::wait_of(*spec_, argv).has_value();
 }
 
 bool Command::has_random_effect() const {

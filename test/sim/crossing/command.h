@@ -33,7 +33,9 @@ struct Reply {
   bool error() const { return type == '-'; }
   bool in_doubt() const { return type == kLost || (error() && text.starts_with("INDETERMINATE")); }
   // The cluster could not run the command just now, and docs/using/clients.md promises that nothing has changed.
-  bool not_applied() const { return error() && (text.starts_with("CLUSTERDOWN") || text.contains("not applied")); }
+  bool not_applied() const {
+    return error() && (text.starts_with("CLUSTERDOWN") || text.ends_with("; the command was not applied"));
+  }
 };
 std::string to_text(const Reply& reply);
 
@@ -48,9 +50,7 @@ class Command {
   bool of_node() const;      // the node of the connection answers it by itself
   bool on_all_keys() const;  // SCAN, FLUSHDB, SWAPDB and their kin
   bool has_random_effect() const;
-  bool may_block() const {
-    return (spec_->flags & server::kBlocking) != 0 || spec_->session == server::SessionCommand::kWait;
-  }
+  bool may_block() const;  // It waits if it finds no element.
   bool flushes() const { return on_all_keys() && writes(); }
   bool is(std::string_view name, std::string_view subcommand) const;
   bool is_comparable() const;  // The reply of the plain node says something about that of the subject.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 
 #include "test/sim/crossing/node_events.h"
 
@@ -97,7 +98,7 @@ class KeyQueue : public std::enable_shared_from_this<KeyQueue> {
   void finish();
 
  private:
-  // A waiter may lose its place to a flush or to a new leader, but not again and again.
+  // A waiter may lose its place to a new leader, but not again and again.
   static constexpr uint64_t kTurnsOfOthersMax = 3;
   static constexpr uint64_t kStepsBeyondLoop = 340'000;  // A script with so many leaves the loop.
   static constexpr Duration kLookEvery = 10 * kMillisecond;
@@ -114,14 +115,14 @@ class KeyQueue : public std::enable_shared_from_this<KeyQueue> {
   void set_script_time(Duration time);
 
   Stage& stage_;
-  const bool kills_scripts_;
+  const bool kills_scripts_, flushes_;
   std::vector<Client> holders_, waiters_;
   std::optional<Violation> fault_;
   bool over_ = false;
 };
 
 KeyQueue::KeyQueue(const Scene& scene, const SlowKeys& keys)
-    : stage_(scene.stage), kills_scripts_(scene.kills_scripts) {
+    : stage_(scene.stage), kills_scripts_(scene.kills_scripts), flushes_(scene.flushes) {
   const std::string& key = scene.key;
   for (uint64_t left = stage_.random().between(6, 8); left > 0; --left)
     add(holders_, {{"EVAL", kScript, "1", key, std::to_string(kStepsBeyondLoop), "2", "TYPE", key}});
@@ -174,18 +175,23 @@ void KeyQueue::look() {
     if (waiter == waiters_.end() || !holder.connection->has_all_replies()) continue;
     take_replies(holder);
     ask(holder);
-    if (holder.turns > kTurnsOfOthersMax && !fault_) {
-      fault_.emplace(fmt::format("another client has had {} turns at a key, and {} has had none", holder.turns,
-                                 to_text(waiter->request.back())));
-    }
   }
-  over_ = fault_ || waiter == waiters_.end();
+  const uint64_t turns = std::ranges::max(holders_ | std::views::transform(&Client::turns));
+  over_ = fault_ || waiter == waiters_.end() || turns > kTurnsOfOthersMax;
+  // Every flush drains the range, which then turns transactions away. The commands may flush in each of their rounds.
+  if (turns > kTurnsOfOthersMax && !flushes_ && !fault_) {
+    fault_.emplace(fmt::format("another client has had {} turns at a key, and {} has had none", turns,
+                               to_text(waiter->request.back())));
+  }
   if (over_) return set_script_time(0);
   stage_.subject().world().after(kLookEvery, [self = shared_from_this()] { self->look(); });
 }
 
 void KeyQueue::finish() {
   for (Client& holder : holders_) take_replies(holder);
+  for (Client& waiter : waiters_) {
+    if (waiter.waits) take_replies(waiter);
+  }
   if (fault_) throw Violation(*fault_);
 }
 
