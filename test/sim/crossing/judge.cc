@@ -157,18 +157,16 @@ Outcome Judge::send_again(Line& line, const Form& form, const Commands& unit, co
   for (const Outcome* outcome : {&first, &second}) {
     if (has_failed(outcome->sent.back())) check_allowed(unit, outcome->sent.back());
   }
-  if (first.sent.back().not_applied()) return second;
+  const auto was_turned_away = [&](const Outcome& outcome) {
+    return std::ranges::any_of(outcome.sent, [&](const Reply& reply) {
+      return reply.not_applied() || is_refused(line, unit, reply, form.unit == Form::Unit::kAtomic);
+    });
+  };
   if (first.sent.back().in_doubt()) return second.each.empty() || second.sent.back().error() ? first : second;
-  if (has_failed(second.sent.back()) || first.each.empty()) return first;
-  for (size_t i = 0; i < unit.size(); ++i) {
-    const Reply& again = second.each.empty() ? second.sent.back() : second.each[i];
-    const bool ran = !is_refused(line, {unit[i]}, first.each[i], form.unit == Form::Unit::kAtomic);
-    if (ran && again != first.each[i] && !is_refused(line, unit, again, true)) {
-      throw Violation(fmt::format("{} answers {}, and {} when it is repeated with its token", to_text(unit[i].words()),
-                                  to_text(first.each[i]), to_text(again)));
-    }
-  }
-  return first;
+  if (was_turned_away(first)) return second;
+  if (was_turned_away(second) || second.sent.back().in_doubt() || second.sent.back() == first.sent.back()) return first;
+  throw Violation(fmt::format("{} gets {}, and {} when it is repeated with its token", text_of(unit),
+                              to_text(first.sent.back()), to_text(second.sent.back())));
 }
 
 bool Judge::run(Line& line, const Form& form, const Commands& unit, const Manner& manner) {
@@ -194,11 +192,33 @@ bool Judge::run(Line& line, const Commands& commands) {
   return goes_on && not_applied_ == not_applied;
 }
 
+// docs/using/time-series.md: the samples of a TS.MADD whose range fails get that error, and the others are added. This
+// returns the command and the reply of those others. One error stands for the whole command if none is left, or if a
+// sample is in doubt.
+std::pair<Command, Reply> Judge::without_failed_samples(const Command& command, const Reply& reply) {
+  constexpr ptrdiff_t kWordsOfSample = 3;
+  if ((command.spec().flags & server::kTakesSamples) == 0) return {command, reply};
+  if (const auto doubted = std::ranges::find_if(reply.items, &Reply::in_doubt); doubted != reply.items.end())
+    return {command, *doubted};
+  if (std::ranges::none_of(reply.items, &Reply::not_applied)) return {command, reply};
+  Words words{command.words().front()};
+  Reply others{reply.type};
+  auto sample = command.words().begin() + 1;
+  for (const Reply& item : reply.items) {
+    if (!is_not_applied({command}, item)) {
+      words.insert(words.end(), sample, sample + kWordsOfSample);
+      others.items.push_back(item);
+    }
+    sample += kWordsOfSample;
+  }
+  if (others.items.empty()) return {command, reply.items.front()};
+  return {Command(std::move(words)), others};
+}
+
 bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const Outcome& got) {
   bool refused_in_part = false;
   for (size_t i = 0; i < unit.size(); ++i) {
-    const Command& command = unit[i];
-    const Reply& reply = got.each[i];
+    const auto [command, reply] = without_failed_samples(unit[i], got.each[i]);
     if (command.of_node() && reply.type != Reply::kLost && !command.writes()) {
       note_script_flush(command, reply);
       find(command, Verdict::kAnswered);

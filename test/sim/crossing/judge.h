@@ -77,6 +77,7 @@ class Judge {
   bool judge_unit_without_replies(Line& line, const Form& form, const Commands& unit, const Manner& manner,
                                   const Outcome& got);
   Outcome send_again(Line& line, const Form& form, const Commands& unit, const Manner& manner, Outcome first);
+  std::pair<Command, Reply> without_failed_samples(const Command& command, const Reply& reply);
   bool is_not_applied(const Commands& unit, const Reply& reply);  // throws if that is not allowed
   void check_allowed(const Commands& unit, const Reply& failure) const;
   std::optional<GiveUp> excuse_for_reply(const Command& command) const;
