@@ -1,11 +1,11 @@
 #include "server/replica/replica.h"
 
 #include <fmt/format.h>
-#include "server/commands/import.h"
 
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/commands/import.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/leadership.h"
 #include "sharding/slot.h"

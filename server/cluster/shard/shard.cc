@@ -1,8 +1,8 @@
 #include "server/cluster/shard/shard.h"
 
 #include <fmt/format.h>
-#include "server/cluster/router/leased_import.h"
 
+#include "server/cluster/router/leased_import.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 
