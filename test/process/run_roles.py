@@ -91,7 +91,8 @@ def every_route(workspace):
     number = call(node, ROOT_LOGIN, "POST", "/v1/keyspaces", {"name": "sorted", "sharding": "range"}).json()["number"]
     with node.client_connection() as client:
         client.pipeline([("SET", "a", VALUE), ("TS.ADD", "temperature", 1, 2, "LABELS", "room", "hall", "note", VALUE), ("SELECT", number),
-                         ("SET", "a:1", VALUE), ("SET", "b:1", "other"), ("SLOWLOG", "RESET")])
+                         ("SET", "a:1", VALUE), ("SET", "b:1", "other")])
+        client("SLOWLOG", "RESET")  # In the pipeline it could run before a slow write is logged.
     for role in ROLES[1:]:
         set_user(node, role, role=role, password=SECRET)
     set_user(node, "client", password=SECRET, rules="~* &* +@all")
