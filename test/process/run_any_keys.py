@@ -6,6 +6,7 @@
   faults    Lists and a bank show no anomaly while nodes are killed and paused, and ranges change. With --full: for 10 minutes.
   locks     Within 3 s of the death or pause of the node that coordinates transactions, their keys can be written.
   stops     A node that gets SIGTERM finishes the transactions that it has read, also one that takes longer than a second.
+  given_up  The transaction of a client that has closed does not run after a long wait for a key.
   shown     The admin API, the metrics, INFO, the command line and SLOWLOG show transactions, waits and the hottest locks.
   stay      They show intents for as long as the range that decides them does not answer.
 
@@ -15,6 +16,7 @@ import itertools
 import json
 import random
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -180,9 +182,24 @@ def locks(workspace, sharding, rounds):
     print("  all keys written after %s s" % " ".join("%.2f" % wait for wait in waits), flush=True)
 
 
+SLOW = """local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
+          local start = now() while now() < start + 3 do for i = 1, 1e5 do end end return redis.call('INCR', KEYS[1])"""
+
+
+def given_up(workspace):
+    node = start(workspace, "hash").nodes[0]
+    with node.client_connection() as holder, node.client_connection() as closing:
+        holder.send("EVAL", SLOW, 1, "b")
+        wait_for(lambda: b"cmd=eval" in closing("CLIENT", "LIST"), "the script")
+        closing("GET", "{b}other")  # The leader has the script by now.
+        closing.send("MSET", "b", 0, "a", "old")
+        closing.socket.shutdown(socket.SHUT_WR)
+        reply = closing.read()
+        holder.read()
+        expect("closed the connection" in str(reply) and holder("MGET", "a", "b") == [None, b"1"], "MSET got %r" % reply)
+
+
 def stops(workspace, rounds):
-    slow = """local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
-              local start = now() while now() < start + 3 do for i = 1, 1e5 do end end return redis.call('INCR', KEYS[1])"""
     cluster = start(workspace, "hash")
     owned = {cluster.leader_of("busy%d" % i).number: "busy%d" % i for i in range(30)}
     for number in range(rounds):
@@ -192,7 +209,7 @@ def stops(workspace, rounds):
         clients = [Coordinated(node.client, i + 6 * n) for n, node in enumerate(cluster.nodes) for i in range(6)]
         wait_for(lambda: all(client.answered > 1 for client in clients), "transactions of every client")
         with owner.client_connection() as holder, victim.client_connection() as patient:
-            holder.send("EVAL", slow, 1, busy)
+            holder.send("EVAL", SLOW, 1, busy)
             patient("GET", "{%s}other" % busy)  # The leader has the script by now.
             patient.socket.sendall(encode("PING") + encode("MSET", busy, 0, "quiet", 0))
             patient.read()
@@ -307,6 +324,7 @@ def main():
         runner.check("any_keys_%s_faults" % sharding, lambda w: faults(w, sharding, runner.rounds(2, 6), seconds))
         runner.check("any_keys_%s_locks" % sharding, lambda w: locks(w, sharding, runner.rounds(2, 12)))
     runner.check("any_keys_hash_stops", lambda w: stops(w, runner.rounds(1, 9)))
+    runner.check("any_keys_hash_given_up", given_up)
     runner.check("any_keys_hash_shown", shown)
     runner.check("any_keys_hash_stay", stay)
     runner.finish()

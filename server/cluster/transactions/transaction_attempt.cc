@@ -65,6 +65,11 @@ void TransactionAttempt::start(const KeyNames& keys) {
   gather();
 }
 
+void TransactionAttempt::abandon() {
+  owner_ = {};
+  evaluation_->cancel();  // The node would else wait for a script that may never end.
+}
+
 // ---- locks and rows ----
 
 // It waits only for a range above all those that it holds. So no two transactions wait for each other.

@@ -45,7 +45,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
 
   void start(const KeyNames& keys);
   void tick();
-  void abandon() { owner_ = {}; }  // the node stops
+  void abandon();  // the node stops
 
   // Requires that no background thread has it. That holds while the owner is told of kDone. After any other end a
   // cancelled run may go on.

@@ -156,6 +156,7 @@ void Transactions::run(std::vector<Member> members) {
     });
   }
   if (leading != nullptr) {
+    member.held_up = loop_.now();
     const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
     return (gathers ? leading->members : leading->followers).push_back(std::move(member));
   }
@@ -193,10 +194,12 @@ void Transactions::release_followers(Group& group) {
 
 bool Transactions::is_wanted(const Member& member) const {
   const ReplyTarget& target = member.command.target();
-  // A client that has closed its side does not wait for a leader. It does wait for keys, and for distant nodes.
+  // A client that has closed its side may have given up, and may write some of the keys anew. So its transaction waits
+  // neither for a leader nor for the keys of others. It does wait for distant nodes.
   const Forwarding& forwarding = router_.forwarding();
-  const bool given_up = forwarding.closed(target.id) && loop_.now() > member.began + kClosedClientGrace &&
-                        forwarding.last_leader_search() >= member.began;
+  const Instant waits_since = forwarding.last_leader_search() >= member.began ? member.began : member.held_up;
+  const bool given_up =
+      forwarding.closed(target.id) && waits_since != kNever && loop_.now() > waits_since + kClosedClientGrace;
   return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) && !given_up;
 }
 
@@ -317,6 +320,7 @@ void Transactions::try_again(Group& group, End how) {
   counters_.transactions.retries.add_owned();
   group.keys.merge(group.attempt->asked_keys());
   group.attempt.reset();
+  for (Member& member : group.members) member.held_up = std::min(member.held_up, loop_.now());
   group.writes = group.writes || how == End::kWrites;
   group.collisions += how == End::kCollision ? 1 : 0;
   // After a first conflict it waits in line. Further ones come from ranges that drain, or have just changed.

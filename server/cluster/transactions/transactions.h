@@ -23,6 +23,7 @@ class Transactions : ShardPart {
     bool only_reads = false, watches = false;
     bool alone = false;  // its group has fallen apart
     Instant began = 0;
+    Instant held_up = kNever;  // Since this time it waits in line for its keys.
   };
 
   Transactions(const ShardPart& part, Ranges& ranges, RangeRouter& router, SessionHub& hub,

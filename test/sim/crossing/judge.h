@@ -24,7 +24,7 @@ struct Allowance {
   bool only_if_cut = false;             // that is so only for a client whose own connection broke
   bool needs_all = false;               // or for a write that did not get all its copies
   bool downtime = false;                // CLUSTERDOWN
-  bool withdrawal = false;              // a command is dropped, because its client has closed and it has no leader
+  bool withdrawal = false;              // a command is dropped, because its client has closed and it would have to wait
   bool stale_reads = false;             // reads show anything
   bool other_keys = false;              // commands on all keys show more keys than the plain cluster has, or fewer
   bool lost_watch = false;              // EXEC answers nil without a change

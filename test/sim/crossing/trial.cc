@@ -87,7 +87,8 @@ Allowance Trial::allowance() const {
       .downtime = meanwhile_->has(Meanwhile::kOutage) ||
                   (meanwhile_->has(Meanwhile::kLacksCopy) && stage_.convergent() && (all || sites)) ||
                   (sites && other_origin && (level("LOCAL") || level("SESSION"))),
-      .withdrawal = form_.closes && other_origin,
+      .withdrawal =
+          form_.closes && (other_origin || (choices_.is(kMeanwhile, "slow but healthy") && stage_.any_slots())),
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
                      (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
                       stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
