@@ -50,6 +50,8 @@ constexpr std::string_view kPassedBy =
 constexpr uint8_t kCreditsMax = 4;
 // A receipt carries the reply through the log. A longer reply costs more there than a round trip does.
 constexpr size_t kReadReceiptBytesMax = 16U << 10U;
+// A write that lies further behind a read waits for its reply. So many commands share that round trip.
+constexpr size_t kWriteLookAhead = 32;
 
 constexpr size_t kSpareStreamsMax = 1024;
 constexpr size_t kArgumentsKept = 1024;
@@ -260,6 +262,16 @@ bool Forwarding::follows_read(Stream& stream, Item& next) {
   return false;
 }
 
+// True: a write of one of the keys of `read`, which is the next to be sent, follows soon.
+bool Forwarding::precedes_write(Stream& stream, Item& read) {
+  const size_t end = std::min(stream.items.size(), stream.sent + 1 + kWriteLookAhead);
+  for (size_t at = stream.sent + 1; at < end; ++at) {
+    Item& later = *stream.items[at];
+    if (is_write(later.command) && later.prints().may_share(read.prints())) return true;
+  }
+  return false;
+}
+
 // False: no leader is known, or it is another one than what was sent before went to.
 bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   const NodeId leader = host_.leader_of(range);
@@ -279,7 +291,7 @@ bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   const CommandSpec& spec = *item.command.spec();
   const bool read_receipt = stream.read_receipts && !stream.long_reads && !is_write(item.command) &&
                             item.command.target().kind == ReplyTarget::Kind::kSession &&
-                            spec.place != CommandPlace::kHome;
+                            spec.place != CommandPlace::kHome && precedes_write(stream, item);
   item.log = may_be_doubted(spec) || read_receipt ? host_.known_log(range) : std::nullopt;
   return true;
 }
@@ -438,7 +450,7 @@ void Forwarding::answered(Request request, std::string_view reply) {
   target.replied_at = stream.heard = loop_.now();
   if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
   if (outcome_of(reply) == Outcome::kDone) note_progress(key, stream);
-  if (!is_write(item.command)) stream.long_reads = reply.size() > kReadReceiptBytesMax;
+  if (reply.size() > kReadReceiptBytesMax && !is_write(item.command)) stream.long_reads = true;
   stream.sent_back = stream.sent_back || leaves_slot(reply);
   stream.window = leaves_slot(reply) ? 1 : stream.window + 1;
   if (stream.items.front().get() == &item) {

@@ -175,8 +175,8 @@ class Forwarding {
         false;  // a reply that pump() delivers may bring the next command of the stream: the outer call takes it
     bool refused = false;        // some item came back: everything sent has to come back before anything is sent again
     bool reads = false;          // some item that is away may be a read without a receipt
-    bool read_receipts = false;  // A write has waited for a read, so reads ask for receipts.
-    bool long_reads = false;     // The last reply to a read was too long to be worth a receipt.
+    bool read_receipts = false;  // A write has waited for a read, so reads before writes ask for receipts.
+    bool long_reads = false;     // A reply to a read was too long to be worth a receipt.
     bool lacks_leader = false;   // What waits here waits for a leader.
     bool sent_back = false;      // A leader has sent a command back (leaving.h), which explains its refusals.
     uint8_t credits = 0;         // Leaders have held commands so often since the last answer, and not run them.
@@ -216,6 +216,7 @@ class Forwarding {
   bool waits_behind_work(const Stream& stream, const Item& item) const;
   bool follows_script(const Item& item) const;
   static bool follows_read(Stream& stream, Item& next);
+  static bool precedes_write(Stream& stream, Item& read);
   bool may_send(RangeId range, Stream& stream, Item& item);
   std::string encode(uint64_t session, const Stream& stream, const Item& item);  // empty: it is too long
   void send_next(Streams::iterator at, Item& item, std::string frame);
