@@ -73,8 +73,12 @@ bool KeyPlaces::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId ke
 bool KeyPlaces::makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const {
   static constexpr std::array<std::string_view, 4> kMakers{"RESTORE", "RENAME", "RENAMENX", "COPY"};
   if ((spec.flags & kWrite) == 0 || place.slot == kAcrossRanges) return false;
-  if (!is_exec(spec) && (spec.flags & kRunsScripts) == 0 && std::ranges::find(kMakers, spec.name) == kMakers.end())
-    return false;
+  if ((spec.flags & kRunsScripts) != 0) {  // A script may write keys that it does not name.
+    return std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
+      return index.unique && index.keyspace == place.keyspace;
+    });
+  }
+  if (!is_exec(spec) && std::ranges::find(kMakers, spec.name) == kMakers.end()) return false;
   bool found = false;
   for_each_key(spec, argv, [&](std::string_view key) {
     found = found || std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
