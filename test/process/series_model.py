@@ -200,8 +200,10 @@ class Series:
             newest = self.newest()
             self.follow_rules(bound, gone[0] if newest is None else min(gone[0], newest), gone[-1],
                               reopens=newest is None or newest < gone[-1])
-            for rule in self.rules:
-                rule.since = min(rule.since, 0 if newest is None else newest + 1)
+            for rule in self.rules if newest is None or newest < gone[-1] else ():
+                begin = max(0 if newest is None else rule.buckets.bounds(newest)[0], rule.destination.bound())
+                lost = [time for time in rule.destination.samples if begin <= time < rule.buckets.bounds(low)[0]]
+                rule.since = rule.buckets.bounds(max(lost))[1] if lost else min(rule.since, 0 if newest is None else newest + 1)
         return len(gone)
 
     def visible(self, latest):

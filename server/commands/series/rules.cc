@@ -71,6 +71,21 @@ void protect_lost_buckets(Series& source, uint64_t late_ms, uint64_t newest_ms) 
   }
 }
 
+// The newest samples, from `deleted_from_ms` on, have gone. A rule that was made behind a sample far ahead sees the
+// samples that come from now on. But a bucket of the destination that the source has not closed is the only trace of
+// lost samples, so the rule begins behind it.
+uint64_t since_after_deletion(Series& source, const Rule& rule, uint64_t deleted_from_ms) {
+  const std::optional<Sample> newest = source.head().newest;
+  Partner partner(source, rule.destination, Partner::Role::kDestination);
+  if (Series* const destination = partner.get()) {
+    const uint64_t from_ms = std::max(newest ? rule.bucket(newest->ms).start_ms : 0, destination->visible_from_ms());
+    const uint64_t end_ms = rule.bucket(std::min(deleted_from_ms, kTimeMax)).start_ms;
+    const auto lost_ms = from_ms < end_ms ? nearest_time(*destination, from_ms, end_ms - 1, End::kHigh) : std::nullopt;
+    if (lost_ms) return rule.bucket(*lost_ms).end_ms;
+  }
+  return std::min(rule.since_ms, newest ? newest->ms + 1 : 0);
+}
+
 // Runs before the bound of RETENTION may fall. A rule whose destination has gone must not keep hidden samples.
 void drop_ended_rules(Series& source) {
   if (!source.head().has_rules || source.retained_from_ms() == 0) return;
@@ -197,10 +212,9 @@ uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
   const uint64_t first_ms = newest ? std::min(removed.first_ms, newest->ms) : removed.first_ms;
   follow_rules(series,
                {.first_ms = first_ms, .last_ms = removed.last_ms, .retained_from_ms = retained_ms, .reopens = reopens});
-  // A rule that was made behind a sample far ahead sees the samples that come from now on.
-  const uint64_t next_ms = newest ? newest->ms + 1 : 0;
-  if (std::ranges::any_of(series.settings().rules, [&](const Rule& rule) { return rule.since_ms > next_ms; })) {
-    for (Rule& rule : series.change_settings().rules) rule.since_ms = std::min(rule.since_ms, next_ms);
+  for (size_t i = 0; reopens && i < series.settings().rules.size(); ++i) {
+    const uint64_t since_ms = since_after_deletion(series, series.settings().rules[i], from_ms);
+    if (since_ms != series.settings().rules[i].since_ms) series.change_settings().rules[i].since_ms = since_ms;
   }
   return removed.count;
 }

@@ -233,6 +233,24 @@ TEST_CASE("series: a late sample changes no bucket whose samples the source has 
   CHECK(run("TS.RANGE d 280 289") == run("TS.RANGE s 280 290 COUNT 1" + aggregation));
 }
 
+TEST_CASE("series: a TS.DEL of the newest samples leaves the buckets of lost ones alone", "[series]") {
+  SeriesClient run(2);
+  for (const char* line : {"TS.CREATE s RETENTION 35", "TS.CREATE d", "TS.CREATERULE s d AGGREGATION count 10"})
+    run(line);
+  run.fill("s", 0, 300);
+  const std::string lost = run("TS.RANGE d 0 249");
+  SECTION("a time far ahead is taken back") {
+    run("TS.ADD s 99999 1");
+    REQUIRE(run("TS.DEL s 99999 +") == "1");
+  }
+  SECTION("only a late sample stays") {
+    for (const char* line : {"TS.ALTER s RETENTION 0", "TS.ADD s 31 1", "TS.DEL s 250 +"}) run(line);
+  }
+  for (const std::string ms : {"32", "245", "300", "310"}) REQUIRE(run("TS.ADD s " + ms + " 1") == ms);
+  CHECK(run("TS.RANGE d 0 249") == lost);
+  CHECK(run("TS.RANGE d 300 +") == "300 1");
+}
+
 TEST_CASE("series: history that is loaded late reaches the destination if nothing was lost", "[series]") {
   SeriesClient run(2);
   for (const char* line : {"TS.CREATE s RETENTION 35", "TS.CREATE d", "TS.CREATERULE s d AGGREGATION count 10"})
