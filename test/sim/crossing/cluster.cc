@@ -45,6 +45,7 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
     };
     machine.on_log = [this](std::string_view text) {
       if (text.contains(".sst is missing")) death_ = text;  // the node would write the SSTable again, and hide its loss
+      if (text.contains("transfer of the lead")) last_transfer_ = world_.now();
     };
     machine.session_output = [this, &machine](uint64_t session) {
       for (Observer* observer : observers_) observer->output_ready(machine, session);

@@ -43,6 +43,8 @@ class Cluster {
   bool poll_until(const Condition& done, Duration limit);  // asks every half millisecond
   void run_for(Duration time);
   void start(SimMachine& machine);
+  // Some leader has begun to hand its range over. That also happens unasked, a while after the range's owner returned.
+  bool has_transferred_since(Instant since) const { return last_transfer_ >= since; }
   void set_wait_for_leader(Duration time = server::NodeOptions().wait_for_leader);  // on all nodes
   bool has_ended_since(const SimMachine& machine, Instant since) const;             // A process of that machine has.
 
@@ -76,6 +78,7 @@ class Cluster {
   Operator operator_{world_, machines_, nullptr};
   std::vector<Observer*> observers_;
   std::string death_;
+  Instant last_transfer_ = 0;
 };
 
 }  // namespace cairn::sim::crossing

@@ -72,7 +72,7 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
     return check_allowed(unit,
                          {'-', 0, failure.text.substr(at + kBeforeCause.size()) + "; the command was not applied"});
   const bool down = failure.text.starts_with("CLUSTERDOWN");
-  if (failure.text == server::kClientClosed && allowance_.withdrawal) return;
+  if (failure.text == server::kClientClosed && (allowance_.withdrawal || saw_transfer())) return;
   if (failure.not_applied() && !down) throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
   // docs/operating/ranges.md lets a merge break a flush.
   if (trial_.is(kMeanwhile, "merge") && failure.text.contains("ranges have split or merged") &&
@@ -129,7 +129,7 @@ Violation Judge::differs(const std::string& difference) const {
 size_t Judge::copies_beyond(LogIndex index) {
   const RangeId range = stage_.range_of(key_);
   SimMachine* leader = stage_.subject().leader_of(range);
-  if (leader == nullptr || last_index_of(stage_.subject(), range) == index) return allowance_.copies;
+  if (leader == nullptr || saw_transfer() || last_index_of(stage_.subject(), range) == index) return allowance_.copies;
   const auto peers = stage_.subject().replica(*leader, range)->core().status().peers;
   return 1 + static_cast<size_t>(std::ranges::count_if(peers, [&](const auto& peer) { return peer.match > index; }));
 }
@@ -272,7 +272,7 @@ bool Judge::judge_unit_without_replies(Line& line, const Form& form, const Comma
     return true;
   }
   const Reply& last = got.sent.back();
-  if (last.nil() && form.watches && allowance_.lost_watch) {
+  if (last.nil() && form.watches && (allowance_.lost_watch || saw_transfer())) {
     give_up(GiveUp::kLostWatch);
     return true;
   }

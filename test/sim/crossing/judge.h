@@ -60,6 +60,7 @@ class Judge {
   // Of a unit that was refused as a whole, the commands that were not the cause.
   Commands take_bystanders() { return std::exchange(bystanders_, {}); }
   bool saw_failure() const { return failed_; }
+  bool saw_transfer() const { return stage_.subject().has_transferred_since(began_); }
   bool saw_write_not_applied() const { return !last_not_applied_.empty(); }
   bool knows_contents() const { return !failed_ && !unsure_ && !allowance_.anything; }
   const std::vector<Finding>& findings() const { return findings_; }
@@ -90,6 +91,7 @@ class Judge {
   const Choices& trial_;
   const std::string key_;
   Coverage& coverage_;
+  const Instant began_ = stage_.subject().world().now();
   Allowance allowance_;
   std::vector<Finding> findings_;
   Commands bystanders_;

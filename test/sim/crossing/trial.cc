@@ -331,7 +331,8 @@ Verdict Trial::compare_listeners(Listeners& listeners, bool killed) {
   }
   const bool excused = judge_.saw_failure() || allowance().anything;
   const std::string difference = listeners.compare(
-      {killed || meanwhile_->has(Meanwhile::kReshapes), killed, several_ranges_}, excused ? 0 : kSecond);
+      {killed || meanwhile_->has(Meanwhile::kReshapes) || judge_.saw_transfer(), killed, several_ranges_},
+      excused ? 0 : kSecond);
   if (difference.empty()) return excused ? Verdict::kAgreed : Verdict::kJudged;
   if (!excused) throw Violation(difference);
   judge_.give_up(GiveUp::kListenerInDoubt);
