@@ -122,7 +122,11 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   using Kind = ReplyAddress::Kind;
   const ReplyTarget& target = call.target;
   if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand) return;  // whoever leads next finds these keys
-  if (target.kind == Kind::kPeer) return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
+  if (target.kind == Kind::kPeer) {
+    // A leader that logs a change of its range hands commands back too. Their origin must not take it for missing.
+    if (is_elected(range)) return refuse(target, range, node_.identity.node);
+    return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
+  }
   if (target.kind == Kind::kStep) return deliver(target, kCallbackLost);
   forwarding_.note_leader_search(target);
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);

@@ -285,7 +285,7 @@ bool Judge::judge_unit_without_replies(Line& line, const Form& form, const Comma
     // The plain cluster would also run those that the subject refuses one by one.
     const auto unsure = [](const Command& command) {
       return command.on_all_keys() || command.has_random_effect() || command.spec().name == "MOVE" ||
-             command.spec().name == "COPY";
+             command.spec().name == "COPY" || command.spec().name == "TS.CREATERULE";
     };
     std::ranges::any_of(unit, unsure) ? excuse_contents(GiveUp::kUnknownEffect) : void(doubt_ = {&form, unit, manner});
     return false;

@@ -20,9 +20,10 @@ Rival rival_in(Stage& stage, uint32_t number) {
   return rival;
 }
 
-void delete_keys(Stage& stage, Words keys) {
-  keys.insert(keys.begin(), "DEL");
-  stage.connect(stage.number())->require(keys);
+// One DEL of all keys might pass the limits of a stage whose sizes are tiny.
+void delete_keys(Stage& stage, const Words& keys) {
+  const Rival cleaner = stage.connect(stage.number());
+  for (const std::string& key : keys) cleaner->require({"DEL", key});
 }
 
 std::vector<Reply> receive_all(Connection& rival, const std::vector<Words>& sent) {

@@ -102,10 +102,26 @@ TEST_CASE_METHOD(ImpatientCluster, "commands behind a script that leaves its slo
   send(client(leader_of("b")), {long_script("return redis.call('INCR', KEYS[1])", "b")});
   h.run_for(kSecond);
   send(session, {script("b"), {"INCR", "a"}, {"INCR", "a"}});
-  if (GENERATE(false, true)) session.on_client_end();
   h.run_for(5 * kSecond);
   h.background_hangs = false;
   CHECK(replies(session, 3) == Words{":2\r\n", ":3\r\n", ":4\r\n"});
+}
+
+TEST_CASE_METHOD(ImpatientCluster, "a transaction that its client has given up replaces no newer write") {
+  const std::string busy = GENERATE("a", "b"), other = busy == "a" ? "b" : "a";
+  Session &closing = client(beside_leader_of(busy)), &again = client(beside_leader_of(busy));
+  h.background_hangs = true;
+  send(client(leader_of(busy)), {long_script("return redis.call('INCR', KEYS[1])", busy)});
+  h.run_for(kSecond);
+  send(closing, {{"MSET", "a", "old", "b", "old"}});
+  h.run_for(kSecond);
+  closing.on_client_end();
+  send(again, {{"SET", other, "new"}});
+  h.run_for(3 * kSecond);
+  h.background_hangs = false;
+  CHECK_THAT(replies(closing, 1)[0], Catch::Contains("closed the connection"));
+  CHECK(replies(again, 1)[0] == "+OK\r\n");
+  CHECK(last_reply(again, {{"GET", other}}) == test::bulk("new"));
 }
 
 TEST_CASE_METHOD(ImpatientCluster, "no DEL overtakes a write that asks for its unique value") {
