@@ -45,7 +45,8 @@ bool for_each_group(Decoder& in, Visit visit) {
 bool WriteReceipts::admit(NodeId origin, uint64_t request, uint64_t floor) {
   Origin& known = origins_[origin];
   known.floor = std::max(known.floor, floor);
-  return request > known.fence;
+  // A request below the floor was held up on its way. Its origin has given it up, and may have sent later writes.
+  return request > known.fence && request >= known.floor;
 }
 
 void WriteReceipts::add(NodeId origin, uint64_t request, std::string_view reply) {

@@ -56,6 +56,9 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a leader tells nothing of a write on its way, a
   CHECK_FALSE(leader.admit(kOrigin, 6, 0));
   CHECK(leader.admit(kOrigin, 7, 0));
   CHECK(leader.admit(NodeId{3}, 6, 0));
+  // So does the floor of a later write, if the origin could ask nobody.
+  CHECK(leader.admit(NodeId{3}, 9, 9));
+  CHECK_FALSE(leader.admit(NodeId{3}, 8, 7));
 }
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "a receipt that is gone never counts as a write that was not applied") {
