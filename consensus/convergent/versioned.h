@@ -58,7 +58,8 @@ struct Part {
   // Of an expiry: the only type whose values it takes. None: it is from below level 14, and takes all types.
   std::optional<KeyType> expires = {};
 
-  std::optional<KeyType> type() const;  // of a value, or that an expiry was set for
+  // Returns the type of key that a value belongs to, or that an expiry was set for.
+  std::optional<KeyType> type() const;
   bool is_value() const { return kind != Kind::kExpiry; }
   bool is_count() const { return kind == Kind::kCount || kind == Kind::kFieldCount; }
   friend bool operator==(const Part&, const Part&) = default;

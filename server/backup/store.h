@@ -39,7 +39,8 @@ class Store {
   Result<void> put_chunk(const std::string& name, std::string_view bytes) const;
   Result<std::string> get_chunk(const std::string& name) const;  // It notes damage in the store, for sound_chunks().
   Result<Listing> sound_chunks() const;                          // as far as that is known
-  void note_damage(const std::string& name) const;  // of a chunk or a backup. A reader may have no right to do so.
+  // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
+  void note_damage(const std::string& name) const;
 
   // A store may carry out a removal long after its sender was deposed. So the names are first written down as
   // condemned, and stay so unless every removal was answered. No new backup may rely on a condemned name.

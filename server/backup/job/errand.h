@@ -58,14 +58,15 @@ struct Errand {
   const size_t share;  // in a stage that has shares
   const config::BackupSettings settings;
   const std::string cluster, data_dir;
-  const uint32_t level;          // of the cluster
+  const uint32_t level;          // The cluster has this format level.
   const bool store_has_backups;  // as the book knows
 
   std::atomic<bool> called_off = false;
   std::atomic<Instant> lease_end = 0;  // Until then no other node has taken its place.
   std::atomic<uint64_t> moved = 0, bytes = 0;
   RestoreNews news = {};
-  std::shared_ptr<OwnSession> session = {};  // of OwnClient: it must end on the loop, as the errand does
+  // OwnClient sends its commands through this session. The session must end on the loop, as the errand does.
+  std::shared_ptr<OwnSession> session = {};
 
   // It waits while there is no lease.
   Result<void> go_on() const {

@@ -47,8 +47,8 @@ struct BackupJob {
     bool admitted = false;              // The keyspaces are made, and may have keys by now.
     std::vector<uint64_t> fenced = {};  // databases; none below kSafetyLevel, and none after the proof
     uint64_t epoch = 0;                 // It rises whenever a worker loses its right to write.
-    std::vector<RangeId> ranges = {};   // of the backup, which are written
-    Census census = {};                 // of those ranges, by the databases of the cluster
+    std::vector<RangeId> ranges = {};   // These ranges of the backup have been written.
+    Census census = {};                 // The census counts the written keys, by the cluster's databases.
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 

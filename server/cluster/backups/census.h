@@ -26,7 +26,7 @@ struct Census {
   };
   static constexpr size_t kNamedMax = 100;
 
-  std::map<Group, Tally> tallies = {};  // of the keys that were read; no tally is empty
+  std::map<Group, Tally> tallies = {};  // The tallies count the keys that were read. None is empty.
   uint64_t unreadable = 0;
   std::vector<std::string> unreadable_names = {};  // the first kNamedMax, as key_text() gives them
 
