@@ -18,6 +18,7 @@ inline constexpr uint32_t kIndexesLevel = 11;     // secondary indexes; the shar
 inline constexpr uint32_t kUsersLevel = 12;       // stored users; the TLS ports of nodes
 inline constexpr uint32_t kTransferLevel = 13;    // imports that go on, cuts and backups
 inline constexpr uint32_t kSafetyLevel = 14;      // the formats that docs/operating/upgrading.md lists for it
-inline constexpr uint32_t kBuildLevel = kSafetyLevel;
+inline constexpr uint32_t kSoleRangeLevel = 15;   // The leader of a sole range runs any command; scripts list keys.
+inline constexpr uint32_t kBuildLevel = kSoleRangeLevel;
 
 }  // namespace cairn::server
