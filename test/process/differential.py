@@ -482,12 +482,12 @@ NOT_IN_REDIS = {b"cairn.consistency", b"cairn.import", b"cairn.once", b"cairn.ra
                 b"cairn.siblings", b"cairn.with",
                 b"clusterscan"}  # Valkey has the last
 NOT_IN_REDIS |= set(b"hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl "
-                    b"waitaof delex delifeq digest msetex xackdel xdelex".split())  # of later versions
+                    b"waitaof delex delifeq digest msetex xackdel xdelex xnack".split())  # of later versions
 NOT_IN_REDIS |= set(b"ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby ts.info ts.madd ts.range "
                     b"ts.revrange ts.mget ts.mrange ts.mrevrange ts.queryindex".split())  # of a module
 NOT_IN_REDIS |= set(b"ft.aggregate ft.create ft.drop ft.dropindex ft.explain ft.explaincli ft.info ft.profile ft.search ft.tagvals ft._list".split())
 # These take options of later versions too.
-LATER_OPTIONS = set(b"hscan set xadd xtrim zrank zrevrank zscan".split())
+LATER_OPTIONS = set(b"geosearch geosearchstore hscan set xadd xtrim zinter zinterstore zrank zrevrank zscan zunion zunionstore".split())
 # Arguments are separated by commas.
 # Their documentation differs: Redis tells no arguments of the first two, Cairn refuses some of the third; the last is told more simply.
 OTHER_DOCS = {b"command|getkeys", b"command|getkeysandflags", b"client|tracking", b"client|kill"}

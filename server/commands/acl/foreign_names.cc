@@ -15,7 +15,7 @@ constexpr std::string_view kForeignNames =
     "arop arring arscan arseek arset client|capa client|import-source cluster|cancelslotmigrations cluster|flushslot "
     "cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog "
     "hotkeys increx script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem "
-    "vsetattr vsim xcfgset xidmprecord xnack "
+    "vsetattr vsim xcfgset xidmprecord "
     // The modules that come with them
     "@bloom @cms @cuckoo @json @tdigest @topk ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx ft._debug "
     "ft._dropifx ft._dropindexifx ft.add ft.del ft.get ft.mget ft.synadd";

@@ -106,6 +106,22 @@ class GeoSearch {
     return true;
   }
 
+  bool parse_polygon() {
+    constexpr int64_t kVerticesMax = 10'000;
+    int64_t count = 0;
+    if (!allows_option(call_.ctx, kSoleRangeLevel, "BYPOLYGON")) return false;
+    if (!call_.integer(at_++, count, "ERR invalid number of vertices")) return false;
+    if (count < 3 || count > std::ssize(call_.argv.subspan(at_)) / 2)
+      return call_.reject("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    if (count > kVerticesMax) return call_.reject(fmt::format("ERR a polygon has {} vertices at most", kVerticesMax));
+    std::vector<GeoPoint> vertices;
+    for (; count > 0; --count, at_ += 2) {
+      if (!parse_point(call_, at_, vertices.emplace_back())) return false;
+    }
+    area_ = GeoArea::polygon(std::move(vertices));
+    return true;
+  }
+
   bool parse_fixed_arguments() {
     if (form_ == GeoForm::kSearch) return true;
     if (form_ == GeoForm::kRadius || set_.size() > 0)
@@ -134,6 +150,8 @@ class GeoSearch {
 
   bool parse_search_option() {
     if (may_store_ && take("STOREDIST")) return store_distance_ = true;
+    if (!by_member_ && !box_ && take("BYPOLYGON", 2)) return parse_polygon();
+    if (!area_.vertices.empty()) return call_.reject(kSyntaxError);
     if (by_member_ != false && take("FROMMEMBER", 1)) return parse_center(true);
     if (by_member_ != true && take("FROMLONLAT", 2)) return parse_center(false);
     if (box_ != true && take("BYRADIUS", 2)) return parse_shape(false);
@@ -147,7 +165,7 @@ class GeoSearch {
       return call_.reject(fmt::format("ERR {} is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
                                       search ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"));
     }
-    if (search && (!by_member_ || !box_)) {
+    if (search && area_.vertices.empty() && (!by_member_ || !box_)) {
       return call_.reject(fmt::format("ERR exactly one of {} can be specified for {}",
                                       by_member_ ? "BYRADIUS and BYBOX" : "FROMMEMBER or FROMLONLAT", call_.argv[0]));
     }
@@ -158,11 +176,14 @@ class GeoSearch {
 
   void find() {
     constexpr uint64_t kPlacesAtFirst = 256;
+    constexpr size_t kEdgesPerRow = 64;  // Testing so many edges of a polygon costs about as much as reading a row.
     const auto wants_more = [&] { return !any_ || std::ssize(found_) < limit_; };
     for (const auto& [first, end] : area_.score_ranges()) {
       if (!wants_more()) return;
       set_.order.walk({order_key(first), order_key(end), End::kLow, 0, kPlacesAtFirst}, [&](std::string_view key) {
         const auto meters = area_.meters_to(GeoPoint::of_score(score_of(key)));
+        if (!area_.vertices.empty() && !call_.spend(WorkBudget::kRow * (area_.vertices.size() / kEdgesPerRow)))
+          return false;
         if (!meters) return true;
         found_.push_back({std::string(key), *meters / unit_});
         return call_.spend(WorkBudget::kRow) && call_.hold(key.size()) && wants_more();

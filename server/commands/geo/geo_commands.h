@@ -71,17 +71,19 @@ inline constexpr auto kGeoCommands = std::to_array<CommandSpec>({
     {.name = "GEOSEARCH", .arity = -7, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclRead | kAclGeo | kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_geosearch>,
      .key_flags = "RO access",
-     .arguments = "key:key from=(FROMMEMBER member|FROMLONLAT longitude_latitude={longitude:double latitude:double}) "
-                  "by=(circle={BYRADIUS radius:double unit=(M|KM|FT|MI)}|box={BYBOX width:double height:double "
-                  "unit=(M|KM|FT|MI)}) [order=(ASC|DESC)] [count={COUNT count:int [ANY]}] [WITHCOORD] [WITHDIST] "
+     .arguments = "key:key area=(around={from=(FROMMEMBER member|FROMLONLAT longitude_latitude={longitude:double "
+                  "latitude:double}) by=(circle={BYRADIUS radius:double unit=(M|KM|FT|MI)}|box={BYBOX width:double "
+                  "height:double unit=(M|KM|FT|MI)})}|BYPOLYGON polygon={numvertices:int vertex={longitude:double "
+                  "latitude:double}...}) [order=(ASC|DESC)] [count={COUNT count:int [ANY]}] [WITHCOORD] [WITHDIST] "
                   "[WITHHASH]",
      .summary = "The places in a circle or a box", .since = "6.2.0"},
     {.name = "GEOSEARCHSTORE", .arity = -8, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 2, .step = 1, .cost = Cost::kValue,
      .categories = kAclWrite | kAclGeo | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_geosearchstore>, .key_flags = "OW update|RO access",
-     .arguments = "destination:key source:key1 from=(FROMMEMBER member|FROMLONLAT "
+     .arguments = "destination:key source:key1 area=(around={from=(FROMMEMBER member|FROMLONLAT "
                   "longitude_latitude={longitude:double latitude:double}) by=(circle={BYRADIUS radius:double "
-                  "unit=(M|KM|FT|MI)}|box={BYBOX width:double height:double unit=(M|KM|FT|MI)}) [order=(ASC|DESC)] "
+                  "unit=(M|KM|FT|MI)}|box={BYBOX width:double height:double unit=(M|KM|FT|MI)})}|BYPOLYGON "
+                  "polygon={numvertices:int vertex={longitude:double latitude:double}...}) [order=(ASC|DESC)] "
                   "[count={COUNT count:int [ANY]}] [STOREDIST]",
      .summary = "Stores the places in a circle or a box", .since = "6.2.0"},
 });

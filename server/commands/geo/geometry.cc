@@ -72,6 +72,39 @@ int bits_for(double radius, double latitude) {
   for (; radius < kHalfEquator && bits < kBits; ++bits) radius *= 2;
   return std::max(bits, 1);
 }
+
+// A point is inside if a ray from it to the east crosses an odd number of edges.
+bool polygon_contains(const std::vector<GeoPoint>& vertices, GeoPoint point) {
+  bool inside = false;
+  GeoPoint from = vertices.back();
+  for (const GeoPoint to : vertices) {
+    if ((from.latitude > point.latitude) != (to.latitude > point.latitude)) {
+      const double share = (point.latitude - to.latitude) / (from.latitude - to.latitude);
+      inside ^= point.longitude < to.longitude + share * (from.longitude - to.longitude);
+    }
+    from = to;
+  }
+  return inside;
+}
+
+// Returns the smallest cells of which three by three cover the vertices.
+std::vector<std::pair<double, double>> polygon_score_ranges(const std::vector<GeoPoint>& vertices) {
+  const auto [west, east] = std::ranges::minmax(vertices, {}, &GeoPoint::longitude);
+  const auto [south, north] = std::ranges::minmax(vertices, {}, &GeoPoint::latitude);
+  int bits = kBits;
+  const auto column = [&](GeoPoint point) { return kLongitude.cell(point.longitude, bits); };
+  const auto row = [&](GeoPoint point) { return kLatitude.cell(point.latitude, bits); };
+  while (column(east) - column(west) > 2 || row(north) - row(south) > 2) --bits;
+  const double width = std::ldexp(1, 2 * (kBits - bits));
+  std::vector<std::pair<double, double>> ranges;
+  for (uint32_t x = column(west); x <= column(east); ++x) {
+    for (uint32_t y = row(south); y <= row(north); ++y) {
+      const double first = width * static_cast<double>(interleave(x, y));
+      ranges.emplace_back(first, first + width);
+    }
+  }
+  return ranges;
+}
 }  // namespace
 
 bool GeoPoint::valid() const {
@@ -106,7 +139,22 @@ double GeoPoint::meters_to(GeoPoint other) const {
          std::asin(std::sqrt(std::min(1.0, north * north + std::cos(from) * std::cos(to) * east * east)));
 }
 
+GeoArea GeoArea::polygon(std::vector<GeoPoint> vertices) {
+  double x = 0, y = 0, z = 0;
+  for (const GeoPoint vertex : vertices) {
+    const double east = vertex.longitude * kRadiansPerDegree, north = vertex.latitude * kRadiansPerDegree;
+    x += std::cos(north) * std::cos(east);
+    y += std::cos(north) * std::sin(east);
+    z += std::sin(north);
+  }
+  const GeoPoint center{std::atan2(y, x) / kRadiansPerDegree,
+                        std::atan2(z, std::sqrt(x * x + y * y)) / kRadiansPerDegree};
+  return {.center = center, .vertices = std::move(vertices)};
+}
+
 std::optional<double> GeoArea::meters_to(GeoPoint point) const {
+  if (!vertices.empty())
+    return polygon_contains(vertices, point) ? std::optional(center.meters_to(point)) : std::nullopt;
   if (meters_north(center, point) > half_height) return std::nullopt;
   if (box && point.meters_to({center.longitude, point.latitude}) > half_width) return std::nullopt;
   const double meters = center.meters_to(point);
@@ -114,6 +162,7 @@ std::optional<double> GeoArea::meters_to(GeoPoint point) const {
 }
 
 std::vector<std::pair<double, double>> GeoArea::score_ranges() const {
+  if (!vertices.empty()) return polygon_score_ranges(vertices);
   const Extent rows{kLatitude, center.latitude, half_height / kEarthRadius / kRadiansPerDegree};
   const double narrowest = std::cos((std::fabs(center.latitude) + rows.reach) * kRadiansPerDegree);
   const Extent columns{kLongitude, center.longitude, half_width / kEarthRadius / narrowest / kRadiansPerDegree};

@@ -20,12 +20,14 @@ struct GeoPoint {
   double meters_to(GeoPoint other) const;
 };
 
-// A circle, or a box along the meridians.
+// A circle, a box along the meridians, or a polygon whose edges are straight in degrees.
 struct GeoArea {
   GeoPoint center;
   bool box = false;
   double half_width = 0, half_height = 0;  // in meters; both are the radius of a circle
+  std::vector<GeoPoint> vertices;          // Only a polygon has any.
 
+  static GeoArea polygon(std::vector<GeoPoint> vertices);  // Its center is the mean of the vertices on the sphere.
   // From the center. Without a value the point is outside.
   std::optional<double> meters_to(GeoPoint point) const;
   // At most nine cells that cover the area, each as its first score and the one behind its last.

@@ -36,7 +36,7 @@ class ScoredAlgebra {
   }
 
  private:
-  enum class Aggregate : uint8_t { kSum, kMin, kMax };
+  enum class Aggregate : uint8_t { kSum, kMin, kMax, kCount };
 
   std::string_view store_event() const {
     if (algebra_ == Algebra::kDifference) return "zdiffstore";
@@ -72,6 +72,10 @@ class ScoredAlgebra {
     }
     if (weighs && call_.is(word, "AGGREGATE")) {
       const size_t name = at_++;
+      if (call_.is(name, "COUNT")) {
+        aggregate_ = Aggregate::kCount;
+        return allows_option(call_.ctx, kSoleRangeLevel, "AGGREGATE COUNT");
+      }
       aggregate_ = call_.is(name, "MIN") ? Aggregate::kMin : call_.is(name, "MAX") ? Aggregate::kMax : Aggregate::kSum;
       return aggregate_ != Aggregate::kSum || call_.is(name, "SUM") || call_.reject(kSyntaxError);
     }
@@ -89,11 +93,12 @@ class ScoredAlgebra {
     const auto number = [](double score) { return std::isnan(score) ? 0 : score; };
     std::optional<double> total;
     for (const auto& [i, value] : values) {
-      double score = weights_[i] * (sources_[i].encoding() == Encoding::kSet ? 1 : score_of(value));
+      const bool counts_one = aggregate_ == Aggregate::kCount || sources_[i].encoding() == Encoding::kSet;
+      double score = weights_[i] * (counts_one ? 1 : score_of(value));
       if (!total || algebra_ == Algebra::kUnion) score = number(score);
       if (!total) {
         total = score;
-      } else if (aggregate_ == Aggregate::kSum) {
+      } else if (aggregate_ == Aggregate::kSum || aggregate_ == Aggregate::kCount) {
         total = number(*total + score);
       } else {
         total = aggregate_ == Aggregate::kMin ? std::fmin(*total, score) : std::fmax(*total, score);

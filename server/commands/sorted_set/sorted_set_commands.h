@@ -93,7 +93,7 @@ inline constexpr auto kSortedSetCommands = std::to_array<CommandSpec>({
     {.name = "ZINTER", .arity = -3, .flags = kReadOnly, .movable_keys = {MovableKeys::Kind::kCounted, 1}, .cost = Cost::kValue,
      .categories = kAclRead | kAclSortedSet | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_zinter>, .key_flags = "RO access",
-     .arguments = "numkeys:int key:key... [WEIGHTS weight:int]... [AGGREGATE aggregate=(SUM|MIN|MAX)] [WITHSCORES]",
+     .arguments = "numkeys:int key:key... [WEIGHTS weight:int]... [AGGREGATE aggregate=(SUM|MIN|MAX|COUNT@8.8.0)] [WITHSCORES]",
      .summary = "Members that all sorted sets have", .since = "6.2.0"},
     {.name = "ZINTERCARD", .arity = -3, .flags = kReadOnly, .movable_keys = {MovableKeys::Kind::kCounted, 1}, .cost = Cost::kValue,
      .categories = kAclRead | kAclSortedSet | kAclSlow, .place = CommandPlace::kRange,
@@ -105,7 +105,7 @@ inline constexpr auto kSortedSetCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclSortedSet | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &with_call<run_zinterstore>, .key_flags = "OW update|RO access",
      .arguments = "destination:key numkeys:int key:key1... [WEIGHTS weight:int]... [AGGREGATE "
-                  "aggregate=(SUM|MIN|MAX)]",
+                  "aggregate=(SUM|MIN|MAX|COUNT@8.8.0)]",
      .summary = "Stores the members that all sorted sets have", .since = "2.0.0"},
     {.name = "ZLEXCOUNT", .arity = 4, .flags = kReadOnly | kFast, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclSortedSet | kAclFast, .place = CommandPlace::kRange,
@@ -213,14 +213,14 @@ inline constexpr auto kSortedSetCommands = std::to_array<CommandSpec>({
     {.name = "ZUNION", .arity = -3, .flags = kReadOnly, .movable_keys = {MovableKeys::Kind::kCounted, 1}, .cost = Cost::kValue,
      .categories = kAclRead | kAclSortedSet | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_zunion>, .key_flags = "RO access",
-     .arguments = "numkeys:int key:key... [WEIGHTS weight:int]... [AGGREGATE aggregate=(SUM|MIN|MAX)] [WITHSCORES]",
+     .arguments = "numkeys:int key:key... [WEIGHTS weight:int]... [AGGREGATE aggregate=(SUM|MIN|MAX|COUNT@8.8.0)] [WITHSCORES]",
      .summary = "Members that any of the sorted sets has", .since = "6.2.0"},
     {.name = "ZUNIONSTORE", .arity = -4, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
      .movable_keys = {MovableKeys::Kind::kCounted, 2}, .cost = Cost::kValue,
      .categories = kAclWrite | kAclSortedSet | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &with_call<run_zunionstore>, .key_flags = "OW update|RO access",
      .arguments = "destination:key numkeys:int key:key1... [WEIGHTS weight:int]... [AGGREGATE "
-                  "aggregate=(SUM|MIN|MAX)]",
+                  "aggregate=(SUM|MIN|MAX|COUNT@8.8.0)]",
      .summary = "Stores the members that any of the sorted sets has", .since = "2.0.0"},
 });
 // clang-format on

@@ -17,6 +17,7 @@ void run_xdelex(Call& call);
 void run_xgroup(Call& call);
 void run_xinfo(Call& call);
 void run_xlen(Call& call);
+void run_xnack(Call& call);
 void run_xpending(Call& call);
 void run_xrange(Call& call);
 void run_xread(Call& call);
@@ -73,6 +74,13 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
     {.name = "XLEN", .arity = 2, .flags = kReadOnly | kFast, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclStream | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_xlen>,
      .key_flags = "RO", .arguments = "key:key", .summary = "Number of entries of a stream", .since = "5.0.0"},
+    {.name = "XNACK", .arity = -7, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1,
+     .categories = kAclWrite | kAclStream | kAclFast, .place = CommandPlace::kRange,
+     .evaluate = &with_call<run_xnack>, .key_flags = "RW update",
+     .arguments = "key:key group mode=(SILENT|FAIL|FATAL) IDS ids={numids:int id...} [RETRYCOUNT count:int] [FORCE]",
+     .summary = "Releases deliveries, so that any consumer can claim them at once", .since = "8.8.0",
+     .differs = "The consumer with the empty name holds released deliveries, and XINFO and XPENDING show it",
+     .level = kSoleRangeLevel},
     {.name = "XPENDING", .arity = -3, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclStream | kAclSlow, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_xpending>, .tips = "nondeterministic_output", .key_flags = "RO access",

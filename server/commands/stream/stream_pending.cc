@@ -1,4 +1,4 @@
-// The commands about pending deliveries: XACK, XPENDING, XCLAIM and XAUTOCLAIM.
+// The commands about pending deliveries: XACK, XNACK, XPENDING, XCLAIM and XAUTOCLAIM.
 #include <algorithm>
 
 #include "server/commands/stream/group_rows.h"
@@ -133,7 +133,67 @@ bool parse_auto_claim(Call& call, Claim& claim, StreamId& start, int64_t& wanted
   }
   return true;
 }
+
+// The arguments of XNACK.
+struct Release {
+  bool silent = false, fatal = false, force = false;
+  std::optional<int64_t> count;
+  std::vector<StreamId> ids;
+
+  uint64_t count_after(uint64_t before) const {
+    if (count || fatal) return not_below_zero(count.value_or(kIntegerMax));
+    return silent && before > 0 ? before - 1 : before;
+  }
+};
+
+bool parse_released_ids(Call& call, size_t& at, std::vector<StreamId>& ids) {
+  int64_t count = 0;
+  if (!call.at_least(++at, 1, count, "ERR numids must be a positive integer")) return false;
+  if (not_below_zero(count) >= call.argv.size() - at) return call.reject("ERR number of IDs doesn't match numids");
+  for (ids.clear(); count > 0; --count) {
+    if (!read_id(call, ++at, ids.emplace_back())) return false;
+  }
+  return true;
+}
+
+bool parse_release(Call& call, Release& release) {
+  release.silent = call.is(3, "SILENT");
+  release.fatal = call.is(3, "FATAL");
+  if (!release.silent && !release.fatal && !call.is(3, "FAIL"))
+    return call.reject("ERR mode must be SILENT, FAIL, or FATAL");
+  for (size_t at = 4; at < call.argv.size(); ++at) {
+    const bool more = at + 1 < call.argv.size();
+    if (more && call.is(at, "IDS")) {
+      if (!parse_released_ids(call, at, release.ids)) return false;
+    } else if (more && call.is(at, "RETRYCOUNT")) {
+      if (!call.integer(++at, release.count.emplace())) return false;
+      if (release.count < 0) return call.reject("ERR Invalid RETRYCOUNT value, must be >= 0");
+    } else if (call.is(at, "FORCE")) {
+      release.force = true;
+    } else {
+      return call.reject("ERR Unrecognized XNACK option '" + std::string(until_zero(call.argv[at])) + "'");
+    }
+  }
+  return !release.ids.empty() || call.reject("ERR syntax error, expected IDS keyword");
+}
 }  // namespace
+
+// A released delivery has the time 0, so it is idle for long enough whatever a claim asks for.
+void run_xnack(Call& call) {
+  NamedGroup named(call);
+  Release release;
+  if (!named.usable() || !parse_release(call, release)) return;
+  uint64_t released = 0;
+  for (const StreamId id : release.ids) {
+    const std::optional<Delivery> before = named.group.delivery(id);
+    if (!before && !(release.force && named.stream.fields(id))) continue;
+    if (named.group.consumer({}) == nullptr) named.group.restore_consumer({}, {});
+    named.group.deliver(before, {id, {}, 0, release.count_after(before ? before->count : 0)});
+    ++released;
+  }
+  call.count(released);
+  if (released > 0) named.save();
+}
 
 void run_xack(Call& call) {
   NamedGroup named(call);

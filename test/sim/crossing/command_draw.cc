@@ -41,6 +41,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"", "numkeys", "$repetitions"},
     {"", "numfields", "$repetitions"},
     {"", "numids", "$repetitions"},
+    {"", "numvertices", "$repetitions"},
     {"", "IFEQ", kTexts},
     {"", "IFNE", kTexts},
     {"DELIFEQ", "value", kTexts},
