@@ -118,6 +118,15 @@ Result<void> ClientPipeline::follow(const transfer::Request& request,
   return {};
 }
 
+void ClientPipeline::abandon() {
+  flush();
+  while (!open_.empty() && receive(open_.front().request.commands)) open_.pop_front();
+  if (!open_.empty()) stream_.reset();
+  open_.clear();
+  again_.clear();
+  open_bytes_ = 0;
+}
+
 void ClientPipeline::flush() {
   if (!unsent_.empty() && !stream_->send(unsent_)) lose(failure(ErrorCode::kUnavailable, "it takes no more").message);
   unsent_.clear();

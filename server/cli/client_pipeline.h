@@ -29,6 +29,7 @@ class ClientPipeline final : public transfer::Target {
   Result<void> open();  // tries each address once
   Result<void> send(uint64_t database, transfer::Request request) override;
   Result<void> wait() override { return drain(0); }
+  void abandon() override;
   // Sends it once. `take` gets one reply after another, until it returns false. Requires: connected, and nothing open.
   Result<void> follow(const transfer::Request& request, const std::function<Result<bool>(std::string_view)>& take);
 

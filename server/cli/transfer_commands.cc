@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include <csignal>
+#include <fstream>
 #include <random>
 #include <ranges>
 
@@ -11,6 +11,7 @@
 #include "config/node_config.h"
 #include "server/cli/client_pipeline.h"
 #include "server/cli/operator/operator_call.h"
+#include "server/cli/parts/interrupt_notice.h"
 #include "server/cli/parts/progress_bar.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/source_options.h"
@@ -21,6 +22,7 @@
 #include "server/transfer/comparison.h"
 #include "server/transfer/live/live_comparison.h"
 #include "server/transfer/live/scan_source.h"
+#include "server/transfer/live/spool.h"
 
 namespace cairn::server {
 namespace {
@@ -67,7 +69,22 @@ class Transfer {
     CAIRN_TRY_VOID(target.open());
     CAIRN_TRY(facts, transfer::TargetFacts::of(target));
     CAIRN_TRY(choices_, choices_of(input, facts, Existing::kReplace));
-    return {};
+    if (!input.has("--left-out")) return {};
+    list_path_ = input.text("--left-out");
+    list_.open(list_path_);
+    return list_ ? Result<void>() : misuse(transfer::file_error(list_path_).message);
+  }
+
+  // Names the keys that are left out, and returns the words that count them in a last line.
+  std::string report_left_out(const transfer::LeftOutKeys& keys) {
+    for (const std::string& line : keys.summary()) fmt::print(stderr, "warning: {}\n", terminal_text(line));
+    if (list_.is_open()) {
+      keys.for_each([&](uint64_t database, const std::string& key, const std::string& reason) {
+        list_ << database << '\t' << terminal_text(key) << '\t' << reason << '\n';
+      });
+      if (!list_.flush()) fmt::print(stderr, "warning: {}\n", transfer::file_error(list_path_).message);
+    }
+    return keys.empty() ? "" : fmt::format("; {} left out", count_text(keys.size(), "key"));
   }
 
   // The first pass over the file.
@@ -105,20 +122,9 @@ class Transfer {
 
  private:
   transfer::Choices choices_;
+  std::string list_path_;  // --left-out names it.
+  std::ofstream list_;
 };
-
-// What a signal ends says how to go on.
-void advise_at_signals(std::string_view advice) {
-  static std::string line;
-  line = fmt::format("\ncairnd: interrupted. {}\n", advice);
-  for (const int number : {SIGINT, SIGTERM}) {
-    std::signal(number, [](int caught) {
-      (void)!::write(STDERR_FILENO, line.data(), line.size());
-      std::signal(caught, SIG_DFL);
-      std::raise(caught);
-    });
-  }
-}
 
 Error advised(Error error, std::string_view advice) {
   error.message += fmt::format("{} {}", error.message.ends_with('.') ? "" : ".", advice);
@@ -136,24 +142,28 @@ Result<transfer::Following> following_of_file(Transfer& job) {
   return following;
 }
 
-Result<void> replay_file(Transfer& job, transfer::Following& following) {
+Result<void> replay_file(Transfer& job, transfer::Following& following, transfer::LeftOutKeys& left_out) {
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.attach(to));
   CAIRN_TRY_VOID(transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_code());
-  transfer::Replay replay(job.target, following, job.plan);
+  transfer::Replay replay(job.target, following, job.plan, left_out);
   CAIRN_TRY_VOID(job.pass("importing", replay));
+  CAIRN_TRY_VOID(following.check_still_followed());
   return following.end();
 }
 
 Result<int> import_commands(const CliInput& input, Transfer& job) {
   auto following = following_of_file(job);
   if (!following) return advised(following.error(), "Nothing was written");
+  transfer::LeftOutKeys left_out = job.plan.left_out_keys;
   if (!input.has("--dry-run")) {
-    advise_at_signals(kGoOnFollowing);
-    if (const Result<void> done = replay_file(job, *following); !done) return advised(done.error(), kGoOnFollowing);
+    const InterruptNotice notice(kGoOnFollowing);
+    if (const Result<void> done = replay_file(job, *following, left_out); !done)
+      return advised(done.error(), kGoOnFollowing);
   }
   const uint64_t keys = job.plan.keys + job.plan.due;
-  fmt::print("{} {}{}\n", input.has("--dry-run") ? "dry run: would import" : "imported",
-             keys == 0 ? "" : count_text(keys, "key") + " and ", count_text(job.plan.commands, "command"));
+  fmt::print("{} {}{}{}\n", input.has("--dry-run") ? "dry run: would import" : "imported",
+             keys == 0 ? "" : count_text(keys, "key") + " and ", count_text(job.plan.commands, "command"),
+             job.report_left_out(left_out));
   return kExitClean;
 }
 
@@ -169,12 +179,13 @@ Result<int> follow_source(const CliInput& input, Transfer& job) {
                static_cast<double>(lag.time) / kSecond, lag.connected ? "" : "; the source is not connected",
                terminal ? "" : "\n");
   };
-  advise_at_signals(kGoOnFollowing);
-  const Result<void> done =
-      transfer::import_live(job.live(input), input.has("--switch") ? pause_s : std::nullopt, show);
+  transfer::SourcePause pause(job.source);
+  const InterruptNotice notice(kGoOnFollowing, [&pause] { return pause.abandon(); });
+  const auto done = transfer::import_live(job.live(input), input.has("--switch") ? pause_s : std::nullopt, pause, show);
   ProgressBar::erase();
   if (!done) return advised(done.error(), kGoOnFollowing);
-  fmt::print("switched: the cluster has all writes of the source, and takes those of your applications\n");
+  fmt::print("switched: the cluster has all writes of the source, and takes those of your applications{}\n",
+             job.report_left_out(*done));
   return kExitClean;
 }
 
@@ -204,6 +215,8 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   if (input.has("--from") && !input.has("--scan")) return follow_source(input, job);
   if (input.has("--scan")) {
     CAIRN_TRY(transfer::Scanned scanned, transfer::scan_source(job.source, job.live(input).spool, job.clock));
+    CAIRN_TRY(const std::string warning, transfer::judge_functions(scanned, job.live(input).choices));
+    if (!warning.empty()) fmt::print(stderr, "warning: {}\n", terminal_text(warning));
     job.file = std::move(scanned.file);
   }
   const std::string choice = input.text("--existing", "fail");
@@ -215,15 +228,16 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   if (job.plan.commands != 0) return import_commands(input, job);
   const auto tell = [&](std::string_view verb, uint64_t keys, uint64_t due, uint64_t kept) {
     const size_t libraries = job.plan.libraries.size();
-    fmt::print("{} {}{}{}{}\n", verb, count_text(keys, "key"),
+    fmt::print("{} {}{}{}{}{}\n", verb, count_text(keys, "key"),
                libraries == 0 ? "" : fmt::format(" and {} {}", libraries, libraries == 1 ? "library" : "libraries"),
                due == 0 ? "" : fmt::format("; {} had expired", due),
-               kept == 0 ? "" : fmt::format("; {} existed, and stayed", kept));
+               kept == 0 ? "" : fmt::format("; {} existed, and stayed", kept),
+               job.report_left_out(job.plan.left_out_keys));
     return kExitClean;
   };
   if (input.has("--dry-run")) return tell("dry run: would import", job.plan.keys, job.plan.due, 0);
   const std::string_view advice = existing == Existing::kFail ? kGoOnBySkipping : kGoOnAsBefore;
-  advise_at_signals(advice);
+  const InterruptNotice notice(advice);
   std::random_device chance;
   transfer::ClusterSink sink(job.target, job.plan, existing, job.clock,
                              fmt::format("import-{:x}{:x}{:x}", chance(), chance(), chance()));
@@ -233,12 +247,12 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   return tell("imported", sink.counts().written, sink.counts().due, sink.counts().kept);
 }
 
-int conclude_verify(uint64_t keys, uint64_t differences, uint64_t restless = 0) {
-  fmt::print("compared {}: {}{}\n", count_text(keys, "key"),
+int conclude_verify(uint64_t keys, uint64_t differences, std::string_view left_out, uint64_t restless = 0) {
+  fmt::print("compared {}: {}{}{}\n", count_text(keys, "key"),
              differences != 0 ? count_text(differences, "difference")
              : restless != 0  ? "no difference"
                               : "all equal",
-             restless == 0 ? "" : fmt::format("; {} changed too often to be compared", restless));
+             restless == 0 ? "" : fmt::format("; {} changed too often to be compared", restless), left_out);
   return differences == 0 ? kExitClean : kExitRunTime;
 }
 
@@ -246,7 +260,8 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
   if (input.has("--from")) {
     CAIRN_TRY(const transfer::LiveVerdict verdict, transfer::compare_live(job.live(input)));
     for (const std::string& line : verdict.differences) fmt::print("{}\n", terminal_text(line));
-    return conclude_verify(verdict.keys, verdict.differences.size(), verdict.restless);
+    return conclude_verify(verdict.keys, verdict.differences.size(), job.report_left_out(verdict.left_out),
+                           verdict.restless);
   }
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0)
@@ -262,7 +277,7 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
   });
   CAIRN_TRY_VOID(job.pass("comparing", comparison));
   CAIRN_TRY_VOID(comparison.finish());
-  return conclude_verify(job.plan.keys, differences);
+  return conclude_verify(job.plan.keys, differences, job.report_left_out(job.plan.left_out_keys));
 }
 
 Result<void> check_options(const CliInput& input) {
@@ -275,6 +290,7 @@ Result<void> check_options(const CliInput& input) {
   for (const CliArgument& option : source_options()) CAIRN_TRY_VOID(needs(option.name, input.has("--from"), "--from"));
   for (const char* option : {"--existing", "--dry-run"})
     CAIRN_TRY_VOID(needs(option, input.has("file") || input.has("--scan"), "a file or --scan"));
+  CAIRN_TRY_VOID(needs("--left-out", input.has("--skip-unsupported"), "--skip-unsupported"));
   CAIRN_TRY_VOID(needs("--scan", input.has("--from"), "--from"));
   CAIRN_TRY_VOID(needs("--switch", follows, "--from, and not with --scan"));
   return needs("--pause", input.has("--switch"), "--switch");
@@ -289,7 +305,8 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
   arguments.insert(
       arguments.end(),
       {{"--db", "NUMBER=KEYSPACE", "that database belongs in the keyspace of this name or number", false, true},
-       {"--skip-unsupported", "", "leave out what Cairn cannot hold, such as data of modules"}});
+       {"--skip-unsupported", "", "leave out what Cairn cannot hold, such as data of modules"},
+       {"--left-out", "FILE", "write the database, the name and the reason of each key that is left out"}});
   add_client_access_arguments(arguments);
   const auto attempt = [work](const CliInput& input) -> Result<int> {
     CAIRN_TRY_VOID(check_options(input));

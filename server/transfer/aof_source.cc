@@ -4,6 +4,7 @@
 
 #include "server/commands/command.h"
 #include "server/resp/number.h"
+#include "server/transfer/propagated_forms.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -52,7 +53,8 @@ Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sin
     } else if (is("MULTI") || is("EXEC")) {
       in_transaction = is("MULTI");
     } else if (!remark) {
-      held.push_back(std::move(command));
+      if (const std::string_view warning = rewrite_propagated(command.words); !warning.empty()) sink.warn(warning);
+      if (!command.words.empty()) held.push_back(std::move(command));
     }
     if (in_transaction) continue;
     for (const Command& whole : held) CAIRN_TRY_VOID(sink.take_command(whole));

@@ -12,7 +12,8 @@ struct CommandsRead {
 };
 
 // Foreign bytes are fine. It goes on from `at`, where `in` stands, until `in` ends or `at` has passed `until`. SELECT,
-// MULTI and EXEC do not reach the sink, nor does a command or transaction that is cut off.
+// MULTI and EXEC do not reach the sink, nor does a command or transaction that is cut off. The sink gets
+// each command as rewrite_propagated() leaves it.
 Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink);
 
 }  // namespace cairn::server::transfer

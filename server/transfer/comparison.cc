@@ -6,6 +6,7 @@
 
 #include "base/checksum.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/hyperloglog/sketch.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
 #include "server/resp/reply_parser.h"
 
@@ -55,7 +56,12 @@ class Comparison::Reply {
 namespace {
 constexpr uint64_t kNoExpiry = UINT64_MAX;  // -1
 constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
-constexpr std::string_view kStranger = "only in the cluster";
+
+// Two HyperLogLogs are equal if their registers are. The encoding and the cached count depend on who has read them.
+std::optional<hll::Registers> registers_of(std::string_view value) {
+  hll::Registers registers{};
+  return hll::is_sketch(value) && hll::merge_into(registers, value) ? std::optional(registers) : std::nullopt;
+}
 }  // namespace
 
 void Comparison::differs(uint64_t database, const std::string& key, std::string_view what) {
@@ -63,24 +69,40 @@ void Comparison::differs(uint64_t database, const std::string& key, std::string_
   differing_ != nullptr ? void((*differing_)[{database, key}] = std::move(line)) : report_(line);
 }
 
-Result<void> Comparison::expect_absent(const KeyName& key) {
+Result<void> Comparison::expect_absent(const KeyName& key, std::string_view otherwise) {
   Request request;
-  request.add({"EXISTS", key.second}).done = [this, key](std::string_view reply, bool) -> Result<void> {
+  request.add({"EXISTS", key.second}).done = [this, key, otherwise](std::string_view reply, bool) -> Result<void> {
     CAIRN_TRY_VOID(leaves_of(reply));
-    if (reply != ":0\r\n") differs(key.first, key.second, kStranger);
+    if (reply != ":0\r\n") differs(key.first, key.second, otherwise);
     return {};
   };
   return target_.send(key.first, std::move(request));
 }
 
+Result<void> Comparison::expect_left_out_keys_absent() {
+  Result<void> done;
+  plan_.left_out_keys.for_each([&](uint64_t own, const std::string& key, const std::string& /*reason*/) {
+    const auto database = plan_.databases.find(own);
+    if (!done || database == plan_.databases.end()) return;
+    seen_.push_back(hash64(key, database->second));
+    done = expect_absent({database->second, key}, "left out, but the cluster has a key of that name");
+  });
+  return done;
+}
+
 // `what` is a literal.
 void Comparison::expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
                         std::span<const std::string> more) {
+  expect_that([bytes = wanted.bytes](std::string_view reply) { return Reply::matches(bytes, reply); },
+              wanted.bytes.size(), what, std::move(Request().add(words, more)));
+}
+
+void Comparison::expect_that(Judge is_right, size_t reply_bytes, std::string_view what, Request request) {
   if (!outcome_ || subject_->reported) return;
-  Request request;
-  request.add(words, more).reply_bytes = wanted.bytes.size();
-  request.done = [this, subject = subject_, bytes = wanted.bytes, what](std::string_view reply, bool) -> Result<void> {
-    if (subject->reported || Reply::matches(bytes, reply)) return {};
+  request.reply_bytes = reply_bytes;
+  request.done = [this, subject = subject_, is_right = std::move(is_right), what](std::string_view reply,
+                                                                                  bool) -> Result<void> {
+    if (subject->reported || is_right(reply)) return {};
     const Key& key = subject->key;
     if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
         !reply.starts_with("-ERR no such key"))
@@ -132,7 +154,7 @@ void Comparison::compare_elements(const Piece& piece) {
   };
   Reply each;
   switch (piece.value.type) {
-    case ValueType::kString: return expect(Reply().text(items[0]), "another value", {"GET", key});
+    case ValueType::kString: return compare_string(key, items[0]);
     case ValueType::kList:
       expect(Reply().texts(items), "other elements",
              {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.through() - 1)});
@@ -154,6 +176,15 @@ void Comparison::compare_elements(const Piece& piece) {
       return;
     case ValueType::kSeries: return;  // no source has any
   }
+}
+
+void Comparison::compare_string(const std::string& key, const std::string& value) {
+  if (!registers_of(value)) return expect(Reply().text(value), "another value", {"GET", key});
+  const auto has_its_registers = [value](std::string_view reply) {
+    ReplyHead head;
+    return read_reply_head(reply, head) == ReplyState::kComplete && registers_of(head.text) == registers_of(value);
+  };
+  expect_that(has_its_registers, hll::kDenseBytes, "another value", std::move(Request().add({"GET", key})));
 }
 
 void Comparison::compare_fields(const Piece& piece) {
@@ -211,10 +242,18 @@ void Comparison::compare_groups(const Piece& piece) {
   }
   expect(groups, "other groups", {"XINFO", "GROUPS", key});
   for (const auto& [name, group] : piece.value.groups) {
-    Reply consumers;
+    // Here the consumer with the empty name holds what XNACK has released, and it stays when those entries have gone.
+    Reply consumers, with_nameless;
     consumers.array(group.consumers.size());
-    for (const auto& consumer : group.consumers) consumers.array(8).text("name").text(consumer.first).any(6);
-    expect(consumers, "other consumers", {"XINFO", "CONSUMERS", key, name});
+    with_nameless.array(group.consumers.size() + 1).array(8).text("name").text("").any(6);
+    for (const auto& consumer : group.consumers) {
+      for (Reply* list : {&consumers, &with_nameless}) list->array(8).text("name").text(consumer.first).any(6);
+    }
+    const auto is_either = [consumers, with_nameless](std::string_view reply) {
+      return Reply::matches(consumers.bytes, reply) || Reply::matches(with_nameless.bytes, reply);
+    };
+    expect_that(is_either, consumers.bytes.size(), "other consumers",
+                std::move(Request().add({"XINFO", "CONSUMERS", key, name})));
     std::vector<Delivery> pending = group.deliveries;
     std::ranges::sort(pending, {}, &Delivery::id);
     for (size_t at = 0; at < pending.size(); at += kPage) {
@@ -243,6 +282,7 @@ Result<void> Comparison::find_strangers(uint64_t database, uint64_t named_by) {
 }
 
 Result<void> Comparison::finish() {
+  CAIRN_TRY_VOID(expect_left_out_keys_absent());
   CAIRN_TRY_VOID(target_.wait());
   std::ranges::sort(seen_);
   for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(find_strangers(database, database));

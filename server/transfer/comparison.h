@@ -11,6 +11,7 @@ using KeyName = std::pair<uint64_t, std::string>;  // with its database
 
 class Comparison final : public Sink {
  public:
+  static constexpr std::string_view kStranger = "only in the cluster";
   using Report = std::function<void(const std::string& line)>;  // once for each key or library that differs
   Comparison(Target& target, const Plan& plan, const Clock& clock, Report report)
       : target_(target), plan_(plan), clock_(clock), report_(std::move(report)) {}
@@ -22,10 +23,14 @@ class Comparison final : public Sink {
   // The lines about keys go there, in place of the report.
   using Differing = std::map<KeyName, std::string>;
   void collect_in(Differing& differing) { differing_ = &differing; }
-  Result<void> expect_absent(const KeyName& key);
+  Result<void> expect_absent(const KeyName& key, std::string_view otherwise = kStranger);
+  Result<void> expect_left_out_keys_absent();  // finish() calls it too.
 
  private:
   class Reply;
+  using Judge = std::function<bool(std::string_view reply)>;
+  void expect_that(Judge is_right, size_t reply_bytes, std::string_view what, Request request);
+  void compare_string(const std::string& key, const std::string& value);
   void expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
               std::span<const std::string> more = {});
   void differs(uint64_t database, const std::string& key, std::string_view what);

@@ -6,6 +6,8 @@
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/transfer/aof_source.h"
+#include "server/transfer/left_out.h"
+#include "server/transfer/propagated_forms.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -154,7 +156,7 @@ class RdbReader {
       pass_over(&key_, skip_module());
     } else if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
       skip_array();
-      pass_over(&key_, "an array of Redis 8.8");
+      pass_over(&key_, std::string(kRedisArray));
     } else {
       read_value(type, long_texts);
     }
@@ -173,17 +175,21 @@ class RdbReader {
     const rdb::Value last =
         rdb::read_pieces(in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
     const std::string_view whole = in_.kept();
-    if (in_.long_texts() != long_texts) return pass_over(&key_, "a string of more than 32 MiB");
+    if (in_.long_texts() != long_texts) {
+      const bool inside = last.type != ValueType::kString;
+      return pass_over(&key_,
+                       "a string of more than 32 MiB" + (inside ? fmt::format(" in a {}", to_string(last.type)) : ""));
+    }
     if (!in_.ok() || (last.items.empty() && last.type != ValueType::kStream)) return;  // Redis drops an empty key too
     if (last.miscounted) sink_.warn("a stream states another length than it has; its entries were counted");
-    if (last.had_producers) sink_.warn("a stream loses what Redis remembers for XADD IDMP");
+    if (last.had_producers) sink_.warn(kLosesProducers);
     pass(sink_.take({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
   }
 
   std::string skip_module() {
     const std::string name = rdb::module_name(in_.length());
     skip_marked_parts();
-    return "data of the module type " + name;
+    return std::string(kModuleData) + name;
   }
 
   void skip_marked_parts() {

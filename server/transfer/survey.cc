@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/checksum.h"
+#include "server/commands/command.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/lua/vm/engine.h"
 #include "server/transfer/cluster_sink.h"
@@ -33,6 +34,21 @@ const uint64_t* Plan::database_of(const Key& key) const {
   return found == databases.end() || left_out.contains(key.offset) ? nullptr : &found->second;
 }
 
+std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::string> words) const {
+  size_t longest = 0, all = 4 * kItemBytes;
+  for (const std::string& word : words) {
+    longest = std::max(longest, word.size());
+    all += word.size() + kItemBytes / 4;
+  }
+  if (longest > argument_bytes || all > command_bytes)
+    return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
+  if (!spec.name.starts_with("RESTORE") || words[3].empty()) return {};
+  rdb::Input in(std::string_view{words[3]});
+  const auto type = static_cast<rdb::Type>(in.u8());
+  if (type == rdb::Type::kModule) return std::string(kModuleData) + rdb::module_name(in.length());
+  return type == rdb::Type::kArray ? std::string(kRedisArray) : "";
+}
+
 bool is_present(std::string_view expiry) { return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished); }
 
 Result<std::map<std::string, std::string>> libraries_of(Target& target) {
@@ -53,7 +69,10 @@ Result<void> Survey::take(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.left_out.contains(key.offset)) return {};
   if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(check_database(key.database));
-  if (!fits(piece, facts_)) return unsupported(&key, "an element above limits.value_max or limits.command_bytes");
+  if (!fits(piece, facts_)) {
+    return unsupported(&key, fmt::format("an element above limits.value_max or limits.command_bytes in a {}",
+                                         to_string(piece.value.type)));
+  }
   if (!piece.last) return {};
   CAIRN_TRY_VOID(check_rules(key));
   if (piece.value.type == ValueType::kStream && piece.whole.empty()) CAIRN_TRY_VOID(plan_groups(piece));
@@ -85,13 +104,12 @@ Result<void> Survey::check(const Command& command, const Deed& deed) {
     warn("left out: the command " + shown(command.words[0]));
     return {};
   }
-  size_t longest = 0, all = 4 * kItemBytes;
-  for (const std::string& word : command.words) {
-    longest = std::max(longest, word.size());
-    all += word.size() + kItemBytes / 4;
+  const bool has_keys = deed.kind > Deed::Kind::kSwap;
+  const std::string objection = deed.spec != nullptr ? plan_.objection_to(*deed.spec, command.words) : "";
+  if (!objection.empty() && !(has_keys && choices_.skip_unsupported)) {
+    return refusal(fmt::format("{} has {}, which Cairn cannot take{}", command.text(), objection,
+                               has_keys ? ". --skip-unsupported leaves its keys out" : ""));
   }
-  if (longest > facts_.argument_bytes || all > facts_.command_bytes)
-    return refusal(command.text() + " is above limits.value_max or limits.command_bytes");
   if (deed.kind < Deed::Kind::kFlush) return {};
   for (const uint64_t database : {deed.database, deed.other.value_or(deed.database)}) {
     if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(check_database(database));
@@ -182,7 +200,11 @@ Result<void> Survey::unsupported(const Key* key, const std::string& what) {
     return refusal(fmt::format("{} holds {}, which Cairn cannot take. --skip-unsupported leaves it out",
                                key != nullptr ? key->text() : "the file", what));
   }
-  if (key == nullptr || plan_.left_out.insert(key->offset).second) warn("left out: " + what);
+  if (key == nullptr) warn("left out: " + what);
+  if (key == nullptr || !plan_.left_out.insert(key->offset).second) return {};
+  plan_.left_out_keys.add(key->database, key->name, what);
+  // A comparison looks whether the cluster lacks the key. A database that has no other keys need not exist there.
+  if (!plan_.databases.contains(key->database)) (void)check_database(key->database);
   return {};
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "server/transfer/deed.h"
+#include "server/transfer/left_out.h"
 #include "server/transfer/target.h"
 
 namespace cairn::server::transfer {
@@ -25,6 +26,7 @@ struct Plan {
   std::map<uint64_t, uint64_t> databases;  // all that have keys, as in Choices; before the first SWAPDB
   std::map<uint64_t, uint64_t> ruled;      // keyspaces that rules give prefixes of those to -> the one that gives
   std::set<uint64_t> left_out;             // offsets of keys
+  LeftOutKeys left_out_keys;               // These are the same keys by their names. No command has changed them.
   // Of large streams, by their offsets: rdb::groups_payload(), which every server takes. A stream that is not here gets
   // rdb::stream_end_payloads() behind its entries.
   std::map<uint64_t, std::string> groups;
@@ -36,11 +38,14 @@ struct Plan {
   bool exact_expiries = true,
        exact_reads = true;                   // false: expiries, or the entries that groups have read, are not compared
   std::map<std::string, uint64_t> warnings;  // and how often each applies
-  size_t piece_bytes = kPieceBytesMax, command_bytes = SIZE_MAX;  // that the target takes
+  size_t piece_bytes = kPieceBytesMax, argument_bytes = SIZE_MAX, command_bytes = SIZE_MAX;  // that the target takes
+  bool skips_unsupported = false;
   bool writes_due_keys = false;  // The source has decided what is due, and the clock of the writer does not matter.
 
   // Null: the key is left out.
   const uint64_t* database_of(const Key& key) const;
+  // Describes the value of a command that the target cannot take, as far as the words tell. Empty: the target takes it.
+  std::string objection_to(const CommandSpec& spec, std::span<const std::string> words) const;
 };
 
 // A large key has this expiry, the last millisecond but 41 of the year 9999, until its last piece is written.
@@ -56,7 +61,9 @@ class Survey final : public Sink {
   Survey(Target& target, const TargetFacts& facts, const Choices& choices, const Clock& clock)
       : target_(target), facts_(facts), choices_(choices), clock_(clock) {
     plan_.piece_bytes = facts.piece_bytes();
+    plan_.argument_bytes = facts.argument_bytes;
     plan_.command_bytes = facts.command_bytes;
+    plan_.skips_unsupported = choices.skip_unsupported;
   }
 
   Result<void> take(const Piece& piece) override;

@@ -24,13 +24,14 @@ struct Request {
   Request& add(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
 };
 
-// After an error it is of no use.
+// After an error it is of no use until abandon() is called.
 class Target {
  public:
   virtual ~Target() = default;
   // Waits only while many requests are open. They run in any order. An error may be that of an earlier `done`.
   virtual Result<void> send(uint64_t database, Request request) = 0;
   virtual Result<void> wait() = 0;  // for all that are open
+  virtual void abandon() {}         // Awaits the replies of open requests, ignores them, and repeats none.
 
   Result<std::string> call(uint64_t database, Request request);  // after all others; returns the reply
   Result<std::string> call(uint64_t database, std::initializer_list<std::string_view> words);

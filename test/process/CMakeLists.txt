@@ -91,6 +91,7 @@ cairn_process_test(tutorial 13)
 cairn_process_test(unreadable_keys 5)
 cairn_process_test(upgrade 1)
 cairn_process_test(users 12 APART users_logins applications 3)
+cairn_process_test(write_forms 12)
 
 cairn_process_test(applications 26 REST applications)
 cairn_process_test(backup_limits 15 REST process)

@@ -50,9 +50,10 @@ def of(old):
     return "--from=redis://127.0.0.1:%d" % old.port
 
 
-def following(workspace, old, *more):
+def following(workspace, old, *more, source=None):
     with open(Path(workspace.path, "said"), "a") as said:
-        return subprocess.Popen([BINARY, "import", of(old), *more], cwd=workspace.path, stdin=subprocess.DEVNULL, stdout=said, stderr=said)
+        return subprocess.Popen([BINARY, "import", source or of(old), *more], cwd=workspace.path, stdin=subprocess.DEVNULL, stdout=said,
+                                stderr=said)
 
 
 def said(workspace):

@@ -86,13 +86,13 @@ def value_of(client, key, field_expiries, replayed):
     return groups, [stream[name] for name in (b"entries", b"last-generated-id", b"max-deleted-entry-id", b"entries-added")]
 
 
-def content(client, field_expiries=False, replayed=()):
+def content(client, field_expiries=False, replayed=(), keys_of_other_types=True):
     """`replayed`: what commands do not bring along: the "times" of consumers, the "reads" of groups."""
     found = {"libraries": sorted(pairs(one)[b"library_code"] for one in client("FUNCTION", "LIST", "WITHCODE"))}
     for database in range(15, -1, -1):
         client("SELECT", database)
         found.update(((database, key), (value_of(client, key, field_expiries, replayed), client("PEXPIRETIME", key)))
-                     for key in client("KEYS", "*"))
+                     for key in client("KEYS", "*") if keys_of_other_types or client("TYPE", key) not in (b"array", b"vectorset"))
     return found
 
 

@@ -39,6 +39,8 @@ class LiveComparison {
     CAIRN_TRY(Scanned scanned, scan_source(job_.source, job_.spool, job_.clock));
     if (!scanned.exact_expiries)
       job_.tell("warning: expiries are not compared, for the source is older than Redis 7.0");
+    CAIRN_TRY(const std::string warning, judge_functions(scanned, job_.choices));
+    if (!warning.empty()) job_.tell("warning: " + warning);
     CAIRN_TRY_VOID(compare(scanned, nullptr));
     std::map<KeyName, int> quiet;
     for (int look = 0; !differing_.empty(); ++look) {
@@ -80,8 +82,10 @@ class LiveComparison {
       for (const auto& [own, database] : plan.databases) of_source_[database] = own;
       for (const auto& [text, times] : plan.warnings) job_.tell("warning: " + text);
       verdict_.keys = plan.keys;
+      verdict_.left_out = plan.left_out_keys;
       return comparison.finish();
     }
+    CAIRN_TRY_VOID(comparison.expect_left_out_keys_absent());
     for (const auto& [key, line] : before) {
       if (!scanned.prints.contains({of_source_.at(key.first), key.second}))
         CAIRN_TRY_VOID(comparison.expect_absent(key));

@@ -9,6 +9,7 @@ struct LiveVerdict {
   uint64_t keys = 0;
   uint64_t restless = 0;  // keys that the source has changed at each look, so nothing is known of them
   std::vector<std::string> differences;
+  LeftOutKeys left_out;
 };
 
 Result<LiveVerdict> compare_live(const LiveJob& job);

@@ -15,7 +15,6 @@
 namespace cairn::server::transfer {
 namespace {
 constexpr uint64_t kRoundBytes = 4U << 20;
-constexpr uint64_t kCommandPositions = uint64_t{1} << 48;  // those of the full copy lie below
 constexpr useconds_t kIdleUs = 2000;
 
 // Errors with kNotFound ask for a new full copy. Other parts have that code for other reasons.
@@ -32,8 +31,9 @@ class ShardFeed final : private Sink {
         following_(following),
         whole_source_(shard.slots.all()),
         spool_(spool),
+        left_out_(spool.rewind_to_checkpoint()),
         survey_(job.target, job.facts, job.choices, job.clock),
-        replay_(job.target, following, survey_.plan(), shard.slots),
+        replay_(job.target, following, survey_.plan(), left_out_, shard.slots, spool.refused()),
         link_(job.source, shard.addresses, spool, job.clock) {}
 
   Result<void> check_copy() {
@@ -53,13 +53,18 @@ class ShardFeed final : private Sink {
     CAIRN_TRY_VOID(job_.target.wait());
     spool_.set_applied({spool_.state().copy_bytes, plan.selected});
     job_.tell(fmt::format("imported {} keys", plan.keys + plan.due));
-    return spool_.save();
+    left_out_ = plan.left_out_keys;
+    return checkpoint();
   }
+
+  Result<void> checkpoint() { return spool_.checkpoint(left_out_); }  // Requires: settle() has followed send_some().
+  const LeftOutKeys& left_out() const { return left_out_; }
 
   // True: it has sent something. When the cluster has answered, call settle().
   Result<bool> send_some() {
-    for (const auto& [text, times] : survey_.plan().warnings) {
-      if (warned_.insert(text).second) job_.tell("warning: " + text);
+    for (const auto& [text, times] : survey_.plan().warnings) warn(text);
+    if (std::exchange(reasons_told_, left_out_.reasons().size()) != left_out_.reasons().size()) {
+      for (const std::string& line : left_out_.summary()) warn(line);
     }
     sent_ = spool_.state().applied;
     const uint64_t from = sent_.offset, size = spool_.size();
@@ -89,6 +94,9 @@ class ShardFeed final : private Sink {
   }
 
   Result<void> take(const Piece& /*piece*/) override { return {}; }  // only commands come here
+  void warn(std::string_view text) override {
+    if (warned_.emplace(text).second) job_.tell(fmt::format("warning: {}", text));
+  }
   Result<void> take_command(const Command& command) override {
     using enum Deed::Kind;
     const Deed deed = deed_of(command);
@@ -102,6 +110,8 @@ class ShardFeed final : private Sink {
   Following& following_;
   const bool whole_source_;
   Spool& spool_;
+  LeftOutKeys left_out_;  // These are the keys that are left out behind the commands that were sent.
+  size_t reasons_told_ = 0;
   Survey survey_;
   Replay replay_;
   CommandsRead sent_;
@@ -112,10 +122,11 @@ class ShardFeed final : private Sink {
 
 class LiveImport {
  public:
-  LiveImport(const LiveJob& job, std::optional<uint64_t> pause_s, const std::function<void(Lag)>& show)
-      : job_(job), pause_s_(pause_s), show_(show) {}
+  LiveImport(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
+             const std::function<void(Lag)>& show)
+      : job_(job), pause_s_(pause_s), pause_(pause), show_(show) {}
 
-  Result<void> run() {
+  Result<LeftOutKeys> run() {
     CAIRN_TRY(shards_, shards_of(job_.source, job_.source.address));
     CAIRN_TRY_VOID(make_spool_directory(job_.spool));
     for (size_t i = 0; i < shards_.size(); ++i) {
@@ -133,15 +144,18 @@ class LiveImport {
         CAIRN_TRY_VOID(following.begin_again());
       }
       for (size_t i = 0; !fits && i < shards_.size(); ++i) CAIRN_TRY_VOID(spools_[i]->reset(run_of(following, i)));
-      const Result<void> done = follow(following);
+      const Result<void> done = follow_past_refusals(following);
       if (done) break;
-      if (done.error().code != ErrorCode::kNotFound) return done;
+      if (done.error().code != ErrorCode::kNotFound) return done.error();
       why = done.error().message;
+      if (const std::string state = pause_.lift(); !state.empty()) job_.tell(state);
     }
+    CAIRN_TRY_VOID(following.check_still_followed());
+    CAIRN_TRY_VOID(pause_.keep());
     CAIRN_TRY_VOID(following.end());
     for (const auto& spool : spools_) spool->remove();
     ::rmdir(job_.spool.c_str());
-    return {};
+    return std::move(left_out_);
   }
 
  private:
@@ -164,8 +178,30 @@ class LiveImport {
   // With all that the positions depend on.
   std::string run_of(const Following& following, size_t shard) const {
     std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.piece_bytes());
+    const TargetFacts &limits = job_.facts, usual;
+    if (limits.argument_bytes != usual.argument_bytes || limits.command_bytes != usual.command_bytes)
+      facts += fmt::format(" {} {}", limits.argument_bytes, limits.command_bytes);  // They decide what is left out.
     for (const auto& [from, to] : job_.choices.databases) facts += fmt::format(" {}={}", from, to);
     return fmt::format("{}-{:x}", following.run(), hash64(facts));
+  }
+
+  // The words of a command do not always tell that the cluster will refuse it: an APPEND may make a string too long.
+  Result<void> follow_past_refusals(Following& following) {
+    for (;; following.rewind()) {
+      Result<void> done = follow(following);
+      const std::optional<WriteId> refused = following.refused();
+      if (done || !refused || refused->position < kCommandPositions) return done;
+      const auto shard =
+          std::ranges::find_if(shards_, [&](const SourceShard& one) { return one.slots[refused->slot]; });
+      Spool& spool = *spools_.at(static_cast<size_t>(shard - shards_.begin()));
+      if (spool.refused().contains(*refused)) return done;
+      if (!job_.choices.skip_unsupported) {
+        done.error().message += ". --skip-unsupported leaves its keys out";
+        return done;
+      }
+      job_.tell(fmt::format("warning: {}. Its keys are left out", done.error().message));
+      CAIRN_TRY_VOID(spool.note_refused(*refused));
+    }
   }
 
   Result<void> follow(Following& following) {
@@ -185,15 +221,19 @@ class LiveImport {
       for (ShardFeed& feed : feeds) feed.settle(lag);
       show_(lag);
       if (pause_s_ && last_offsets_.empty() && lag.connected && lag.bytes < kRoundBytes / 4) CAIRN_TRY_VOID(pause());
-      if (has_all()) return check_switch();
-      if (job_.clock.now() >= next_look) {
-        for (const auto& spool : spools_) CAIRN_TRY_VOID(spool->save());
+      if (has_all()) break;
+      if (const Instant now = job_.clock.now(); now >= next_look) {
+        for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.checkpoint());
+        const Duration took = job_.clock.now() - now;  // A checkpoint writes all names that are left out.
         if (const Result<void> looked = look_at_slots(); !looked && looked.error().code == ErrorCode::kInUse)
           return looked;
-        next_look = job_.clock.now() + kSecond;
+        next_look = job_.clock.now() + std::max(kSecond, 10 * took);
       }
       if (!busy) ::usleep(kIdleUs);
     }
+    left_out_ = {};
+    for (const ShardFeed& feed : feeds) left_out_.add_all(feed.left_out());
+    return check_switch();
   }
 
   // Learns who the masters are now. kInUse: a slot has another shard.
@@ -216,9 +256,7 @@ class LiveImport {
     if (!info.contains("role:master"))
       return Error{ErrorCode::kInvalidArgument, shard.addresses[0] + " is a replica. --switch needs its master"};
     if (!pauses) return info;
-    auto paused = master.call({"CLIENT", "PAUSE", std::to_string(pause_s_.value_or(0) * 1000), "WRITE"});
-    if (!paused) paused.error().message += ". Stop its writes yourself, and add --pause 0";
-    CAIRN_TRY_VOID(paused);
+    CAIRN_TRY_VOID(pause_.begin(master, shard.addresses[0], pause_s_.value_or(0)));
     return master.info("replication");
   }
 
@@ -257,7 +295,9 @@ class LiveImport {
 
   const LiveJob& job_;
   const std::optional<uint64_t> pause_s_;
+  SourcePause& pause_;
   const std::function<void(Lag)>& show_;
+  LeftOutKeys left_out_;  // It has those of all shards, once they have caught up.
   std::vector<SourceShard> shards_;
   std::vector<std::unique_ptr<Spool>> spools_;  // by shard
   std::vector<uint64_t> last_offsets_;          // the same, once the writes are paused
@@ -265,8 +305,11 @@ class LiveImport {
 };
 }  // namespace
 
-Result<void> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, const std::function<void(Lag)>& show) {
-  return LiveImport(job, pause_s, show).run();
+Result<LeftOutKeys> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
+                                const std::function<void(Lag)>& show) {
+  Result<LeftOutKeys> done = LiveImport(job, pause_s, pause, show).run();
+  if (const std::string state = done ? "" : pause.lift(); !state.empty()) done.error().message += ". " + state;
+  return done;
 }
 
 }  // namespace cairn::server::transfer

@@ -1,7 +1,7 @@
 // An import that follows a running Redis, Valkey or Redis Cluster as its replica.
 #pragma once
 
-#include "server/transfer/live/source_client.h"
+#include "server/transfer/live/source_pause.h"
 
 namespace cairn::server::transfer {
 
@@ -23,7 +23,8 @@ struct Lag {
 };
 
 // Without `pause_s` it ends only with an error. With it, it catches up, pauses the source's writes for so long, applies
-// the rest, and ends the following. 0: the operator has stopped the writes.
-Result<void> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, const std::function<void(Lag)>& show);
+// the rest, and ends the following. 0: the operator has stopped the writes. It returns the keys that it has left out.
+Result<LeftOutKeys> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
+                                const std::function<void(Lag)>& show);
 
 }  // namespace cairn::server::transfer

@@ -29,11 +29,7 @@ class SourceScan {
     exact_ = !probe.starts_with("-ERR unknown command");
     scanned.exact_expiries = scanned.exact_expiries && exact_;
     if (only_ != nullptr) return take_named(client, slots);
-    if (first && exact_) {
-      CAIRN_TRY(const std::vector<std::string> dump, client.call({"FUNCTION", "DUMP"}));
-      CAIRN_TRY(const std::string_view libraries, body_of(dump[0]));
-      out_ << libraries;
-    }
+    if (first && exact_) CAIRN_TRY_VOID(take_functions(client));
     CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
     for (const uint64_t database : databases) CAIRN_TRY_VOID(take_database(client, database));
     return {};
@@ -56,6 +52,21 @@ class SourceScan {
     if (!payload) return Error{ErrorCode::kCorruption, "a payload of the source has a wrong checksum"};
     version_ = std::max(version_, payload->version);
     return payload->body;
+  }
+
+  Result<void> take_functions(SourceClient& client) {
+    const auto dump = client.call({"FUNCTION", "DUMP"});
+    if (dump) {
+      CAIRN_TRY(const std::string_view libraries, body_of(dump->front()));
+      out_ << libraries;
+      return {};
+    }
+    if (dump.error().code != ErrorCode::kUnsupported) return dump.error();
+    constexpr std::string_view kCount = "number_of_libraries:";
+    const std::string memory = client.info("memory").value_or("");
+    scanned.has_functions = info_number(memory, kCount) != 0;
+    if (scanned.has_functions || !memory.contains(kCount)) scanned.functions_refused = dump.error().message;
+    return {};
   }
 
   Result<void> select(SourceClient& client, uint64_t database) {
@@ -139,6 +150,13 @@ Result<Scanned> scan_into(const std::string& path, const SourceAccess& access, c
   return std::move(scan.scanned);
 }
 }  // namespace
+
+Result<std::string> judge_functions(const Scanned& scanned, const Choices& choices) {
+  if (scanned.functions_refused.empty()) return std::string();
+  if (!scanned.has_functions) return "left out: functions, if there are any; " + scanned.functions_refused;
+  if (choices.skip_unsupported) return "left out: the functions; " + scanned.functions_refused;
+  return Error{ErrorCode::kUnsupported, scanned.functions_refused + ". --skip-unsupported leaves its functions out"};
+}
 
 Result<Scanned> scan_source(const SourceAccess& access, const std::string& directory, const Clock& clock,
                             const std::vector<KeyName>* only) {

@@ -4,7 +4,7 @@
 #include <memory>
 #include <stop_token>
 
-#include "server/transfer/replay.h"
+#include "server/transfer/replay/replay.h"
 
 namespace cairn::server::transfer {
 

@@ -7,6 +7,9 @@
 #include <unistd.h>
 
 #include <fstream>
+#include <sstream>
+
+#include "base/codec.h"
 
 namespace cairn::server::transfer {
 
@@ -25,13 +28,28 @@ Result<std::unique_ptr<Spool>> Spool::open(const std::string& path) {
   if (::flock(fd, LOCK_EX | LOCK_NB) != 0)
     return Error{ErrorCode::kInUse, path + ": another import uses this spool. Stop it, or name another with --spool"};
   spool->size_ = static_cast<uint64_t>(::lseek(fd, 0, SEEK_END));
-  State state;
-  std::ifstream file(path + ".state");
-  file >> state.run >> state.copy_bytes >> state.source_offset >> state.applied.offset >> state.applied.database;
-  file >> state.history;
   // After a loss of power the end of the commands may be missing. Then only the name of the import is of use.
-  spool->state_ = std::max(state.copy_bytes, state.applied.offset) <= spool->size_ ? state : State{state.run + "!"};
+  if (!spool->load()) {
+    spool->state_ = State{spool->state_.run + "!"};
+    spool->checkpoint_ = {};
+    spool->left_out_.clear();
+  }
   return spool;
+}
+
+bool Spool::load() {
+  std::ifstream file(path_ + ".state", std::ios::binary);
+  std::string line;
+  std::getline(file, line);
+  std::istringstream(line) >> state_.run >> state_.copy_bytes >> state_.source_offset >> checkpoint_.offset >>
+      checkpoint_.database >> state_.history;
+  state_.applied = checkpoint_;
+  const std::string rest(std::istreambuf_iterator<char>(file), {});
+  Decoder in(rest);
+  for (uint64_t left = rest.empty() ? 0 : in.varint(); left > 0 && in.ok(); --left)
+    refused_.insert({in.u64(), static_cast<uint16_t>(in.varint())});
+  left_out_ = in.rest();
+  return in.ok() && LeftOutKeys::decode(left_out_) && std::max(state_.copy_bytes, checkpoint_.offset) <= size_;
 }
 
 Spool::~Spool() { ::close(fd_); }
@@ -45,6 +63,9 @@ Result<void> Spool::reset(const std::string& run) {
   {
     const std::lock_guard lock(mutex_);
     state_ = {run};
+    checkpoint_ = {};
+    left_out_.clear();
+    refused_.clear();
   }
   CAIRN_TRY_VOID(save());
   size_ = 0;
@@ -83,18 +104,53 @@ void Spool::set_applied(CommandsRead applied) {
   state_.applied = applied;
 }
 
+Result<void> Spool::checkpoint(const LeftOutKeys& left_out) {
+  {
+    const std::lock_guard lock(mutex_);
+    checkpoint_ = state_.applied;
+    left_out_ = left_out.encode();
+    refused_.erase(refused_.begin(), refused_.lower_bound({kCommandPositions + checkpoint_.offset}));
+  }
+  return save();
+}
+
+LeftOutKeys Spool::rewind_to_checkpoint() {
+  const std::lock_guard lock(mutex_);
+  state_.applied = checkpoint_;
+  return LeftOutKeys::decode(left_out_).value_or(LeftOutKeys());
+}
+
+Result<void> Spool::note_refused(WriteId write) {
+  {
+    const std::lock_guard lock(mutex_);
+    refused_.insert(write);
+  }
+  return save();
+}
+
+std::set<WriteId> Spool::refused() const {
+  const std::lock_guard lock(mutex_);
+  return refused_;
+}
+
 Result<void> Spool::save() {
   const std::lock_guard lock(mutex_);
   const std::string path = path_ + ".state", next = path + ".new";
-  const std::string text = fmt::format("{} {} {} {} {} {}\n", state_.run, state_.copy_bytes, state_.source_offset,
-                                       state_.applied.offset, state_.applied.database, state_.history);
+  std::string text = fmt::format("{} {} {} {} {} {}\n", state_.run, state_.copy_bytes, state_.source_offset,
+                                 checkpoint_.offset, checkpoint_.database, state_.history);
+  put_varint(text, refused_.size());
+  for (const auto& [position, slot] : refused_) {
+    put_u64(text, position);
+    put_varint(text, slot);
+  }
+  text += left_out_;
   const int fd = ::open(next.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
   const bool written = fd >= 0 && ::write(fd, text.data(), text.size()) == std::ssize(text) && ::fsync(fd) == 0;
   const Result<void> done = written && ::rename(next.c_str(), path.c_str()) == 0 ? Result<void>() : file_error(path);
   if (fd >= 0) ::close(fd);
   // A file system without holes keeps these bytes until the import ends.
-  if (done && state_.applied.offset != 0)
-    ::fallocate(fd_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, static_cast<off_t>(state_.applied.offset));
+  if (done && checkpoint_.offset != 0)
+    ::fallocate(fd_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, static_cast<off_t>(checkpoint_.offset));
   return done;
 }
 

@@ -8,6 +8,13 @@
 
 namespace cairn::server::transfer {
 
+// Identifies a write among all of an import.
+struct WriteId {
+  uint64_t position = 0;
+  uint16_t slot = 0;
+  auto operator<=>(const WriteId&) const = default;
+};
+
 // Every write has a position. The positions of one slot rise, and each run of an import gives a write the same one.
 class Following {
  public:
@@ -29,22 +36,31 @@ class Following {
   bool has_passed(uint64_t position) const { return position <= passed_; }
 
   // `what` names the command in an error.
-  Result<void> apply(uint64_t database, uint16_t slot, uint64_t position, std::span<const std::string> words,
+  Result<void> apply(uint64_t database, WriteId write, std::span<const std::string> words,
                      std::function<std::string()> what);
-  Result<std::string> look(uint64_t database, std::string_view command, std::string_view key);  // sees what is due
-  Result<void> flush(std::optional<uint64_t> database, uint64_t position);                      // none: all that follow
+  // Reads a key for the sake of `write`, also if the key is due.
+  Result<std::string> look(uint64_t database, WriteId write, std::string_view command, std::string_view key);
+  Result<void> flush(std::optional<uint64_t> database, uint64_t position);  // none: all that follow
   Result<void> begin_again();
+  Result<void> check_still_followed();
   Result<void> end();
+
+  // After an error, this names the write that the cluster has refused for its words or its keys.
+  std::optional<WriteId> refused() const { return refused_; }
+  // After an error, this lets the importer send again from an earlier position.
+  void rewind();
 
  private:
   Following(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
   Result<void> order(uint64_t database, std::initializer_list<std::string_view> words);
   Result<void> rename(std::string run, uint64_t passed);
+  void note_reply(WriteId write, std::string_view reply);
 
   Target* target_;
   std::string name_, run_, id_;
   uint64_t passed_ = 1;  // All up to it is applied, whatever the rows of the slots say.
   bool resumes_ = false;
+  std::optional<WriteId> refused_;
   std::map<uint64_t, Database> databases_;
   std::unordered_map<uint64_t, uint64_t> previous_;  // by database and slot
 };

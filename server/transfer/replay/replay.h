@@ -4,7 +4,8 @@
 #include <bitset>
 
 #include "server/transfer/deed.h"
-#include "server/transfer/following.h"
+#include "server/transfer/replay/following.h"
+#include "server/transfer/replay/omission.h"
 #include "server/transfer/survey.h"
 #include "sharding/slot.h"
 
@@ -17,9 +18,16 @@ inline constexpr std::string_view kSlotHasMoved =
 // It numbers what it takes, so a new start gives it all from the beginning, or names the positions.
 class Replay final : public Sink {
  public:
-  // `slots`: those that the source may write.
-  Replay(Target& target, Following& following, const Plan& plan, const Slots& slots = Slots().set())
-      : target_(target), following_(following), plan_(plan), slots_(slots) {}
+  // The commands keep `left_out` current. `slots` are those that the source may write. The cluster has refused the
+  // writes in `refused` before, so their keys are left out.
+  Replay(Target& target, Following& following, const Plan& plan, LeftOutKeys& left_out,
+         const Slots& slots = Slots().set(), std::set<WriteId> refused = {})
+      : target_(target),
+        following_(following),
+        plan_(plan),
+        left_out_(left_out),
+        slots_(slots),
+        refused_(std::move(refused)) {}
 
   Result<void> take(const Piece& piece) override;
   Result<void> take_command(const Command& command) override;  // only as many as the plan has seen
@@ -29,6 +37,8 @@ class Replay final : public Sink {
   using What = std::function<std::string()>;
   Result<void> send(uint64_t database, std::string_view key, uint64_t position, std::span<const std::string> words,
                     What what);
+  Result<void> write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position, const What& what);
+  std::string objection_to(const CommandSpec& spec, const Words& words, uint64_t position, std::string_view key) const;
   Result<void> split(const Command& command, const Deed& deed, uint64_t position, const What& what);
   Result<void> carry(const Command& command, const Deed& deed, uint64_t position, const What& what);
   Result<void> load_code(const Command& command);
@@ -37,7 +47,9 @@ class Replay final : public Sink {
   Target& target_;
   Following& following_;
   const Plan& plan_;
+  LeftOutKeys& left_out_;
   const Slots slots_;
+  const std::set<WriteId> refused_;
   std::map<uint64_t, uint64_t> places_;  // as Plan::databases, after the SWAPDBs so far
   uint64_t position_ = Following::kFirstPosition, commands_ = 0;
 };

@@ -1,4 +1,4 @@
-#include "server/transfer/following.h"
+#include "server/transfer/replay/following.h"
 
 #include <fmt/format.h>
 
@@ -85,8 +85,20 @@ Result<void> Following::attach(uint64_t database) {
   return {};
 }
 
-Result<void> Following::apply(uint64_t database, uint16_t slot, uint64_t position, std::span<const std::string> words,
+void Following::note_reply(WriteId write, std::string_view reply) {
+  if (reply.starts_with("-ERR ") || reply.starts_with("-WRONGTYPE ") || reply.starts_with("-NOGROUP "))
+    refused_ = write;
+}
+
+void Following::rewind() {
+  target_->abandon();
+  previous_.clear();
+  refused_.reset();
+}
+
+Result<void> Following::apply(uint64_t database, WriteId write, std::span<const std::string> words,
                               std::function<std::string()> what) {
+  const auto [position, slot] = write;
   if (has_passed(position)) return {};
   CAIRN_TRY_VOID(attach(database));
   const uint64_t previous = std::exchange(previous_[database * sharding::kSlots + slot], position);
@@ -94,16 +106,18 @@ Result<void> Following::apply(uint64_t database, uint16_t slot, uint64_t positio
   request.add(
       {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), std::to_string(previous), std::to_string(position)},
       words);
-  request.done = [what = std::move(what)](std::string_view reply, bool /*repeated*/) -> Result<void> {
+  request.done = [this, write, what = std::move(what)](std::string_view reply, bool /*repeated*/) -> Result<void> {
+    note_reply(write, reply);
     return reply.starts_with('-') ? with_context(leaves_of(reply).error(), what()) : Result<void>();
   };
   return target_->send(0, std::move(request));
 }
 
-Result<std::string> Following::look(uint64_t database, std::string_view command, std::string_view key) {
+Result<std::string> Following::look(uint64_t database, WriteId write, std::string_view command, std::string_view key) {
   CAIRN_TRY_VOID(attach(database));
   CAIRN_TRY(const std::string reply,
             target_->call(0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
+  note_reply(write, reply);
   CAIRN_TRY(std::vector<std::string> words, leaves_of(reply));
   return words.empty() ? std::string() : std::move(words[0]);
 }
@@ -134,13 +148,15 @@ Result<void> Following::begin_again() {
   return flush({}, 1);
 }
 
-Result<void> Following::end() {
+Result<void> Following::check_still_followed() {
   CAIRN_TRY(auto present, databases_of(*target_));
   for (const auto& [number, database] : databases_) {
     if (database.import == id_ && present[number].import != id_)
       return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster has stopped following", number)};
   }
-  return order(0, {"CAIRN.IMPORT", "END", id_});
+  return {};
 }
+
+Result<void> Following::end() { return order(0, {"CAIRN.IMPORT", "END", id_}); }
 
 }  // namespace cairn::server::transfer

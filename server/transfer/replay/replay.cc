@@ -1,4 +1,4 @@
-#include "server/transfer/replay.h"
+#include "server/transfer/replay/replay.h"
 
 #include <fmt/format.h>
 
@@ -16,27 +16,27 @@ Result<void> Replay::send(uint64_t database, std::string_view key, uint64_t posi
                           std::span<const std::string> words, What what) {
   const uint16_t slot = sharding::key_slot(key);
   if (!slots_[slot]) return Error{ErrorCode::kInUse, std::string(kSlotHasMoved)};
-  return following_.apply(place_of(database), slot, position, words, std::move(what));
+  return following_.apply(place_of(database), {position, slot}, words, std::move(what));
 }
 
 // A key that is due is written too: a later command may change its expiry.
 Result<void> Replay::take(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.database_of(key) == nullptr) return {};
-  const auto write = [&](const std::vector<std::string>& words) {
+  const auto put = [&](const std::vector<std::string>& words) {
     return send(key.database, key.name, position_++, words, [key] { return key.text(); });
   };
   if (!piece.whole.empty()) {
     std::string payload(piece.whole);
     rdb::put_footer(payload, piece.version);
-    return write({"RESTORE", key.name, std::to_string(key.expire_ms), std::move(payload), "ABSTTL"});
+    return put({"RESTORE", key.name, std::to_string(key.expire_ms), std::move(payload), "ABSTTL"});
   }
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && piece.first())
-    CAIRN_TRY_VOID(write({"RESTORE", key.name, "0", groups->second}));
-  for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(write(*leaves_of(command.bytes)));
-  for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(write(*leaves_of(command.bytes)));
+    CAIRN_TRY_VOID(put({"RESTORE", key.name, "0", groups->second}));
+  for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(put(*leaves_of(command.bytes)));
+  for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(put(*leaves_of(command.bytes)));
   if (!piece.last || key.expire_ms == 0) return {};
-  return write({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
+  return put({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
 }
 
 Result<void> Replay::take_command(const Command& command) {
@@ -47,24 +47,46 @@ Result<void> Replay::apply(const Command& command, const Deed& deed, uint64_t po
   const What what = [head = Command{command.database, {command.words[0]}, command.offset}] { return head.text(); };
   switch (deed.kind) {
     case Deed::Kind::kUnknown:  // The survey has let it pass.
-    case Deed::Kind::kNothing: return {};
+      note_foreign_command(left_out_, command.database, command.words);
+      break;
+    case Deed::Kind::kNothing: break;
     case Deed::Kind::kCode: return load_code(command);
-    case Deed::Kind::kFlushAll: return following_.flush({}, position);
-    case Deed::Kind::kFlush: return following_.flush(place_of(deed.database), position);
-    case Deed::Kind::kSwap: std::swap(place_of(deed.database), place_of(deed.other.value_or(0))); return {};
+    case Deed::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);
+    case Deed::Kind::kFlush: left_out_.flush(deed.database); return following_.flush(place_of(deed.database), position);
+    case Deed::Kind::kSwap:
+      std::swap(place_of(deed.database), place_of(deed.other.value_or(0)));
+      left_out_.swap_databases(deed.database, deed.other.value_or(0));
+      break;
     case Deed::Kind::kMove:
     case Deed::Kind::kCopy: return carry(command, deed, position, what);
     case Deed::Kind::kSplit: return split(command, deed, position, what);
-    case Deed::Kind::kApply: break;
+    case Deed::Kind::kApply: return write(deed.database, *deed.spec, command.words, position, what);
   }
-  const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
-  const std::string_view first = first_key(*deed.spec, argv);
+  return {};
+}
+
+std::string Replay::objection_to(const CommandSpec& spec, const Words& words, uint64_t position,
+                                 std::string_view key) const {
+  if (refused_.contains({position, sharding::key_slot(key)}))
+    return fmt::format("a value for which the cluster has refused {}", spec.name);
+  return plan_.skips_unsupported ? plan_.objection_to(spec, words) : "";
+}
+
+Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position,
+                           const What& what) {
+  std::vector<std::string_view> argv(words.begin(), words.end());
+  const std::string first(first_key(spec, argv)), objection = objection_to(spec, words, position, first);
+  words = omit_left_out_keys(left_out_, database, spec, std::move(words), objection);
+  if (words.empty()) return {};
+  argv.assign(words.begin(), words.end());
+  const CommandSpec& sent = *find_command(argv[0]);
   // Only the slot of its first key notes the position. So nothing else is under way while it uses other slots.
-  bool alone = deed.spec->place == CommandPlace::kScript || reads_by_pattern(*deed.spec);
-  for_each_key(*deed.spec, argv,
-               [&](std::string_view key) { alone = alone || sharding::key_slot(key) != sharding::key_slot(first); });
+  const std::string_view noting = first_key(sent, argv);
+  bool alone = sent.place == CommandPlace::kScript || reads_by_pattern(sent);
+  for_each_key(sent, argv,
+               [&](std::string_view key) { alone = alone || sharding::key_slot(key) != sharding::key_slot(noting); });
   if (alone) CAIRN_TRY_VOID(target_.wait());
-  CAIRN_TRY_VOID(send(deed.database, first, position, command.words, what));
+  CAIRN_TRY_VOID(send(database, noting, position, words, what));
   return alone ? target_.wait() : Result<void>();
 }
 
@@ -76,7 +98,7 @@ Result<void> Replay::split(const Command& command, const Deed& deed, uint64_t po
     std::vector<std::string>& part = parts.try_emplace(sharding::key_slot(words[at]), 1, words[0]).first->second;
     std::ranges::copy(words.subspan(at, step), std::back_inserter(part));
   }
-  for (const auto& [slot, part] : parts) CAIRN_TRY_VOID(send(deed.database, part[1], position, part, what));
+  for (auto& [slot, part] : parts) CAIRN_TRY_VOID(write(deed.database, *deed.spec, std::move(part), position, what));
   return {};
 }
 
@@ -84,14 +106,22 @@ Result<void> Replay::split(const Command& command, const Deed& deed, uint64_t po
 Result<void> Replay::carry(const Command& command, const Deed& deed, uint64_t position, const What& what) {
   const bool moves = deed.kind == Deed::Kind::kMove;
   const std::string &key = command.words[1], &copy = command.words[moves ? 1 : 2];
+  const uint64_t other = deed.other.value_or(0);
+  const std::string* known = left_out_.reason(deed.database, key);
+  const std::string reason = known != nullptr ? *known : objection_to(*deed.spec, command.words, position, copy);
+  if (moves) left_out_.remove(deed.database, key);
+  reason.empty() ? left_out_.remove(other, copy) : left_out_.add(other, copy, reason);
   if (following_.has_passed(position)) return {};
-  auto payload = following_.look(place_of(deed.database), "DUMP", key);
-  if (!payload) return with_context(payload.error(), what());
-  if (payload->empty()) return {};
-  CAIRN_TRY(const std::string expiry, following_.look(place_of(deed.database), "PEXPIRETIME", key));
-  const std::vector<std::string> restore{"RESTORE",           copy,     expiry.starts_with('-') ? "0" : expiry,
-                                         std::move(*payload), "ABSTTL", "REPLACE"};
-  CAIRN_TRY_VOID(send(deed.other.value_or(0), copy, position, restore, what));
+  Words change{"DEL", copy};
+  if (reason.empty()) {
+    const WriteId id{position, sharding::key_slot(copy)};
+    auto payload = following_.look(place_of(deed.database), id, "DUMP", key);
+    if (!payload) return with_context(payload.error(), what());
+    if (payload->empty()) return {};
+    CAIRN_TRY(const std::string expiry, following_.look(place_of(deed.database), id, "PEXPIRETIME", key));
+    change = {"RESTORE", copy, expiry.starts_with('-') ? "0" : expiry, std::move(*payload), "ABSTTL", "REPLACE"};
+  }
+  CAIRN_TRY_VOID(send(other, copy, position, change, what));
   CAIRN_TRY_VOID(target_.wait());
   return moves ? send(deed.database, key, position, std::vector<std::string>{"DEL", key}, what) : Result<void>();
 }

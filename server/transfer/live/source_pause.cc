@@ -1,0 +1,54 @@
+#include "server/transfer/live/source_pause.h"
+
+#include <fmt/format.h>
+
+namespace cairn::server::transfer {
+namespace {
+Error switch_interrupted() { return {ErrorCode::kUnavailable, "the switch was interrupted"}; }
+}  // namespace
+
+Result<void> SourcePause::begin(SourceClient& master, const std::string& address, uint64_t seconds) {
+  const std::lock_guard lock(mutex_);
+  if (abandoned_) return switch_interrupted();
+  paused_.push_back(address);
+  auto paused = master.call({"CLIENT", "PAUSE", std::to_string(seconds * 1000), "WRITE"});
+  if (paused) return {};
+  if (paused.error().code == ErrorCode::kUnsupported) paused_.pop_back();  // The source has refused it.
+  paused.error().message += ". Stop its writes yourself, and add --pause 0";
+  return paused.error();
+}
+
+Result<void> SourcePause::keep() {
+  const std::lock_guard lock(mutex_);
+  kept_ = !abandoned_;
+  return kept_ ? Result<void>() : switch_interrupted();
+}
+
+std::string SourcePause::lift() {
+  const std::lock_guard lock(mutex_);
+  return lift_under_lock();
+}
+
+std::string SourcePause::abandon() {
+  const std::lock_guard lock(mutex_);
+  abandoned_ = true;
+  return lift_under_lock();
+}
+
+std::string SourcePause::lift_under_lock() {
+  if (paused_.empty()) return {};
+  if (kept_) {
+    return "The source stays paused, because the cluster may have begun to take writes. If it does, the switch is "
+           "complete. If not, send CLIENT UNPAUSE to the source";
+  }
+  std::vector<std::string> still_paused;
+  for (const std::string& address : std::exchange(paused_, {})) {
+    auto master = SourceClient::open(access_, address);
+    if (!master || !master->call({"CLIENT", "UNPAUSE"})) still_paused.push_back(address);
+  }
+  return still_paused.empty() ? "The source takes writes again"
+                              : fmt::format("The source may still be paused: send CLIENT UNPAUSE to {}",
+                                            fmt::join(still_paused, " and "));
+}
+
+}  // namespace cairn::server::transfer

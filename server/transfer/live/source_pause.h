@@ -1,0 +1,32 @@
+// The pause of a source's writes during a switch.
+#pragma once
+
+#include <mutex>
+
+#include "server/transfer/live/source_client.h"
+
+namespace cairn::server::transfer {
+
+// A switch either ends with keep(), or the source takes writes again. Any thread may call these functions.
+class SourcePause {
+ public:
+  explicit SourcePause(const SourceAccess& access) : access_(access) {}
+
+  Result<void> begin(SourceClient& master, const std::string& address, uint64_t seconds);
+  // From now on the cluster may take writes, so the pause stays. It fails if abandon() was called first.
+  Result<void> keep();
+  // Ends the pause unless it is kept. It returns a sentence on the state of the source, or nothing if there was no
+  // pause.
+  std::string lift();
+  std::string abandon();  // It does what lift() does, and no pause begins afterwards.
+
+ private:
+  std::string lift_under_lock();
+
+  const SourceAccess& access_;
+  std::mutex mutex_;
+  std::vector<std::string> paused_;  // These masters were asked to pause, whatever they have answered.
+  bool kept_ = false, abandoned_ = false;
+};
+
+}  // namespace cairn::server::transfer

@@ -1,0 +1,74 @@
+#include "server/transfer/propagated_forms.h"
+
+#include <algorithm>
+
+#include "server/commands/command.h"
+#include "server/resp/number.h"
+
+namespace cairn::server::transfer {
+namespace {
+
+class PropagatedCommand {
+ public:
+  explicit PropagatedCommand(std::vector<std::string>& words) : words_(words) {}
+
+  std::string_view rewrite() {
+    if (is(0, "XADD") || is(0, "XTRIM")) return rewrite_stream_options();
+    if (is(0, "HSETEX") || is(0, "HPEXPIREAT")) put_fields_last();
+    const bool of_producers = is(0, "XCFGSET") || is(0, "XIDMPRECORD");
+    if (of_producers || is(0, "PFDEBUG")) words_.clear();  // PFDEBUG changes the encoding, and no register.
+    return of_producers ? kLosesProducers : "";
+  }
+
+ private:
+  bool is(size_t at, std::string_view word) const {
+    return at < words_.size() && equals_ignoring_case(words_[at], word);
+  }
+  auto place(size_t at) const { return words_.begin() + static_cast<ptrdiff_t>(std::min(at, words_.size())); }
+  void erase(size_t at, size_t count) { words_.erase(place(at), place(at + count)); }
+
+  // The source turns `~` into `=` and the threshold that it has reached. It keeps LIMIT, which replicas ignore.
+  std::string_view rewrite_stream_options() {
+    bool approximate = false, idempotent = false;
+    size_t at = 2, limit_at = 0;
+    while (at < words_.size()) {
+      if (is(at, "MAXLEN") || is(at, "MINID")) {
+        approximate = is(at + 1, "~");
+        at += approximate || is(at + 1, "=") ? 3U : 2U;
+      } else if (is(at, "LIMIT") && limit_at != 0) {
+        erase(std::exchange(limit_at, 0), 2);
+        at -= 2;
+      } else if (is(at, "LIMIT")) {
+        limit_at = std::exchange(at, at + 2);
+      } else if (is(at, "IDMP") || is(at, "IDMPAUTO")) {
+        erase(at, is(at, "IDMP") ? 3 : 2);
+        idempotent = true;
+      } else if (is(at, "NOMKSTREAM") || is(at, "KEEPREF") || is(at, "DELREF") || is(at, "ACKED")) {
+        ++at;
+      } else {
+        break;
+      }
+    }
+    // An entry that the source has added comes with its id. So `*` marks a repetition, which has changed nothing.
+    if (idempotent && is(at, "*")) words_.clear();
+    if (limit_at != 0 && !approximate) erase(limit_at, 2);
+    return idempotent ? kLosesProducers : "";
+  }
+
+  // Redis 8.4 takes options behind the fields too.
+  void put_fields_last() {
+    size_t at = 2;
+    while (at < words_.size() && !is(at, "FIELDS")) ++at;
+    int64_t count = 0;
+    if (at + 1 >= words_.size() || !parse_integer(words_[at + 1], count) || count < 0 || count > std::ssize(words_))
+      return;
+    std::rotate(place(at), place(at + 2 + static_cast<size_t>(count) * (is(0, "HSETEX") ? 2 : 1)), words_.end());
+  }
+
+  std::vector<std::string>& words_;
+};
+}  // namespace
+
+std::string_view rewrite_propagated(std::vector<std::string>& words) { return PropagatedCommand(words).rewrite(); }
+
+}  // namespace cairn::server::transfer
