@@ -185,9 +185,13 @@ class RowView {
   DatabaseUse databases;
   const sharding::RangeDescriptor* range = nullptr;  // null: the rows of no range, in tests
   bool across_ranges = false;                        // it has the keys of all ranges in the keyspace of `range`
-  uint32_t level = kBuildLevel;                      // of the cluster
-  const indexing::Catalog* catalog = nullptr;        // null: the keyspace has never had an index
-  RowSteps* steps = nullptr;                         // in a convergent range
+  // `range` is the sole range of its keyspace, and this command may use any key there.
+  bool has_all_keys = false;
+  // An evaluation with `has_all_keys` sets this if it has used keys of several slots, or has listed keys.
+  bool crossed_slots = false;
+  uint32_t level = kBuildLevel;                // of the cluster
+  const indexing::Catalog* catalog = nullptr;  // null: the keyspace has never had an index
+  RowSteps* steps = nullptr;                   // in a convergent range
 
   uint64_t import = 0;     // import_number() of the one that the keyspace follows; 0: none
   bool importing = false;  // It follows one, and this evaluation may write.

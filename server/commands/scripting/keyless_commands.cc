@@ -113,6 +113,7 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
       form == CommandForm::kRandomKey) {
     if (!whole)
       return fail(ctx, "ERR " + std::string(name) + " concerns all ranges: a script needs `cluster.sharding: whole`");
+    ctx.rows.crossed_slots = true;
     return form == CommandForm::kRandomKey ? random_key(ctx) : list_keys(ctx, spec, argv);
   }
   if (is("MEMORY", "USAGE")) return kMemoryUsageCommand.evaluate(ctx, argv.subspan(1, 2));
@@ -126,7 +127,7 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
     argv.size() == 1 ? ctx.reply.status("PONG") : ctx.reply.bulk(argv[1]);
   } else if (name == "INFO") {  // scripts ask it for the version
     ctx.reply.verbatim("# Server\r\nredis_version:" + std::string(kRedisVersion) +
-                       "\r\nredis_mode:" + (whole ? "standalone" : "cluster") + "\r\n");
+                       "\r\nredis_mode:" + (whole && !ctx.rows.has_all_keys ? "standalone" : "cluster") + "\r\n");
   } else {
     ctx.reply.error("ERR " + std::string(name) + " cannot run in a script here: send it as a command of its own");
   }

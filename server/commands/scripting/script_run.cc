@@ -88,7 +88,7 @@ class ScriptRun final : private lua::Host {
 
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
-      return evaluate_keyless(ctx, spec, argv, has(ScriptCall::kAnySlot) && !in_foreign_keyspace());
+      return evaluate_keyless(ctx, spec, argv, sees_all_keys() && !in_foreign_keyspace());
     if (spec.level >= kCostsLevel && !allows_option(ctx, spec.level, spec.name)) return EvalStatus::kDone;
     const Answered answered = admit(ctx, spec, argv);
     return answered ? *answered : spec.evaluate(ctx, argv);
@@ -130,6 +130,8 @@ class ScriptRun final : private lua::Host {
 
   bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
 
+  bool sees_all_keys() const { return has(ScriptCall::kAnySlot) || ctx_.rows.has_all_keys; }
+
   // Its transaction runs in a keyspace that has no keys of the selected one.
   bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
 
@@ -158,12 +160,14 @@ class ScriptRun final : private lua::Host {
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
     const SubcommandSpec* sub = (command.flags() & kInRange) != 0 ? command.subcommand : nullptr;
     bool first = true, free = true, elsewhere = false, foreign = false;
-    const bool ordered = is_ordered(ctx_.keyspace), any_slot = has(ScriptCall::kAnySlot) || ctx_.rows.across_ranges;
+    const bool ordered = is_ordered(ctx_.keyspace), any_slot = sees_all_keys() || ctx_.rows.across_ranges;
     for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
       foreign = foreign || !call_.may_use(key) || is_fenced(ctx_, key);
       elsewhere = elsewhere || (ordered ? call_.keys.empty() || key != call_.keys[0] : own != ctx_.slot);
+      if (!first_slot_) first_slot_ = own;
+      if (own != first_slot_) ctx_.rows.crossed_slots = true;
       if (any_slot || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
     for (const std::string_view head : pattern_heads(spec, argv)) foreign = foreign || !call_.may_use(head);
@@ -218,8 +222,9 @@ class ScriptRun final : private lua::Host {
   size_t notices_counted_;
   size_t notice_bytes_ = 0;
   ScriptCalls calls_;
-  bool placed_ = false;  // it has used a key
-  std::string refusal_;  // a whole reply
+  std::optional<uint16_t> first_slot_;  // The first key that the script has used has this slot.
+  bool placed_ = false;                 // it has used a key
+  std::string refusal_;                 // a whole reply
 };
 
 }  // namespace

@@ -26,6 +26,10 @@ class LoadSample {
   }
   uint64_t commands() const { return commands_; }
 
+  // A counted command has used several slots or has listed keys, so a split would make a transaction of it. `key` is
+  // its first key, or empty. `too_large` says that it has exceeded the limits of a transaction.
+  void count_crossing(std::string_view /*key*/, bool /*too_large*/) { ++crossing_; }
+
   // The slot from which on about half of the recent commands in [first, last] lie. 0: a split would not help, because
   // one slot has nearly all of them.
   uint32_t middle(uint32_t first, uint32_t last) const {
@@ -60,7 +64,7 @@ class LoadSample {
 
   static constexpr uint64_t kEvery = 61;  // a prime, so that it does not fall in step with a pipeline
   static constexpr size_t kKept = 64, kSmallestShare = 5, kKeyBytes = 256;
-  uint64_t commands_ = 0;
+  uint64_t commands_ = 0, crossing_ = 0;
   std::array<uint16_t, kKept> slots_{};
   std::vector<std::string> keys_;
 };
