@@ -52,22 +52,27 @@ def every_form(workspace, program, tables, foreign=""):
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     forms = write_forms.forms(*tables, foreign)
     left_out = Path(workspace.path, "left-out")
-    with redis(workspace, program=program) as old, redis(workspace, program=program) as elsewhere, node.client_connection() as new:
+    with contextlib.ExitStack() as stack:
+        old, replica, elsewhere = (stack.enter_context(redis(workspace, program=program)) for _ in range(3))
+        new = stack.enter_context(node.client_connection())
         dump = old.pipeline([("SET", "a", 1), ("DUMP", "a")])[1]
         with importing(workspace, old, to(node), "--skip-unsupported"):
+            replica("REPLICAOF", "127.0.0.1", old.port)  # It shows what the source passes on, which is not always all that it has.
+            wait_for(lambda: b"master_link_status:up" in replica("INFO", "replication"), "the replica", 60)
             for number, form in enumerate(forms):
                 text = write_forms.START + ";" + form.replace("<port>", str(elsewhere.port))
                 run_all(old, write_forms.commands_of(text, "%d:" % number, dump))
+            expect(old("WAIT", 2, 90_000) == 2, "it has not caught up: " + said(workspace))
         cairnd("import", to(node), of(old), "--switch", "--pause=0", "--skip-unsupported", "--left-out", left_out, cwd=workspace.path)
-        ours, theirs = (comparable(client, len(tables) > 1) for client in (new, old))
+        ours, theirs = (comparable(client, len(tables) > 1) for client in (new, replica))
         wrong = {forms[int(key[1].split(b":")[0])] for key in ours.keys() | theirs.keys() if ours.get(key) != theirs.get(key)}
         named = {forms[int(key.split(":")[0])] for _, key in listed(left_out)}
         print("  %d of %d forms arrive; %d make types that Cairn lacks, and are named" % (len(set(forms) - wrong - named), len(forms), len(named)))
         expect(not wrong, "these forms differ: %s" % sorted(wrong))
         expect(named == set(write_forms.forms(foreign)), "these forms are left out: %s" % sorted(named))
-        cairnd("verify", to(node), of(old), "--skip-unsupported", says="all equal", cwd=workspace.path)
+        cairnd("verify", to(node), of(replica), "--skip-unsupported", says="all equal", cwd=workspace.path)
         run_all(new, [("PFADD", "0:p", "another")])
-        cairnd("verify", to(node), of(old), "--skip-unsupported", code=1, says="'0:p': another value", cwd=workspace.path)
+        cairnd("verify", to(node), of(replica), "--skip-unsupported", code=1, says="'0:p': another value", cwd=workspace.path)
 
 
 def left_out_keys(workspace):

@@ -20,7 +20,7 @@ BITFIELD <s> GET u4 0 SET u8 8 200 OVERFLOW SAT INCRBY u8 8 100 OVERFLOW FAIL IN
 DEL <s> <l> <d> | UNLINK <s> <x> | EXPIRE <s> 9000 NX | PEXPIRE <s> 9000000 LT | EXPIREAT <s> {SECOND}; PEXPIREAT <s> {MS + 1} GT
 EXPIRE <s> -1 | EXPIRE <s> 9000; PERSIST <s> | RENAME <x> <d> | RENAMENX <h> <d> | COPY <z> <d> | COPY <l> <s> REPLACE | COPY <h> <d> DB 3
 MOVE <x> 3 | RESTORE <d> 9000000 <dump> IDLETIME 5 | RESTORE <s> {MS} <dump> REPLACE ABSTTL FREQ 5 | RESTORE <s> 1 <dump> REPLACE ABSTTL
-RESTORE-ASKING <d> 0 <dump> | SORT <l> DESC LIMIT 0 3 STORE <d> | SORT <e> BY <h>->* GET # GET <s>* ALPHA STORE <d> | SORT <d> STORE <s>
+RESTORE-ASKING <d> 0 <dump> | SORT <l> DESC LIMIT 0 3 STORE <d> | SET <s>1 x; SORT <l> BY nosort GET # GET <s>* STORE <d> | SORT <d> STORE <s>
 LPUSH <l> 4 | LPUSHX <l> 4 | RPUSH <l> 4 5 | RPUSHX <l> 4 | LPOP <l> | RPOP <l> 2 | LINSERT <l> AFTER 1 9 | LSET <l> -1 9 | LREM <l> -1 1
 LTRIM <l> 1 2 | LMOVE <l> <m> LEFT RIGHT | RPOPLPUSH <l> <l> | LMPOP 2 <d> <l> RIGHT COUNT 2 | BLPOP <d> <l> 1 | BRPOP <l> 1
 BLMOVE <l> <d> RIGHT LEFT 1 | BRPOPLPUSH <m> <l> 1 | BLMPOP 1 2 <d> <l> LEFT COUNT 9
