@@ -264,7 +264,12 @@ class RealFileSystem final : public FileSystem {
     if (there) return {};
     const std::string parent = parent_dir(dir);
     CAIRN_TRY_VOID(create_dirs(parent));
-    if (::mkdir(dir.c_str(), kNewDirectoryMode) != 0 && errno != EEXIST) return errno_error(errno, "mkdir", dir);
+    const bool made = ::mkdir(dir.c_str(), kNewDirectoryMode) == 0;
+    if (!made && errno != EEXIST) return errno_error(errno, "mkdir", dir);
+    if (const auto owner = made ? owner_for_new_file(dir) : std::nullopt) {
+      const Descriptor opened(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+      (void)!::fchown(opened.get(), owner->first, owner->second);
+    }
     return sync_dir(parent);
   }
 
@@ -296,7 +301,7 @@ class RealFileSystem final : public FileSystem {
   }
 
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override {
-    const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kNewFileMode);
+    const int fd = retry_open(path, O_RDWR | O_CREAT | O_CLOEXEC);
     if (fd < 0) return errno_error(errno, "open", path);
     auto held = std::make_unique<RealLock>(fd);
     if (::flock(fd, LOCK_EX | LOCK_NB) != 0) return errno_error(errno, "lock", path);
@@ -310,8 +315,21 @@ class RealFileSystem final : public FileSystem {
   }
 
  private:
+  // What root makes in the folder of a service belongs to that service, which could else not read it.
+  static std::optional<std::pair<uid_t, gid_t>> owner_for_new_file(const std::string& path) {
+    struct stat folder {};
+    if (::geteuid() != 0 || ::stat(parent_dir(path).c_str(), &folder) != 0 || folder.st_uid == 0) return std::nullopt;
+    return std::pair(folder.st_uid, folder.st_gid);
+  }
+
   static int retry_open(const std::string& path, int flags) {
-    int fd;
+    int fd = -1;
+    // Only a file that is certainly new is given away.
+    if (const auto owner = (flags & O_CREAT) != 0 ? owner_for_new_file(path) : std::nullopt) {
+      fd = ::open(path.c_str(), flags | O_EXCL, kNewFileMode);
+      if (fd >= 0) (void)!::fchown(fd, owner->first, owner->second);
+      if (fd >= 0) return fd;
+    }
     do {
       fd = ::open(path.c_str(), flags, kNewFileMode);
     } while (fd < 0 && errno == EINTR);

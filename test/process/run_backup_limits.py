@@ -126,6 +126,19 @@ def convergent_keys(workspace):
     expect_same(dumps(site, database), site, site.number("copy"), "backup and restore")
 
 
+def long_stream_elsewhere(workspace):
+    """The first pages of a long stream have none of its bytes, so a later page must name its database."""
+    site, file = Place(workspace, "site", "main=" + workspace.sub("store")), Path(workspace.path, "dump.rdb")
+    site.send([("SELECT", 3), *(("XADD", "x", "%d-1" % (i + 1), "f", "v" * 3000) for i in range(500))])
+    saved = dumps(site, 3)
+    site.run("backup create")
+    site.run("export %s %s" % (source(site.asked), file))
+    for way in "backup restore", "import %s %s" % (to(site.asked), file):
+        site.send([("FLUSHALL",)])
+        site.run(way)
+        expect_same(saved, site, 3, way)
+
+
 def with_footer(body):
     payload, crc = body + b"\x0b\0", 0
     for byte in payload:
@@ -163,6 +176,7 @@ def main():
         "commands": lambda w: both_ways(w, limits, (case for less in both for case in command_cases(chance, command_bytes - less)), nodes=2),
         "pending": lambda w: both_ways(w, {} if full else {"limits.value_max": "64KiB"}, [pending_case(*((17000, 50) if full else (3000, 10)))]),
         "stream_end": end_of_a_stream,
+        "stream_elsewhere": long_stream_elsewhere,
         "series": lambda w: both_ways(w, {}, (case for less in both for case in series_cases(less)), imports=False),
     }
     if full:

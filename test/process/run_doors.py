@@ -51,6 +51,27 @@ def passwords(workspace):
     expect(b"`requirepass` has no effect" in call(node, ROOT_LOGIN, "GET", "/v1/cluster").body, "the status")
 
 
+def default_switched_on(workspace):
+    node = TlsCluster(workspace.path, 1, {**QUIET, "client.tls_listen": "off", "requirepass": "old"}).nodes[0].start()
+    node.wait_ready()
+    ops = "AUTH", "ops", "pw"
+    wait_for(lambda: "OK" in says(node, ("AUTH", "old"), ("ACL", "SETUSER", "ops", "on", ">pw", "+@all")), "a second user")
+    says(node, ops, ("ACL", "SETUSER", "default", "off"))
+    reload(node, {"requirepass": None}, "configuration reloaded")
+    expect("without a password" in says(node, ops, ("ACL", "SETUSER", "default", "on")), "`on` alone opens the port")
+    expect("OK" in says(node, ops, ("ACL", "SETUSER", "default", "on", "nopass")), "`nopass` asks for it")
+
+
+def root_makes_files_for_the_service(workspace):
+    need_root("giving files away")
+    os.chown(workspace.path, 65534, 65534)
+    node = TlsCluster(workspace.path, 1, {**QUIET, "client.tls_listen": "off"}).nodes[0]
+    os.chown(node.directory, 65534, 65534)
+    node.start().wait_ready()
+    data = next(Path(node.directory).rglob("IDENTITY")).parent
+    expect({path.stat().st_uid for path in (data, data / "IDENTITY")} == {65534}, "root has kept its files")
+
+
 def admins(workspace):
     certs = Certs(workspace.path)
     node = single(workspace, {**QUIET, "tls.dir": certs.dir})
@@ -160,7 +181,7 @@ def files_stay_with_the_service(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (passwords, admins, restore_and_files, untrusted_certificate, intermediate_authority, files_stay_with_the_service):
+    for check in (passwords, default_switched_on, root_makes_files_for_the_service, admins, restore_and_files, untrusted_certificate, intermediate_authority, files_stay_with_the_service):
         runner.check("doors_" + check.__name__, check)
     runner.finish()
 

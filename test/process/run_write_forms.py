@@ -9,7 +9,7 @@ import threading
 from pathlib import Path
 
 import write_forms
-from cluster import Cluster, Runner, expect, wait_for
+from cluster import Cluster, Runner, expect, free_base, slot_of, wait_for
 from resp import Client, Error
 from run_following import caught_up, following, of, redis, said
 from run_import import FEW_RANGES, LIBRARY, SMALL_PIECES, cairnd, content, run_all, to
@@ -110,6 +110,18 @@ def left_out_keys(workspace):
         expect(listed(file).keys() == {(0, "again")} and content(new).keys() == {"libraries", (2, b"changed")}, listed(file))
 
 
+def key_stays_absent(workspace, program, commands, wanted):
+    node, bus = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0], free_base()
+    with redis(workspace, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-announce-ip", "127.0.0.1", program=program) as old:
+        old("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        wait_for(lambda: old("SET", "k", 1) == b"OK", "the slots")
+        with importing(workspace, old, to(node), "--skip-unsupported"):
+            run_all(old, commands)
+        cairnd("import", to(node), of(old), "--switch", "--skip-unsupported", says=wanted, cwd=workspace.path)
+        with node.client_connection() as new:
+            expect(new("GET", "k") is None, "the key has a value that the source lacks")
+
+
 def refused_write(workspace):
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with redis(workspace) as old, node.client_connection() as new, following(workspace, old, to(node)) as importer:
@@ -184,6 +196,10 @@ def main():
                       lambda workspace, program: every_form(workspace, program, [*later, write_forms.REDIS_8], write_forms.REDIS_8_FOREIGN))
     runner.check_with("VALKEY_9", "write_forms_valkey_9", lambda workspace, program: every_form(workspace, program, [*later, write_forms.VALKEY_9]))
     runner.check("left_out_keys", left_out_keys)
+    overwritten = [("DEL", "k"), ("ARSET", "k", 0, "a"), ("SET", "k", 100, "KEEPTTL"), ("INCR", "k")]
+    runner.check_with("REDIS_8", "left_out_array", lambda w, program: key_stays_absent(w, program, overwritten, "1 key left out"))
+    runner.check_with("VALKEY_9", "flushed_slot",
+                      lambda w, program: key_stays_absent(w, program, [("CLUSTER", "FLUSHSLOT", slot_of("k"))], "switched"))
     runner.check("left_out_after_refusal", refused_write)
     runner.check("failed_switch", failed_switch)
     runner.check("scan_without_functions", scan_without_functions)

@@ -137,7 +137,9 @@ void put_user(const AdminSources& s, const CallPointer& call, const AdminDone& d
   std::string change = "set " + name;
   for (const auto& [member, value] : call->body.items())
     change += " " + member + (member == "role" ? "=" + value.get<std::string>() : "");
-  change_users(s, call, done, change, {.may_open = true}, [call, level = s.node->level()](acl::UserTable& table) {
+  const bool may_open =
+      name != acl::kDefaultName || std::ranges::count(rules_of_change(call->body, false), "nopass") != 0;
+  change_users(s, call, done, change, {.may_open = may_open}, [call, level = s.node->level()](acl::UserTable& table) {
     return edit_user(table, *call->text("name"), call->body, level);
   });
 }

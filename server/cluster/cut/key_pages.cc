@@ -147,7 +147,9 @@ class PageReader {
 
   // False: the page ends inside this key, or in front of it.
   Result<bool> add_key(const std::string& name, const MetaRow& meta) {
-    const bool begun = is_inside(), is_series = meta.type() == ValueType::kSeries;
+    // The first pages of a long stream only count its nodes, and have no byte of its record.
+    const bool begun = is_inside() && inside_.stage != rdb::DumpPlace::Stage::kCounting;
+    const bool is_series = meta.type() == ValueType::kSeries;
     const bool has_record = !is_series && !wish_.survey && !wish_.only_counts;
     Call call(ctx_, {});
     record_.clear();

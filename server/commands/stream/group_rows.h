@@ -1,6 +1,7 @@
 // One consumer group of a stream as rows (docs/internals/formats/collections.md).
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <string>
@@ -17,6 +18,10 @@ struct Delivery {
   std::string consumer;
   uint64_t time_ms = 0;
   uint64_t count = 1;
+
+  uint64_t next_count() const {
+    return std::min<uint64_t>(count, INT64_MAX - 1) + 1;
+  }  // XNACK FATAL sets the highest one.
 };
 
 // The pending deliveries of a group or of a consumer.

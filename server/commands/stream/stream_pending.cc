@@ -84,7 +84,8 @@ Claimed claim_entry(Call& call, NamedGroup& named, const Claim& claim, StreamId 
   }
   if (before && named.group.age_ms(before->time_ms) < not_below_zero(claim.idle_ms)) return Claimed::kNo;
   claim.ids_only ? call.reply.bulk(id.text()) : named.stream.write_entry(id, fields);
-  const uint64_t counted_on = (before ? before->count : 1) + (claim.ids_only ? 0 : 1);
+  const Delivery counted = before.value_or(Delivery());
+  const uint64_t counted_on = claim.ids_only ? counted.count : counted.next_count();
   named.group.deliver(before, {id, std::string(call.argv[3]), claim.time_ms,
                                claim.count < 0 ? counted_on : not_below_zero(claim.count)});
   named.group.note_activity(call.argv[3]);

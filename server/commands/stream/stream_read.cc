@@ -137,7 +137,7 @@ class StreamRead {
     for (const Delivery& before : held) {
       const auto fields = stream.fields(before.id);
       stream.write_entry(before.id, fields);
-      if (fields) group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.count + 1});
+      if (fields) group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
     }
     group.see_consumer(consumer_);
     save(stream, group);

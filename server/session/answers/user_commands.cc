@@ -120,24 +120,27 @@ void acl_log(const OwnCall& call) {
   }
 }
 
-// `reply` is what the client gets in place of +OK. These commands open a door only by naming what opens it.
-void edit_users(const OwnCall& call, UserStore::Edit edit, std::shared_ptr<std::string> reply = nullptr) {
+// `reply` is what the client gets in place of +OK. `may_open` says that the command names what opens a door.
+void edit_users(const OwnCall& call, UserStore::Edit edit, bool may_open,
+                std::shared_ptr<std::string> reply = nullptr) {
   UserStore* store = call.hub.users.store;
   if (store == nullptr) return call.reply.error(kLoadingError);
-  call.answer_later([store, edit = std::move(edit), reply = std::move(reply)](ReplyDone done) {
+  call.answer_later([store, may_open, edit = std::move(edit), reply = std::move(reply)](ReplyDone done) {
     const auto answer = [reply, done = std::move(done)](std::string_view text) {
       done(reply == nullptr || text.starts_with('-') ? text : *reply);
     };
-    store->edit(edit, answer, {.may_open = true});
+    store->edit(edit, answer, {.may_open = may_open});
   });
 }
 
 void acl_setuser(const OwnCall& call) {
-  edit_users(call, [words = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
-                    level = call.sink.level()](acl::UserTable& table) {
+  const auto is_nopass = [](std::string_view rule) { return equals_ignoring_case(rule, "NOPASS"); };
+  const auto edit = [words = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
+                     level = call.sink.level()](acl::UserTable& table) {
     const std::vector<std::string_view> rules(words.begin() + 1, words.end());
     return table.set_user(words.front(), rules, role, level);
-  });
+  };
+  edit_users(call, edit, call.argv[2] != acl::kDefaultName || std::ranges::any_of(call.argv.subspan(3), is_nopass));
 }
 
 void acl_deluser(const OwnCall& call) {
@@ -152,7 +155,7 @@ void acl_deluser(const OwnCall& call) {
     *reply = fmt::format(":{}\r\n", deleted);
     return {};
   };
-  edit_users(call, edit, reply);
+  edit_users(call, edit, true, reply);
 }
 
 constexpr auto kUserAnswers = std::to_array<OwnCommand>({

@@ -8,6 +8,7 @@
 #include <random>
 
 #include "base/checksum.h"
+#include "server/commands/command.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/live/source_link.h"
 #include "server/transfer/rdb_source.h"
@@ -21,6 +22,13 @@ constexpr useconds_t kIdleUs = 2000;
 Result<void> without_new_copy(Result<void> done) {
   if (!done && done.error().code == ErrorCode::kNotFound) done.error().code = ErrorCode::kUnsupported;
   return done;
+}
+
+bool flushes_slots(const Command& command) {
+  const auto is = [&](size_t at, std::string_view word) {
+    return at < command.words.size() && equals_ignoring_case(command.words[at], word);
+  };
+  return is(0, "TRIMSLOTS") || is(0, "SFLUSH") || (is(0, "CLUSTER") && is(1, "FLUSHSLOT"));
 }
 
 // One master's way from its spool into the cluster.
@@ -100,7 +108,8 @@ class ShardFeed final : private Sink {
   Result<void> take_command(const Command& command) override {
     using enum Deed::Kind;
     const Deed deed = deed_of(command);
-    if (deed.kind == kSwap || (!whole_source_ && (deed.kind == kFlush || deed.kind == kFlushAll)))
+    if (deed.kind == kSwap || flushes_slots(command) ||
+        (!whole_source_ && (deed.kind == kFlush || deed.kind == kFlushAll)))
       return Error{ErrorCode::kNotFound, "the source has run " + shown(command.words[0])};
     CAIRN_TRY_VOID(without_new_copy(survey_.check(command, deed)));
     return without_new_copy(replay_.apply(command, deed, kCommandPositions + command.offset));

@@ -40,6 +40,8 @@ class RowReader final : Sink {
 
  private:
   Result<void> take(const Piece& piece) override {
+    if (piece.key.database != range_.number && !has_databases(range_))
+      return Error{ErrorCode::kCorruption, fmt::format("range {} has yielded {}", range_.id.value, piece.key.text())};
     if (piece.first()) key_ = {piece.key.database, piece.key.name, piece.key.expire_ms, offset_++};
     return sink_.take({key_, piece.value, piece.before, piece.last, piece.whole, piece.version});
   }

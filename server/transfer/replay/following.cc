@@ -86,6 +86,7 @@ Result<void> Following::attach(uint64_t database) {
 }
 
 void Following::note_reply(WriteId write, std::string_view reply) {
+  if (reply.contains("cluster.upgrade_delay")) return;  // The cluster will take it once its level has risen.
   if (reply.starts_with("-ERR ") || reply.starts_with("-WRONGTYPE ") || reply.starts_with("-NOGROUP "))
     refused_ = write;
 }
@@ -113,11 +114,10 @@ Result<void> Following::apply(uint64_t database, WriteId write, std::span<const 
   return target_->send(0, std::move(request));
 }
 
-Result<std::string> Following::look(uint64_t database, WriteId write, std::string_view command, std::string_view key) {
+Result<std::string> Following::look(uint64_t database, std::string_view command, std::string_view key) {
   CAIRN_TRY_VOID(attach(database));
   CAIRN_TRY(const std::string reply,
             target_->call(0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
-  note_reply(write, reply);
   CAIRN_TRY(std::vector<std::string> words, leaves_of(reply));
   return words.empty() ? std::string() : std::move(words[0]);
 }

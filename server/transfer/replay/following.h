@@ -38,8 +38,8 @@ class Following {
   // `what` names the command in an error.
   Result<void> apply(uint64_t database, WriteId write, std::span<const std::string> words,
                      std::function<std::string()> what);
-  // Reads a key for the sake of `write`, also if the key is due.
-  Result<std::string> look(uint64_t database, WriteId write, std::string_view command, std::string_view key);
+  // Reads a key, also if it is due.
+  Result<std::string> look(uint64_t database, std::string_view command, std::string_view key);
   Result<void> flush(std::optional<uint64_t> database, uint64_t position);  // none: all that follow
   Result<void> begin_again();
   Result<void> check_still_followed();

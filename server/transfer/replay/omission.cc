@@ -77,13 +77,15 @@ class Omission {
  private:
   bool is_left_out(std::string_view key) const { return left_out_.reason(database_, key) != nullptr; }
 
+  bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }  // They make a string of it.
+
   // The source would have refused a command for hashes on an array. So the array has gone with its last element.
   void forget_vanished_foreign_keys() {
     if ((spec_.categories & (kAclKeyspace | kAclScripting | kAclTimeSeries)) != 0 || reads_by_pattern(spec_)) return;
     for (const KeyUse& use : uses_) {
       const std::string* reason = left_out_.reason(database_, use.key);
       if (use.reads && reason != nullptr && (reason->starts_with(kModuleData) || *reason == kRedisArray) &&
-          spec_.name != "SET" && spec_.name != "MSETEX")
+          !sets_any_type())
         left_out_.remove(database_, use.key);
     }
   }
@@ -117,7 +119,7 @@ class Omission {
     Words deletion{"DEL"};
     for (const KeyUse& use : uses_) {
       const bool known = is_left_out(use.key);
-      if (!use.writes || (known && use.reads)) continue;
+      if (!use.writes || (known && use.reads && !sets_any_type())) continue;
       left_out_.add(database_, use.key, reason);
       if (!known) deletion.push_back(use.key);
     }

@@ -113,15 +113,19 @@ Result<void> Replay::carry(const Command& command, const Deed& deed, uint64_t po
   reason.empty() ? left_out_.remove(other, copy) : left_out_.add(other, copy, reason);
   if (following_.has_passed(position)) return {};
   Words change{"DEL", copy};
+  What failed = what;
   if (reason.empty()) {
-    const WriteId id{position, sharding::key_slot(copy)};
-    auto payload = following_.look(place_of(deed.database), id, "DUMP", key);
-    if (!payload) return with_context(payload.error(), what());
-    if (payload->empty()) return {};
-    CAIRN_TRY(const std::string expiry, following_.look(place_of(deed.database), id, "PEXPIRETIME", key));
-    change = {"RESTORE", copy, expiry.starts_with('-') ? "0" : expiry, std::move(*payload), "ABSTTL", "REPLACE"};
+    auto payload = following_.look(place_of(deed.database), "DUMP", key);
+    if (!payload && payload.error().code != ErrorCode::kUnsupported) return with_context(payload.error(), what());
+    if (payload && payload->empty()) return {};
+    // The key may have grown too large only after an earlier run has carried it. Then the cluster skips the write.
+    // Otherwise it refuses an empty payload.
+    if (!payload) failed = [text = with_context(payload.error(), what()).message] { return text + "; so"; };
+    CAIRN_TRY(const std::string expiry, following_.look(place_of(deed.database), "PEXPIRETIME", key));
+    change = {"RESTORE", copy,     expiry.starts_with('-') ? "0" : expiry, std::move(payload).value_or(""),
+              "ABSTTL",  "REPLACE"};
   }
-  CAIRN_TRY_VOID(send(other, copy, position, change, what));
+  CAIRN_TRY_VOID(send(other, copy, position, change, failed));
   CAIRN_TRY_VOID(target_.wait());
   return moves ? send(deed.database, key, position, std::vector<std::string>{"DEL", key}, what) : Result<void>();
 }

@@ -161,5 +161,18 @@ TEST_CASE("RESTORE takes a stream of Redis 8.8, and names a type that it does no
   CHECK(restore(40) == "-ERR Bad data format: Cairn does not know the value type 40 of RDB version 14\r\n");
 }
 
+TEST_CASE("XNACK lets any consumer claim a delivery at once, and FATAL stays the highest count") {
+  SessionHarness h;
+  add_entries(h, 1, 3);
+  for (const char* line : {"XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 2 STREAMS s >"}) run_line(h, line);
+  CHECK(run_line(h, "XNACK s g SILENT IDS 2 1 3") == ":1\r\n");
+  CHECK(run_line(h, "XNACK s g FATAL IDS 1 3 FORCE") == ":1\r\n");
+  CHECK(run_line(h, "XCLAIM s g d 1000000 1 2 JUSTID") == "*1\r\n" + test::bulk("1-0"));
+  CHECK(run_line(h, "XPENDING s g 1 1 1").ends_with(":0\r\n"));
+  run_line(h, "XCLAIM s g d 0 3");
+  CHECK(run_line(h, "XPENDING s g 3 3 1 d").ends_with(":9223372036854775807\r\n"));
+  CHECK(run_line(h, "XNACK s g FAIL IDS 2 1") == "-ERR number of IDs doesn't match numids\r\n");
+}
+
 }  // namespace
 }  // namespace cairn::server
