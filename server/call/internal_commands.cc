@@ -17,6 +17,7 @@
 #include "server/commands/index/tending.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/once.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/series/search/delivery.h"
 #include "server/commands/series/search/key_page.h"
@@ -94,6 +95,7 @@ const CommandSpec* find_any_command(std::string_view name) {
                                             &kFlushGenerationCommand,
                                             &kRequestCommand,
                                             &kOutcomeCommand,
+                                            &kSettleForUserCommand,
                                             &kOrderedPageCommand,
                                             &kSwapDatabasesCommand,
                                             &kCountDatabaseCommand,

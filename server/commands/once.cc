@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "base/checksum.h"
 #include "server/commands/databases.h"
 #include "server/commands/rows/token_row.h"
 #include "server/commands/transaction.h"
@@ -61,6 +62,7 @@ std::string Token::encode() const {
   put_u64(details, fingerprint);
   put_u8(details, bare ? 1 : 0);
   put_u8(details, kept ? 1 : 0);
+  put_u64(details, owner);  // Older builds do not read so far.
   append_words(command, std::array<std::string_view, 4>{kTokenCommand.name, key, name, details});
   return command;
 }
@@ -73,6 +75,7 @@ std::optional<Token> Token::decode(std::string_view command) {
   token.fingerprint = details.u64();
   token.bare = details.u8() != 0;
   token.kept = details.u8() != 0;
+  if (details.ok() && !details.at_end()) token.owner = details.u64();
   return in.ok() && details.ok() ? std::optional(token) : std::nullopt;
 }
 
@@ -98,6 +101,10 @@ EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
   std::string row_key;
   std::optional<TokenRow> row;
   if (const Answered answered = load_token(ctx, {argv[1], argv[2]}, row_key, row)) return *answered;
+  // The reply may tell of keys that a restricted user cannot read. Behind MULTI or a token the user is not known here.
+  if (row && row->owner != 0 && argv.size() == 3) return fail(ctx, "ERR send CAIRN.SETTLE as a command of its own");
+  if (row && row->owner != 0 && !argv[3].empty() && argv[3] != std::to_string(row->owner))
+    return fail(ctx, "NOPERM another user has used this token");
   const TokenRow aborted{ctx.rows.now_ms() + kTokenLifeMs, kAbortedFingerprint, 2, kAbortedReply};
   return answer_from_row(ctx, row_key, row.value_or(aborted));
 }
@@ -111,7 +118,7 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {
   }
   const std::string row =
       TokenRow{ctx.rows.now_ms() + kTokenLifeMs, token.fingerprint, static_cast<uint8_t>(ctx.reply.proto()),
-               std::string_view(ctx.reply.buffer()).substr(start)}
+               std::string_view(ctx.reply.buffer()).substr(start), ctx.rows.level >= kSoleRangeLevel ? token.owner : 0}
           .encode();
   const size_t end = ctx.reply.size();
   std::string row_key;
@@ -122,6 +129,14 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {
   ctx.rows.put(row_key, row);
   return EvalStatus::kDone;
 }
+
+uint64_t token_owner(std::string_view user) { return hash64(user) | 1; }
+
+const CommandSpec kSettleForUserCommand = [] {
+  CommandSpec spec = internal_command("\001SETTLE", 4, kWrite | kDenyOom, &evaluate_settle, true);
+  spec.last_key = 1;
+  return spec;
+}();
 
 const CommandSpec kTokenCommand = [] {
   CommandSpec spec = internal_command("\001TOKEN", 4, kWrite | kDenyOom, &refuse_misplaced, true);

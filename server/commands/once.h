@@ -18,6 +18,11 @@ inline constexpr uint64_t kTokenLifeMs = uint64_t{10} * 60 * 1000;
 // CAIRN.SETTLE key token: answers the stored reply. If there is none, it stores a refusal, which every later try gets.
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv);
 
+// From kSoleRangeLevel on, CAIRN.SETTLE travels as this. Its last argument is the token_owner() of a restricted user,
+// or empty.
+extern const CommandSpec kSettleForUserCommand;
+uint64_t token_owner(std::string_view user);  // It is never 0.
+
 // clang-format off
 inline constexpr auto kSettleCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.SETTLE", .arity = 3, .flags = kWrite | kDenyOom | kNoScript, .first_key = 1, .last_key = 1, .step = 1,
@@ -45,6 +50,7 @@ struct Token {
   uint64_t fingerprint = 0;  // of what the client has sent
   bool bare = false;         // the client has sent one command, and gets its reply without an array
   bool kept = true;          // false: it only looks for an earlier reply
+  uint64_t owner = 0;        // See TokenRow::owner.
 
   std::string encode() const;  // as a command of EXEC
   static std::optional<Token> decode(std::string_view command);
