@@ -33,6 +33,8 @@ struct KeyPlace {
   KeyspaceId keyspace;
   uint16_t slot = 0;     // of hash keyspaces
   uint8_t database = 0;  // in `default`, if its sharding is whole
+  // The command may use keys of any slot. So only a range that has all keys of the keyspace may run it.
+  bool needs_all_keys = false;
 
   constexpr KeyPlace() = default;
   constexpr KeyPlace(KeyspaceId in, uint16_t at, uint8_t of = 0) : keyspace(in), slot(at), database(of) {}

@@ -85,6 +85,8 @@ struct RangeDescriptor {
   bool holds(uint32_t slot, std::string_view key) const {
     return is_ordered(keyspace_id) ? contains(key_bound(keyspace_id, key)) : contains_slot(slot);
   }
+  // In a hash keyspace, this is true of the *sole range*.
+  bool has_all_slots() const { return first_slot == 0 && last_slot == 16383; }
   bool overlaps(const RangeDescriptor& other) const {
     return keyspace_id == other.keyspace_id && start_key < other.end_key && other.start_key < end_key;
   }

@@ -61,12 +61,20 @@ struct CommandCall {
   Instant* served_at = nullptr;                         // see ReplySlot
 };
 
+// Appends to a reply of write_leaving() what the session needs to run the call as a transaction.
+inline void append_leaving_call(std::string& reply, const CommandCall& call) {
+  put_u32(reply, call.place.keyspace.value);
+  put_u8(reply, static_cast<uint8_t>(call.target.consistency));
+  put_u8(reply, call.proto);
+  for (const std::string_view word : call.argv) put_bytes(reply, word);
+}
+
 // What finds the range beside the place: in an ordered keyspace the one key of the command.
 inline std::string_view ordering_key(const CommandCall& call) {
   return is_ordered(call.place.keyspace) ? first_key(*call.spec, call.argv) : std::string_view();
 }
 
-// The same, owning its bytes, or sharing those of a long command.
+// An OwnedCommand is a CommandCall that owns its bytes, or shares those of a long command.
 class OwnedCommand {
  public:
   OwnedCommand() = default;

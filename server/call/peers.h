@@ -2,8 +2,10 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/executor.h"
 #include "base/result.h"
@@ -25,6 +27,17 @@ constexpr uint64_t full_session_id(NodeId node, uint64_t session) {
   return session == 0 || session != own_part_of(session) ? session : node.value << kSessionBits | session;
 }
 
+struct KeyCount {
+  uint64_t keys = 0, expiring = 0;
+};
+using KeyCounts = std::map<uint64_t, KeyCount>;  // by the number that SELECT takes
+
+// What the other nodes within reach have answered to a question.
+struct PeerAnswers {
+  std::vector<std::string> texts;  // They are in the order of the nodes.
+  size_t missing = 0;              // So many nodes have not answered in time.
+};
+
 // Thread safety: on the range loop.
 class Peers {
  public:
@@ -41,6 +54,11 @@ class Peers {
   // `done` runs when all nodes within reach have what they were told so far, 200 ms later at most; perhaps in this
   // call.
   virtual void when_heard(Task done) = 0;
+  // The other nodes run these words of CLIENT LIST or CLIENT KILL by answer_for_peer(). `done` may run in this call.
+  virtual void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) = 0;
+  // `done` gets the keys of the whole cluster, 200 ms later at most, and perhaps in this call.
+  virtual void count_keys(std::function<void(KeyCounts)> done) = 0;
+  virtual KeyCounts count_keys_here() const = 0;  // It asks only the replicas of this node.
   // Gives a message the sender and the number by which a repetition is known.
   virtual void stamp(Notice& message, uint64_t session) = 0;
   // Ends the long scripts of all ranges. `done` gets their number, or an error.

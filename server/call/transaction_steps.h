@@ -95,11 +95,14 @@ extern const CommandSpec kShareDeletingStep;  // it runs on a full disk too
 extern const CommandSpec kResolveStep;        // body: resolution()
 extern const CommandSpec kAskAnchorStep;      // reply: kCommitted, or kAborted, which is final
 extern const CommandSpec kForgetStep;         // the keys are the ids of decisions that every range has followed
-// The id names a blocked client, and the body has marks. The reply comes when one of these keys may have changed.
+// The id names a blocked client, and the body has marks. The reply comes when one of these keys may have changed. After
+// the reply kKeyReserved, other commands of that key wait for the client's next attempt, or for this step without
+// marks.
 extern const CommandSpec kListenStep;
 
 inline constexpr std::string_view kStepDone = "+OK\r\n", kCommitted = ":1\r\n", kAborted = ":0\r\n";
 inline constexpr std::string_view kKeysTaken = "-\x01TAKEN\r\n";  // or the range takes no transaction just now
+inline constexpr std::string_view kKeyReserved = "+RESERVED\r\n";
 inline constexpr std::string_view kLocksLost = "-\x01LOST\r\n";
 
 inline bool is_transaction_step(const CommandSpec& spec) { return (spec.flags & kOfTransaction) != 0; }

@@ -1,6 +1,6 @@
 // A script that meets a key of another slot changes nothing, and its leader sends it back. So does a write that brings
 // a new term for a global index. Either then runs as a transaction across ranges
-// (docs/internals/decisions/across-ranges.md).
+// (docs/internals/decisions/across-ranges.md). A command for a sole range comes back in the same way if that has split.
 #pragma once
 
 #include <string>

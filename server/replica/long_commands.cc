@@ -179,6 +179,7 @@ bool LongCommands::propose(WaitingCommand& waiting) {
     const bool leaves = leaves_slot(bytes) && may_leave(*call.spec);
     if (leaves) runner_.send_back(call, bytes, &waiting);
     if (runner_.ended()) return true;
+    if (call.place.needs_all_keys) runner_.count_if_crossing(call, command.has_crossed_slots(), {});
     const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
     return true;
@@ -197,6 +198,11 @@ bool LongCommands::propose(WaitingCommand& waiting) {
   if (command.take_index_work()) runner_.tend_indexes_after(runner_.evaluator().batch_number());
   runner_.staged_rows().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
+  if (call.place.needs_all_keys) {
+    // Bulk rows exist only where one entry was too small, and that is also the limit of a transaction.
+    const size_t bytes = command.bulk_prefixes().empty() ? size : SIZE_MAX;
+    runner_.count_if_crossing(call, command.has_crossed_slots(), {bytes, command.effects().count()});
+  }
   replica_.host.wrote(replica_.self, size);
   const uint64_t batch = runner_.evaluator().batch_number();
   if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)

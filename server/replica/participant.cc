@@ -19,6 +19,7 @@ namespace {
 constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kSettleAgainAfter = kSecond;
 constexpr Duration kBellTime = 4 * kSecond;
+constexpr Duration kReservationTime = 100 * kMillisecond;  // A node that is lost holds up a key for so long.
 // A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
 constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
 
@@ -76,7 +77,8 @@ void Participant::begin() {
 
 void Participant::end(ReplyGate::Leftovers& left) {
   bells_.expire(kNever);
-  for (OwnedCommand& bell : bells_.take_rung()) left.again.push_back({runner_.batches().next_order(), std::move(bell)});
+  for (Bells::Rung& bell : bells_.take_rung())
+    left.again.push_back({runner_.batches().next_order(), std::move(bell.command)});
 }
 
 // ---- commands that wait for transactions ----
@@ -118,7 +120,9 @@ std::optional<Participant::Obstacle> Participant::locked_key(const CommandCall& 
     const Holder* holder = locks_.in_the_way(key, shares);
     if (holder != nullptr && (!found || holder->intent_since < found->since))
       found = {holder->intent_since, std::string(key)};
+    if (!found && bells_.is_reserved(key)) found = {kNever, std::string(key)};
   };
+  if (is_lock_step(call)) (void)redeem_reservations(call);
   for_each_key(spec, call.argv, look_at);
   if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
   if (!found && sorts_by_pattern(call)) return intent_in_slot(call.place.slot);
@@ -173,7 +177,8 @@ void Participant::serve() {
     }
   }
   if (!bells_.any_rung()) return;
-  for (const OwnedCommand& bell : bells_.take_rung()) replica_.host.deliver(bell.target(), kStepDone);
+  for (const auto& [bell, reserved] : bells_.take_rung())
+    replica_.host.deliver(bell.target(), reserved ? kKeyReserved : kStepDone);
 }
 
 void Participant::tick() {
@@ -304,11 +309,27 @@ Instant Participant::last_wanted(std::string_view id, Instant arrived) const {
 // A step that has waited in line is the first one there, and has found its keys free.
 bool Participant::may_take(const CommandCall& call, LockMode mode, const Holder* holder) {
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
+  const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
   if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
     if (holder != nullptr && locks_.has(*holder, key)) return true;
-    return queues_.may_use(nullptr, key) && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
+    const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !bells_.is_reserved(key));
+    return is_next && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
   });
+}
+
+// The attempt of a blocked client watches its keys.
+KeyNames Participant::redeem_reservations(const CommandCall& call) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  KeyNames redeemed;
+  if (!bells_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
+  const auto origin = Decoder(step.id).number<NodeIdTag>();
+  for (const std::string_view key : step.keys) {
+    if (bells_.redeem(key, origin) && !queues_.is_in_use(key)) redeemed.emplace(key);
+  }
+  released_ = true;
+  replica_.touch();
+  return redeemed;
 }
 
 // The answer waits neither for a commit nor for a read round. The transaction's last step here does that.
@@ -378,9 +399,11 @@ bool Participant::resolve(const CommandCall& call, RespWriter& reply, WaitingCom
 bool Participant::listen(const CommandCall& call, RespWriter& reply) {
   const size_t start = reply.size();
   (void)runner_.run_evaluator(call, reply, nullptr);
-  if (reply.size() > start) return true;
-  bells_.add(call, replica_.loop.now() + kBellTime);
-  return false;
+  const bool changed = reply.size() > start;
+  released_ = released_ || bells_.any_reserved();
+  replica_.touch();
+  if (changed) return true;
+  return !bells_.add(call, replica_.loop.now() + kBellTime) && say(reply, kStepDone);
 }
 
 std::string_view Participant::renew(const TransactionStep& step) {
@@ -478,7 +501,9 @@ void Participant::release_if(Test test) {
 
 // A read passes shared locks, and deletes a key that has expired.
 void Participant::note_effects(const CommandCall& call, std::string_view operations) {
-  if (!bells_.empty()) bells_.changed(operations);
+  // An origin of an older build would never give back a reservation that it does not need.
+  if (!bells_.empty())
+    bells_.changed(operations, replica_.host.level() >= kSoleRangeLevel ? replica_.loop.now() + kReservationTime : 0);
   if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (!locks_.has_shared()) return;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) {

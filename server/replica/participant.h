@@ -31,10 +31,13 @@ class Participant {
 
   // The command has to wait for a transaction. `waiting` is null for one that has not had to wait.
   bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
-    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0;
+    const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && !bells_.any_reserved();
     return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
   }
-  bool locks(std::string_view key) const { return !locks_.empty() && locks_.in_the_way(key, false) != nullptr; }
+  bool locks(std::string_view key) const {
+    return (!locks_.empty() && locks_.in_the_way(key, false) != nullptr) ||
+           (bells_.any_reserved() && bells_.is_reserved(key));
+  }
   bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }  // writes wait
   void note_write();                   // that could not wait: a cut loses its lock
   void hold(WaitingCommand& waiting);  // until it may run, or until it has no hope
@@ -73,6 +76,7 @@ class Participant {
   void try_at_once(WaitingCommand& waiting);
   Instant last_wanted(std::string_view id, Instant arrived) const;
   bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
+  KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
   bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool take_share(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   bool misses_index(const TransactionStep& share);

@@ -48,6 +48,8 @@ bool is_within_bounds(const Replica& replica, const CommandCall& call) {
   // Group 0 has only the records of the cluster, which nodes write by commands of their own.
   if (replica.range().value == 0)
     return is_internal(call.spec->name) && call.target.kind != ReplyTarget::Kind::kSession;
+  if (call.place.needs_all_keys && !replica.shape().has_all_slots() && !CAIRN_PLANTED("half-runs-for-all"))
+    return false;
   return call.place.keyspace == replica.shape().keyspace_id &&
          replica.shape().holds(call.place.slot, ordering_key(call));
 }

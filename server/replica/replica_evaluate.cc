@@ -13,6 +13,7 @@
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
 #include "sharding/key_encoding.h"
+#include "sharding/slot.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -190,11 +191,24 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
   const Evaluation result =
       evaluator_.evaluate(call, reply, batches_.turn_ms(), waiting != nullptr ? &waiting->state : nullptr);
   replica_.metrics.evaluations.add_owned();
+  if (call.place.needs_all_keys && result.outcome == Evaluation::Outcome::kReplied && call.spec != &kWakeCommand)
+    count_if_crossing(call, evaluator_.has_crossed_slots(), {result.effect_bytes, 0});
   const std::string_view batch = evaluator_.batch().bytes();
   if (evaluator_.take_index_work()) replica_.host.tend_indexes(replica_.range, false);
   if (result.effect_bytes > 0)
     note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
   return result;
+}
+
+void CommandRunner::count_if_crossing(const CommandCall& call, bool crossed_slots, RowView::Effects written) {
+  std::optional<std::string_view> first;
+  uint16_t slot = 0;
+  for_each_key(*call.spec, call.argv, [&](std::string_view key) {
+    if (!first) slot = sharding::key_slot(*(first = key));
+    crossed_slots = crossed_slots || sharding::key_slot(key) != slot;
+  });
+  if (crossed_slots || reads_by_pattern(*call.spec))
+    replica_.load.count_crossing(first.value_or(""), !written.within(kSharedEntryMax));
 }
 
 // The operations are in the open batch, or become the next one.
@@ -249,10 +263,7 @@ bool CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t 
 
 // The later commands of its connection that share a key with it have waited behind it. All that still wait go back too.
 void CommandRunner::send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting) {
-  put_u32(reply, call.place.keyspace.value);
-  put_u8(reply, static_cast<uint8_t>(call.target.consistency));
-  put_u8(reply, call.proto);
-  append_words(reply, call.argv);
+  append_leaving_call(reply, call);
   if (waiting == nullptr && call.target.kind == ReplyTarget::Kind::kSession) return;
   replica_.host.hold_behind(call.target, replica_.range);
   if (waiting == nullptr) return;

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "server/commands/info/command_info.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -51,6 +52,10 @@ void OwnCall::answer_when_heard(std::string text, bool alone) const {
   late->start = [&peers = *hub.peers, text = std::move(text)](ReplyDone done) mutable {
     peers.when_heard([text = std::move(text), done = std::move(done)] { done(text); });
   };
+}
+
+bool OwnCall::sees_all_nodes() const {
+  return hub.peers != nullptr && sink.level() >= kSoleRangeLevel && !session.of_cluster_client();
 }
 
 AnswerFn find_answer(const CommandSpec& spec, const SubcommandSpec* subcommand) {

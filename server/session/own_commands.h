@@ -37,6 +37,10 @@ struct OwnCall {
   void answer_later(std::function<void(ReplyDone)> start) const;
   void answer_when_heard(std::string text, bool alone) const;  // see Peers::when_heard()
 
+  // A plain client sees the cluster as one server. A cluster client adds up what the nodes say, so each tells its
+  // share.
+  bool sees_all_nodes() const;
+
   std::string_view subcommand_name() const { return subcommand == nullptr ? std::string_view{} : subcommand->name; }
 };
 using AnswerFn = void (*)(const OwnCall&);
@@ -65,6 +69,10 @@ void answer_lolwut(const OwnCall& call);
 void answer_memory(const OwnCall& call);
 void answer_slowlog(const OwnCall& call);
 uint64_t info_number(const InfoSections& sections, std::string_view name);  // 0: there is no such field
+
+// Runs the words of CLIENT LIST or CLIENT KILL for another node. Returns the lines, or the number of closed
+// connections.
+std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now);
 
 // False: an error was written.
 bool set_client_name(const OwnCall& call, std::string_view name);

@@ -67,8 +67,9 @@ Argv Scatter::keys_of(const CommandSpec& spec, Argv argv) {
 }
 
 void Scatter::begin(const CommandSpec& spec, Argv argv, std::string_view input) {
-  if (const auto place = held_ ? std::exchange(held_, {}) : sender_.atomic_place(spec, argv)) {
-    sender_.run_across(spec, argv) ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
+  if (auto place = held_ ? std::exchange(held_, {}) : sender_.atomic_place(spec, argv)) {
+    const bool runs = sender_.choose_sole_range(*place, argv[1]) || sender_.run_across(spec, argv);
+    runs ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
     return;
   }
   const KeyPlaces& places = sender_.places();

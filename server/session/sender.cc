@@ -3,9 +3,11 @@
 #include <algorithm>
 
 #include "server/call/outcome.h"
+#include "server/commands/acl/user.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/once.h"
 #include "server/session/own_commands.h"
 
 namespace cairn::server {
@@ -173,9 +175,15 @@ void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace 
 void CommandSender::send_to_range(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
-  const auto place = places_.of_keys(spec, argv);
+  auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (redirected(spec, *place)) return;
+  if (spec.evaluate == &evaluate_settle && sink_.level() >= kSoleRangeLevel) {
+    const std::string owner = client_.login.restricted ? std::to_string(token_owner(client_.login.user->name)) : "";
+    const std::array<std::string_view, 4> words{kSettleForUserCommand.name, argv[1], argv[2], owner};
+    return send(kSettleForUserCommand, words, *place, {command});
+  }
+  if (place->slot == kAcrossRanges) choose_sole_range(*place, first_key(spec, argv));
   if (place->slot == kAcrossRanges ? !run_across(spec, argv) : reads_by_pattern(spec) && !run_alone(spec, argv)) return;
   send(spec, argv, *place, {command});
 }

@@ -69,7 +69,10 @@ class CommandSender {
   bool redirected(const CommandSpec& spec, KeyPlace place);  // true: MOVED was answered
   bool run_alone(const CommandSpec& spec, Argv argv);        // false: it is held until the earlier replies have come
   bool run_across(const CommandSpec& spec, Argv argv);       // the same for a transaction across ranges
-  bool may_follow_across(const Invocation& command) const;   // it may begin while such transactions run
+  // For a command that may use keys of any slot. True: `place` now leads to a sole range, which keeps the order by
+  // itself.
+  bool choose_sole_range(KeyPlace& place, std::string_view key) const;
+  bool may_follow_across(const Invocation& command) const;  // it may begin while such transactions run
   // Of MGET and its kin. None: one range has all keys, or they go in parts.
   std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
   void send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account);
@@ -88,7 +91,7 @@ class CommandSender {
                                             std::string_view reply);
   bool deliver_in_place(uint64_t sequence, std::string_view bytes, Instant at);
   void note_written(KeyPlace place) {
-    place.slot == kAcrossRanges ? written_.add_all(place.keyspace) : written_.add(place);
+    place.slot == kAcrossRanges || place.needs_all_keys ? written_.add_all(place.keyspace) : written_.add(place);
   }
   void take_back_script(uint64_t sequence, std::string_view reply);
   void send_scripts_across();

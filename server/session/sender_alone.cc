@@ -36,9 +36,10 @@ bool blocks(const CommandSpec& spec, Argv argv) {
 
 void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
   const bool for_copies = spec.session == SessionCommand::kWait;
-  const auto place = places_.of_keys(spec, argv);
+  auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if ((!for_copies && redirected(spec, *place)) || !run_alone(spec, argv)) return;
+  if (place->slot == kAcrossRanges) choose_sole_range(*place, first_key(spec, argv));
   const uint64_t sequence = replies_.open(bytes_of(argv));
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
   barrier_ = {Barrier::Kind::kBlocked, &spec, {argv.begin(), argv.end()}, sequence};
@@ -80,15 +81,24 @@ bool CommandSender::run_across(const CommandSpec& spec, Argv argv) {
   return true;
 }
 
+// A command that went to the leader now would overtake the transactions of its connection.
+bool CommandSender::choose_sole_range(KeyPlace& place, std::string_view key) const {
+  if (barrier_.kind == Barrier::Kind::kAcross || !places_.has_sole_range(place.keyspace)) return false;
+  if (place.slot == kAcrossRanges) place.slot = sharding::key_slot(key);
+  return place.needs_all_keys = true;
+}
+
 bool CommandSender::may_follow_across(const Invocation& command) const {
   if (!command.known() || !command.has_arity()) return false;
   const CommandSpec& spec = *command.spec;
-  const auto is_across = [](std::optional<KeyPlace> place) { return place && place->slot == kAcrossRanges; };
+  const auto is_across = [this](std::optional<KeyPlace> place) {
+    return place && place->slot == kAcrossRanges && !places_.has_sole_range(place->keyspace);
+  };
   if (spec.session == SessionCommand::kExec) return is_across(client_.transaction.place());
   if (spec.session == SessionCommand::kMulti) return true;
   if (spec.place == CommandPlace::kConnection) return false;
   if (client_.transaction.open()) return true;
-  if (spec.place == CommandPlace::kScatter) return atomic_place(spec, command.argv).has_value();
+  if (spec.place == CommandPlace::kScatter) return is_across(atomic_place(spec, command.argv));
   return (spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScript) && (spec.flags & kBlocking) == 0 &&
          is_across(places_.of_keys(spec, command.argv));
 }

@@ -91,7 +91,9 @@ bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_vi
 
 void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const auto place = places_.of_keys(spec, argv);
-  const bool whole = place && places_.is_whole(place->keyspace);
+  KeyPlace of_sole_range = place.value_or(KeyPlace());
+  const bool sole = place && choose_sole_range(of_sole_range, argv.size() > 3 ? argv[3] : "");
+  const bool whole = sole || (place && places_.is_whole(place->keyspace));
   const bool keyless = argv[2] == "0", unplaced = keyless && !whole && !is_ordered(places_.selection().keyspace);
   std::string header;
   std::vector<std::string_view> words;
@@ -102,6 +104,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   if (!carrier) return answer_error(carrier.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
+  if (sole) return send(**carrier, words, of_sole_range, account);
   using Reach = ScriptReach::Kind;
   const auto call = places_.joins_ranges(place->keyspace) ? ScriptCall::parse(words) : std::nullopt;
   const uint64_t identity = call ? call->identity() : 0;

@@ -182,28 +182,35 @@ void TransactionCommands::watch(const CommandSpec& spec, Argv argv) {
   }
   const auto place = too_much(argv) ? std::nullopt : join(kWatchCommand, argv);
   if (!place || (place->slot == kAcrossRanges && !sender_.run_alone(spec, argv))) return;
+  KeyPlace asked = *place;
+  if (asked.slot == kAcrossRanges) sender_.choose_sole_range(asked, argv[1]);
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = kWatchCommand.name;
   auto take = [this, keys = std::vector<std::string>(argv.begin() + 1, argv.end()), place](std::string_view marks) {
     return take_marks(client_.transaction, keys, *place, marks);
   };
-  sender_.send_rewritten(kWatchCommand, words, *place, {{&spec, nullptr, argv}}, of_elements(std::move(take)));
+  sender_.send_rewritten(kWatchCommand, words, asked, {{&spec, nullptr, argv}}, of_elements(std::move(take)));
 }
 
 // ---- EXEC ----
 
 void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) {
   if (!client_.transaction.open()) return sender_.answer_error("ERR EXEC without MULTI");
-  const KeyPlace first = client_.transaction.place().value_or(sender_.places().of({}));
+  const auto is_script = [](const QueuedCommand& command) { return command.spec->place == CommandPlace::kScript; };
+  const auto& queued = client_.transaction.commands();
+  const auto first_script = std::ranges::find_if(queued, is_script);
+  KeyPlace place = client_.transaction.place().value_or(sender_.places().of({}));
+  if (!client_.transaction.place() && first_script != queued.end() && !CAIRN_PLANTED("exec-ignores-select"))
+    place.keyspace = first_script->selected.keyspace;
+  if (place.slot == kAcrossRanges || first_script != queued.end()) sender_.choose_sole_range(place, {});
   const auto on_any_key = [&](const QueuedCommand& command) {
     return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
-           (command.spec->place == CommandPlace::kScript && !sender_.stays_in_slot(command, first, replies_.empty()));
+           (is_script(command) && !place.needs_all_keys && !sender_.stays_in_slot(command, place, replies_.empty()));
   };
   const Invocation sent = once != nullptr ? *once : Invocation{&spec, nullptr, {}};
-  if (first.slot == kAcrossRanges) {
+  if (place.slot == kAcrossRanges) {
     if (!sender_.run_across(*sent.spec, sent.argv)) return;
-  } else if (std::ranges::any_of(client_.transaction.commands(), on_any_key) &&
-             !sender_.run_alone(*sent.spec, sent.argv)) {
+  } else if (std::ranges::any_of(queued, on_any_key) && !sender_.run_alone(*sent.spec, sent.argv)) {
     return;
   }
   const Transaction transaction = std::exchange(client_.transaction, {});
@@ -213,11 +220,6 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     const std::string_view words[] = {key.first, mark};
     append_words(watched, words);
   }
-  KeyPlace place = transaction.place().value_or(sender_.places().of({}));
-  const auto is_script = [](const QueuedCommand& command) { return command.spec->place == CommandPlace::kScript; };
-  const auto first_script = std::ranges::find_if(transaction.commands(), is_script);
-  if (!transaction.place() && first_script != transaction.commands().end() && !CAIRN_PLANTED("exec-ignores-select"))
-    place.keyspace = first_script->selected.keyspace;
   place.database = client_.selected.database;
   std::vector<std::string_view> argv{{}, watched};
   const std::string fence = fence_of(client_, transaction);
@@ -227,9 +229,10 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   if (once != nullptr) {
     std::vector<std::string_view> commands;
     for (const QueuedCommand& command : transaction.commands()) commands.emplace_back(command.words);
-    const std::optional<Token> token = token_of(once->argv[1], commands, false);
+    std::optional<Token> token = token_of(once->argv[1], commands, false);
     if (!token) return sender_.answer_error("EXECABORT a transaction without a key cannot have a token");
     if (consensus::is_convergent(place.keyspace)) return sender_.answer_error(kTokenWithoutLeader);
+    token->owner = token_owner(client_.login.user->name);
     argv.push_back(token_command = token->encode());
     flags = kTokenCommand.flags;
   }
@@ -267,12 +270,14 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   if (spec.session == SessionCommand::kExec) return exec(spec, &sent);
   if (client_.import != 0) return sender_.answer_error("ERR a restore gives tokens only to transactions");
   const KeyPlaces& places = sender_.places();
-  const std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
+  std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(places.apart_error(spec, command.argv));
   if (consensus::is_convergent(place->keyspace)) return sender_.answer_error(kTokenWithoutLeader);
   const CommandSpec& carrier = exec_command(spec.flags | kTokenCommand.flags);
   if (sender_.redirected(carrier, *place)) return;
-  const bool script = spec.place == CommandPlace::kScript, joins = places.joins_ranges(place->keyspace);
+  const bool script = spec.place == CommandPlace::kScript;
+  if (script || place->slot == kAcrossRanges) sender_.choose_sole_range(*place, first_key(spec, command.argv));
+  const bool joins = places.joins_ranges(place->keyspace) && !place->needs_all_keys;
   const bool alone = place->slot == kAcrossRanges || reads_by_pattern(spec) || (script && joins);
   if (alone && !sender_.run_alone(*sent.spec, sent.argv)) return;
   QueuedCommand queued{&spec, command.subcommand, {}, false, places.selection()};
@@ -280,6 +285,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   Token token = token_of(sent.argv[1], std::array{std::string_view(queued.words)}, true).value_or(Token());
   const std::string resolved = script ? sender_.queued_script(queued, *place) : "";
   token.kept = !script || !is_failed_script(resolved);  // after NOSCRIPT it is free for the EVAL that follows
+  token.owner = token_owner(client_.login.user->name);
   const std::string token_command = token.encode();
   const std::array<std::string_view, 4> argv{carrier.name, {}, token_command, script ? resolved : queued.words};
   sender_.send(carrier, argv, *place, {command});
@@ -322,7 +328,8 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
     return sender_.answer_error("CROSSSLOT Keys in request don't hash to the same slot");
   if (apart && !sender_.run_alone(*sent.spec, sent.argv)) return;
 
-  const KeyPlace place{selected->keyspace, across ? kAcrossRanges : slot, selected->database};
+  KeyPlace place{selected->keyspace, across ? kAcrossRanges : slot, selected->database};
+  if (across) sender_.choose_sole_range(place, first_key(spec, command.argv));
   QueuedCommand queued{&spec, nullptr, {}, false, *selected};
   append_words(queued.words, command.argv);
   if (script) queued.words = sender_.queued_script(queued, place);

@@ -4,6 +4,7 @@
   equal     Random ones get the replies of a redis-server, and leave the same contents. With --full: 200,000.
   woken     So do clients that wait at several keys.
   faults    Lists and a bank show no anomaly while nodes are killed and paused, and ranges change. With --full: for 10 minutes.
+  merges    Neither do they while the keyspace merges into one range and splits again.
   locks     Within 3 s of the death or pause of the node that coordinates transactions, their keys can be written.
   stops     A node that gets SIGTERM finishes the transactions that it has read, also one that takes longer than a second.
   given_up  The transaction of a client that has closed does not run after a long wait for a key.
@@ -25,7 +26,7 @@ import beside_redis
 from any_keys_differential import FAMILIES, LIBRARY, SpreadComparison, SpreadGrammar
 from any_keys_load import Load
 from cluster import BINARY, Cluster, Runner, expect, info, metrics, wait_for
-from operations import call, contend, create_keyspace, get, order, reshape_at_random
+from operations import call, contend, create_keyspace, get, order, post, reshape_at_random
 from resp import Client, Error, encode
 from run_admin import ask, check_against
 
@@ -122,6 +123,30 @@ def faults(workspace, sharding, rounds, seconds):
         load.ending = True
     del struck[""]
     print("  %s, %d transfers, under %s" % (load.judge(), load.transfers_acknowledged, dict(struck)), flush=True)
+
+
+def merges(workspace, rounds):
+    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 1, "cluster.balance": False}).start()
+    load = Load(cluster.ports(), workspace.path, 12)
+
+    def ranges():
+        return get(cluster, "/v1/ranges?keyspace=default")
+
+    try:
+        for number in range(rounds):
+            for request, count in ("split", 2), ("merge", 1):
+                load.advance(300)
+                first = min(ranges(), key=lambda one: one["slots"])["id"]
+                victim = cluster.leader_of("transfers")
+                wait_for(lambda: post(cluster, "/v1/ranges/%d/%s" % (first, request))[0] == 202, request, 30)
+                if number % 2 == 1:
+                    victim.kill()
+                    victim.start()
+                    cluster.wait_ready().wait_caught_up()
+                wait_for(lambda: len(ranges()) == count, "%d ranges" % count, 30)
+    finally:
+        load.ending = True
+    print("  %s, %d transfers, under %d splits and merges" % (load.judge(), load.transfers_acknowledged, rounds), flush=True)
 
 
 class Coordinated(threading.Thread):
@@ -323,6 +348,7 @@ def main():
         seconds = 600 if long and not runner.arguments.rounds else 0
         runner.check("any_keys_%s_faults" % sharding, lambda w: faults(w, sharding, runner.rounds(2, 6), seconds))
         runner.check("any_keys_%s_locks" % sharding, lambda w: locks(w, sharding, runner.rounds(2, 12)))
+    runner.check("any_keys_hash_merges", lambda w: merges(w, runner.rounds(2, 40)))
     runner.check("any_keys_hash_stops", lambda w: stops(w, runner.rounds(1, 9)))
     runner.check("any_keys_hash_given_up", given_up)
     runner.check("any_keys_hash_shown", shown)

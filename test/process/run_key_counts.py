@@ -9,16 +9,15 @@ SETTLED_S = 2.0  # after the last write
 
 
 def by_info(cluster):
-    """(keys, expires), added up over the nodes as exporters do."""
-    total = [0, 0]
+    """(keys, expires), if all nodes say the same."""
+    counts = set()
     for node in cluster.nodes:
         if not node.running():
             continue
         with node.client_connection() as client:
             found = re.search(rb"db0:keys=(\d+),expires=(\d+)", client("INFO", "keyspace"))
-        if found:
-            total = [t + int(n) for t, n in zip(total, found.groups())]
-    return tuple(total)
+        counts.add(tuple(map(int, found.groups())) if found else (0, 0))
+    return counts.pop() if len(counts) == 1 else counts
 
 
 def expect_keys(cluster, keys, expires, what):

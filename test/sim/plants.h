@@ -94,6 +94,7 @@ inline std::vector<std::string_view> plants() {
           "deadline-counts-queueing",
           "waiter-loses-its-place",
           "partial-flush-says-not-applied",
+          "half-runs-for-all",
           "follower-read-after-split",
           "clear-drops-intent",
           "built-before-published"};

@@ -7,15 +7,17 @@
 
 namespace cairn::server {
 
-void BlockedAcross::add(const CommandCall& call, const Wait& wait) {
+void BlockedAcross::add(const CommandCall& call, Instant deadline, bool waited) {
+  const Wait wait = wait_of(*call.spec, call.argv).value_or(Wait());
   const uint64_t session = call.target.id, arrival = ++last_arrival_;
   Blocked& blocked = blocked_[session] = {arrival,
                                           {call.argv.begin(), call.argv.end()},
                                           {wait.keys.begin(), wait.keys.end()},
                                           {&kAttemptCommand, {}, call.place, call.proto, call.target},
-                                          wait.takes()};
-  if (const Instant now = loop_.now(), deadline = deadline_in(wait.timeout_ms, now); deadline != kNever) {
-    blocked.timer = loop_.run_after(deadline - now, [this, session, arrival] {
+                                          wait.takes(),
+                                          waited ? 1U : 0U};
+  if (deadline != kNever) {
+    blocked.timer = loop_.run_after(deadline - std::min(deadline, loop_.now()), [this, session, arrival] {
       if (!blocked_.contains(session) || blocked_.at(session).arrival != arrival) return;
       blocked_.at(session).timer.reset();
       unblock(session, Unblock::kTimeout);
@@ -67,22 +69,28 @@ void BlockedAcross::listen(const Blocked& blocked, GatheredRows& rows) {
   }
   const uint64_t session = blocked.call.target.id;
   const StepSender sender = transactions_.sender_for(blocked.call.place.keyspace);
-  const auto ring = [this, session, arrival = blocked.arrival, looks = blocked.looks](std::string_view reply) {
-    rung(session, arrival, looks, reply);
-  };
   for (const auto& [share, of_range] : marks) {
     std::string client;  // two shares may have become one range since
     ClientId{node_.identity.node, node_.identity.incarnation.value, session}.encode(client);
     put_varint(client, share);
+    const auto ring = [this, session, arrival = blocked.arrival, looks = blocked.looks, sender, client,
+                       key = of_range.first](std::string_view reply) {
+      if (!rung(session, arrival, looks, reply) && reply == kKeyReserved)
+        sender.send(kListenStep, key, {client, {}, {}, {}});
+    };
     sender.send(kListenStep, of_range.first, {client, {}, of_range.second, {}}, ring);
   }
 }
 
 // Those of one turn look in the order in which they have blocked.
-void BlockedAcross::rung(uint64_t session, uint64_t arrival, uint64_t looks, std::string_view reply) {
+bool BlockedAcross::rung(uint64_t session, uint64_t arrival, uint64_t looks, std::string_view reply) {
   const auto found = blocked_.find(session);
-  if (found == blocked_.end() || found->second.arrival != arrival || found->second.looks != looks) return;
-  if (reply.starts_with('-')) return finish(session, reply);
+  if (found == blocked_.end() || found->second.arrival != arrival) return false;
+  if (found->second.looks != looks || found->second.over) return rung_.contains(arrival);
+  if (reply.starts_with('-')) {
+    finish(session, reply);
+    return false;
+  }
   ++found->second.looks;  // other bells come too late
   if (rung_.empty()) {
     loop_.run_later([this] {
@@ -93,6 +101,7 @@ void BlockedAcross::rung(uint64_t session, uint64_t arrival, uint64_t looks, std
     });
   }
   rung_[arrival] = session;
+  return true;
 }
 
 // In the next turn: another connection's command may be running.

@@ -19,8 +19,9 @@ class BlockedAcross : ShardPart {
   BlockedAcross(const ShardPart& part, RangeRouter& range_router, Transactions& transactions)
       : ShardPart(part), range_router_(range_router), transactions_(transactions) {}
 
-  // The reply goes to call.target, perhaps inside this call.
-  void add(const CommandCall& call, const Wait& wait);
+  // The reply goes to call.target, perhaps inside this call. `waited` says that a leader has found nothing for it
+  // before.
+  void add(const CommandCall& call, Instant deadline, bool waited = false);
   bool unblock(uint64_t session, Unblock reason);  // as BlockedClients::unblock()
 
  private:
@@ -38,7 +39,7 @@ class BlockedAcross : ShardPart {
   void look(uint64_t session);
   void looked(uint64_t session, std::string_view reply, GatheredRows* rows);
   void listen(const Blocked& blocked, GatheredRows& rows);
-  void rung(uint64_t session, uint64_t arrival, uint64_t looks, std::string_view reply);
+  bool rung(uint64_t session, uint64_t arrival, uint64_t looks, std::string_view reply);  // False: no look follows.
   void end_wait(uint64_t session);
   void finish(uint64_t session, std::string_view reply);
 

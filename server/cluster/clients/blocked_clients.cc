@@ -4,6 +4,7 @@
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
+#include "server/cluster/clients/blocked_across.h"
 #include "server/cluster/ranges/ranges.h"
 #include "server/commands/transaction.h"
 #include "server/replica/replica.h"
@@ -47,6 +48,7 @@ LogIndex BlockedClients::committed(RangeId range) const {
 
 // `blocked` may be gone afterwards.
 void BlockedClients::send(Blocked& blocked) {
+  if (blocked.under_way == 0 && range_router_.has_split(blocked.call.place)) return hand_over(blocked);
   if (const RangeId now = range_router_.range_at(blocked.call.place, blocked.key).value_or(blocked.range);
       now != blocked.range && blocked.under_way == 0) {
     blocked.range = now;  // it has no receipts of the range that it came from
@@ -79,6 +81,22 @@ void BlockedClients::send(Blocked& blocked) {
     const bool harmless = ticket.term == 0 && outcome_of(reply) == Outcome::kUnknown && !stopped_;
     answered(ticket.client.session, ticket.command, harmless ? again : reply);
   });
+}
+
+// No attempt is under way. One whose answer was lost may have taken an element, and then the command must not run
+// again.
+void BlockedClients::hand_over(Blocked& blocked) {
+  if (blocked.unsure) return finish(blocked, last_word(blocked));
+  if (blocked.ticket.mode == Ticket::Mode::kWithdraw || blocked.reason != Unblock::kTimeout) {
+    blocked.verdict = verdict_text(Verdict::kNothing);
+    return finish(blocked, last_word(blocked));
+  }
+  schedule(blocked, kNever);
+  const Blocked left = std::move(blocked_.extract(blocked.ticket.client.session).mapped());
+  const std::vector<std::string_view> argv(left.words.begin(), left.words.end());
+  across_.add(
+      {find_command(argv[0]), argv, {left.call.place.keyspace, kAcrossRanges}, left.call.proto, left.call.target},
+      left.deadline, left.ticket.waited);
 }
 
 // An element ends the command at once, for its receipt stops all other attempts. Everything else ends it only when no

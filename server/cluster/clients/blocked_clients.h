@@ -21,10 +21,13 @@ inline Instant deadline_in(uint64_t ms, Instant now) {
   return ms == 0 || ms > (kNever - now) / kMillisecond ? kNever : now + ms * kMillisecond;
 }
 
+class BlockedAcross;
+
 class BlockedClients : ShardPart {
  public:
-  BlockedClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router)
-      : ShardPart(part), ranges_(ranges), range_router_(range_router) {}
+  // `across` takes over a client that is blocked on several slots of a sole range, when that range splits.
+  BlockedClients(const ShardPart& part, Ranges& ranges, RangeRouter& range_router, BlockedAcross& across)
+      : ShardPart(part), ranges_(ranges), range_router_(range_router), across_(across) {}
 
   // The reply goes to call.target, perhaps inside this call.
   void add(const ClientId& client, const CommandCall& call, const Wait& wait, RangeId range);
@@ -51,6 +54,7 @@ class BlockedClients : ShardPart {
   storage::AppliedPosition last_applied(RangeId range) const;  // by the replica here; 0 without one
   LogIndex committed(RangeId range) const;                     // as far as this node knows
   void send(Blocked& blocked);
+  void hand_over(Blocked& blocked);
   void answered(uint64_t session, uint64_t command, std::string_view reply);
   void take_note(Blocked& blocked, std::string_view reply);
   static std::string last_word(const Blocked& blocked);
@@ -61,6 +65,7 @@ class BlockedClients : ShardPart {
 
   Ranges& ranges_;
   RangeRouter& range_router_;
+  BlockedAcross& across_;
   std::map<uint64_t, Blocked> blocked_;  // by session
   std::set<std::pair<Instant, uint64_t>> due_;
   std::map<RangeId, uint64_t> terms_;  // the latest in which each range is known to have had a leader

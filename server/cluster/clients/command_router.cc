@@ -29,8 +29,9 @@ CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
     together = together && (!taker || joins);
     taker = own;
   });
-  if (taker && together && consistency_refusal(consensus::protocol_of(*taker), call.target.consistency).empty())
-    call.place.keyspace = *taker;
+  if (taker && taker != call.place.keyspace && together &&
+      consistency_refusal(consensus::protocol_of(*taker), call.target.consistency).empty())
+    call.place = {*taker, call.place.slot, call.place.database};
   return call;
 }
 }  // namespace
@@ -64,6 +65,9 @@ CommandRouter::CommandRouter(const ShardPart& part, ShardHost& host, Ranges& ran
 bool CommandRouter::whole() const { return node_.directory.whole(); }
 uint32_t CommandRouter::level() const { return node_.level(); }
 bool CommandRouter::runs_across_ranges() const { return level() >= kTogetherLevel && !hub_.settings.cross_range_parts; }
+bool CommandRouter::has_sole_range(KeyspaceId keyspace) const {
+  return range_router_.has_sole_range(keyspace) && level() >= kSoleRangeLevel;
+}
 RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
 bool CommandRouter::has_replica(KeyPlace place) const { return ranges_.at(place) != nullptr; }
@@ -168,8 +172,10 @@ bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
   }
   const std::optional<RangeId> range = range_router_.range_at(call);
   if (!range) return false;
-  if (consensus::is_convergent(call.place.keyspace) || !block(call))
-    range_router_.route(call.target.id, *range, call, deadline);
+  if (!consensus::is_convergent(call.place.keyspace) && block(call)) return true;
+  // In a stream it could wait for earlier replies, while later commands would go to other ranges.
+  range_router_.has_split(call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
+                                      : range_router_.route(call.target.id, *range, call, deadline);
   return true;
 }
 
@@ -179,7 +185,7 @@ bool CommandRouter::block(const CommandCall& call) {
   const auto wait = wait_of(*call.spec, call.argv);
   if (!wait) return false;
   if (call.place.slot == kAcrossRanges) {
-    blocked_across_.add(call, *wait);
+    blocked_across_.add(call, deadline_in(wait->timeout_ms, loop_.now()));
   } else {
     blocked_.add({node_.identity.node, node_.identity.incarnation.value, call.target.id}, call, *wait,
                  range_router_.range_at(call).value_or(kAnyRange));

@@ -55,6 +55,7 @@ class CommandRouter final : ShardPart, public CommandSink {
   bool whole() const override;
   uint32_t level() const override;
   bool runs_across_ranges() const override;
+  bool has_sole_range(KeyspaceId keyspace) const override;
   RedirectMode redirect_mode() const override;
   bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
@@ -103,8 +104,8 @@ class CommandRouter final : ShardPart, public CommandSink {
   SharedRows& shared_rows_;
   Transactions& transactions_;
   SessionHub& hub_;
-  BlockedClients blocked_{*this, ranges_, range_router_};
   BlockedAcross blocked_across_{*this, range_router_, transactions_};
+  BlockedClients blocked_{*this, ranges_, range_router_, blocked_across_};
   CopyWaits copy_waits_{loop_, range_router_};
   IndexClients indexes_{*this, ranges_, range_router_, shared_rows_};
   SeriesClients series_{*this, ranges_, range_router_, indexes_, hub_};

@@ -71,6 +71,13 @@ Duration longest_work(const CommandSpec& spec) {
 }
 }  // namespace
 
+std::string sent_back_reply(const CommandCall& call) {
+  std::string reply;
+  write_leaving(reply);
+  append_leaving_call(reply, call);
+  return reply;
+}
+
 Forwarding::Streams::iterator Forwarding::open_stream(const Key& key) {
   auto at = streams_.lower_bound(key);
   if (at != streams_.end() && at->first == key) return at;
@@ -207,6 +214,8 @@ void Forwarding::pump(Streams::iterator at) {
     std::string reply;
     if (passed_by) {
       host_.deliver(item->command.target(), kPassedBy);
+    } else if (kind == Destination::Kind::kSplit) {
+      host_.deliver(item->command.target(), sent_back_reply(item->command.call(argv)));
     } else if (gone) {
       host_.deliver(item->command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
     } else if (!here) {
@@ -305,6 +314,7 @@ std::string Forwarding::encode(uint64_t session, const Stream& stream, const Ite
   frame_.epoch = stream.epoch;
   frame_.proto = call.proto;
   frame_.slot = call.place.slot;
+  frame_.needs_all_keys = call.place.needs_all_keys;
   frame_.database = call.place.database;
   frame_.consistency = call.target.consistency;
   frame_.terms.reset();

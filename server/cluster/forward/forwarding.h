@@ -46,6 +46,9 @@ inline constexpr Duration kClosedClientGrace = 250 * kMillisecond;
 
 inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
 
+// Returns the reply that makes a session run this call as a transaction across ranges (leaving.h).
+std::string sent_back_reply(const CommandCall& call);
+
 // Where a command runs, by the ranges as they are now.
 struct Destination {
   enum class Kind : uint8_t {
@@ -53,6 +56,7 @@ struct Destination {
     kUnknown,   // no range has its slot just now
     kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
     kDeleted,   // its keyspace: the reply is kKeyspaceDeleted
+    kSplit,     // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
   };
   Kind kind = Kind::kRange;
   RangeId range = {};

@@ -162,7 +162,9 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
   Replica* replica = ranges_.find(read->range);
   // One that leads by now has effects of its own that a reader must see.
   if (replica == nullptr || !replica->applier().may_follow() || replica->leads()) return pass_on(*read);
-  if (!replica->shape().holds(read->command.place().slot, read->command.key()) &&
+  const KeyPlace place = read->command.place();
+  const sharding::RangeDescriptor& shape = replica->shape();
+  if (!(place.needs_all_keys ? shape.has_all_slots() : shape.holds(place.slot, read->command.key())) &&
       !CAIRN_PLANTED("follower-read-after-split"))
     return pass_on(*read);
   std::vector<std::string_view> argv;

@@ -1,10 +1,11 @@
 // The streams of notices between the nodes.
 #include "server/cluster/router/messaging.h"
 
+#include "server/cluster/router/key_counts.h"
 #include "server/cluster/router/shared_rows.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/shard_metrics.h"
-#include "server/session/hub.h"
+#include "server/session/own_commands.h"
 
 namespace cairn::server {
 namespace {
@@ -142,10 +143,12 @@ void Messaging::take(NodeId from, Notice notice) {
     case Notice::Kind::kListenersAnew: return audience_->forget(from);
     case Notice::Kind::kAskListeners: return tell_listeners(from);
     case Notice::Kind::kConfirm:
+      if (notice.slot != Notice::kNoSlot)
+        return tell(from, {.kind = Notice::Kind::kConfirmed, .data = answer_to(notice), .number = notice.number});
       return shared_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
         if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
       });
-    case Notice::Kind::kConfirmed: return confirmed(notice.number, from);
+    case Notice::Kind::kConfirmed: return confirmed(notice.number, from, std::move(notice.data));
     case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // its sender has checked it
     case Notice::Kind::kChanged: return take_change(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
@@ -162,12 +165,17 @@ void Messaging::take_listeners(NodeId from, const Notice& notice) {
   audience_->set(from, topic, notice.name, notice.number);
 }
 
-void Messaging::when_heard(Task done) {
+std::set<NodeId> Messaging::nodes_within_reach() const {
   std::set<NodeId> nodes;
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self() && relay_.hop_to(id).value != 0) nodes.insert(id);
   }
-  ask_to_confirm(std::move(nodes), {}, kConfirmLimit, std::move(done));
+  return nodes;
+}
+
+void Messaging::when_heard(Task done) {
+  ask_to_confirm(nodes_within_reach(), {}, kConfirmLimit,
+                 [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
 
 void Messaging::when_applied(LogIndex index, Duration limit, Task done) {
@@ -175,26 +183,57 @@ void Messaging::when_applied(LogIndex index, Duration limit, Task done) {
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self()) nodes.insert(id);
   }
-  ask_to_confirm(std::move(nodes), index, limit, std::move(done));
+  ask_to_confirm(std::move(nodes), {.sender = index.value}, limit,
+                 [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
+}
+
+void Messaging::ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) {
+  ask_to_confirm(nodes_within_reach(), {.data = std::move(words), .slot = std::to_underlying(Question::kClients)},
+                 limit, std::move(done));
+}
+
+void Messaging::count_keys(std::function<void(KeyCounts)> done) {
+  ask_to_confirm(nodes_within_reach(), {.slot = std::to_underlying(Question::kKeyCounts)}, kConfirmLimit,
+                 [this, done = std::move(done)](PeerAnswers answers) {
+                   answers.texts.push_back(report_key_counts(ranges_));
+                   done(count_cluster_keys(ranges_, answers.texts));
+                 });
+}
+
+KeyCounts Messaging::count_keys_here() const {
+  return count_cluster_keys(ranges_, std::array{report_key_counts(ranges_)});
+}
+
+std::string Messaging::answer_to(const Notice& request) {
+  switch (static_cast<Question>(request.slot)) {
+    case Question::kKeyCounts: return report_key_counts(ranges_);
+    case Question::kClients: return answer_for_peer(hub_, request.data, loop_.now());
+    default: return {};
+  }
 }
 
 // The question leaves at once, ahead of the commands that the connection sends next.
-void Messaging::ask_to_confirm(std::set<NodeId> nodes, LogIndex index, Duration limit, Task done) {
-  if (nodes.empty()) return done();
-  const uint64_t number = (node_.identity.incarnation.value << kSessionBits) + ++last_number_;
+void Messaging::ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done) {
+  if (nodes.empty()) return done({});
+  request.kind = Notice::Kind::kConfirm;
+  request.number = (node_.identity.incarnation.value << kSessionBits) + ++last_number_;
   for (const NodeId node : nodes) {
-    tell(node, {.kind = Notice::Kind::kConfirm, .sender = index.value, .number = number});
+    tell(node, request);
     if (Peer& peer = peers_[node]; !peer.pending.empty()) flush(node, peer);
   }
-  confirmations_[number] = {std::move(nodes), std::move(done)};
-  loop_.run_after(limit, [this, number] { confirmed(number, {}); });
+  confirmations_[request.number] = {std::move(nodes), std::move(done)};
+  loop_.run_after(limit, [this, number = request.number] { confirmed(number, {}); });
 }
 
-void Messaging::confirmed(uint64_t number, NodeId by) {
+void Messaging::confirmed(uint64_t number, NodeId by, std::string answer) {
   const auto found = confirmations_.find(number);
   if (found == confirmations_.end()) return;
-  found->second.missing.erase(by);
-  if (by.value == 0 || found->second.missing.empty()) confirmations_.extract(found).mapped().done();
+  if (found->second.missing.erase(by) != 0) found->second.answers[by] = std::move(answer);
+  if (by.value != 0 && !found->second.missing.empty()) return;
+  Confirmation ended = std::move(confirmations_.extract(found).mapped());
+  PeerAnswers answers{{}, ended.missing.size()};
+  for (auto& [node, text] : ended.answers) answers.texts.push_back(std::move(text));
+  ended.done(std::move(answers));
 }
 
 }  // namespace cairn::server

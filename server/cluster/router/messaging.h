@@ -34,6 +34,9 @@ class Messaging final : ShardPart, public Peers {
   void tell(NodeId node, const Notice& notice) override;
   void before_reply(NodeId node) override;
   void when_heard(Task done) override;
+  void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) override;
+  void count_keys(std::function<void(KeyCounts)> done) override;
+  KeyCounts count_keys_here() const override;
   void stamp(Notice& message, uint64_t session) override;
   void kill_scripts(ReplyDone done) override;
 
@@ -64,9 +67,13 @@ class Messaging final : ShardPart, public Peers {
     bool silent = false;
     std::vector<std::string> changed;  // keys of a write whose last one has not come yet
   };
+  // A kConfirm may carry a question, whose kind is its `slot`. Older builds confirm it without an answer.
+  enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kNone = Notice::kNoSlot };
+  using Answered = std::move_only_function<void(PeerAnswers)>;
   struct Confirmation {
     std::set<NodeId> missing;
-    Task done;
+    Answered done;
+    std::map<NodeId, std::string> answers = {};
   };
   // Messages for one home slot in another range. One command is under way at a time, whichever range has the slot by
   // then: a message that was overtaken would count as repeated.
@@ -81,8 +88,10 @@ class Messaging final : ShardPart, public Peers {
   void tell_listeners(NodeId node);
   void take(NodeId from, Notice notice);
   void take_listeners(NodeId from, const Notice& notice);
-  void ask_to_confirm(std::set<NodeId> nodes, LogIndex index, Duration limit, Task done);
-  void confirmed(uint64_t number, NodeId by);  // by node 0: the time is over
+  std::set<NodeId> nodes_within_reach() const;
+  void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
+  std::string answer_to(const Notice& request);
+  void confirmed(uint64_t number, NodeId by, std::string answer = {});  // by node 0: the time is over
 
   // messaging_delivery.cc
   void send_message(RangeId range, Notice message);

@@ -77,7 +77,8 @@ void PeerCommands::run_forward(const PeerIdentity& from, const SharedBytes& byte
                            frame->consistency,
                            frame->terms.has_value()};
   Replica* replica = ranges_.find(frame->range);
-  const KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
+  KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame->slot, frame->database};
+  place.needs_all_keys = frame->needs_all_keys;
   const CommandCall call{find_any_command(frame->argv.front()), frame->argv, place, frame->proto, target};
   const bool leads = replica != nullptr && replica->leads();
   if (leads && frame->terms) tell_log(*replica, from.node, &*frame->terms);

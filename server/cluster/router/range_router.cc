@@ -243,6 +243,13 @@ bool RangeRouter::deleted(KeyspaceId keyspace) const {
   return !is_default(keyspace) && node_.directory_loaded && node_.directory.deleted(keyspace);
 }
 
+bool RangeRouter::has_sole_range(KeyspaceId keyspace) const {
+  const auto spans = ranges_.map().spans(keyspace);
+  if (spans.size() != 1 || sharding_bits(keyspace) != 0 || !ranges_known(keyspace)) return false;
+  const Replica* replica = ranges_.at({keyspace, 0});
+  return replica == nullptr || replica->shape().has_all_slots();
+}
+
 Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
   if (range == kSystemRange) return {.range = range};
   if (deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
@@ -252,6 +259,8 @@ Destination RangeRouter::destination(const OwnedCommand& command, RangeId range)
   }
   const std::optional<RangeId> now = range_at(command.place(), command.key());
   if (!now) return {Destination::Kind::kUnknown};
+  if (has_split(command.place()))
+    return {command.spec() == &kAttemptCommand ? Destination::Kind::kReshaped : Destination::Kind::kSplit, *now};
   // The ticket of an attempt names a term and an index of its range.
   const bool bound = now != range && command.spec() == &kAttemptCommand;
   return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, *now};

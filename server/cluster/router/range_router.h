@@ -56,6 +56,9 @@ class RangeRouter final : ShardPart, private ForwardingHost {
   std::optional<RangeId> range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
   bool ranges_known(KeyspaceId keyspace = {}) const;
   bool deleted(KeyspaceId keyspace) const;
+  bool has_sole_range(KeyspaceId keyspace) const;  // It is a hash keyspace, and one range has all its slots.
+  // The place needs a sole range, and the keyspace is known to have several.
+  bool has_split(KeyPlace place) const { return place.needs_all_keys && !has_sole_range(place.keyspace); }
   // The node has last heard of this leader. 0: of none.
   NodeId last_leader(RangeId range) const { return leader_hints_.contains(range) ? leader_hints_.at(range) : NodeId{}; }
 

@@ -74,7 +74,10 @@ std::optional<ConsensusFrame> ConsensusFrame::decode(const SharedBytes& frame) {
   return f;
 }
 
+constexpr uint16_t kAllKeysBit = 0x8000;
+
 std::string ForwardFrame::encode() const {
+  const auto marked_slot = static_cast<uint16_t>(needs_all_keys ? slot | kAllKeysBit : slot);
   size_t bytes = 8 * kVarintBytesMax + 6;
   for (std::string_view arg : argv) bytes += written_bytes(arg);
   std::string frame = unfilled_string(bytes);
@@ -83,7 +86,7 @@ std::string ForwardFrame::encode() const {
     out = write_varint(write_varint(write_varint(out, terms->term.value), terms->commit.value), request - terms->floor);
   out = write_varint(write_varint(out, request), range.value);
   out = write_varint(write_varint(out, session), epoch);
-  out = write_varint(write_fixed(write_fixed(out, proto), slot), argv.size());
+  out = write_varint(write_fixed(write_fixed(out, proto), marked_slot), argv.size());
   for (std::string_view arg : argv) out = write_bytes(out, arg);
   if (database != 0 || consistency != Consistency::kDefault) out = write_fixed(out, database);
   if (consistency != Consistency::kDefault) out = write_fixed(out, consistency);
@@ -105,7 +108,9 @@ std::optional<ForwardFrame> ForwardFrame::decode(std::string_view frame, std::ve
   f.session = in.varint();
   f.epoch = in.varint();
   f.proto = in.u8();
-  f.slot = in.u16();
+  const uint16_t marked_slot = in.u16();
+  f.slot = marked_slot % kAllKeysBit;
+  f.needs_all_keys = marked_slot >= kAllKeysBit;
   const uint64_t n = count(in);
   f.argv.reserve(n);
   for (uint64_t i = 0; i < n; ++i) f.argv.push_back(in.bytes());

@@ -104,6 +104,7 @@ struct ForwardFrame {
     uint64_t floor = 0;  // the sender will not ask for a lower request
   };
   std::optional<Terms> terms;
+  bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
   std::string encode() const;
   static std::optional<ForwardFrame> decode(std::string_view frame,
                                             std::vector<std::string_view> memory = {});  // for argv

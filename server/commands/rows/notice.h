@@ -36,8 +36,8 @@ struct Notice {
     kListeners = 16,      // the sending node has `number` of them for the topic `slot` and `name`
     kListenersAnew = 17,  // it has none but those that follow
     kAskListeners = 18,
-    kConfirm = 19,    // answer `number` when the system range has applied the index `sender`
-    kConfirmed = 20,  // that answer
+    kConfirm = 19,    // answer `number` when the system range has applied the index `sender`; see Messaging::Question
+    kConfirmed = 20,  // that answer; `data` answers the question
     kScript = 21,     // SCRIPT LOAD of `data`
     kScriptsFlushed = 22,
     kRedirect = 23,        // the connection `sender` of the user `name` has its invalidations sent to `number`

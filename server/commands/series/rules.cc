@@ -248,7 +248,7 @@ std::optional<std::string> living_source(Series& destination) {
 }
 
 bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view b) {
-  return !ctx.rows.across_ranges || a == b ||
+  return (!ctx.rows.across_ranges && !ctx.rows.has_all_keys) || a == b ||
          (!is_ordered(ctx.keyspace) && sharding::key_slot(a) == sharding::key_slot(b));
 }
 

@@ -88,6 +88,7 @@ class DetachedCommand final : private ReplicaView {
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }  // by its scripts
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
+  bool has_crossed_slots() const { return crossed_slots; }
   bool take_index_work() { return upkeep_.take_left_work(); }
   uint64_t last_version() const { return last_version_; }
   storage::WriteBatch& effects() { return effects_; }  // behind a header

@@ -99,6 +99,7 @@ class Evaluator final : private ReplicaView {
 
   KeyNames take_used_keys();  // by its scripts
   // After an evaluation with a reply.
+  bool has_crossed_slots() const { return crossed_slots; }
   Notices take_notices() { return std::exchange(notices, {}); }
 
   // Effects without a command. False: there were none.

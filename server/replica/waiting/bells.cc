@@ -8,26 +8,35 @@
 
 namespace cairn::server {
 
-void Bells::add(const CommandCall& call, Instant until) {
+bool Bells::add(const CommandCall& call, Instant until) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const std::string client(step.id);
+  std::erase_if(reservations_, [&](const auto& one) { return one.second.client == client; });
+  if (step.body.empty()) return false;
   ring(client);
   Bell& bell = bells_[client] = {OwnedCommand(call), {}, until};
   for (Decoder in(step.body); !in.at_end(); in.bytes()) {
     const std::string_view key = in.bytes();
-    sharding::append_key_prefix(bell.prefixes.emplace_back(), call.place.keyspace, sharding::key_slot(key), key);
-    by_keys_.emplace(bell.prefixes.back(), client);
+    std::string prefix;
+    sharding::append_key_prefix(prefix, call.place.keyspace, sharding::key_slot(key), key);
+    by_keys_.emplace(prefix, client);
+    bell.keys.emplace(std::move(prefix), key);
   }
+  return true;
 }
 
-void Bells::changed(std::string_view operations) {
+void Bells::changed(std::string_view operations, Instant reserved_until) {
   storage::BatchReader reader(operations);
-  for (storage::Op op{}; !empty() && reader.next(op);) {
+  for (storage::Op op{}; !bells_.empty() && reader.next(op);) {
     if (op.kind == storage::OpKind::kClear) expire(kNever);
     const std::pair<std::string, std::string> first{sharding::changed_key_of(op.key), ""};
     for (auto at = by_keys_.lower_bound(first); at != by_keys_.end() && at->first == first.first;
-         at = by_keys_.lower_bound(first))
-      ring(std::string(at->second));
+         at = by_keys_.lower_bound(first)) {
+      const std::string client = at->second;
+      if (reserved_until != 0)
+        reservations_.emplace(bells_.at(client).keys.at(first.first), Reservation{client, reserved_until});
+      ring(client, reserved_until != 0);
+    }
   }
 }
 
@@ -35,13 +44,22 @@ void Bells::expire(Instant now) {
   for (auto next = bells_.begin(); next != bells_.end();) {
     if (const auto at = next++; now >= at->second.until) ring(at->first);
   }
+  std::erase_if(reservations_, [now](const auto& one) { return now >= one.second.until; });
 }
 
-void Bells::ring(const std::string& client) {
+// The attempts of one node line up there, behind the first. So its reservations end together.
+bool Bells::redeem(std::string_view key, NodeId node) {
+  const size_t before = reservations_.size();
+  for (auto [at, end] = reservations_.equal_range(key); at != end;)
+    at = Decoder(at->second.client).varint() == node.value ? reservations_.erase(at) : std::next(at);
+  return reservations_.size() != before;
+}
+
+void Bells::ring(const std::string& client, bool reserved) {
   auto bell = bells_.extract(client);
   if (!bell) return;
-  for (const std::string& prefix : bell.mapped().prefixes) by_keys_.erase({prefix, bell.key()});
-  rung_.push_back(std::move(bell.mapped().command));
+  for (const auto& [prefix, key] : bell.mapped().keys) by_keys_.erase({prefix, bell.key()});
+  rung_.push_back({std::move(bell.mapped().command), reserved});
 }
 
 }  // namespace cairn::server

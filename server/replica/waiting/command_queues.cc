@@ -30,6 +30,13 @@ bool CommandQueues::claim(const WaitingCommand& waiting, const KeyNames& keys) {
   return first && overtaken.empty();
 }
 
+bool CommandQueues::is_in_use(std::string_view key) const {
+  return !keys_.is_free(key) && std::ranges::any_of(commands_, [&](const auto& one) {
+    const WaitsFor reason = one.second.waits_for;
+    return reason != WaitsFor::kLock && reason != WaitsFor::kNothing && keys_.holds(one.first, key);
+  });
+}
+
 WaitingCommand* CommandQueues::find(uint64_t id) {
   const auto found = commands_.find(id);
   return found == commands_.end() ? nullptr : &found->second;

@@ -61,6 +61,8 @@ class CommandQueues {
   bool may_use(const WaitingCommand* waiting, std::string_view key) const {
     return commands_.empty() || (waiting != nullptr && holds(*waiting, key)) || keys_.is_free(key);
   }
+  // A command that has the key has begun: it waits for something else than a lock or its turn.
+  bool is_in_use(std::string_view key) const;
   bool holds(const WaitingCommand& waiting, std::string_view key) const { return keys_.holds(waiting.id, key); }
   // Those that it has claimed too. None of a command with very many.
   const std::vector<std::string>& keys_of(const WaitingCommand& waiting) const { return keys_.keys(waiting.id); }

@@ -1,8 +1,9 @@
-// CLIENT: this connection and the others of its node.
+// CLIENT: this connection and the others. LIST and KILL USER of a plain client reach all nodes.
 #include <optional>
 
 #include "server/commands/acl/user_table.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/transaction.h"
 #include "server/resp/number.h"
 #include "server/session/own_commands.h"
 #include "server/session/parts/wording.h"
@@ -10,6 +11,8 @@
 
 namespace cairn::server {
 namespace {
+
+constexpr Duration kListLimit = 500 * kMillisecond, kKillLimit = 2 * kSecond;  // So long they wait for other nodes.
 
 bool is_of_type(const Session& session, std::string_view type) {
   return equals_ignoring_case(type, session.client().subscribed ? "PUBSUB" : "NORMAL");
@@ -20,7 +23,7 @@ bool is_client_type(std::string_view type) {
          equals_ignoring_case(type, "PUBSUB");
 }
 
-// Which connections CLIENT KILL means. Every connection is of user default.
+// Which connections CLIENT KILL means.
 struct KillFilter {
   std::optional<uint64_t> id;
   std::optional<std::string_view> peer;
@@ -37,8 +40,8 @@ struct KillFilter {
   }
 };
 
-// False: an error was written.
-bool parse_kill_filter(Argv options, const acl::UserTable& users, KillFilter& filter, RespWriter& reply) {
+// False: an error was written. Without `users`, every name of a user is taken.
+bool parse_kill_filter(Argv options, const acl::UserTable* users, KillFilter& filter, RespWriter& reply) {
   const auto fail = [&](std::string_view text) {
     reply.error(text);
     return false;
@@ -63,7 +66,7 @@ bool parse_kill_filter(Argv options, const acl::UserTable& users, KillFilter& fi
     } else if (equals_ignoring_case(options[i], "LADDR")) {
       filter.local = value;
     } else if (equals_ignoring_case(options[i], "USER")) {
-      if (users.find(value) == nullptr) return fail(quoted_error("ERR No such user '", value));
+      if (users != nullptr && users->find(value) == nullptr) return fail(quoted_error("ERR No such user '", value));
       filter.user = value;
     } else if (equals_ignoring_case(options[i], "SKIPME") &&
                (equals_ignoring_case(value, "YES") || equals_ignoring_case(value, "NO"))) {
@@ -106,27 +109,75 @@ void setinfo(const OwnCall& call) {
   call.reply.ok();
 }
 
-void list(const OwnCall& call) {
-  const SessionHub& hub = call.hub;
+// Returns the lines of this node's connections. None: an error was written.
+std::optional<std::string> listed_clients(const SessionHub& hub, Argv argv, RespWriter& reply) {
+  const auto fail = [&](std::string_view text) {
+    reply.error(text);
+    return std::nullopt;
+  };
   std::vector<Session*> listed;
-  if (call.argv.size() == 2) {
+  if (argv.size() == 2) {
     listed = hub.in_order();
-  } else if (call.argv.size() == 4 && equals_ignoring_case(call.argv[2], "TYPE")) {
-    if (!is_client_type(call.argv[3])) return call.reply.error(quoted_error("ERR Unknown client type '", call.argv[3]));
+  } else if (argv.size() == 4 && equals_ignoring_case(argv[2], "TYPE")) {
+    if (!is_client_type(argv[3])) return fail(quoted_error("ERR Unknown client type '", argv[3]));
     listed = hub.in_order();
-    std::erase_if(listed, [&](const Session* session) { return !is_of_type(*session, call.argv[3]); });
-  } else if (call.argv.size() > 3 && equals_ignoring_case(call.argv[2], "ID")) {
-    for (const std::string_view text : call.argv.subspan(3)) {
+    std::erase_if(listed, [&](const Session* session) { return !is_of_type(*session, argv[3]); });
+  } else if (argv.size() > 3 && equals_ignoring_case(argv[2], "ID")) {
+    for (const std::string_view text : argv.subspan(3)) {
       int64_t id = 0;
-      if (!parse_integer(text, id)) return call.reply.error("ERR Invalid client ID");
+      if (!parse_integer(text, id)) return fail("ERR Invalid client ID");
       if (Session* session = id < 1 ? nullptr : hub.find(static_cast<uint64_t>(id))) listed.push_back(session);
     }
   } else {
-    return call.reply.error(kSyntaxError);
+    return fail(kSyntaxError);
   }
   std::string text;
   for (const Session* session : listed) text += session->client_line() + '\n';
-  call.reply.verbatim(text);
+  return text;
+}
+
+// `conclude` makes the reply of what the other nodes answer to the same words.
+void ask_other_nodes(const OwnCall& call, Duration limit,
+                     std::function<void(const PeerAnswers&, RespWriter&)> conclude) {
+  std::string words;
+  append_words(words, call.argv);
+  call.answer_later([&peers = *call.hub.peers, words = std::move(words), limit, conclude = std::move(conclude),
+                     proto = call.reply.proto()](ReplyDone done) {
+    peers.ask_about_clients(words, limit, [conclude, proto, done = std::move(done)](const PeerAnswers& answers) {
+      std::string text;
+      RespWriter reply(text, proto);
+      conclude(answers, reply);
+      done(text);
+    });
+  });
+}
+
+void list(const OwnCall& call) {
+  std::optional<std::string> own = listed_clients(call.hub, call.argv, call.reply);
+  if (!own) return;
+  if (!call.sees_all_nodes() || call.late == nullptr) return call.reply.verbatim(*own);
+  ask_other_nodes(call, kListLimit, [own = std::move(*own)](const PeerAnswers& answers, RespWriter& reply) {
+    std::string all = own;
+    for (const std::string& lines : answers.texts) all += lines;
+    reply.verbatim(all);
+  });
+}
+
+// `asking` is null if the command has come from another node.
+int64_t kill_clients(SessionHub& hub, const KillFilter& filter, ClientState* asking, Instant now) {
+  int64_t killed = 0;
+  for (Session* session : hub.in_order()) {
+    if (!filter.matches(*session, asking != nullptr ? asking->id : 0, now)) continue;
+    ++killed;
+    hub.limits.killed.add();
+    if (asking != nullptr && session->id() == asking->id) {
+      asking->closing = true;  // behind this reply
+    } else {
+      session->kill();
+      if (hub.output_ready) hub.output_ready(session->id());
+    }
+  }
+  return killed;
 }
 
 void kill(const OwnCall& call) {
@@ -135,25 +186,24 @@ void kill(const OwnCall& call) {
   if (by_address) {
     filter.peer = call.argv[2];
     filter.skip_me = false;
-  } else if (!parse_kill_filter(call.argv.subspan(2), *call.hub.users.table(), filter, call.reply)) {
+  } else if (!parse_kill_filter(call.argv.subspan(2), call.hub.users.table().get(), filter, call.reply)) {
     return;
   }
-  SessionHub& hub = call.hub;
-  int64_t killed = 0;
-  for (Session* session : hub.in_order()) {
-    if (!filter.matches(*session, call.client.id, call.sink.now())) continue;
-    ++killed;
-    hub.limits.killed.add();
-    if (session == &call.session) {
-      call.client.closing = true;  // behind this reply
-    } else {
-      session->kill();
-      if (hub.output_ready) hub.output_ready(session->id());
-    }
+  const int64_t killed = kill_clients(call.hub, filter, &call.client, call.sink.now());
+  if (by_address) return killed == 0 ? call.reply.error("ERR No such client") : call.reply.ok();
+  if (!filter.user || !call.sees_all_nodes()) return call.reply.integer(killed);
+  if (call.late == nullptr) {  // A transaction cannot wait, so its reply counts only the connections of this node.
+    std::string words;
+    append_words(words, call.argv);
+    call.hub.peers->ask_about_clients(std::move(words), 0, [](const PeerAnswers& /*answers*/) {});
+    return call.reply.integer(killed);
   }
-  if (!by_address) return call.reply.integer(killed);
-  if (killed == 0) return call.reply.error("ERR No such client");
-  call.reply.ok();
+  ask_other_nodes(call, kKillLimit, [killed](const PeerAnswers& answers, RespWriter& reply) {
+    int64_t all = killed;
+    for (const std::string& count : answers.texts) all += std::strtoll(count.c_str(), nullptr, 10);
+    if (answers.missing == 0) return reply.integer(all);
+    reply.error("INDETERMINATE " + std::to_string(all) + " connections were closed, but not every node has answered");
+  });
 }
 
 void pause(const OwnCall& call) {
@@ -213,6 +263,17 @@ constexpr OwnCommand kClientAnswers[] = {
 }  // namespace
 
 std::span<const OwnCommand> client_answers() { return kClientAnswers; }
+
+std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now) {
+  std::vector<std::string_view> argv;
+  std::string errors;  // The asking node has checked the words.
+  RespWriter reply(errors, 2);
+  if (!read_words(words, argv) || argv.size() < 2) return {};
+  if (equals_ignoring_case(argv[1], "LIST")) return listed_clients(hub, argv, reply).value_or("");
+  KillFilter filter;
+  if (!parse_kill_filter(Argv(argv).subspan(2), nullptr, filter, reply) || !filter.user) return {};
+  return std::to_string(kill_clients(hub, filter, nullptr, now));
+}
 
 std::string Session::client_line() const {
   const Instant now = sink_.now();

@@ -19,7 +19,8 @@ void get(const OwnCall& call) {
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(SharedValues::Name::kEventClasses);
   // A node that loads does not know its cluster.
-  if (call.hub.shared != nullptr && has_databases(call.sink)) parameters["databases"] = std::to_string(kDatabases);
+  if (call.hub.shared != nullptr && (has_databases(call.sink) || has_vacancies(call.sink)))
+    parameters["databases"] = std::to_string(kDatabases);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {
     for (const std::string_view pattern : call.argv.subspan(2)) {

@@ -1,4 +1,6 @@
 // INFO and the other commands about the node as a whole.
+#include <fmt/format.h>
+
 #include "base/ascii.h"
 #include "server/commands/info/command_info.h"
 #include "server/session/answers/info_reply.h"
@@ -8,8 +10,31 @@
 namespace cairn::server {
 namespace {
 
+constexpr std::string_view kKeyspaceTitle = "# Keyspace\r\n";
+
+// `text` has the section of the keyspace, with the share of this node.
+std::string with_key_counts(std::string text, const KeyCounts& counts) {
+  const size_t first = text.find(kKeyspaceTitle) + kKeyspaceTitle.size();
+  size_t end = first;
+  while (text.compare(end, 2, "db") == 0) end = text.find('\n', end) + 1;
+  std::string lines;
+  for (const auto& [number, count] : counts)
+    lines += fmt::format("db{}:keys={},expires={},avg_ttl=0\r\n", number, count.keys, count.expiring);
+  return text.replace(first, end - first, lines);
+}
+
 void info(const OwnCall& call) {
-  call.reply.verbatim(info_text(call.sink.info_sections(), call.argv.subspan(1), call.sink.whole(), call.stats));
+  std::string text = info_text(call.sink.info_sections(), call.argv.subspan(1), call.sink.whole(), call.stats);
+  if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
+  Peers& peers = *call.hub.peers;
+  if (call.late == nullptr) return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here()));
+  call.answer_later([&peers, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
+    peers.count_keys([text, proto, done = std::move(done)](const KeyCounts& counts) {
+      std::string reply;
+      RespWriter(reply, proto).verbatim(with_key_counts(text, counts));
+      done(reply);
+    });
+  });
 }
 
 // What INFO replication says.

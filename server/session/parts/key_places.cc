@@ -98,6 +98,12 @@ bool KeyPlaces::joins_ranges(KeyspaceId keyspace) const {
   return sink_.runs_across_ranges() && !is_whole(keyspace) && !consensus::is_convergent(keyspace);
 }
 
+// Only the origin of a transaction can keep a global index.
+bool KeyPlaces::has_sole_range(KeyspaceId keyspace) const {
+  return sink_.has_sole_range(keyspace) && joins_ranges(keyspace) &&
+         std::ranges::count(choices_.published, keyspace, &KeyspaceChoices::Published::keyspace) == 0;
+}
+
 // The range refuses those keys of a pattern that a longer prefix takes away.
 bool KeyPlaces::patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
   return std::ranges::all_of(pattern_heads(spec, argv),

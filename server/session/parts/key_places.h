@@ -29,6 +29,9 @@ class KeyPlaces {
   }
   KeyspaceId of_bounds(std::string_view start, std::string_view end) const;  // of CAIRN.RANGE
   bool joins_ranges(KeyspaceId keyspace) const;                              // by transactions
+  // The leader of the keyspace's only range runs what would else be a transaction
+  // (docs/internals/decisions/sole-range.md).
+  bool has_sole_range(KeyspaceId keyspace) const;
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
   bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }
   bool is_whole(KeyspaceId keyspace) const {

@@ -16,6 +16,7 @@ enum Dimension : uint8_t {
   kPlace,
   kProtocol,
   kSharding,
+  kRanges,
   kKeys,
   kIndex,
   kDurability,

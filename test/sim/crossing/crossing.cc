@@ -19,6 +19,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
     for (const TrialPlan& planned : plan.trials) {
       choices = planned.choices;
       if (verbose) fmt::print("trial: {}\n", choices.text());
+      stage.keep_sole_range();
       Trial trial(stage, planned, coverage);
       trial.run();
       report.operations += trial.commands();

@@ -29,7 +29,10 @@ std::array<Axis, kDimensions> all_axes() {
   axes[kSharding] = {"sharding", {}};
   for (const auto sharding :
        {server::Sharding::kHash, server::Sharding::kWhole, server::Sharding::kRange, server::Sharding::kCompound})
-    axes[kSharding].values.push_back({to_string(sharding), sharding == server::Sharding::kCompound ? 2U : 1U});
+    axes[kSharding].values.push_back({to_string(sharding), sharding == server::Sharding::kHash       ? 3U
+                                                           : sharding == server::Sharding::kCompound ? 2U
+                                                                                                     : 1U});
+  axes[kRanges] = {"ranges", {{"as they come"}, {"one"}}};
   axes[kKeys] = {"keys", {{"one slot", 3}, {"any slots", 2}}};
   axes[kIndex] = {"index", {{"none", 2}, {"local"}, {"global"}}};
   axes[kDurability] = {"durability", values_of(server::kDurabilityNames)};
@@ -77,6 +80,8 @@ const std::vector<Exclusion> kExclusions{
     {kProtocol, "!quorum|sites", kLevel, "TWO|THREE", "TWO and THREE need a convergent keyspace"},
     {kProtocol, "!sites", kLevel, "LOCAL", "LOCAL needs sites"},
     {kProtocol, "!raft", kMeanwhile, "split|merge", "only the ranges of Raft split and merge"},
+    {kSharding, "!hash", kRanges, "one", "only a hash keyspace has a sole range"},
+    {kProtocol, "quorum|sites", kRanges, "one", "a convergent keyspace has no sole range"},
     {kSharding, "whole", kMeanwhile, "split|merge", "a whole keyspace has one range"},
 };
 }  // namespace

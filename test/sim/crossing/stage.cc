@@ -38,6 +38,7 @@ CommandDraw::Setting Stage::setting() const {
 server::NodeOptions Stage::subject_options() {
   server::NodeOptions options = Cluster::quiet_options();
   options.whole = whole();
+  if (life_.is(kRanges, "one")) options.ranges = 1;
   options.asks_for_users = restricted();
   options.store.block_bytes = 512;
   options.store.block_cache_bytes = 4 << 10;
@@ -105,7 +106,7 @@ void Stage::open_place() {
   record.name = "crossed";
   record.number = number_;
   record.sharding = static_cast<server::Sharding>(life_.index(kSharding));
-  record.ranges = 2;
+  record.ranges = life_.is(kRanges, "one") ? 1 : 2;
   if (by_rule()) record.rules = {{std::string(kOwnPrefix)}};
   if (has_retention()) {
     // It hides the first three samples of a filled series, and no further one for as long as a life lasts.
@@ -203,6 +204,12 @@ void Stage::keep_index() {
   if (create(*connect_plain(plain_number()), "LOCAL")) plain_.settle();
   if (create(*connect(number_), indexed_globally() ? "GLOBAL" : "LOCAL")) subject_.settle();
   if (subject_.world().now() < plain_.world().now()) subject_.run_for(plain_.world().now() - subject_.world().now());
+}
+
+void Stage::keep_sole_range() {
+  const auto spans = [&] { return subject_.directory().range_map().spans(keyspace_); };
+  while (life_.is(kRanges, "one") && spans().size() > 1)
+    subject_.have_granted({.kind = server::Request::Kind::kMerge, .range = spans().front().range});
 }
 
 void Stage::wipe() {

@@ -54,8 +54,9 @@ class Stage {
   Words login() const;  // of the connections of a trial. A restricted user has only the own keys.
   bool indexed() const { return !life_.is(kIndex, "none"); }
   bool indexed_globally() const { return life_.is(kIndex, "global"); }
-  void keep_index();  // makes the life's index in both, if a command has taken it
-  void wipe();        // deletes all keys of both
+  void keep_index();       // makes the life's index in both, if a command has taken it
+  void keep_sole_range();  // In a life with one range, it merges what a trial has split.
+  void wipe();             // deletes all keys of both
   KeyspaceId create(server::KeyspaceRecord record);
 
  private:

@@ -1,0 +1,26 @@
+// bullmq_load.js QUEUE SECONDS: ten workers and a producer keep a queue busy. It prints what test/bench/job_queues.py reads.
+const { Queue, Worker } = require("bullmq");
+
+const [name, seconds] = [process.argv[2], Number(process.argv[3])];
+const connection = { host: "127.0.0.1", port: Number(process.env.PORT) };
+const runs = [];
+let added = 0, done = 0, errors = 0;
+
+(async () => {
+  const queue = new Queue(name, { connection });
+  const worker = new Worker(name, async (job) => { runs[job.data.n] = (runs[job.data.n] || 0) + 1; }, { connection, concurrency: 10 });
+  const fail = (error) => { errors++; console.error(error.message); };
+  worker.on("completed", () => done++).on("failed", (_, error) => fail(error)).on("error", fail);
+  const rest = () => new Promise((resolve) => setTimeout(resolve, 5));
+  await worker.waitUntilReady();
+  const end = Date.now() + 1000 * seconds;
+  while (Date.now() < end) {
+    if (added - done > 200) { await rest(); continue; }
+    await Promise.all(Array.from({ length: 10 }, () => queue.add("job", { n: added++ }, { removeOnComplete: 100 }).catch(fail)));
+  }
+  const inTime = done;
+  while (done < added && Date.now() < end + 40000) await rest();
+  const lost = added - runs.filter(Boolean).length;
+  console.log(JSON.stringify({ jobs: inTime, errors, lost, twice: runs.filter((count) => count > 1).length }));
+  process.exit(0);
+})();

@@ -1,0 +1,110 @@
+// The leader of a keyspace's only range runs any command by itself, and a split in between changes no answer.
+#include <catch2/catch.hpp>
+
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+// A split at the middle slot parts the keys `a` and `b`.
+struct SoleRange : test::QuietRange {
+  SoleRange()
+      : QuietRange([](size_t /*node*/, NodeOptions& options) {
+          options.balance = false;
+          options.ranges = 1;
+        }) {
+    h.run_for(3 * kSecond);
+  }
+  Session& any_client() { return client(GENERATE(true, false) ? leader() : follower()); }
+  void begin_split() {
+    nodes[0]->node->admin().request({.kind = Request::Kind::kSplit, .range = range, .slot = 8192}, false,
+                                    [](const std::string& /*reply*/) {});
+  }
+  bool has_split() const {
+    return std::ranges::all_of(nodes,
+                               [](auto* one) { return one->node->directory().range_map().spans({}).size() == 2; });
+  }
+  void split() {
+    begin_split();
+    REQUIRE(h.run_until([&] { return has_split(); }));
+    h.run_for(kSecond);
+  }
+  uint64_t transactions() const {
+    uint64_t count = 0;
+    for (const test::HarnessNode* one : nodes) count += one->node->admin().transactions().committed;
+    return count;
+  }
+  static std::string text_reply(const std::string& text) {
+    return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+  }
+};
+
+TEST_CASE_METHOD(SoleRange, "commands of several slots need no transaction in a sole range") {
+  Session& session = any_client();
+  const Commands commands{
+      {"MSET", "a", "1", "b", "2"},
+      {"EVAL", "redis.call('incr', 'a') return #redis.call('keys', '*') + redis.call('incr', 'b')", "0"},
+      {"WATCH", "a", "b"},
+      {"MULTI"},
+      {"RENAME", "a", "c"},
+      {"DEL", "b", "d"},
+      {"CAIRN.ONCE", "token", "EXEC"}};
+  send(session, commands);
+  const Words got = replies(session, commands.size());
+  CHECK(got[1] == ":5\r\n");
+  CHECK(got[6] == "*2\r\n+OK\r\n:1\r\n");
+  CHECK(transactions() == 0);
+  CHECK_THAT(
+      last_reply(session,
+                 {{"TS.CREATE", "a"}, {"TS.CREATE", "b"}, {"TS.CREATERULE", "a", "b", "AGGREGATION", "sum", "1"}}),
+      Catch::Contains("need one slot"));
+}
+
+TEST_CASE_METHOD(SoleRange, "a pipeline keeps its order while its sole range splits, and each write counts once") {
+  Session& session = any_client();
+  const Words count_both{"EVAL", "redis.call('incr', 'n') return redis.call('incr', 'b:n')", "0"};
+  begin_split();
+  Words wanted;
+  for (int round = 0, after = 0; after < 5; ++round, after += has_split() ? 1 : 0) {
+    const std::string value = std::to_string(round), count = std::to_string(round + 1);
+    send(session, {{"MSET", "a", value, "b", value},
+                   {"GET", "b"},
+                   count_both,
+                   {"GET", "n"},
+                   {"SET", "a", "-"},
+                   {"MGET", "a", "b"}});
+    wanted.insert(wanted.end(), {"+OK\r\n", text_reply(value), ":" + count + "\r\n", text_reply(count), "+OK\r\n",
+                                 "*2\r\n" + text_reply("-") + text_reply(value)});
+    h.run_for(kMillisecond / 2);
+    REQUIRE(round < 10'000);
+  }
+  CHECK(replies(session, wanted.size(), 60 * kSecond) == wanted);
+  CHECK(transactions() > 0);
+}
+
+TEST_CASE_METHOD(SoleRange, "a client that is blocked on two slots stays so across a split, with its timeout") {
+  Session &served = any_client(), &waiting = client(follower(1)), &pusher = client(leader());
+  send(served, {{"BLMOVE", "a", "b", "LEFT", "LEFT", "0"}});
+  send(waiting, {{"BLPOP", "c", "d", "8"}});
+  h.run_for(4 * kSecond);
+  split();
+  CHECK(last_reply(pusher, {{"RPUSH", "a", "x"}}) == ":1\r\n");
+  CHECK(replies(served, 1) == Words{text_reply("x")});
+  CHECK(take(waiting).empty());
+  CHECK(replies(waiting, 1, 4 * kSecond) == Words{"*-1\r\n"});
+}
+
+TEST_CASE_METHOD(SoleRange, "a client that is blocked on two slots is served before the pusher's next command") {
+  if (GENERATE(false, true)) split();
+  Session &blocked = client(*nodes.at(GENERATE(0U, 1U))), &pusher = client(*nodes[0]);
+  send(blocked, {{"BLPOP", "a", "b", "0"}});
+  h.run_for(kSecond);
+  CHECK(last_reply(pusher, {{"RPUSH", "b", "job"}, {"LPOP", "b"}}) == "$-1\r\n");
+  CHECK(replies(blocked, 1) == Words{"*2\r\n" + text_reply("b") + text_reply("job")});
+  // The other key is not kept for a client that waits no longer.
+  send(pusher, {{"RPUSH", "a", "next"}, {"LPOP", "a"}});
+  CHECK(replies(pusher, 2, 50 * kMillisecond).back() == text_reply("next"));
+}
+
+}  // namespace
+}  // namespace cairn::server
