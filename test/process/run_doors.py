@@ -181,7 +181,8 @@ def files_stay_with_the_service(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (passwords, default_switched_on, root_makes_files_for_the_service, admins, restore_and_files, untrusted_certificate, intermediate_authority, files_stay_with_the_service):
+    for check in (passwords, default_switched_on, root_makes_files_for_the_service, admins, restore_and_files,
+                  untrusted_certificate, intermediate_authority, files_stay_with_the_service):
         runner.check("doors_" + check.__name__, check)
     runner.finish()
 

@@ -19,6 +19,8 @@ using crossing::Reply;
 using crossing::Violation;
 using crossing::Words;
 
+constexpr uint32_t kOwnNumber = 20;  // A scenario that makes a keyspace gives it this number.
+
 // A scenario that has missed its situation has tested nothing, so it fails.
 void require_situation(bool reached, std::string_view situation) {
   if (!reached) throw Violation(fmt::format("the scenario has missed its situation: {}", situation));
@@ -182,6 +184,62 @@ void query_while_terms_are_unpublished(SpreadCluster& nodes) {
   find_all();
 }
 
+KeyspaceId create_keyspace(Cluster& cluster, server::KeyspaceRecord record) {
+  record.name = "directed";
+  record.number = kOwnNumber;
+  cluster.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()});
+  return cluster.directory().keyspace_named(record.name).value_or(KeyspaceId());
+}
+
+// FLUSHDB empties the ranges that it reaches. Its error must not say then that nothing was applied.
+void flush_while_a_range_is_lost(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  const KeyspaceId keyspace = create_keyspace(cluster, {.strategy = {}, .replication_factor = 1, .ranges = 8});
+  Connection client(cluster, *nodes.system_leader);
+  client.require({"SELECT", std::to_string(kOwnNumber)});
+  const auto holder_of = [&](int key) {
+    return cluster.leader_of(cluster.directory().range_map().find({keyspace, sharding::key_slot(std::to_string(key))}));
+  };
+  int lost = 0, reached = 0;
+  while (holder_of(lost) == nodes.system_leader) ++lost;
+  while (holder_of(reached) == holder_of(lost)) ++reached;
+  client.require({"SET", std::to_string(reached), "value"});
+  SimMachine& victim = *holder_of(lost);
+  victim.kill(false);
+  cluster.run_for(2 * kSecond);
+
+  const Reply flushed = client.ask({"FLUSHDB"});
+  require_situation(flushed.error() && client.require({"GET", std::to_string(reached)}).nil(),
+                    "a flush fails half-way");
+  if (!flushed.in_doubt()) throw Violation("a flush has deleted a key, and answers " + to_text(flushed));
+  cluster.start(victim);
+}
+
+// Two nodes set one convergent key at the same time, and only one gives it an expiry. The value that wins has its own.
+void concurrent_sets_with_and_without_expiry(SpreadCluster& nodes) {
+  constexpr int kKeys = 40;
+  Cluster& cluster = nodes.cluster;
+  server::KeyspaceRecord record{.strategy = {}, .replication_factor = 4, .ranges = 1};
+  record.replication.protocol = consensus::Protocol::kQuorum;
+  create_keyspace(cluster, record);
+  std::vector<std::unique_ptr<Connection>> clients;
+  for (const auto& machine : cluster.machines())
+    clients.emplace_back(std::make_unique<Connection>(cluster, *machine))
+        ->require({"SELECT", std::to_string(kOwnNumber)});
+  for (int number = 0; number < kKeys; ++number) {
+    const std::string key = std::to_string(number);
+    const auto at = static_cast<size_t>(number);
+    Connection &brief = *clients[at % 4], &lasting = *clients[(at + 1 + at / 4 % 3) % 4];
+    brief.send({{"SET", key, "brief", "EX", "1000"}});
+    lasting.send({{"SET", key, "lasting"}});
+    require_situation(!brief.receive().error() && !lasting.receive().error(), "both writes succeed");
+    const Reply value = brief.require({"CAIRN.WITH", "ALL", "GET", key}),
+                left = brief.require({"CAIRN.WITH", "ALL", "TTL", key});
+    if ((value.text == "lasting") != (left.number == -1))
+      throw Violation(fmt::format("the value {} has the time to live {}", to_text(value), to_text(left)));
+  }
+}
+
 struct DirectedScenario {
   std::string_view name;
   void (*play)(SpreadCluster& nodes);
@@ -191,6 +249,8 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"a follower's read behind a split", &read_on_follower_behind_split},
     {"a flush between intent and decision", &flush_between_intent_and_decision},
     {"a query while terms are unpublished", &query_while_terms_are_unpublished},
+    {"a flush while a range is lost", &flush_while_a_range_is_lost},
+    {"concurrent SETs with and without expiry", &concurrent_sets_with_and_without_expiry},
 });
 }  // namespace
 
