@@ -39,6 +39,8 @@ struct PlanDraft {
   void move(Range& range, Node* from, Node* to, std::string reason);
 
   const PlannerOptions& options;
+  const std::optional<Traffic> traffic;
+  bool merges_down = false;  // The keyspace is on its way to few ranges, so it is no use to balance the present ones.
   std::vector<Node> nodes;
   std::vector<Range> ranges;
   std::unordered_map<uint64_t, size_t> places;  // in `nodes`, by id

@@ -78,7 +78,8 @@ void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
 
 bool PlanDraft::Range::on(NodeId node) const { return std::ranges::find(replicas, node) != replicas.end(); }
 
-PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings) : options(settings) {
+PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
+    : options(settings), traffic(facts.traffic) {
   for (const NodeCondition& condition : facts.nodes) {
     places[condition.id.value] = nodes.size();
     nodes.emplace_back().is = &condition;
@@ -172,7 +173,7 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
     plan_zones(draft);
     plan_shapes(draft);
     if (options.policy == Rebalancing::kProportional) plan_ring(draft);
-    plan_weights(draft);
+    if (!draft.merges_down) plan_weights(draft);
   }
   plan_leaders(draft);
   return std::move(draft.orders);

@@ -40,13 +40,28 @@ struct RangeCondition {
   bool pinned = false;    // an operator has placed it lately: it moves for repairs only
   bool may_merge = true;  // it is old enough
   uint64_t bytes = 0;
-  uint64_t load = 0;       // commands a second
-  uint32_t hot_split = 0;  // it has been too busy for long, and this slot halves its load; 0: no
+  uint64_t load = 0;          // commands a second
+  uint32_t hot_split = 0;     // it has been too busy for long, and this slot halves its load; 0: no
+  bool was_split = false;     // Its last change of bounds was a split.
+  bool merge_failed = false;  // A merge with its right neighbour has just been given up.
+};
+
+// What the commands of a keyspace are like. A command *crosses* if it uses several slots or lists keys. The leader of a
+// keyspace's only range runs it like any other. With more ranges it is a transaction, which costs about seven times as
+// much.
+struct Traffic {
+  bool crosses = false;          // Commands have crossed within the settle time, so ranges may grow larger.
+  bool split_is_costly = false;  // So many cross that a split would cost more than it gains.
+  bool mostly_crosses = false;   // So many cross just now that the ranges should merge.
+  bool steady_writes = false;    // Writes come all the time, and fewer ranges would put more of them into one entry.
+  uint64_t peak_load = 0;        // The most commands in one of the recent seconds.
 };
 
 struct ClusterFacts {
   std::vector<NodeCondition> nodes;
   std::vector<RangeCondition> ranges;  // by slot
+  // Without it only the size and the load of each range decide about splits and merges.
+  std::optional<Traffic> traffic = std::nullopt;
 };
 
 struct PlannerOptions {
@@ -55,12 +70,19 @@ struct PlannerOptions {
   bool balance = true;  // false: repairs and leaving nodes only
   uint64_t split_bytes = uint64_t{1} << 30;
   uint64_t split_load = 20'000;
-  uint32_t ranges_min = 16;      // kDynamic merges no further
-  uint32_t ranges_per_node = 6;  // kProportional
-  uint32_t moves_per_node = 2;   // to and from it, at once
-  uint32_t reshapes_max = 4;     // splits and merges at once
-  uint32_t leaders_max = 64;     // that one plan changes
+  uint32_t ranges_min = 16;       // kDynamic merges no further
+  uint32_t ranges_per_node = 6;   // kProportional
+  uint32_t moves_per_node = 2;    // to and from it, at once
+  uint32_t reshapes_max = 4;      // splits and merges at once
+  uint32_t leaders_max = 64;      // that one plan changes
+  uint32_t ranges_idle = 0;       // Ranges that are merely small merge no further than to this number.
+  bool splits_up_to_min = false;  // A keyspace with fewer ranges than ranges_min splits.
 };
+
+// The size above which a range of the policy kDynamic splits.
+uint64_t size_limit(uint64_t split_bytes, const Traffic& traffic);
+// True: the ranges of a keyspace of this size should merge as far as they may, because its commands cross.
+bool belongs_together(uint64_t keyspace_bytes, uint64_t split_bytes, const Traffic& traffic);
 
 struct Order {
   enum class Kind : uint8_t { kMove, kSplit, kMerge, kLead };

@@ -53,6 +53,38 @@ void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& ow
   }
 }
 
+// The weights of plan_leaders() rise in steps, so a load that wavers about a step would send leaders to and fro. This
+// class has the same weights without steps, and agrees to a change of leader only if that gains more than noise could.
+class SmoothWeights {
+ public:
+  explicit SmoothWeights(const PlanDraft& draft) : idle_(std::max<uint64_t>(draft.options.split_load / 2, 1)) {
+    for (const Range& range : draft.ranges) add(range, range.preferred);
+  }
+  bool gains(const Range& range, NodeId to) {
+    const Led from = led_[range.preferred.value];
+    const uint64_t margin = idle_ / 4 + from.load / 8;
+    return from.weight > led_[to.value].weight + idle_ + range.is->load + margin;
+  }
+  void hand_over(const Range& range, NodeId to) {
+    Led& from = led_[range.preferred.value];
+    from.weight -= idle_ + range.is->load;
+    from.load -= range.is->load;
+    add(range, to);
+  }
+
+ private:
+  struct Led {
+    uint64_t weight = 0, load = 0;
+  };
+  void add(const Range& range, NodeId node) {
+    led_[node.value].weight += idle_ + range.is->load;
+    led_[node.value].load += range.is->load;
+  }
+
+  const uint64_t idle_;  // The weight of an idle range, in commands a second.
+  std::unordered_map<uint64_t, Led> led_;
+};
+
 }  // namespace
 
 // From nodes above the mean to nodes below it, so that nothing moves twice.
@@ -116,6 +148,8 @@ void plan_leaders(PlanDraft& draft) {
   };
   std::unordered_map<uint64_t, uint64_t> led;
   for (const Range& range : draft.ranges) led[range.preferred.value] += weight_of(range);
+  SmoothWeights smooth(draft);
+  const bool balances = draft.options.balance && !draft.merges_down;
   size_t changed = 0;
   for (Range& range : draft.ranges) {
     if (changed == draft.options.leaders_max) return;
@@ -125,7 +159,8 @@ void plan_leaders(PlanDraft& draft) {
     if (!draft.node(best).takes()) continue;
     const uint64_t weight = weight_of(range), had = led[range.preferred.value], has = led[best.value];
     const bool must = !range.on(range.preferred) || !draft.node(range.preferred).stays();
-    if (!must && (!draft.options.balance || !range.free() || had <= has + weight)) continue;
+    if (!must && (!balances || !range.free() || had <= has + weight || !smooth.gains(range, best))) continue;
+    smooth.hand_over(range, best);
     draft.orders.push_back({.kind = Order::Kind::kLead,
                             .range = range.is->id,
                             .nodes = {best},

@@ -1,6 +1,7 @@
 #include "sharding/slot_map.h"
 
 #include <algorithm>
+#include <set>
 
 #include "base/codec.h"
 #include "sharding/slot.h"
@@ -20,6 +21,20 @@ NodeFacts facts_of(const std::map<NodeId, NodeFacts>& nodes, NodeId node) {
   return it == nodes.end() ? NodeFacts{true, kNever} : it->second;
 }
 
+// A node that the map names stays in it until it is down. Any other node enters it when it has settled.
+std::vector<NodeId> advertisable(const SlotMap& current, const std::map<NodeId, NodeFacts>& nodes,
+                                 const SlotMapPolicy& policy) {
+  std::set<NodeId> named;
+  for (const SlotOwner& owner : current.owners) named.insert(owner.owner);
+  for (const LentSlot& lent : current.lent) named.insert(lent.borrower);
+  std::vector<NodeId> found;
+  for (const auto& [node, facts] : nodes) {
+    const bool stays = named.contains(node) && (facts.reachable || facts.since < policy.down_after);
+    if (stays || (facts.reachable && facts.since >= policy.return_after)) found.push_back(node);
+  }
+  return found;
+}
+
 }  // namespace
 
 const SlotOwner* SlotMap::find(uint32_t slot) const {
@@ -28,6 +43,28 @@ const SlotOwner* SlotMap::find(uint32_t slot) const {
   if (after == owners.begin()) return nullptr;
   const SlotOwner& candidate = *(after - 1);
   return slot <= candidate.last_slot ? &candidate : nullptr;
+}
+
+NodeId SlotMap::borrower_of(uint32_t slot) const {
+  const auto found = std::ranges::lower_bound(lent, slot, {}, &LentSlot::slot);
+  return found != lent.end() && found->slot == slot ? found->borrower : NodeId{};
+}
+
+std::vector<LentSlot> lend_slots(const SlotMap& map, std::span<const NodeId> borrowers) {
+  std::map<uint32_t, NodeId> taken;
+  for (const NodeId node : borrowers) {
+    if (std::ranges::find(map.owners, node, &SlotOwner::owner) != map.owners.end()) continue;
+    // Node 1 gets the last slot, node 2 the one before it, and so on. The first slot of a range stays with its owner.
+    for (uint64_t tries = 0; tries < kSlots; ++tries) {
+      const auto slot = static_cast<uint32_t>(kSlots - 1 - (node.value - 1 + tries) % kSlots);
+      const SlotOwner* range = map.find(slot);
+      if (range != nullptr && range->first_slot != slot && taken.try_emplace(slot, node).second) break;
+    }
+  }
+  std::vector<LentSlot> lent;
+  lent.reserve(taken.size());
+  for (const auto& [slot, node] : taken) lent.push_back({slot, node});
+  return lent;
 }
 
 void encode(std::string& out, const SlotMap& map) {
@@ -39,6 +76,12 @@ void encode(std::string& out, const SlotMap& map) {
     put_varint(out, owner.last_slot);
     put_varint(out, owner.range.value);
     put_varint(out, owner.owner.value);
+  }
+  if (map.lent.empty()) return;
+  put_varint(out, map.lent.size());
+  for (const LentSlot& lent : map.lent) {
+    put_varint(out, lent.slot);
+    put_varint(out, lent.borrower.value);
   }
 }
 
@@ -61,6 +104,12 @@ std::optional<SlotMap> decode_slot_map(std::string_view bytes) {
     owner.last_slot = static_cast<uint32_t>(last);
     next = last + 1;
     map.owners.push_back(owner);
+  }
+  for (uint64_t left = in.at_end() ? 0 : in.varint(); left > 0; --left) {
+    const uint64_t slot = in.varint();
+    const NodeId borrower = in.number<NodeIdTag>();
+    if (!in.ok() || slot >= kSlots || (!map.lent.empty() && slot <= map.lent.back().slot)) return std::nullopt;
+    map.lent.push_back({static_cast<uint32_t>(slot), borrower});
   }
   if (!in.ok() || !in.at_end()) return std::nullopt;
   return map;
@@ -124,8 +173,10 @@ std::optional<SlotMap> next_slot_map(const SlotMap& current, std::span<const Ran
     owners[i].owner = best;
     ++advertised[best];
   }
-  if (owners == current.owners && current.version > 0) return std::nullopt;
-  return SlotMap{current.version + 1, std::move(owners)};
+  SlotMap next{current.version + 1, std::move(owners)};
+  if (policy.lends) next.lent = lend_slots(next, advertisable(current, nodes, policy));
+  if (next.owners == current.owners && next.lent == current.lent && current.version > 0) return std::nullopt;
+  return next;
 }
 
 }  // namespace cairn::sharding

@@ -22,10 +22,20 @@ struct SlotOwner {
   friend bool operator==(const SlotOwner&, const SlotOwner&) = default;
 };
 
-struct SlotMap {
-  uint64_t version = 0;           // rises by one with every change; 0 = none yet
-  std::vector<SlotOwner> owners;  // by first_slot, disjoint
+// Cluster clients know only the nodes that have slots. So a node that owns no range is advertised for one slot of
+// another node's range, and forwards its commands.
+struct LentSlot {
+  uint32_t slot = 0;
+  NodeId borrower;
+  friend bool operator==(const LentSlot&, const LentSlot&) = default;
+};
 
+struct SlotMap {
+  uint64_t version = 0;             // rises by one with every change; 0 = none yet
+  std::vector<SlotOwner> owners;    // by first_slot, disjoint
+  std::vector<LentSlot> lent = {};  // Sorted by slot. None is the first slot of a range.
+
+  NodeId borrower_of(uint32_t slot) const;     // 0: the slot is not lent.
   const SlotOwner* find(uint32_t slot) const;  // nullptr: no range has the slot
   friend bool operator==(const SlotMap&, const SlotMap&) = default;
 };
@@ -53,7 +63,11 @@ struct NodeFacts {
 struct SlotMapPolicy {
   Duration down_after = 700 * kMillisecond;  // unreachable this long: its slots are advertised elsewhere
   Duration return_after = 10 * kSecond;  // reachable this long: slots come back. Longer than any flapping worth fearing
+  bool lends = false;                    // Each node that is up and owns no range borrows a slot.
 };
+
+// The slots that `borrowers` get of the ranges of `map`. A node keeps its slot when others come and go.
+std::vector<LentSlot> lend_slots(const SlotMap& map, std::span<const NodeId> borrowers);
 
 // The next map, or nullopt if the current one stands. A node of which nothing is known counts as reachable
 // since ever. The owner stays unless it is down, lost its replica, or the preferred node is back; a range

@@ -104,6 +104,7 @@ struct ModelCluster {
         range.bytes /= 2;
         range.load /= 2;
         range.hot_split = 0;
+        range.was_split = true;
         ranges.back() = range;
         ranges.back().last_slot = order.slot - 1;
         range.id = {++last_id};
@@ -114,6 +115,8 @@ struct ModelCluster {
         ranges.pop_back();
         ranges.back().last_slot = range.last_slot;
         ranges.back().bytes += range.bytes;
+        ranges.back().load += range.load;
+        ranges.back().was_split = false;
         return;
     }
     ranges.back() = std::move(range);

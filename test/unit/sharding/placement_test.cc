@@ -249,3 +249,35 @@ TEST_CASE("a range map knows each keyspace by itself") {
   CHECK_FALSE(map.covers({7}));
   CHECK(map.find({{8}, 55}).value == 0);
 }
+
+TEST_CASE("each living node that owns no range borrows one slot") {
+  const std::vector<RangeFacts> sole{{0, kSlots - 1, {1}, {{1}, {2}, {3}}, {1}, {1}}};
+  const SlotMapPolicy policy{.lends = true};
+  std::map<NodeId, NodeFacts> nodes;
+  for (uint64_t node = 1; node <= 3; ++node) nodes[{node}] = {true, policy.return_after};
+  CHECK(next_slot_map({}, sole, nodes, {})->lent.empty());
+  const SlotMap map = *next_slot_map({}, sole, nodes, policy);
+  CHECK(map.lent == std::vector<LentSlot>{{16381, {3}}, {16382, {2}}});
+  CHECK(map.borrower_of(16382) == NodeId{2});
+  CHECK(map.borrower_of(16383) == NodeId{});
+  std::string bytes;
+  encode(bytes, map);
+  CHECK(decode_slot_map(bytes) == map);
+  CHECK(!decode_slot_map(bytes.substr(0, bytes.size() - 1)));
+
+  nodes[{3}] = {false, policy.down_after - 1};
+  CHECK(!next_slot_map(map, sole, nodes, policy));
+  nodes[{3}] = {false, policy.down_after};
+  const SlotMap without = *next_slot_map(map, sole, nodes, policy);
+  CHECK(without.lent == std::vector<LentSlot>{{16382, {2}}});
+  nodes[{3}] = {true, policy.return_after - 1};
+  CHECK(!next_slot_map(without, sole, nodes, policy));
+  nodes[{3}] = {true, policy.return_after};
+  CHECK(next_slot_map(without, sole, nodes, policy)->lent == map.lent);
+}
+
+TEST_CASE("the first slot of a range is never lent") {
+  const SlotMap map{1, {{0, 16381, {1}, {1}}, {16382, 16383, {2}, {1}}}};
+  const std::vector<NodeId> nodes{{1}, {2}, {3}};
+  CHECK(lend_slots(map, nodes) == std::vector<LentSlot>{{16380, {3}}, {16381, {2}}});
+}

@@ -154,3 +154,87 @@ TEST_CASE("a move that is taken back does not wait for a dead member") {
   REQUIRE(orders.size() == 1);
   CHECK(orders[0].nodes == std::vector<NodeId>{{1}, {2}, {4}});
 }
+
+namespace {
+// Small ranges that cover all slots, and may merge to one.
+ModelCluster small_keyspace(uint32_t nodes, uint32_t ranges, const Traffic& traffic) {
+  ModelCluster c(Rebalancing::kDynamic, nodes, ranges, 16384 / ranges);
+  c.options.ranges_min = 1;
+  c.options.ranges_idle = 16;
+  c.facts.traffic = traffic;
+  for (RangeCondition& range : c.facts.ranges) range.bytes = 1000;
+  return c;
+}
+constexpr Traffic kMostlyCrossing{.crosses = true, .split_is_costly = true, .mostly_crosses = true};
+}  // namespace
+
+TEST_CASE("sixteen ranges whose commands cross merge to one in four rounds, whatever their load and age") {
+  ModelCluster c = small_keyspace(3, 16, kMostlyCrossing);
+  for (RangeCondition& range : c.facts.ranges) {
+    range.may_merge = false;
+    range.load = c.options.split_load;
+  }
+  CHECK(c.settle(5));
+  CHECK(c.facts.ranges.size() == 1);
+}
+
+TEST_CASE("ranges do not merge when they are idle, large, named, placed by an operator, or have just failed to") {
+  ModelCluster c = small_keyspace(3, 16, kMostlyCrossing);
+  size_t left = 16;
+  SECTION("idle") { c.facts.traffic = Traffic(); }
+  SECTION("large") { c.facts.ranges[0].bytes = 4 * c.options.split_bytes; }
+  SECTION("named") { c.options.ranges_min = left = 5; }
+  SECTION("placed") {
+    c.facts.ranges[7].pinned = true;
+    left = 3;
+  }
+  SECTION("failed") {
+    c.facts.ranges[0].merge_failed = true;
+    left = 2;
+  }
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == left);
+}
+
+TEST_CASE("a range whose commands cross splits at eight times the size") {
+  ModelCluster c = small_keyspace(3, 1, {.crosses = true});
+  c.facts.ranges[0].bytes = 8 * c.options.split_bytes;
+  CHECK(plan(c.facts, c.options).empty());
+  ++c.facts.ranges[0].bytes;
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == 2);
+}
+
+TEST_CASE("a busy range splits only if few commands cross and a less busy node can lead one half") {
+  const auto [nodes, ranges, costly, splits] = GENERATE(table<uint32_t, uint32_t, bool, int>(
+      {{3, 1, false, 1}, {3, 1, true, 0}, {1, 1, false, 0}, {3, 2, false, 1}, {2, 2, false, 0}}));
+  ModelCluster c = small_keyspace(nodes, ranges, {.split_is_costly = costly});
+  for (RangeCondition& range : c.facts.ranges) {
+    range.load = 2 * c.options.split_load;
+    range.hot_split = range.first_slot + 100;
+  }
+  CHECK(std::ranges::count(plan(c.facts, c.options), Order::Kind::kSplit, &Order::kind) == splits);
+}
+
+TEST_CASE("steady writes merge a small keyspace to as many even ranges as its load needs nodes") {
+  const auto [load, left] = GENERATE(table<uint64_t, size_t>({{8000, 1}, {16'000, 2}, {160'000, 3}}));
+  ModelCluster c = small_keyspace(3, 16, {.steady_writes = true, .peak_load = load});
+  for (RangeCondition& range : c.facts.ranges) range.load = load / 16;
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == left);
+  std::set<NodeId> leaders;
+  for (const RangeCondition& range : c.facts.ranges) {
+    CHECK(range.load <= load / left * 9 / 8);
+    leaders.insert(range.preferred);
+  }
+  CHECK(leaders.size() == left);
+}
+
+TEST_CASE("a keyspace splits up to a floor that its owner has raised") {
+  ModelCluster c = small_keyspace(3, 1, kMostlyCrossing);
+  c.options.ranges_min = 6;
+  CHECK(plan(c.facts, c.options).empty());
+  c.options.splits_up_to_min = true;
+  REQUIRE(c.settle());
+  CHECK(c.facts.ranges.size() == 6);
+}
