@@ -151,7 +151,8 @@ constexpr KeySpec kKeys[] = {
      "with bounded: how long a follower answers by what its leader has said", NUMBER(cluster_follower_staleness),
      kMillisecond, 3600 * kSecond},
     {"cluster.ranges", KeyKind::kCount, "[1, 16384]",
-     "ranges of the default keyspace; used once, when the cluster is created", NUMBER(node.ranges), 1, 16384},
+     "first ranges of the default keyspace, and its fewest if this key is set; used once, when the cluster is created",
+     NUMBER(node.ranges), 1, 16384},
     {"cluster.rebalancing", KeyKind::kChoice, "fixed | dynamic | proportional",
      "how the ranges of the default keyspace follow data and nodes; used once, when the cluster is created",
      CHOICE(node.rebalancing, *sharding::parse_rebalancing, sharding::to_string)},
@@ -165,7 +166,7 @@ constexpr KeySpec kKeys[] = {
      "replicas of a range, at most the nodes there are; used once, when the cluster is created",
      NUMBER(node.replication_factor), 1, 7},
     {"cluster.settle_time", KeyKind::kDuration, "[0, 8760h]",
-     "time after a decision in which a range does not merge, and stays where an operator has put it",
+     "time after a decision in which a small range does not merge, and any stays as an operator has made it",
      NUMBER(node.settle_time), 0, 8760 * 3600 * kSecond, kReload},
     {"cluster.sharding", KeyKind::kChoice, "hash | whole",
      "whole: one range, any command on any keys; used once, when the cluster is created",
@@ -173,7 +174,8 @@ constexpr KeySpec kKeys[] = {
     {"cluster.snapshot_bytes_per_second", KeyKind::kBytes, "[0, 64GiB]",
      "highest rate at which a node sends copies of ranges; 0: no limit", NUMBER(node.snapshot_bytes_per_second), 0,
      64ull << 30, kReload},
-    {"cluster.split_bytes", KeyKind::kBytes, "[1MiB, 1TiB]", "size above which a range splits, with the policy dynamic",
+    {"cluster.split_bytes", KeyKind::kBytes, "[1MiB, 1TiB]",
+     "size above which a range splits, with the policy dynamic; eight times that while commands cross slots",
      NUMBER(node.split_bytes), 1u << 20, 1ull << 40, kReload},
     {"cluster.split_load", KeyKind::kCount, "[100, 100000000]",
      "commands a second above which a range splits, with the policy dynamic", NUMBER(node.split_load), 100, 100'000'000,
@@ -302,5 +304,21 @@ constexpr KeySpec kKeys[] = {
 }  // namespace
 
 std::span<const KeySpec> key_specs() { return kKeys; }
+
+std::string creation_only_text(std::string_view name) {
+  static constexpr std::pair<std::string_view, std::string_view> kRemedies[] = {
+      {"cluster.ranges",
+       "`cairnd keyspace set default --ranges-min N` sets the fewest ranges of a cluster that exists"},
+      {"cluster.rebalancing", "`cairnd keyspace set default --rebalancing KIND` changes a cluster that exists"},
+      {"cluster.replication_factor",
+       "`cairnd keyspace set default --replication-factor N` changes a cluster that exists"},
+      {"cluster.sharding",
+       "A keyspace keeps its sharding. `cairnd keyspace create NAME --sharding KIND` makes another one, and `cairnd "
+       "keyspace set default --ranges-min 1` lets the ranges of hash merge to one"}};
+  for (const auto& [key, remedy] : kRemedies) {
+    if (key == name) return "`" + std::string(key) + "` counts only when a cluster is created. " + std::string(remedy);
+  }
+  return {};
+}
 
 }  // namespace cairn::config

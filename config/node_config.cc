@@ -210,6 +210,11 @@ Result<void> validate(const NodeConfig& config) {
   return check_bindings(config, origin);
 }
 
+bool NodeConfig::is_stated(std::string_view key) const {
+  const auto origin = origins.find(std::string(key));
+  return origin != origins.end() && origin->second != kDefault;
+}
+
 Result<NodeConfig> load(const LoadRequest& request) {
   NodeConfig config;
   for (const KeySpec& key : key_specs()) config.origins[std::string(key.name)] = kDefault;

@@ -62,6 +62,7 @@ struct NodeConfig {
   // "WHERE: WHAT" of what is probably not meant, for people.
   std::vector<std::string> warnings;
 
+  bool is_stated(std::string_view key) const;  // Somebody has set it, if only to its default.
   bool has_plain_port() const { return client_listen != "off"; }
   bool has_tls_port() const { return client_tls_listen != "off"; }
   // Of the plain port, or of the one for TLS if that is the only one.
@@ -93,6 +94,9 @@ struct KeySpec {
 };
 std::span<const KeySpec> key_specs();            // sorted by name
 const KeySpec* find_key(std::string_view name);  // null: unknown
+// For a key that counts only when a cluster is created: a text that says so, and what to do in a cluster that exists.
+// Empty for any other key.
+std::string creation_only_text(std::string_view name);
 inline bool is_text(KeyKind kind) {
   return kind == KeyKind::kText || kind == KeyKind::kSecret || kind == KeyKind::kAddress || kind == KeyKind::kChoice;
 }

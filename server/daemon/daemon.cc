@@ -107,9 +107,32 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
                        config.admin_advertise, config.client_tls_advertise};
   options.bootstrap = flags.bootstrap;
   options.initial_nodes = flags.initial_nodes;
+  options.ranges_named = config.is_stated("cluster.ranges");
   options.join = flags.join;
   options.follower_staleness = config.cluster_follower_reads == "bounded" ? config.cluster_follower_staleness : 0;
   return options;
+}
+
+// The keys for the creation of a cluster that are set, and say neither how this cluster began nor how it is now.
+std::vector<std::string_view> unheeded_keys(const config::NodeConfig& config, const Directory& directory) {
+  const ClusterRecord& cluster = *directory.cluster();
+  const config::NodeSettings& set = config.node;
+  const std::pair<std::string_view, bool> heeded[] = {
+      {"cluster.sharding", set.whole == cluster.whole},
+      {"cluster.ranges", cluster.whole || set.ranges == directory.ranges_min() ||
+                             (set.ranges == cluster.ranges && cluster.ranges_min == 0)},
+      {"cluster.rebalancing", set.rebalancing == cluster.rebalancing || set.rebalancing == directory.rebalancing()},
+      {"cluster.replication_factor", set.replication_factor == cluster.replication_factor ||
+                                         set.replication_factor == directory.replication_factor()}};
+  std::vector<std::string_view> keys;
+  for (const auto& [key, holds] : heeded) {
+    if (!holds && config.is_stated(key)) keys.push_back(key);
+  }
+  return keys;
+}
+
+void log_unheeded(std::string_view key) {
+  log_line(LogLevel::kWarn, "configuration: this has no effect here: " + config::creation_only_text(key));
 }
 
 ClientServer::Options client_options(const config::NodeConfig& config) {
@@ -576,6 +599,7 @@ class Daemon {
     for (const std::string& key : done->waiting) {
       log_line(LogLevel::kWarn, fmt::format("configuration: {} is another one in the file; it needs a restart", key));
     }
+    for (const std::string& key : done->unheeded) log_unheeded(key);
     for (const std::string& key : done->kept)
       log_line(LogLevel::kWarn, fmt::format("configuration: {} stays as it was set; write that into the file", key));
     log_line(LogLevel::kInfo, fmt::format("configuration reloaded, {} changes", done->applied.size()));
@@ -583,6 +607,10 @@ class Daemon {
 
   void sample() {
     facts_.sample();
+    if (!compared_with_cluster_ && node_.ready(nullptr) && node_.directory().cluster()) {
+      compared_with_cluster_ = true;
+      for (const std::string_view key : unheeded_keys(config_, node_.directory())) log_unheeded(key);
+    }
     if (!stopping_) credentials_.watch().look(config_, node_.admin(), data_net_);
     credentials_.report_to(node_.admin());
     memory_.trim(pool_, clock_.now());
@@ -611,6 +639,7 @@ class Daemon {
   MemoryTrimmer memory_;
   UserRecords records_{config_.data_dir, clock_};
   bool stopping_ = false;
+  bool compared_with_cluster_ = false;  // unheeded_keys() has been asked.
   Node node_;
   Shard& shard_ = node_.shard(0);  // of loop_
   backup::Backups backups_{{node_.admin(), shard_.cuts(), shard_.shared_rows(), shard_.router(), loop_, clock_,

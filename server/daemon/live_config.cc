@@ -86,6 +86,7 @@ Result<std::vector<ConfigChange>> LiveConfig::apply_config(const Changes& change
     config::NodeConfig tried = next;
     CAIRN_TRY_VOID(config::set_key(tried, name, value, std::string(config::kRuntime)));
     if (config::value_text(tried, *key) == config::value_text(next, *key)) continue;  // its origin stays, too
+    if (std::string text = config::creation_only_text(name); !text.empty()) return invalid(std::move(text));
     if (!key->reload) return invalid("`" + name + "` cannot change while the node runs: change the file and restart");
     if (key->by_file_only) return invalid("`" + name + "` changes only in the file: write it there and send SIGHUP");
     next = std::move(tried);
@@ -114,7 +115,7 @@ Result<ConfigReload> LiveConfig::reload() {
     } else if (key.reload) {
       CAIRN_TRY_VOID(config::set_key(next, name, wanted, loaded->origins[name]));
     } else {
-      out.waiting.push_back(name);
+      (config::creation_only_text(name).empty() ? out.waiting : out.unheeded).push_back(name);
     }
   }
   auto applied = install(std::move(next), {});

@@ -15,8 +15,9 @@ namespace cairn::server {
 
 struct ConfigReload {
   std::vector<ConfigChange> applied;
-  std::vector<std::string> waiting;  // keys that changed and need a restart
-  std::vector<std::string> kept;     // switches of TLS that were set at runtime, and differ in the file
+  std::vector<std::string> waiting;   // keys that changed and need a restart
+  std::vector<std::string> kept;      // switches of TLS that were set at runtime, and differ in the file
+  std::vector<std::string> unheeded;  // keys that changed and count only when a cluster is created
 };
 
 // Thread safety: on the range loop.

@@ -3,19 +3,11 @@
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
-namespace {
-
-bool is_stated(const config::NodeConfig& config, std::string_view key) {
-  const auto origin = config.origins.find(std::string(key));
-  return origin != config.origins.end() && origin->second != "default";
-}
-
-}  // namespace
 
 acl::NodeLocks locks_of(const config::NodeConfig& config) {
   const config::TlsSettings& tls = config.tls;
   const auto graded = [&](std::string_view key, auto strength) {
-    return acl::NodeLocks::Graded{key, static_cast<int>(strength), is_stated(config, key)};
+    return acl::NodeLocks::Graded{key, static_cast<int>(strength), config.is_stated(key)};
   };
   return {.requirepass = config.node.requirepass,
           .requirepass_second = config.sessions.second_password,
@@ -31,7 +23,7 @@ acl::NodeLocks locks_of(const config::NodeConfig& config) {
 }
 
 acl::Intent intent_of(const config::NodeConfig& next, const ConfigValues& requested) {
-  acl::Intent intent{.may_open = is_stated(next, "requirepass")};
+  acl::Intent intent{.may_open = next.is_stated("requirepass")};
   for (const auto& [key, value] : requested) intent.keys.push_back(key);
   return intent;
 }

@@ -39,6 +39,8 @@ Result<json> live_changes(const CliInput& input) {
     if (equals == std::string::npos) return Error{ErrorCode::kInvalidArgument, "write each setting as KEY=VALUE"};
     const std::string name = word.substr(0, equals);
     const config::KeySpec* key = config::find_key(name);
+    if (std::string text = config::creation_only_text(name); !text.empty())
+      return Error{ErrorCode::kInvalidArgument, std::move(text)};
     if (key != nullptr && !key->reload) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{} cannot change in a running node. Change the file, and restart the node", name)};

@@ -132,6 +132,22 @@ TEST_CASE("reloading: the file holds, what needs a restart is named, a wrong fil
   CHECK(f.live->current().connections.clients_max == 70);
 }
 
+TEST_CASE("a key that counts only when a cluster is created says so, and asks for no restart") {
+  LiveConfigFixture f;
+  const auto [key, value] = GENERATE(table<std::string, std::string>({{"cluster.sharding", "whole"},
+                                                                      {"cluster.ranges", "1"},
+                                                                      {"cluster.rebalancing", "fixed"},
+                                                                      {"cluster.replication_factor", "5"}}));
+  const std::string refusal = f.set({{key, value}});
+  CHECK(refusal.contains("counts only when a cluster is created"));
+  CHECK(!refusal.contains("restart"));
+  f.write("data_dir: /d\n" + key + ": " + value + "\n");
+  const auto done = f.live->reload();
+  REQUIRE(done);
+  CHECK(done->waiting.empty());
+  CHECK(done->unheeded == std::vector{key});
+}
+
 TEST_CASE("reloading: what is probably not meant is refused, unless the node has started with it") {
   LiveConfigFixture f;
   const std::string folder = f.path + ".d", text = "data_dir: " + folder + "\npeer.secret: \u201Cold\u201D\n";
